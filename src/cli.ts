@@ -70,16 +70,24 @@ const wiring: Wiring = {
 };
 
 async function open(globals: Globals, clusters: readonly string[]): Promise<readonly Session[]> {
-  const [{ loadClient }, { ClusterStore }, { EtcdKeyValueStore }] = await Promise.all([
-    import('./config/client.ts'),
-    import('./store/cluster.ts'),
-    import('./store/etcd/etcd.ts'),
-  ]);
+  const [{ isApiUrl, loadApiClient, loadClient }, { ClusterStore }, { EtcdKeyValueStore }, api] =
+    await Promise.all([
+      import('./config/client.ts'),
+      import('./store/cluster.ts'),
+      import('./store/etcd/etcd.ts'),
+      import('./ctl/api-store.ts'),
+    ]);
   const variables = globals.otherSite
     ? Object.fromEntries(Object.entries(env).filter(([name]) => !SITE_VARIABLE.test(name)))
     : env;
   const { dcsUrl: storeUrl = variables.DCS_URL || undefined, insecure = false } = globals;
   const path = configFile(globals);
+  if (isApiUrl(storeUrl)) {
+    const client = loadApiClient({ path, storeUrl, insecure }, variables);
+    localPostgresql = client.postgresql;
+    const shared = { clock: new RealClock(), members: new HttpMemberApi(client), terminal };
+    return await api.sessionsThroughApi(shared, client.urls, clusters);
+  }
   const config = loadClient({ path, storeUrl, insecure }, variables);
   localPostgresql = config.postgresql;
   const scopes = clusters.length > 0 ? clusters : [config.scope];
@@ -94,6 +102,7 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
     const inspectEtcd: Session['inspectEtcd'] = async () =>
       (await import('./store/etcd/inspect.ts')).inspectEtcd(config.store, options);
+    const store = new ClusterStore(etcd, options);
     return {
       clock,
       scope,
@@ -101,7 +110,7 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
       localApiUrl,
       inspectEtcd,
       terminal,
-      store: new ClusterStore(etcd, options),
+      store: config.token === undefined ? store : api.withWritesThroughApi(store, members),
     };
   });
 }

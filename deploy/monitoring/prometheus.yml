@@ -19,6 +19,9 @@ scrape_configs:
     # scheme: https
     # tls_config:
     #   ca_file: /etc/tenure/ca.pem
+    # With restapi.protect_reads: tenurectl token create prometheus --role viewer
+    # authorization:
+    #   credentials_file: /etc/prometheus/tenure.token
     static_configs:
       # One entry per cluster. The label is required: a daemon that is down reports no scope.
       - targets: ["node1:8008", "node2:8008", "node3:8008"]

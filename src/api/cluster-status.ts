@@ -24,6 +24,8 @@ export const STATUS_ROUTES: readonly Route[] = [
     kind: 'read',
     path: '/api/db/node',
     summary: "Show this member's part of the cluster status (read by daemons)",
+    // Older daemons send no login. After a health check they read /patroni; after a 401 they would report this member as down.
+    healthCheckIfRefused: true,
     handle: async ({ operator }) =>
       operator?.monitor ? reply(200, await operator.monitor.nodeReport()) : reply(501, NO_MONITOR),
     responses: {

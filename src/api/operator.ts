@@ -13,8 +13,11 @@ import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
+import type { PublicKeys } from '../protocol/public-keys.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
+import type { TokensKey } from '../store/tokens-key.ts';
+import type { StoredToken } from './http/tokens.ts';
 
 type Without<T> = T extends unknown ? Omit<T, 'id'> : never;
 
@@ -33,6 +36,10 @@ export interface RequestDesk {
 export interface Access {
   /** Null: nobody is asked for a password. */
   readonly credentials: { readonly username: string; readonly password: string } | null;
+  /** Undefined: the cluster has never had a token. */
+  readonly tokens?: readonly StoredToken[] | undefined;
+  /** `restapi.protect_reads` */
+  readonly protectReads?: boolean;
   /** Addresses, networks and host names; null: every address may. */
   readonly allowlist: readonly string[] | null;
   /** Members' addresses too. */
@@ -55,6 +62,9 @@ export interface Operator {
   readonly pools?: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
   readonly clock: Clock;
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
+  readonly tokensKey?: Pick<TokensKey, 'read' | 'replace'>;
+  /** Reads etcd after the call. */
+  readonly publicKeys?: () => Promise<PublicKeys>;
   readonly peers: {
     ask(
       members: readonly { readonly name: string; readonly apiUrl: string | null }[],
@@ -122,6 +132,10 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string>>;
   /** The caller's reason for the request. It is logged, not sent. */
   readonly auditReason?: string;
+  /** What was done, for the audit log, which omits a JSON body. */
+  readonly auditResult?: string;
+  /** The caller's role does not allow what the body asks for. */
+  readonly refused?: true;
 }
 
 /**

@@ -3,6 +3,7 @@ import type { z } from 'zod';
 import type { StatusSource } from '../status/status.ts';
 import type { View } from './answer.ts';
 import type { Caller } from './http/access.ts';
+import type { Login } from './http/login.ts';
 import { type Operator, type Reply, reply } from './operator.ts';
 
 /** A JSON body or a query string, not yet validated. */
@@ -70,10 +71,14 @@ export interface ViewRoute extends BaseRoute {
 export interface ReadRoute extends BaseRoute {
   readonly kind: 'read';
   readonly handle: Handler<{ readonly status: StatusSource; readonly operator?: Operator }>;
+  /** A caller without a valid login gets a health check instead of a refusal. */
+  readonly healthCheckIfRefused?: true;
 }
 
 export interface WriteContext extends Operator {
   readonly caller: Caller;
+  /** Null on an API that asks for no login. */
+  readonly login: Login | null;
   /** The decoded values of the path's `:name` segments. */
   readonly params: Readonly<Record<string, string>>;
   /** Aborted when the caller disconnects. */

@@ -1,5 +1,6 @@
 /**
  * The route table, from which the server and `/openapi.json` are built. A read of any other path is a health check.
+ * Each route also needs a line in roles.ts.
  *
  * Patroni treats HEAD and OPTIONS of `/patroni`, `/cluster` and the like as health checks of
  * unknown names, hence 503; here HEAD is GET without the body, as HTTP has it.
@@ -11,6 +12,7 @@ import { dashboardRoutes } from './dashboard/routes.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
+import { KEY_ROUTES } from './keys.ts';
 import { metricsAnswer } from './metrics/metrics.ts';
 import { MONITORING_ROUTES } from './monitoring/routes.ts';
 import { openApiDocument } from './openapi/document.ts';
@@ -19,6 +21,7 @@ import { type Reply, reply } from './operator.ts';
 import { patroniBody } from './patroni.ts';
 import type { LazySchema, Route } from './route.ts';
 import { switchoverPlanRoute } from './switchover-plan.ts';
+import { TOKEN_ROUTES } from './tokens.ts';
 import { patchConfig, putConfig } from './write/config.ts';
 import { agree } from './write/failsafe.ts';
 import { MEMBER_ROUTES } from './write/forward.ts';
@@ -276,6 +279,8 @@ export const ROUTES: readonly Route[] = [
     responses: CONFIG_CHANGE,
   },
   DIAGNOSTICS_ROUTE,
+  ...TOKEN_ROUTES,
+  ...KEY_ROUTES,
 ];
 
 function health(paths: readonly Route['path'][], role: string, query?: LazySchema): Route[] {

@@ -49,6 +49,8 @@ async function readBody(request: http.ClientRequest): Promise<string> {
     text += chunk;
     if (text.length > MAX_BODY_LENGTH) throw new Error('the response is too large');
   }
+  if (response.statusCode === 401)
+    throw new Error('HTTP status 401: endpointToken is missing, unknown or revoked');
   if (response.statusCode !== 200) throw new Error(`HTTP status ${response.statusCode}`);
   return text;
 }
@@ -112,13 +114,14 @@ export class Discovery {
   }
 
   async #ask(endpoint: Endpoint): Promise<void> {
-    const { checkTimeoutMillis, pool } = this.#settings;
+    const { checkTimeoutMillis, endpointToken, pool } = this.#settings;
     const signal = AbortSignal.timeout(checkTimeoutMillis);
+    const headers = endpointToken === undefined ? {} : { authorization: `Bearer ${endpointToken}` };
     try {
       endpoint.request =
         endpoint.url.protocol === 'https:'
-          ? https.get(endpoint.url, { agent: this.#httpsAgent, signal })
-          : http.get(endpoint.url, { agent: this.#httpAgent, signal });
+          ? https.get(endpoint.url, { agent: this.#httpsAgent, headers, signal })
+          : http.get(endpoint.url, { agent: this.#httpAgent, headers, signal });
       if (pool.allowExitOnIdle) endpoint.request.on('socket', (socket) => socket.unref());
       endpoint.members = parseMembers(await readBody(endpoint.request));
       endpoint.error = undefined;

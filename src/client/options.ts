@@ -24,6 +24,7 @@ export interface Settings {
   readonly hosts: readonly Member[];
   readonly endpoints: readonly URL[];
   readonly endpointTls: ConnectionOptions;
+  readonly endpointToken: string | undefined;
   readonly pool: PoolConfig;
   readonly failoverTimeoutMillis: number;
   readonly maxWaiting: number;
@@ -39,6 +40,10 @@ const TIMEOUT: Rule = [COUNT[0], (value) => value === false || COUNT[1](value)];
 const LIST: Rule = [
   'a non-empty array or a comma-separated string',
   (value) => (typeof value === 'string' || Array.isArray(value)) && value.length > 0,
+];
+const TOKEN: Rule = [
+  'a token as tenurectl token create prints it',
+  (value) => typeof value === 'string' && /^[\x21-\x7e]*$/.test(value.trim()),
 ];
 const UNSUPPORTED: Rule = ['left out: this option of pg is not supported', (value) => !value];
 
@@ -94,6 +99,7 @@ const CLUSTER_RULES: Rules = {
   ...READ_RULES,
   endpoints: LIST,
   endpointTls: OBJECT,
+  endpointToken: TOKEN,
   hosts: LIST,
   connectionString: STRING,
   maxWaiting: integer(1),
@@ -177,6 +183,7 @@ export function settingsOf(options: ClusterOptions): Settings {
     ),
     endpoints: endpointsOf(options),
     endpointTls: options.endpointTls ?? {},
+    endpointToken: options.endpointToken?.trim() || undefined,
     pool,
     failoverTimeoutMillis: options.failoverTimeoutMillis ?? 60_000,
     maxWaiting: options.maxWaiting ?? 10_000,

@@ -37,6 +37,8 @@ export interface ClusterOptions
   readonly endpoints?: string | readonly (string | URL)[] | undefined;
   /** TLS options for https endpoints. `ssl` applies to PostgreSQL only. */
   readonly endpointTls?: ConnectionOptions | undefined;
+  /** An API token with the role viewer, for daemons with `restapi.protect_reads`. */
+  readonly endpointToken?: string | undefined;
   /** Addresses of all PostgreSQL servers, as an array or separated by commas. */
   readonly hosts?: string | readonly Host[] | undefined;
   /** How many calls may wait for a server, and how many for each pool. Default: 10000. */

@@ -16,7 +16,7 @@ import type { Tree } from './merge.ts';
 import { addressText, isWildcard, parseAddress } from './schema/address.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './schema/network.ts';
 import { text } from './schema/values.ts';
-import { readClientTls } from './tls.ts';
+import { peerTls, readClientTls } from './tls.ts';
 
 export interface ClientOptions {
   /** A file or a folder of files; undefined: the environment alone. */
@@ -60,11 +60,37 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     postgresql: tree.postgresql,
     apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),
+    token: config.ctl.token,
     /** Read when a member is asked: who may not read its key can look at the cluster. @throws ConfigError */
     get tls() {
       const { peers } = readClientTls(config);
       return { ...peers, insecure: peers.insecure || options.insecure };
     },
+  };
+}
+
+/** Whether `-d` names members' REST APIs instead of etcd. */
+export const isApiUrl = (url: string | undefined): url is string => /^tenure\+/.test(url ?? '');
+
+/** For `-d tenure+https://host:port,host:port`, which needs no `etcd3` section. @throws ConfigError */
+export function loadApiClient(options: ClientOptions, environment: Environment) {
+  const [, scheme, hosts = ''] =
+    /^tenure\+(https?):\/\/([^/@\s]+)\/?$/.exec(options.storeUrl ?? '') ?? [];
+  const addresses = hosts.split(',').flatMap((one) => (one && parseAddress(one, 8008)) || []);
+  if (addresses.length < hosts.split(',').length)
+    throw new ConfigError('-d/--dcs-url', [
+      'allowed: tenure+https://host:port or tenure+http://host:port, with further hosts after commas',
+    ]);
+  const { name, tree } = sourceOf(options, environment);
+  const { data: config, faults } = parseTolerantly(clientSchema.omit({ etcd3: true }), tree);
+  if (config === null || faults.length > 0) throw new ConfigError(name, faults);
+  const peers = peerTls(config);
+  return {
+    urls: addresses.map((address) => `${scheme}://${addressText(address)}/patroni`),
+    postgresql: tree.postgresql,
+    credentials: peerCredentials(config),
+    token: config.ctl.token,
+    tls: { ...peers, insecure: peers.insecure || options.insecure },
   };
 }
 

@@ -138,12 +138,14 @@ export function restAccess({ restapi }: Pick<Config, 'restapi'>): {
   readonly credentials: Credentials | null;
   readonly allowlist: readonly string[] | null;
   readonly includeMembers: boolean;
+  readonly protectReads: boolean;
 } {
   const { authentication, allowlist = [], allowlist_include_members: includeMembers } = restapi;
   return {
     credentials: authentication ?? null,
     allowlist: allowlist.length === 0 && !includeMembers ? null : allowlist,
     includeMembers,
+    protectReads: restapi.protect_reads,
   };
 }
 
@@ -232,6 +234,7 @@ export function secretsOf(config: Config): readonly string[] {
     restapi.keyfile_password,
     ctl.authentication?.password,
     ctl.keyfile_password,
+    ctl.token,
     config.tenure.pooler_password,
     ...(config.tenure.poolers ?? []).map(({ user }) => user.password),
     ...users.flatMap((user) => [user?.password, user?.sslpassword]),

@@ -10,6 +10,7 @@ import { loggerWarnings } from './loggers.ts';
 import type { Tree } from './merge.ts';
 import { isOff } from './schema/inspect.ts';
 import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
+import { parseBoolean } from './schema/values.ts';
 import { tagConflicts } from './tags.ts';
 
 /** What is left empty, as templates leave it, is not set: the schema reads it in the same way. */
@@ -41,6 +42,8 @@ export function refusals(tree: Tree): string[] {
     // Without it the authorities that everybody trusts would be asked: anybody has a certificate of those.
     refuse(['restapi', 'cafile'], `a file, because verify_client is ${verify}`);
   }
+  if (parseBoolean(at('restapi', 'protect_reads')) && !at('restapi', 'authentication'))
+    refuse(['restapi', 'authentication'], 'username and password, because protect_reads is on');
   faults.push(...storeFaults(tree));
   return faults;
 }

@@ -96,7 +96,7 @@ function restTls({ restapi }: Config): RestTls | null {
   return { ...tls, verifyClient: restapi.verify_client };
 }
 
-function peerTls({ restapi, ctl }: Pick<Config, 'ctl'> & AuthorityOfRest): PeerTls {
+export function peerTls({ restapi, ctl }: Pick<Config, 'ctl'> & AuthorityOfRest): PeerTls {
   const { certfile, keyfile, keyfile_password: password, insecure } = ctl;
   const own =
     certfile === undefined

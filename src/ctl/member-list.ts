@@ -50,6 +50,7 @@ async function fromLocalMember(session: Session, etcdError: string): Promise<Mem
   const name = said.patroni.name ?? new URL(apiUrl).host;
   // Every Tenure version serves /cluster from memory. Patroni would wait for etcd.
   const answer = said.tenure && (await session.members.send(local, 'GET', 'cluster', ANSWER_MS));
+  if (answer?.status === 401) throw new Error(`${name} refuses the login: ${answer.text}`);
   const { members: known = [] } = fieldsOf<ClusterBody>(answer?.text ?? '');
   const leader = known.find(({ role }) => role === 'leader' || role === 'standby_leader');
   const leaderRole = leader?.role === 'standby_leader' ? leader.role : 'primary';

@@ -41,7 +41,7 @@ export interface Job {
 
 /** What the member says of itself; a text: why it does not. */
 export async function stateOf(
-  { members }: Session,
+  { members }: Pick<Session, 'members'>,
   member: MemberAddress,
 ): Promise<State | string> {
   try {

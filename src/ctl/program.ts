@@ -34,6 +34,7 @@ import type { SiteOptions } from './sites/switchover-site.ts';
 import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
 import { dryRun } from './switchover-plan.ts';
+import { addTokens } from './tokens/arguments.ts';
 import { why } from './why.ts';
 
 /** What is behind the commands; src/cli.ts has the real one. */
@@ -56,7 +57,10 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   const program = new Command('tenurectl')
     .description('Manage Tenure and Patroni clusters.')
     .option('-c, --config-file <file>', 'configuration file with at least scope and etcd3')
-    .option('-d, --dcs-url <url>', 'address of etcd: etcd3://host:port/namespace')
+    .option(
+      '-d, --dcs-url <url>',
+      'address of etcd, etcd3://host:port/namespace, or of a REST API, tenure+https://host:port',
+    )
     .addOption(new Option('--dcs <url>').hideHelp())
     .option('-k, --insecure', 'do not verify REST API certificates')
     .option('--strict', 'exit with 1 if a member refuses the request')
@@ -82,6 +86,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
     return await wiring.backup({ dcsUrl: dcs, ...globals });
   });
   addImport(program, commands, seconds);
+  addTokens(program, commands);
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
   addMachineCommands(program, async () => {

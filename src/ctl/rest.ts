@@ -8,6 +8,8 @@ export interface Access {
   /** @throws Error certificates cannot be read */
   readonly tls: PeerTls;
   readonly credentials: Credentials;
+  /** Sent instead of `credentials`. */
+  readonly token?: string | undefined;
 }
 
 export class HttpMemberApi implements MemberApi {
@@ -22,7 +24,12 @@ export class HttpMemberApi implements MemberApi {
     if (apiUrl === null || !URL.canParse(apiUrl))
       throw new Error(`${name} has no valid api_url in etcd`);
     const content = body === undefined ? '' : JSON.stringify(body);
-    const sent = { method, body: content, credentials: this.#access.credentials };
+    const { credentials, token } = this.#access;
+    const login =
+      token === undefined
+        ? { credentials }
+        : { credentials: null, headers: { authorization: `Bearer ${token}` } };
+    const sent = { method, body: content, ...login };
     const url = new URL(`/${path}`, apiUrl);
     const question = { url, tls: this.#tls(), sent };
     return await exchange(question, timeoutMs, async (response): Promise<Answer> => {

@@ -49,7 +49,7 @@ export interface MemberApi {
    */
   send(
     member: Pick<Member, 'name' | 'apiUrl'>,
-    method: 'GET' | 'POST' | 'PATCH' | 'DELETE',
+    method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE',
     path: string,
     timeoutMs: number,
     body?: Readonly<Record<string, unknown>>,

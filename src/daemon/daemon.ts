@@ -9,6 +9,7 @@ import { type Clock, RealClock, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
 import { AddressCache } from '../base/net/dns.ts';
+import { SingleFlight } from '../base/single-flight.ts';
 import {
   apiUrl,
   type Config,
@@ -49,6 +50,7 @@ import { NodeStateFile } from '../state/node-state.ts';
 import type { Identity } from '../status/status.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
+import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
@@ -57,9 +59,12 @@ import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 import { RestListener } from './rest-listener.ts';
+import { Tokens } from './tokens.ts';
 
 /** Timeout for writing the cached copy of `/config`. */
 const CACHE_MS = 1000;
+/** Between two reads of etcd for `GET /api/db/keys`. It bounds the load that callers can cause. */
+const KEYS_INTERVAL_MS = 100;
 
 export class Daemon {
   readonly #config: Config;
@@ -78,6 +83,7 @@ export class Daemon {
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
   readonly #addresses = new AddressCache(this.#clock);
   readonly #credentials: Credentials;
+  readonly #tokens: Tokens;
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
   #local: Config;
@@ -158,6 +164,13 @@ export class Daemon {
     const { status } = this.#runtime;
     this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log });
     this.#poolerLoader = this.#newPoolerLoader();
+    this.#tokens = this.#newTokens();
+  }
+
+  #newTokens(): Tokens {
+    const tokens = new Tokens(this.#config.tenure.state_dir, named('api', this.#log));
+    this.#store.tokens.onValue = (value) => void tokens.update(value);
+    return tokens;
   }
 
   #newPoolerLoader(): PoolerLoader {
@@ -236,7 +249,7 @@ export class Daemon {
       this.#policy
         .loadCache()
         .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
-      Promise.all([this.#nodeState.load(), this.#etcdMembers.load()]).then(
+      Promise.all([this.#nodeState.load(), this.#etcdMembers.load(), this.#tokens.load()]).then(
         () => null,
         (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
       ),
@@ -314,15 +327,26 @@ export class Daemon {
       backup: () => this.#backups.status(),
       leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
+      credentials: () => {
+        // The password is sent only where it is needed.
+        const { rest, peers } = this.#credentials.access;
+        return rest.protectReads ? peers.credentials : null;
+      },
       onError: (error) => this.#log('error', `monitoring error: ${String(error)}`),
     });
   }
 
   /** The operations that the REST API can invoke. */
   #operator(): Operator {
+    const keys = new SingleFlight(
+      () => readPublicKeys(this.#etcd, this.#config),
+      () => this.#clock.wait(KEYS_INTERVAL_MS),
+    );
     return {
       clock: this.#clock,
       store: this.#store,
+      tokensKey: this.#store.tokens,
+      publicKeys: () => keys.run(),
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,
       requests: this.#runtime.requests,
@@ -352,6 +376,7 @@ export class Daemon {
       reload: () => process.kill(process.pid, 'SIGHUP'),
       access: () => ({
         ...this.#credentials.access.rest,
+        tokens: this.#tokens.current,
         addressesOf: (host) => this.#addresses.of(host),
       }),
     };

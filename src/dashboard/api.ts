@@ -17,30 +17,39 @@ export interface Change {
 }
 
 export interface Outcome {
-  readonly kind: 'done' | 'unauthenticated' | 'failed';
+  readonly kind: 'done' | 'unauthenticated' | 'forbidden' | 'failed';
   readonly text: string;
 }
 
-export function fetchStatus(): Promise<ClusterStatus> {
-  return read('api/db/status', 'collectedAt', STATUS_TIMEOUT_MS);
+/** The daemon protects its reads, and the login is missing or wrong. */
+export class LoginRequired extends Error {}
+
+export function fetchStatus(login: Credentials | null): Promise<ClusterStatus> {
+  return read('api/db/status', 'collectedAt', STATUS_TIMEOUT_MS, login);
 }
 
 /** @param candidate empty for the best one */
-export function fetchPlan(candidate: string): Promise<SwitchoverPlan> {
+export function fetchPlan(candidate: string, login: Credentials | null): Promise<SwitchoverPlan> {
   const query = candidate === '' ? '' : `?${new URLSearchParams({ candidate })}`;
-  return read(`api/db/switchover/plan${query}`, 'possible', PLAN_TIMEOUT_MS);
+  return read(`api/db/switchover/plan${query}`, 'possible', PLAN_TIMEOUT_MS, login);
 }
 
 /** @param field tells the answer from the health check with which an older daemon answers any path */
-async function read<Body>(path: string, field: keyof Body, timeoutMs: number): Promise<Body> {
+async function read<Body>(
+  path: string,
+  field: keyof Body,
+  timeoutMs: number,
+  login: Credentials | null,
+): Promise<Body> {
   const signal = AbortSignal.timeout(timeoutMs);
   const unanswered = (): never => {
     throw new Error(
       signal.aborted ? `no answer within ${timeoutMs / 1000} s` : 'the connection failed',
     );
   };
-  const response = await fetch(path, { signal }).catch(unanswered);
+  const response = await fetch(path, { signal, headers: headersFor(login) }).catch(unanswered);
   const text = await response.text().catch(unanswered);
+  if (response.status === 401) throw new LoginRequired(refusal(response, text));
   if (!response.ok) throw new Error(refusal(response, text));
   const body = jsonObject(text);
   if (!(field in body)) throw new Error('unexpected answer; the daemon may be an older version');
@@ -52,20 +61,12 @@ export async function send(
   { method, path, body }: Change,
   login: Credentials | null,
 ): Promise<Outcome> {
-  const headers = {
-    'content-type': 'application/json',
-    // The daemon then sends no challenge, so the browser neither asks for the password nor caches it.
-    'tenure-dashboard': '1',
-    ...(login && { authorization: basic(login) }),
-  };
+  const headers = { 'content-type': 'application/json', ...headersFor(login) };
   try {
     const response = await fetch(path, { method, headers, body: JSON.stringify(body) });
     const text = await response.text();
     if (response.ok) return { kind: 'done', text };
-    return {
-      kind: response.status === 401 ? 'unauthenticated' : 'failed',
-      text: refusal(response, text),
-    };
+    return { kind: kindOfRefusal(response, text), text: refusal(response, text) };
   } catch {
     return {
       kind: 'failed',
@@ -74,6 +75,21 @@ export async function send(
   }
 }
 
+function kindOfRefusal({ status }: Response, text: string): Outcome['kind'] {
+  if (status === 401) return 'unauthenticated';
+  // Another login helps only if the role of a token is the cause.
+  return status === 403 && text.startsWith('token ') ? 'forbidden' : 'failed';
+}
+
+function headersFor(login: Credentials | null): Record<string, string> {
+  return {
+    // The daemon then sends no challenge, so the browser neither asks for the password nor caches it.
+    'tenure-dashboard': '1',
+    ...(login && { authorization: basic(login) }),
+  };
+}
+
+/** The daemon accepts a token as the password of any user. */
 function basic({ username, password }: Credentials): string {
   const utf8 = new TextEncoder().encode(`${username}:${password}`);
   return `Basic ${btoa(String.fromCharCode(...utf8))}`;

@@ -1,6 +1,8 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Action, Actions } from './actions/actions.tsx';
+import { LoginPage } from './actions/login.tsx';
+import type { Credentials } from './api.ts';
 import { label } from './model/format.ts';
 import { Backups } from './panels/backups.tsx';
 import { Disconnected, Problems } from './panels/banners.tsx';
@@ -17,7 +19,8 @@ import { useStatus } from './use-status.ts';
 import { useTheme } from './use-theme.ts';
 
 export function App(): VNode {
-  const { status, history, error } = useStatus();
+  const [login, setLogin] = useState<Credentials | null>(null);
+  const { status, history, error, refused } = useStatus(login);
   const [theme, setTheme] = useTheme();
   const [action, setAction] = useState<Action | null>(null);
   const live = error === null;
@@ -26,6 +29,8 @@ export function App(): VNode {
       document.title = `${status.scope}: ${live ? label(status.state) : 'No answer'} · Tenure`;
   }, [status, live]);
 
+  if (refused !== undefined)
+    return <LoginPage wrong={login !== null && refused === login} onLogin={setLogin} />;
   if (status === null)
     return (
       <main>
@@ -38,7 +43,14 @@ export function App(): VNode {
     );
   return (
     <>
-      <Header status={status} live={live} theme={theme} onTheme={setTheme} onAction={setAction} />
+      <Header
+        status={status}
+        live={live}
+        theme={theme}
+        onTheme={setTheme}
+        onAction={setAction}
+        signedIn={login !== null}
+      />
       <main>
         {live ? <Problems status={status} /> : <Disconnected status={status} error={error} />}
         <div class={live ? 'grid' : 'grid outdated'}>
@@ -53,7 +65,7 @@ export function App(): VNode {
           <Members status={status} live={live} onAction={setAction} />
         </div>
       </main>
-      <Actions status={status} action={action} onClose={() => setAction(null)} />
+      <Actions status={status} login={login} action={action} onClose={() => setAction(null)} />
     </>
   );
 }

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
-import { fetchStatus } from './api.ts';
+import { type Credentials, fetchStatus, LoginRequired } from './api.ts';
 import { type LagSample, withSample } from './model/lag-history.ts';
 
 const POLL_MS = 1000;
@@ -11,25 +11,39 @@ interface Feed {
   readonly history: readonly LagSample[];
   /** Why the last poll failed. */
   readonly error: string | null;
+  /** Set while the daemon wants a login: the one that it refused, or null if none was sent. */
+  readonly refused?: Credentials | null;
 }
 
-/** Polls the status, one request at a time and only while the page is visible. */
-export function useStatus(): Feed {
-  const [feed, setFeed] = useState<Feed>({ status: null, history: [], error: null });
+const EMPTY: Feed = { status: null, history: [], error: null };
+
+/** Polls the status, one request at a time and only while the page is visible. A refused login is not sent again. */
+export function useStatus(login: Credentials | null): Feed {
+  const [feed, setFeed] = useState(EMPTY);
   useEffect(() => {
     let pending = false;
+    let stopped = false;
+    const update = (next: (before: Feed) => Feed): void => {
+      if (!stopped) setFeed(next);
+    };
+    const onError = (error: Error): void => {
+      if (error instanceof LoginRequired) {
+        update(() => ({ ...EMPTY, refused: login }));
+        stopped = true;
+      } else update(({ status, history }) => ({ status, history, error: error.message }));
+    };
     const poll = (): void => {
-      if (pending || document.hidden) return;
+      if (stopped || pending || document.hidden) return;
       pending = true;
-      void fetchStatus()
+      void fetchStatus(login)
         .then(
           (status) =>
-            setFeed(({ history }) => ({
+            update(({ history }) => ({
               status,
               history: withSample(history, status),
               error: null,
             })),
-          ({ message }: Error) => setFeed((before) => ({ ...before, error: message })),
+          onError,
         )
         .finally(() => {
           pending = false;
@@ -39,9 +53,10 @@ export function useStatus(): Feed {
     const timer = setInterval(poll, POLL_MS);
     document.addEventListener('visibilitychange', poll);
     return () => {
+      stopped = true;
       clearInterval(timer);
       document.removeEventListener('visibilitychange', poll);
     };
-  }, []);
+  }, [login]);
   return feed;
 }

@@ -1,5 +1,5 @@
 /** Collects the cluster status for all viewers of this daemon. The HA loop never waits for it. */
-import type { PeerTls } from '../base/net/http.ts';
+import type { Credentials, PeerTls } from '../base/net/http.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -19,6 +19,8 @@ const CACHE_MS = 950;
 
 export interface MonitorOptions extends LocalSources {
   readonly tls: () => PeerTls;
+  /** For members that protect their reads. */
+  readonly credentials?: () => Credentials;
   readonly leaseRemaining: LeaseRemaining;
   readonly failovers: () => Collected['failovers'];
   readonly backup?: () => ClusterStatus['backup'];
@@ -150,7 +152,8 @@ export class Monitor {
     }
     const peer = (): Peer => {
       const { apiUrl = null, tenure = null } = this.#roster.keyOf(name) ?? {};
-      return { scope, name, apiUrl, tenure, tls: this.#options.tls() };
+      const credentials = this.#options.credentials?.() ?? null;
+      return { scope, name, apiUrl, tenure, tls: this.#options.tls(), credentials };
     };
     return { report: () => fetchReport(peer()), failure: () => fetchFailure(peer()) };
   }

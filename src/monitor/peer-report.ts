@@ -1,17 +1,18 @@
 /** Requests to other members, bounded in time and size. Both functions throw when the daemon gives no valid answer. */
-import { bodyOf, exchange, type PeerTls } from '../base/net/http.ts';
+import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
 import type { Member } from '../core/model/model.ts';
 import { bodyFrom, type MemberIdentity, notRunning, parseReport, type Report } from './report.ts';
 
 /** Longer than a member waits for its PostgreSQL. */
 const TIMEOUT_MS = 2500;
 
-export type Peer = MemberIdentity & Pick<Member, 'apiUrl' | 'tenure'> & { readonly tls: PeerTls };
+export type Peer = MemberIdentity &
+  Pick<Member, 'apiUrl' | 'tenure'> & { readonly tls: PeerTls; readonly credentials?: Credentials };
 
 export async function fetchReport(peer: Peer): Promise<Report> {
   if (peer.tenure !== null) {
-    const text = await get(peer, '/api/db/node');
-    // An older daemon answers with a health check, whose LSNs are up to loop_wait old.
+    const text = await get(peer, '/api/db/node', peer.credentials);
+    // An older daemon, or one that does not accept the login, answers with a health check, whose LSNs are up to loop_wait old.
     if ('monitor' in bodyFrom(peer, text)) return parseReport(peer, text);
   }
   return parseReport(peer, await get(peer, '/patroni'));
@@ -23,10 +24,19 @@ export async function fetchFailure(peer: Peer): Promise<string | null> {
   return xlog ? null : notRunning(typeof state === 'string' ? state : 'unknown');
 }
 
-async function get({ apiUrl, tls }: Peer, path: string): Promise<string> {
+async function get(
+  { apiUrl, tls }: Peer,
+  path: string,
+  credentials?: Credentials,
+): Promise<string> {
   if (apiUrl === null || !URL.canParse(apiUrl))
     throw new Error('its api_url is missing or invalid');
-  return await exchange({ url: new URL(path, apiUrl), tls }, TIMEOUT_MS, async (response) => {
+  const question = {
+    url: new URL(path, apiUrl),
+    tls,
+    ...(credentials && { sent: { method: 'GET', body: '', credentials } }),
+  };
+  return await exchange(question, TIMEOUT_MS, async (response) => {
     const { statusCode } = response;
     if (statusCode !== 200 && statusCode !== 503) throw new Error(`HTTP status ${statusCode}`);
     return await bodyOf(response);

@@ -40,6 +40,7 @@ import type {
 } from './store.ts';
 import { writeSync } from './sync.ts';
 import { deleteVote, writeVote } from './takeover.ts';
+import { TokensKey } from './tokens-key.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {
@@ -61,6 +62,7 @@ const KEPT_GRANTS = 8;
 
 export class ClusterStore implements Store {
   readonly failovers: FailoversKey;
+  readonly tokens: TokensKey;
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
   readonly #written = new WriteCache();
@@ -85,6 +87,7 @@ export class ClusterStore implements Store {
       this.#lastElection.forget();
       this.#reservations.replaced();
     });
+    this.tokens = new TokensKey(this.#calls);
   }
 
   /** Applies from the next election on. */
@@ -110,8 +113,10 @@ export class ClusterStore implements Store {
 
   async read(): Promise<ClusterView> {
     const onRead = this.failovers.beginRead();
+    const onTokens = this.tokens.beginRead();
     const { kvs, revision } = await this.#calls.range(this.#calls.budget());
     onRead(kvs);
+    onTokens(kvs);
     this.#written.verify(kvs, revision);
     const found = this.#lastElection.among(kvs);
     const view = decodeView(

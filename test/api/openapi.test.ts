@@ -67,9 +67,18 @@ test.each(['primary', 'replica'])(
 );
 
 test('declares security on exactly the operations that ask for a password', async () => {
-  scene.access = { ...scene.access, credentials: { username: 'admin', password: 'secret' } };
-  for (const { method, path, security } of operations())
-    expect((await ask(method, path)).status === 401, `${method} ${path}`).toBe(security.length > 0);
+  scene.access = {
+    ...scene.access,
+    credentials: { username: 'admin', password: 'secret' },
+    protectReads: true,
+  };
+  for (const { method, path, security } of operations()) {
+    // This one answers with a health check instead.
+    const refusal = path === '/api/db/node' ? 503 : 401;
+    expect((await ask(method, path)).status === refusal, `${method} ${path}`).toBe(
+      security.length > 0,
+    );
+  }
 });
 
 test.each([

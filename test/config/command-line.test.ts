@@ -59,7 +59,25 @@ it('writes a sample that it takes itself, and writes over nothing', () => {
   const checked = tenure('--validate-config', '-i', '-p', path);
   expect(checked.code).toBe(0);
   expect(checked.out).toContain('scope: "demo" # ');
-  expect(checked.out).not.toContain('change-me');
+  expect(checked.out + checked.error).not.toContain('change-me');
+  expect(checked.error).toContain(
+    'warning: the sample passwords are public; set your own in restapi.authentication.password, postgresql.authentication.superuser.password,',
+  );
+  expect(checked.error).not.toContain('has no login');
+});
+
+it('warns about an API without a login, and still ends with 0', () => {
+  const { code, error } = tenure('--validate-config', '-i', file(MINIMAL));
+  expect(code).toBe(0);
+  expect(error).toContain('warning: the REST API has no login');
+  expect(error).not.toContain('sample passwords');
+});
+
+it('refuses protected reads without a login', () => {
+  const path = file(MINIMAL);
+  expect(() => loadConfig(path, { TENURE_RESTAPI_PROTECT_READS: 'on' })).toThrow(
+    /restapi.authentication: .* because protect_reads is on/,
+  );
 });
 
 it('says what is different in the settings that all members share', () => {

@@ -1,10 +1,9 @@
-/** Who may change something: allowlist, certificate, Basic authentication (C-3.6, in this order). */
-import { createHash, timingSafeEqual } from 'node:crypto';
+/** Who may change something: allowlist, client certificate and login, in this order. */
 import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
-import type { Credentials } from '../../base/net/http.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Access, Reply } from '../operator.ts';
+import { lacksRole, type Role } from './login.ts';
 import { isCertified } from './tls.ts';
 
 export interface Caller {
@@ -29,14 +28,6 @@ export function callerOf({ socket, headers }: IncomingMessage): Caller {
   };
 }
 
-/** Null unless the header holds HTTP Basic credentials. */
-export function credentialsOf(authorization = ''): Credentials {
-  const encoded = /^Basic\s+(\S+)\s*$/i.exec(authorization)?.[1] ?? '';
-  const pair = Buffer.from(encoded, 'base64').toString('utf8');
-  const colon = pair.indexOf(':');
-  return colon < 0 ? null : { username: pair.slice(0, colon), password: pair.slice(colon + 1) };
-}
-
 /** A forwarded caller on localhost is on the forwarding member's machine, whose address is checked anyway. */
 function addressesToCheck({ address, forwardedFor }: Caller): readonly string[] {
   if (forwardedFor === undefined || /^(?:(?:::ffff:)?127\.0\.0\.1|::1)$/.test(forwardedFor))
@@ -45,32 +36,23 @@ function addressesToCheck({ address, forwardedFor }: Caller): readonly string[] 
 }
 
 /** Null when the caller may go on. */
-export function denied(access: Access, caller: Caller, view: ClusterView | null): Reply | null {
+export function denied(
+  access: Access,
+  caller: Caller,
+  view: ClusterView | null,
+  role: Role = 'admin',
+): Reply | null {
   if (!addressesToCheck(caller).every((address) => isListed(access, address, view)))
     return { status: 403, body: 'Access is denied' };
   if (access.clientCertificates && !caller.certified)
     return { status: 403, body: 'client certificate required' };
-  const { credentials } = access;
-  if (credentials === null) return null;
-  const headers = { 'WWW-Authenticate': 'Basic realm="Patroni"' };
-  if (caller.authorization === undefined)
-    return { status: 401, body: 'no auth header received', headers };
-  const wanted = `${credentials.username}:${credentials.password}`;
-  const sent = credentialsOf(caller.authorization);
-  const given = sent === null ? '' : `${sent.username}:${sent.password}`;
-  return sameSecret(given, wanted) ? null : { status: 401, body: 'not authenticated', headers };
+  return lacksRole(access, role, caller.authorization);
 }
 
 /** The same without the members: an allowlist that names nobody else keeps nobody out then. */
 export function listedOnly(access: Access): Access {
   const allowlist = access.allowlist?.length ? access.allowlist : null;
   return { ...access, allowlist, includeMembers: false };
-}
-
-/** In a time that says nothing about where they differ. */
-function sameSecret(one: string, other: string): boolean {
-  const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
-  return timingSafeEqual(digest(one), digest(other));
 }
 
 function isListed(access: Access, address: string, view: ClusterView | null): boolean {

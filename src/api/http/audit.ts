@@ -2,26 +2,25 @@
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
-import type { Credentials } from '../../base/net/http.ts';
-import type { Reply } from '../operator.ts';
-import { callerOf, credentialsOf } from './access.ts';
+import type { Access, Reply } from '../operator.ts';
+import { callerOf } from './access.ts';
 import { networkOf, RateLimit } from './limits.ts';
+import { bearerOf, credentialsOf, type Login, loginOf } from './login.ts';
 
 const MAX_TEXT = 300;
 
 export class AuditLog {
   readonly #log: Log;
-  readonly #credentials: () => Credentials;
+  readonly #access: () => Access | undefined;
   readonly #refusalsOfClient: RateLimit;
   readonly #refusalsOfAll: RateLimit;
   readonly #repeats: RateLimit;
   /** Refusals that were not logged since the last line. */
   #omitted = 0;
 
-  /** @param credentials those of `restapi.authentication` */
-  constructor(clock: Pick<Clock, 'now'>, log: Log, credentials: () => Credentials) {
+  constructor(clock: Pick<Clock, 'now'>, log: Log, access: () => Access | undefined) {
     this.#log = log;
-    this.#credentials = credentials;
+    this.#access = access;
     this.#refusalsOfClient = new RateLimit(clock, { burst: 20, perSecond: 0.1 });
     this.#refusalsOfAll = new RateLimit(clock, { burst: 100, perSecond: 1 });
     this.#repeats = new RateLimit(clock, { burst: 1, perSecond: 1 / 60 });
@@ -30,10 +29,17 @@ export class AuditLog {
   /**
    * A request that reached its handler.
    * @param periodic daemons repeat it, so it is logged once a minute per address and status
+   * @param login as it was when the request arrived; its token may have been revoked since
    */
-  handled(request: IncomingMessage, answer: Reply, periodic = false): void {
+  handled(
+    request: IncomingMessage,
+    answer: Reply,
+    periodic = false,
+    login: Login | null = null,
+  ): void {
     if (periodic && !this.#repeats.admits(`${callerOf(request).address} ${answer.status}`)) return;
-    this.#write(request, answer, answer.status < 300 ? 'succeeded' : 'failed');
+    const outcome = answer.status < 300 ? 'succeeded' : 'failed';
+    this.#write(request, answer, answer.refused ? 'refused' : outcome, login);
   }
 
   /** A request that was turned away earlier. Anyone can cause these, so their rate is bounded. */
@@ -45,12 +51,17 @@ export class AuditLog {
     else this.#omitted += 1;
   }
 
-  #write(request: IncomingMessage, answer: Reply, outcome: string): void {
+  #write(
+    request: IncomingMessage,
+    answer: Reply,
+    outcome: string,
+    login: Login | null = null,
+  ): void {
     const { method, url = '' } = request;
     const { status } = answer;
     const { address, authorization, forwardedFor } = callerOf(request);
     const path = printable(url.split('?')[0] ?? '', '/');
-    const user = this.#userOf(authorization);
+    const user = login?.token === undefined ? this.#userOf(authorization) : login.user;
     const result = printable(resultOf(answer));
     const reason = answer.auditReason && printable(answer.auditReason);
     const omitted = this.#omitted;
@@ -79,15 +90,20 @@ export class AuditLog {
 
   /** A name other than the configured one is withheld: it may be a password typed in the wrong field. */
   #userOf(authorization: string | undefined): string | null {
+    const access = this.#access();
+    const login = access && loginOf(access, authorization);
+    if (login?.token !== undefined) return login.user;
     const given = credentialsOf(authorization)?.username;
-    if (given === undefined) return null;
-    const expected = this.#credentials()?.username ?? given;
+    if (given === undefined) return bearerOf(authorization) === undefined ? null : '(unknown)';
+    // An open API logs any name. Where tokens exist, the name may be one.
+    const expected = access?.credentials?.username ?? (access?.tokens ? null : given);
     return given === expected ? printable(given).replaceAll('"', "'") : '(unknown)';
   }
 }
 
 /** Of a JSON body only the error code is used, because `/config` returns the whole configuration. */
-function resultOf({ status, body }: Reply): string {
+function resultOf({ status, body, auditResult }: Reply): string {
+  if (auditResult !== undefined) return auditResult;
   if (typeof body === 'string') return body;
   return status >= 400 && typeof body.error === 'string' ? body.error : '';
 }

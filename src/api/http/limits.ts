@@ -42,6 +42,10 @@ export class RateLimit {
     return admitted;
   }
 
+  isExhausted(address: string): boolean {
+    return this.#left(address) < 1;
+  }
+
   /** Takes more for what the request turned out to be. */
   charge(address: string, cost: number): void {
     this.#keep(address, Math.max(0, this.#left(address) - cost));

@@ -39,6 +39,8 @@ import {
   RateLimit,
   Refusals,
 } from './limits.ts';
+import { loginOf } from './login.ts';
+import { readRefusal } from './read-access.ts';
 import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './tls.ts';
@@ -124,10 +126,8 @@ function buildApi(options: ApiOptions): FastifyInstance {
   const { status, headers, onError = () => undefined, tls = null } = options;
   const clock = options.operator?.clock ?? new RealClock();
   const refusals = new Refusals(clock, options.onRefusal ?? (() => undefined));
-  const audit = new AuditLog(
-    clock,
-    options.auditLog ?? (() => undefined),
-    () => options.operator?.access().credentials ?? null,
+  const audit = new AuditLog(clock, options.auditLog ?? (() => undefined), () =>
+    options.operator?.access(),
   );
   const gate: Gate = {
     rate: new RateLimit(clock, options.rate),
@@ -246,12 +246,31 @@ function addRoutes(
     const handling =
       route.kind === 'write'
         ? writeRoute(route, options, gate, notSupported)
-        : { method: SAFE_METHODS, handler: readHandler(route, options, queue) };
+        : {
+            method: SAFE_METHODS,
+            handler: guarded(route, options, gate, readHandler(route, options, queue)),
+          };
     if (handling === null) continue;
     app.route({ ...handling, url: route.path });
     if (route.subpaths) app.route({ ...handling, url: `${route.path}/*` });
   }
   app.route({ method: SAFE_METHODS, url: '*', handler: answering(options.status, healthCheck) });
+}
+
+function guarded(
+  route: ViewRoute | ReadRoute,
+  { operator, status }: ApiOptions,
+  gate: Gate,
+  handler: Handler,
+): Handler {
+  if (operator === undefined) return handler;
+  const instead =
+    route.kind === 'read' && route.healthCheckIfRefused ? answering(status, healthCheck) : null;
+  return (request, reply) => {
+    const refusal = readRefusal(operator.access(), route, request.raw, gate);
+    if (refusal === null) return handler(request, reply);
+    return instead ? instead(request, reply) : send(reply, refusal);
+  };
 }
 
 function readHandler(
@@ -290,8 +309,9 @@ function writeRoute(
       send(reply, refusal);
     },
     handler: async (request, reply) => {
-      const answer = await answerWrite(operator, route, request);
-      gate.audit.handled(request.raw, answer, route.periodic);
+      const login = loginOf(operator.access(), request.headers.authorization);
+      const answer = await answerWrite(operator, route, request, login);
+      gate.audit.handled(request.raw, answer, route.periodic, login);
       return send(reply, answer);
     },
   };

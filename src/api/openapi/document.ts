@@ -2,6 +2,8 @@
 import { z } from 'zod';
 import { TENURE_VERSION } from '../../base/version.ts';
 import { PROBLEMS, type ProblemName } from '../errors.ts';
+import type { Role } from '../http/login.ts';
+import { roleOf } from '../roles.ts';
 import type { Fields, LazySchema, ResponseDoc, Route } from '../route.ts';
 import { nodeStatus, problem } from './schemas.ts';
 
@@ -24,6 +26,14 @@ const PATH_PARAMETER = /:(\w+)/g;
 
 type StatusDoc = readonly [status: number | string, doc: ResponseDoc];
 
+const UNAUTHENTICATED: StatusDoc = [401, 'The password or token is missing or wrong.'];
+
+const READ_REFUSALS: readonly StatusDoc[] = [
+  UNAUTHENTICATED,
+  [403, 'The role is too low.'],
+  [429, ['This address has sent too many wrong passwords.', problem]],
+];
+
 export function openApiDocument(routes: readonly Route[]): Fields {
   const paths: Record<string, Fields> = {};
   for (const route of routes) {
@@ -37,7 +47,7 @@ export function openApiDocument(routes: readonly Route[]): Fields {
       title: 'Tenure REST API',
       version: TENURE_VERSION,
       description:
-        'Compatible with Patroni. Every GET route also answers HEAD and OPTIONS, without a body. Authentication applies only where it is configured.',
+        'Compatible with Patroni. Every GET route also answers HEAD and OPTIONS, without a body. Authentication applies only where it is configured. x-role is the least role that a request needs; reads for viewer need a login only with restapi.protect_reads.',
     },
     paths,
     components: {
@@ -46,6 +56,7 @@ export function openApiDocument(routes: readonly Route[]): Fields {
       ),
       securitySchemes: {
         basic: { type: 'http', scheme: 'basic', description: 'See restapi.authentication.' },
+        token: { type: 'http', scheme: 'bearer', description: 'See tenurectl token.' },
         certificate: { type: 'mutualTLS', description: 'See restapi.verify_client.' },
       },
     },
@@ -53,10 +64,12 @@ export function openApiDocument(routes: readonly Route[]): Fields {
 }
 
 function operation(method: string, route: Route): Fields {
+  const role = roleOf(route);
   const common = {
     operationId: method + (route.path === '/' ? '_root' : route.path.replaceAll(/\W+/g, '_')),
     summary: route.summary,
     tags: [route.kind === 'view' ? 'read' : route.kind],
+    'x-role': role,
   };
   const inPath = [...route.path.matchAll(PATH_PARAMETER)].map(([, name]) => ({
     name,
@@ -70,8 +83,8 @@ function operation(method: string, route: Route): Fields {
     return {
       ...common,
       parameters: [...inPath, ...(query ? parameters(query) : [])],
-      responses: responses(own),
-      security: [],
+      responses: responses(role === 'anyone' ? own : [...own, ...READ_REFUSALS]),
+      security: role === 'anyone' ? [] : [...logins(role), {}],
     };
   }
   const { schema } = route.handle;
@@ -82,17 +95,26 @@ function operation(method: string, route: Route): Fields {
     ...(content && { requestBody: { required: !route.optionalBody, content } }),
     responses: responses([
       ...own,
-      [401, 'The user name or password is missing or wrong.'],
+      UNAUTHENTICATED,
       [
         403,
-        'The address is not in the allowlist, a client certificate is required, or a page of another origin sent the request.',
+        'The role is too low, the address is not in the allowlist, a client certificate is required, or a page of another origin sent the request.',
       ],
       ...WRITE_PROBLEMS.map(
         (name): StatusDoc => [PROBLEMS[name].status, [PROBLEMS[name].message, problem]],
       ),
     ]),
-    security: [{ basic: [] }, { certificate: [] }, { basic: [], certificate: [] }, {}],
+    security: [
+      ...logins(role),
+      { certificate: [] },
+      ...logins(role).map((login) => ({ ...login, certificate: [] })),
+      {},
+    ],
   };
+}
+
+function logins(role: Role): Fields[] {
+  return role === 'member' ? [{ basic: [] }] : [{ basic: [] }, { token: [] }];
 }
 
 function parameters(query: z.ZodType): Fields[] {

@@ -20,6 +20,15 @@ const ConfigBody = z.custom<Fields>(isObject).meta({
 export const patchConfig = withSchema(ConfigBody, applyPatch);
 export const putConfig = withSchema(ConfigBody, replace);
 
+const SwapBody = z.object({
+  config: z.record(z.string(), z.unknown(), 'config must be an object'),
+  modRevision: z.int('modRevision must be the revision of the key, or 0 if it is absent'),
+});
+
+export const swapConfig = withSchema(SwapBody, (operator: Operator, { config, modRevision }) =>
+  replace(operator, config, modRevision),
+);
+
 async function applyPatch(operator: Operator, patch: Fields): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
@@ -37,12 +46,13 @@ function patched(before: Fields, patch: Fields): Fields {
   return { ...merge(before, patch), ...Object.fromEntries(added.map((key) => [key, patch[key]])) };
 }
 
-/** Replaces all of it. */
-async function replace(operator: Operator, values: Fields): Promise<Reply> {
+/** Replaces all of it. @param expected the revision that the caller has read */
+async function replace(operator: Operator, values: Fields, expected?: number): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
   const before = config.kind === 'valid' ? config.values : {};
   const modRevision = config.kind === 'absent' ? 0 : config.modRevision;
+  if (expected !== undefined && expected !== modRevision) return failed('config_changed');
   return write(operator, cluster, before, values, modRevision);
 }
 

@@ -7,9 +7,11 @@ import { type ProblemName, problem } from '../errors.ts';
 import { callerOf, denied, listedOnly } from '../http/access.ts';
 import type { AuditLog } from '../http/audit.ts';
 import { networkOf, type RateLimit, type Refusals, WRONG_PASSWORD_COST } from '../http/limits.ts';
+import { type Login, lacksRole } from '../http/login.ts';
 import { DASHBOARD_HEADER, isCrossOrigin } from '../http/origin.ts';
 import { jsonText } from '../json.ts';
 import type { Operator, Reply } from '../operator.ts';
+import { roleForBody, roleOf } from '../roles.ts';
 import type { Fields, WriteContext, WriteRoute } from '../route.ts';
 
 /** What a caller has to get past before it is looked at. */
@@ -20,6 +22,11 @@ export interface Gate {
   /** The configured extra response headers. */
   readonly headers: () => Readonly<Record<string, string>>;
 }
+
+export const TOO_MANY_REQUESTS: Reply = {
+  ...problemReply('too_many_requests'),
+  headers: { 'retry-after': '1' },
+};
 
 const CROSS_ORIGIN: Reply = {
   status: 403,
@@ -35,11 +42,16 @@ export function matchesLiterally({ path }: WriteRoute, url: string): boolean {
 /** To a caller that {@link refusalOf} has let in. @throws what no caller can do anything about */
 export async function answerWrite(
   operator: Operator,
-  { handle, optionalBody }: WriteRoute,
+  route: WriteRoute,
   request: FastifyRequest,
+  login: Login | null,
 ): Promise<Reply> {
+  const { handle, optionalBody } = route;
   const fields = handle.schema === undefined ? {} : fieldsOf(request, optionalBody === true);
   if (typeof fields === 'string') return problemReply(fields);
+  const caller = callerOf(request.raw);
+  const refusal = lacksRole(operator.access(), roleForBody(route, fields), caller.authorization);
+  if (refusal !== null) return { ...refusal, refused: true };
   // The caller is told how it ended: that may take longer than a socket may be idle.
   const { socket } = request.raw;
   socket.setTimeout(0);
@@ -48,8 +60,8 @@ export async function answerWrite(
   socket.once('close', abort);
   try {
     const params = request.params as WriteContext['params'];
-    const caller = callerOf(request.raw);
-    return await handle({ ...operator, caller, params, signal: disconnected.signal }, fields);
+    const { signal } = disconnected;
+    return await handle({ ...operator, caller, login, params, signal }, fields);
   } catch (error) {
     if (error instanceof Error && /^Store/.test(error.name)) return problemReply('no_store');
     throw error;
@@ -75,13 +87,13 @@ export function refusalOf(
   const account = route.listedOnly ? `${address} ${name}` : networkOf(address);
   if (!rate.admits(account)) {
     refusals.add(address, `${name} was refused: too many requests`);
-    return { ...problemReply('too_many_requests'), headers: { 'retry-after': '1' } };
+    return TOO_MANY_REQUESTS;
   }
   const access = route.listedOnly ? listedOnly(operator.access()) : operator.access();
   // Before the password, or a foreign page could make the browser prompt for it.
   const refusal = isCrossOrigin(request.headers, headers())
     ? CROSS_ORIGIN
-    : denied(access, caller, operator.snapshot().cluster);
+    : denied(access, caller, operator.snapshot().cluster, roleOf(route));
   if (refusal === null) return null;
   refusals.add(address, `${name} was refused: ${String(refusal.body)}`);
   if (refusal.status === 401 && authorization !== undefined)

@@ -7,7 +7,8 @@
 import type { IncomingMessage } from 'node:http';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
-import { credentialsOf, FORWARDED_FOR } from '../http/access.ts';
+import { FORWARDED_FOR } from '../http/access.ts';
+import { bearerOf, credentialsOf } from '../http/login.ts';
 import { type Reply, reply } from '../operator.ts';
 import type { Fields, Handler, Route, WriteContext } from '../route.ts';
 import { reinitialize, restart } from './restart.ts';
@@ -72,11 +73,15 @@ async function forward(
   // This daemon's client certificate must not admit a caller who has shown none.
   const { cert: _cert, key: _key, ...anonymous } = peerTls();
   const tls = caller.certified ? peerTls() : anonymous;
+  const token = bearerOf(caller.authorization);
   const sent = {
     method: 'POST',
     body: JSON.stringify(fields),
     credentials: credentialsOf(caller.authorization),
-    headers: { [FORWARDED_FOR]: caller.address },
+    headers: {
+      [FORWARDED_FOR]: caller.address,
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    },
   };
   try {
     const answer = await exchange({ url, tls, sent, signal }, ANSWER_MS, relayed);

@@ -76,7 +76,12 @@ export const restapiSchema = z
         description: 'Headers added to every HTTPS response. They override http_extra_headers.',
       }),
       authentication: basic().optional().meta({
-        description: 'HTTP Basic credentials required for write requests.',
+        description:
+          'HTTP Basic credentials required for write requests. They have the role admin.',
+      }),
+      protect_reads: boolean().default(false).meta({
+        description:
+          'Require the credentials or a token for every read except the health checks. Needs authentication. Default: off.',
       }),
       allowlist: allowlist().optional().meta({
         description:
@@ -112,6 +117,15 @@ export const ctlSchema = z
         description:
           'HTTP Basic credentials sent to other members. Default: restapi.authentication.',
       }),
+      token: secret()
+        .refine((token) => /^[\x21-\x7e]+$/.test(token), {
+          error: 'a token as tenurectl token create prints it',
+        })
+        .optional()
+        .meta({
+          description:
+            'API token that tenurectl sends instead of the Basic credentials. The daemon does not use it.',
+        }),
     },
     { error: 'a map' },
   )

@@ -14,7 +14,7 @@ import type { Facts, MemberFacts } from './facts.ts';
 const DIAGNOSTICS_MS = 7000;
 
 const REFUSALS: Readonly<Record<number, string>> = {
-  401: 'its REST API requires a valid password; set ctl.authentication for tenurectl',
+  401: 'its REST API requires a valid password; set ctl.authentication or ctl.token for tenurectl',
   403: 'its REST API denies access; run tenurectl from an address in restapi.allowlist, with ctl.certfile if client certificates are required',
   501: 'it runs Patroni or an older Tenure, which report no diagnostics',
 };
@@ -85,6 +85,7 @@ async function fetchDiagnostics(
   member: MemberAddress,
 ): Promise<Known<Diagnostics>> {
   const answer = await members.send(member, 'POST', 'api/db/diagnostics', DIAGNOSTICS_MS);
+  if (answer.status === 403 && answer.text.startsWith('token ')) return unknown(answer.text);
   if (answer.status !== 200)
     return unknown(REFUSALS[answer.status] ?? `its REST API answered with status ${answer.status}`);
   const { data } = diagnosticsSchema().safeParse(fieldsOf(answer.text));

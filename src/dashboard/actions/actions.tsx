@@ -13,6 +13,7 @@ export type Action =
 
 interface Props {
   readonly status: ClusterStatus;
+  readonly login: Credentials | null;
   readonly action: Action | null;
   readonly onClose: () => void;
 }
@@ -32,7 +33,7 @@ function dialogOf(action: Action, status: ClusterStatus, session: Session): VNod
 }
 
 /** The open dialog and the last outcome. The credentials exist only in this component's state. */
-export function Actions({ status, action, onClose }: Props): VNode {
+export function Actions({ status, login, action, onClose }: Props): VNode {
   const [credentials, setCredentials] = useState<Credentials | null>(null);
   const [outcome, report] = useState<Outcome | null>(null);
   useEffect(() => {
@@ -40,7 +41,7 @@ export function Actions({ status, action, onClose }: Props): VNode {
   }, [action]);
   return (
     <>
-      {action && dialogOf(action, status, { credentials, setCredentials, report, onClose })}
+      {action && dialogOf(action, status, { login, credentials, setCredentials, report, onClose })}
       <div class="outcome" role="status" aria-label="Outcome">
         {outcome && (
           <p class={`banner spread ${outcome.kind === 'done' ? 'good' : 'bad'}`}>

@@ -1,10 +1,13 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Change, type Credentials, type Outcome, send } from '../api.ts';
-import { enteredCredentials, LoginFields } from './login.tsx';
+import { enteredCredentials, LoginFields, WRONG_LOGIN } from './login.tsx';
 
 /** What outlives a dialog. */
 export interface Session {
+  /** The login for reads. Null if they need none. */
+  readonly login: Credentials | null;
+  /** What was entered for a change. It takes precedence over `login`. */
   readonly credentials: Credentials | null;
   readonly setCredentials: (credentials: Credentials | null) => void;
   readonly report: (outcome: Outcome) => void;
@@ -35,7 +38,8 @@ export function ActionDialog(props: Props): VNode {
   const submit = async (event: Event & { currentTarget: HTMLFormElement }): Promise<void> => {
     event.preventDefault();
     if (change === null || busy) return;
-    const credentials = enteredCredentials(event.currentTarget) ?? session.credentials;
+    const credentials =
+      enteredCredentials(event.currentTarget) ?? session.credentials ?? session.login;
     setBusy(true);
     setError(null);
     const { kind, text } = await send(change, credentials);
@@ -48,7 +52,8 @@ export function ActionDialog(props: Props): VNode {
     else if (kind === 'failed') setError(text);
     else {
       setNeedsLogin(true);
-      if (credentials !== null) setError('The user name or password is wrong.');
+      if (kind === 'forbidden') setError(text);
+      else if (credentials !== null) setError(WRONG_LOGIN);
     }
   };
 

@@ -55,7 +55,7 @@ export function SwitchoverDialog({
     const show = (plan: DryRun): void => {
       if (current) setAnswer({ request, plan });
     };
-    fetchPlan(request.candidate).then(show, show);
+    fetchPlan(request.candidate, session.login).then(show, show);
     return () => {
       current = false;
     };

@@ -18,12 +18,13 @@ const TONES: Readonly<Record<ClusterState, Tone>> = {
 interface Props {
   readonly status: ClusterStatus;
   readonly live: boolean;
+  readonly signedIn: boolean;
   readonly theme: Theme;
   readonly onTheme: (theme: Theme) => void;
   readonly onAction: (action: Action) => void;
 }
 
-export function Header({ status, live, theme, onTheme, onAction }: Props): VNode {
+export function Header({ status, live, signedIn, theme, onTheme, onAction }: Props): VNode {
   const state = live ? status.state : 'unknown';
   const otherTheme = theme === 'dark' ? 'light' : 'dark';
   const pauseKind = status.paused ? 'resume' : 'pause';
@@ -55,6 +56,12 @@ export function Header({ status, live, theme, onTheme, onAction }: Props): VNode
         <button type="button" onClick={() => onTheme(otherTheme)}>
           {label(otherTheme)} theme
         </button>
+        {/* Credentials exist only in the page's memory. */}
+        {signedIn && (
+          <button type="button" onClick={() => location.reload()}>
+            Log out
+          </button>
+        )}
       </div>
     </header>
   );

@@ -34,6 +34,8 @@ export interface Keys {
   readonly poolers: string;
   /** The current backup job and the last results. No HA rule reads it. */
   readonly backup: string;
+  /** The hashes of the API tokens. No HA rule reads it. */
+  readonly tokens: string;
   /** The name of the member that is bootstrapping while `initialize` is empty. */
   readonly bootstrap: string;
 }
@@ -63,6 +65,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     failovers: `${base}/tenure/failovers`,
     poolers: `${base}/tenure/poolers/`,
     backup: `${base}/tenure/backup`,
+    tokens: `${base}/tenure/tokens`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }

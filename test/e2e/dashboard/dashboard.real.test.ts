@@ -171,7 +171,7 @@ it('switches over by keyboard, after a dry run and with the right password only'
   await shows(dialog(), `${candidate.name}Would be promoted`);
   await activateByKeyboard(button('Switch over'));
   await logIn('wrong');
-  await shows(dialog(), 'The user name or password is wrong.');
+  await shows(dialog(), 'The user name or password is wrong');
   expect(await cluster.leader()).toBe(primary.name);
 
   await page.keyboard.press('Control+A');

@@ -1,0 +1,80 @@
+/** The role that each route requires. */
+import type { Role } from './http/login.ts';
+import type { Fields, Route } from './route.ts';
+
+export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
+  // The leader race reads /patroni, as do Patroni and older daemons. The health checks have the same body.
+  'GET /patroni': 'anyone',
+  'GET /liveness': 'anyone',
+  'GET /readiness': 'anyone',
+  // The dashboard's files hold no data, and show the login form.
+  'GET /ui': 'anyone',
+  'GET /ui/': 'anyone',
+  'GET /ui/app.js': 'anyone',
+  'GET /ui/app.css': 'anyone',
+  'GET /ui/icon.svg': 'anyone',
+
+  'GET /cluster': 'viewer',
+  'GET /history': 'viewer',
+  'GET /config': 'viewer',
+  'GET /failsafe': 'viewer',
+  'GET /metrics': 'viewer',
+  'GET /openapi.json': 'viewer',
+  'GET /api/db/status': 'viewer',
+  'GET /api/db/node': 'viewer',
+  'GET /api/db/keys': 'viewer',
+  'GET /api/db/health': 'viewer',
+  'GET /api/db/connections': 'viewer',
+  'GET /api/db/replication/lag': 'viewer',
+  'GET /api/db/failover/status': 'viewer',
+  'GET /api/db/switchover/plan': 'viewer',
+  'GET /failover/health': 'viewer',
+  'GET /failover/status': 'viewer',
+  'GET /failover/metrics': 'viewer',
+  'GET /failover/history': 'viewer',
+
+  'POST /switchover': 'operator',
+  'DELETE /switchover': 'operator',
+  'POST /restart': 'operator',
+  'DELETE /restart': 'operator',
+  'POST /api/db/members/:name/restart': 'operator',
+  'POST /reload': 'operator',
+  'POST /failover/check-health': 'operator',
+  // Only to pause and resume; see roleForBody.
+  'PATCH /config': 'operator',
+
+  // The configuration names commands that run as postgres.
+  'PUT /config': 'admin',
+  'PUT /api/db/keys/config': 'admin',
+  // These can discard committed transactions.
+  'POST /failover': 'admin',
+  'POST /failover/trigger': 'admin',
+  'POST /reinitialize': 'admin',
+  'POST /api/db/members/:name/reinitialize': 'admin',
+  // Shows pg_hba.conf and this member's own settings.
+  'POST /api/db/diagnostics': 'admin',
+  'GET /api/db/tokens': 'admin',
+  'POST /api/db/tokens': 'admin',
+  'DELETE /api/db/tokens/:name': 'admin',
+
+  // A member that agrees stays out of the leader race.
+  'POST /failsafe': 'member',
+};
+
+export function routeName(route: Route): string {
+  return `${route.kind === 'write' ? route.method : 'GET'} ${route.path}`;
+}
+
+/** A route that the table lacks is closed rather than open. */
+export function roleOf(route: Route): Role {
+  return route.kind === 'health' ? 'anyone' : (ROUTE_ROLES[routeName(route)] ?? 'admin');
+}
+
+/** The role once the body is known. Patroni's clients pause a cluster by patching its configuration. */
+export function roleForBody(route: Route, body: Fields): Role {
+  if (routeName(route) !== 'PATCH /config') return roleOf(route);
+  const onlyPauses = Object.entries(body).every(
+    ([key, value]) => key === 'pause' && (value === null || typeof value === 'boolean'),
+  );
+  return onlyPauses ? roleOf(route) : 'admin';
+}

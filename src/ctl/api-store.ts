@@ -1,0 +1,110 @@
+/** Stands in for etcd with the members' REST API, so that roles and the audit log apply. */
+import { messageOf } from '../base/errors.ts';
+import { type PublicKeys, publicKeysSchema } from '../protocol/public-keys.ts';
+import { keysOf } from '../store/codec/keys.ts';
+import { decodeView } from '../store/codec/view.ts';
+import { leaderFirst } from './member-selection.ts';
+import { ANSWER_MS, fieldsOf, stateOf } from './member-status.ts';
+import { refusalOf, sendToAny } from './refusals.ts';
+import { CtlError, type MemberApi, type Session } from './session.ts';
+
+type Store = Session['store'];
+type Reads = Pick<Store, 'read' | 'leaseRemaining' | 'failovers'>;
+
+/** Sessions that never contact etcd. Without `clusters`, the cluster is the one that `urls` serve. */
+export async function sessionsThroughApi(
+  shared: Pick<Session, 'clock' | 'members' | 'terminal'>,
+  urls: readonly string[],
+  clusters: readonly string[],
+): Promise<Session[]> {
+  const { members } = shared;
+  const scopes = clusters.length > 0 ? clusters : [await scopeOf(members, urls)];
+  return scopes.map((scope) => ({
+    ...shared,
+    scope,
+    localApiUrl: urls[0],
+    store: withWritesThroughApi(readsThroughApi(members, urls, scope), members),
+  }));
+}
+
+/** From `/patroni`, which answers without etcd too. */
+async function scopeOf(members: MemberApi, urls: readonly string[]): Promise<string> {
+  const failures: string[] = [];
+  for (const apiUrl of urls) {
+    const { host: name } = new URL(apiUrl);
+    const said = await stateOf({ members }, { name, apiUrl });
+    if (typeof said !== 'string' && said.patroni?.scope) return said.patroni.scope;
+    failures.push(`${name}: ${typeof said === 'string' ? said : 'it is not a Tenure daemon'}`);
+  }
+  throw new CtlError(`cannot read the cluster: ${failures.join('; ')}`);
+}
+
+/** Asks the first of `urls` that can answer. @throws CtlError none can, or the login is refused */
+async function fetchKeys(members: MemberApi, urls: readonly string[]): Promise<PublicKeys> {
+  const failures: string[] = [];
+  for (const apiUrl of urls) {
+    const { host: name } = new URL(apiUrl);
+    const answer = await members
+      .send({ name, apiUrl }, 'GET', 'api/db/keys', ANSWER_MS)
+      .catch(messageOf);
+    if (typeof answer === 'string') {
+      failures.push(`${name}: ${answer}`);
+      continue;
+    }
+    if (answer.status === 401) throw new CtlError(refusalOf(name, answer));
+    const body = fieldsOf<{ patroni: unknown }>(answer.text);
+    const { data } = publicKeysSchema().safeParse(body);
+    if (data !== undefined) return data;
+    failures.push(
+      body.patroni ? `${name} runs Patroni or an older Tenure` : refusalOf(name, answer),
+    );
+  }
+  throw new CtlError(`cannot read the cluster: ${failures.join('; ')}`);
+}
+
+function readsThroughApi(members: MemberApi, urls: readonly string[], scope: string): Reads {
+  const failovers: { value: string | null } = { value: null };
+  return {
+    failovers,
+    read: async () => {
+      const { namespace, scope: found, revision, kvs } = await fetchKeys(members, urls);
+      if (found !== scope)
+        throw new CtlError(`the REST API at -d belongs to cluster ${found}, not to ${scope}`);
+      const keys = keysOf(namespace, scope);
+      failovers.value = kvs.find(({ key }) => key === keys.failovers)?.value ?? null;
+      return decodeView(keys, revision, kvs);
+    },
+    leaseRemaining: () => needsEtcd('reading a lease'),
+  };
+}
+
+export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
+  return {
+    read: () => reads.read(),
+    leaseRemaining: (leaseId) => reads.leaseRemaining(leaseId),
+    ...(reads.failovers && { failovers: reads.failovers }),
+    writeFailover: () => needsEtcd('a request that no daemon takes'),
+    deleteFailover: () => needsEtcd('cancelling a request without a daemon'),
+    removeCluster: () => needsEtcd('removing a cluster'),
+    replaceConfig: async (config, modRevision) => {
+      const candidates = leaderFirst(await reads.read());
+      const body = { config, modRevision };
+      const { name, answer } = await sendToAny(
+        members,
+        candidates,
+        'PUT',
+        'api/db/keys/config',
+        body,
+      );
+      if (answer.status !== 200 && answer.status !== 409)
+        throw new CtlError(refusalOf(name, answer));
+      return answer.status === 200;
+    },
+  };
+}
+
+function needsEtcd(what: string): Promise<never> {
+  return Promise.reject(
+    new CtlError(`${what} needs direct access to etcd; run tenurectl on a member, without a token`),
+  );
+}

@@ -1,0 +1,45 @@
+/** Sends a request that any member can serve, and explains a refusal. */
+import { messageOf } from '../base/errors.ts';
+import { fieldsOf, type MemberAddress } from './member-status.ts';
+import { type Answer, CtlError, type MemberApi } from './session.ts';
+
+/** A member asks etcd for up to its retry_timeout before it answers. */
+const ANSWER_MS = 15_000;
+
+export function refusalOf(member: string, { status, text }: Answer): string {
+  const { message = text } = fieldsOf<{ message: string }>(text);
+  const hint = status === 401 ? '; set TENURE_CTL_TOKEN, ctl.token or ctl.authentication' : '';
+  return `${member} answered ${status}: ${message}${hint}`;
+}
+
+/**
+ * Skips members that are down, lack the route or cannot reach etcd. The request must be safe to repeat.
+ * @throws CtlError no member is left
+ */
+export async function sendToAny(
+  members: MemberApi,
+  candidates: readonly MemberAddress[],
+  method: Parameters<MemberApi['send']>[1],
+  path: string,
+  body?: Readonly<Record<string, unknown>>,
+): Promise<{ readonly name: string; readonly answer: Answer }> {
+  const failures: string[] = [];
+  for (const member of candidates) {
+    const { name } = member;
+    const answer = await members.send(member, method, path, ANSWER_MS, body).catch(messageOf);
+    if (typeof answer === 'string') failures.push(`${name}: ${answer}`);
+    else if (lacksRoute(answer)) failures.push(`${name} runs Patroni or an older Tenure`);
+    else if (answer.status === 503) failures.push(refusalOf(name, answer));
+    else return { name, answer };
+  }
+  throw new CtlError(
+    failures.length === 0
+      ? 'the cluster has no running member'
+      : `no member completed the request: ${failures.join('; ')}`,
+  );
+}
+
+/** Patroni and older daemons answer an unknown write with 501, and an unknown read with a health check. */
+export function lacksRoute({ status, text }: Answer): boolean {
+  return status === 501 || 'patroni' in fieldsOf(text);
+}

@@ -1,0 +1,133 @@
+/** `token create`, `list` and `revoke`. They use the REST API, so that they are authenticated and audited. */
+import { messageOf } from '../../base/errors.ts';
+import {
+  newTokenSchema,
+  TOKEN_NAME,
+  TOKEN_NAME_RULE,
+  tokenListSchema,
+} from '../../protocol/tokens.ts';
+import { type Format, printRows } from '../formats.ts';
+import { listMembers } from '../member-list.ts';
+import { ANSWER_MS, clusterStatusOf, fieldsOf, type MemberAddress } from '../member-status.ts';
+import { lacksRoute, refusalOf, sendToAny } from '../refusals.ts';
+import { CtlError, type Session } from '../session.ts';
+
+const PATH = 'api/db/tokens';
+/** How long a member may take to see a change in etcd. */
+const APPLY_MS = 5000;
+const POLL_MS = 100;
+
+/** Only the token goes to standard output, so that a script can capture it. */
+export async function create(session: Session, name: string, role: string): Promise<void> {
+  const { terminal } = session;
+  checkName(name);
+  const members = await leaderFirst(session);
+  const sent = await sendToAny(session.members, members, 'POST', PATH, { name, role });
+  const { data } = newTokenSchema().safeParse(fieldsOf(sent.answer.text));
+  if (data === undefined) throw new CtlError(refusalOf(sent.name, sent.answer));
+  terminal.say(data.token);
+  for (const { member, state, why } of await statesOn(session, members, name, 'accepts')) {
+    if (state === 'rejects')
+      terminal.warn(`Warning: ${member} has not read the token from etcd yet`);
+    else if (state !== 'accepts')
+      terminal.warn(`Warning: ${member} may not accept the token: ${why}`);
+  }
+  terminal.warn(`Created token "${name}" with the role ${role}. It cannot be shown again.`);
+}
+
+export async function list(session: Session, format: Format): Promise<void> {
+  const { name, answer } = await sendToAny(
+    session.members,
+    await leaderFirst(session),
+    'GET',
+    PATH,
+  );
+  const { data } = tokenListSchema().safeParse(fieldsOf(answer.text));
+  if (data === undefined) throw new CtlError(refusalOf(name, answer));
+  printRows(
+    session.terminal,
+    format,
+    ['Name', 'Role', 'Created', 'Created by'].map((title) => ({ title })),
+    data.tokens.map((token) => [token.name, token.role, token.createdAt, token.createdBy]),
+  );
+}
+
+/** Checks the members even if etcd no longer has the token, so that a second run verifies the first. */
+export async function revoke(session: Session, name: string): Promise<void> {
+  const { terminal } = session;
+  checkName(name);
+  const listed = await leaderFirst(session);
+  // A member that is cut off from etcd has no member key, and is the very one that keeps the token.
+  const statuses = await Promise.all(listed.map((member) => clusterStatusOf(session, member)));
+  const known = [...statuses.flatMap((status) => status?.members ?? []), ...listed];
+  const members = [...new Map(known.map((member) => [member.name, member])).values()];
+  const { name: asked, answer } = await sendToAny(
+    session.members,
+    listed,
+    'DELETE',
+    `${PATH}/${name}`,
+  );
+  if (answer.status !== 200 && answer.status !== 404) throw new CtlError(refusalOf(asked, answer));
+  const { own = false } = fieldsOf<{ own: boolean }>(answer.text);
+  const states = await statesOn(session, members, name, 'rejects', own);
+  for (const { member, state, why } of states)
+    if (state === 'unknown')
+      terminal.warn(`Warning: ${member} may accept the token until it next reads etcd: ${why}`);
+  const stale = states.filter(({ state }) => state === 'accepts').map(({ member }) => member);
+  if (stale.length > 0)
+    throw new CtlError(
+      `token "${name}" is removed from etcd, but is still accepted by ${stale.join(', ')}; restore the connection to etcd or stop the daemon there`,
+    );
+  if (answer.status === 404) throw new CtlError(`there is no token named "${name}"`);
+  terminal.say(`Revoked token "${name}"`);
+}
+
+function checkName(name: string): void {
+  // A secret given in place of the name must not reach a URL, and through it the audit log.
+  if (/^tenure_[\w-]{43}$/.test(name))
+    throw new CtlError('give the name of the token, not the token; see tenurectl token list');
+  if (!TOKEN_NAME.test(name)) throw new CtlError(TOKEN_NAME_RULE);
+}
+
+async function leaderFirst(session: Session): Promise<readonly MemberAddress[]> {
+  const { members, leader, caveat } = await listMembers(session);
+  if (caveat !== null) session.terminal.warn(`Warning: ${caveat}`);
+  const rank = ({ name }: MemberAddress): number => Number(name !== leader?.name);
+  return members.toSorted((one, other) => rank(one) - rank(other));
+}
+
+interface MemberState {
+  readonly member: string;
+  readonly state: 'accepts' | 'rejects' | 'unsupported' | 'unknown';
+  readonly why?: string;
+}
+
+/**
+ * Waits until each member has the `wanted` state, or cannot tell.
+ * @param own tenurectl logs in with this very token, so a refusal shows that it is revoked
+ */
+function statesOn(
+  { members: api, clock }: Session,
+  members: readonly MemberAddress[],
+  token: string,
+  wanted: 'accepts' | 'rejects',
+  own = false,
+): Promise<MemberState[]> {
+  const deadline = clock.now() + APPLY_MS;
+  const ask = async (address: MemberAddress): Promise<MemberState> => {
+    const member = address.name;
+    for (;;) {
+      const answer = await api.send(address, 'GET', PATH, ANSWER_MS).catch(messageOf);
+      if (typeof answer === 'string') return { member, state: 'unknown', why: answer };
+      if (own && answer.status === 401) return { member, state: 'rejects' };
+      if (lacksRoute(answer))
+        return { member, state: 'unsupported', why: 'it runs Patroni or an older Tenure' };
+      const { data } = tokenListSchema().safeParse(fieldsOf(answer.text));
+      if (data === undefined) return { member, state: 'unknown', why: refusalOf('it', answer) };
+      const state = data.tokens.some(({ name }) => name === token) ? 'accepts' : 'rejects';
+      if (state === wanted || clock.now() >= deadline) return { member, state };
+      await clock.wait(POLL_MS);
+    }
+  };
+  return Promise.all(members.map(ask));
+}

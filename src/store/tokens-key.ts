@@ -1,0 +1,54 @@
+/**
+ * `tenure/tokens`, the hashes of the API tokens. Its value comes from the HA loop's own reads and
+ * stays out of the ClusterView, so it costs no request and cannot influence a decision.
+ */
+import type { Calls } from './calls.ts';
+import type { KeyValue } from './keyvalue.ts';
+import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
+
+export class TokensKey {
+  /** Receives the value from each read of the cluster, or null if the key is absent. Must not throw. */
+  onValue: (value: string | null) => void = () => undefined;
+  readonly #calls: Calls;
+  #begun = 0;
+  #reported = 0;
+
+  constructor(calls: Calls) {
+    this.#calls = calls;
+  }
+
+  /** Returns a callback for the result of a read. A slow read must not bring a revoked token back. */
+  beginRead(): (kvs: readonly KeyValue[]) => void {
+    const turn = ++this.#begun;
+    return (kvs) => {
+      if (turn < this.#reported) return;
+      this.#reported = turn;
+      this.onValue(kvs.find(({ key }) => key === this.#calls.keys.tokens)?.value ?? null);
+    };
+  }
+
+  async read(): Promise<KeyValue | null> {
+    const { reads } = await this.#calls.get([this.#calls.keys.tokens], this.#calls.budget());
+    return reads[0] ?? null;
+  }
+
+  /** Writes the key if it still has `modRevision` (0 for an absent key). */
+  async replace(value: string, modRevision: number): Promise<boolean> {
+    const key = this.#calls.keys.tokens;
+    const budget = this.#calls.budget();
+    const written = await repeatIfOutcomeUnknown(budget, async (repeated) => {
+      const [compare, put] = [
+        { key, modRevision },
+        { put: key, value },
+      ];
+      const answer = await this.#calls.transact([compare], [put], [{ get: key }], budget);
+      return answer.succeeded || (repeated && answer.reads[0]?.value === value);
+    });
+    if (written) {
+      // The change applies on this member before its caller gets the answer.
+      this.#reported = ++this.#begun;
+      this.onValue(value);
+    }
+    return written;
+  }
+}
