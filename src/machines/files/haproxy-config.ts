@@ -29,9 +29,12 @@ export function haproxyConfig(machine: Machine, sample: string): string {
   const anywhere = local === address ? address : address.includes(':') ? '::' : '*';
   const tls = `check-ssl verify required ca-file ${layout.caCert}`;
   const options = {
-    leader: `    default-server ${tls}\n`,
+    leader: `    # A check's TLS handshake must end within both of these, even on a busy primary. A failover does not
+    # wait for them, because the new primary answers its pending check at once.
+    timeout connect 1s
+    default-server ${tls} inter 1s\n`,
     primary: '',
-    replicas: `    # Each check is a TLS handshake, so these are less frequent than those of "leader".
+    replicas: `    # Each check is a TLS handshake, so these are less frequent than the defaults.
     timeout connect 1s
     default-server ${tls} inter 1s downinter 500ms\n`,
   };
