@@ -3,6 +3,7 @@ import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { generateToken } from '../../../src/api/http/tokens.ts';
 import { Authority } from '../../support/lab/certificates.ts';
 import { ask as askOverTls } from '../../support/lab/rest.ts';
 import { type Ask, basic, listen, Scene, said } from '../operating.ts';
@@ -47,6 +48,15 @@ test("needs the member's password, even if this node has none", async () => {
   expect([status, headers.get('www-authenticate')]).toEqual([401, null]);
   expect((await ask('POST', PATH, {}, basic('admin:a'))).status).toBe(401);
   expect((await ask('POST', PATH, {}, basic('admin:a:b'))).status).toBe(200);
+});
+
+test("passes the caller's token on, and the member checks its role", async () => {
+  const { secret, sha256 } = generateToken();
+  const token = { name: 'ci', role: 'operator', createdAt: '', createdBy: '', sha256 } as const;
+  target.access = { ...target.access, tokens: [token] };
+  const headers = { authorization: `Bearer ${secret}` };
+  expect(said(await ask('POST', PATH, {}, headers))).toEqual([200, 'done by n2']);
+  expect((await ask('POST', '/api/db/members/n2/reinitialize', {}, headers)).status).toBe(403);
 });
 
 test("applies the member's allowlist to the caller's address", async () => {
