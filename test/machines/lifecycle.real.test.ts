@@ -6,7 +6,6 @@ import {
   connect,
   guarantee,
   Lab,
-  processesIn,
   SteadyWriter,
   waitFor,
 } from '../support/lab/index.ts';
@@ -104,21 +103,15 @@ describe('a cluster that init and join set up', () => {
     await writer?.stop();
     const client = await connect(db4.login(PORTS.primary));
     const missing = await writer?.missing(client).finally(() => client.end());
-    guarantee('lost commit', () => expect(missing).toEqual([]));
+    await guarantee('lost commit', () => expect(missing).toEqual([]));
   });
 
-  it('stops a living machine that is removed, and keeps its data', async () => {
-    succeeded(await db2.run('member', 'remove', 'db4', '--force'));
-    const { root, databases, caKey } = db4.layout;
-    await waitFor('its services to stop', 30_000, () =>
-      processesIn(root).every(({ pid }) =>
-        /guard/.test(readFileSync(`/proc/${pid}/cmdline`, 'utf8')),
-      ),
-    );
-    expect([existsSync(join(databases, 'shop/PG_VERSION')), existsSync(caKey)]).toEqual([
-      true,
-      false,
-    ]);
-    expect(await db2.values(SLOTS)).toEqual(['db3']);
+  it('stops a removed machine that returns, and keeps its data', async () => {
+    await db1.powerOn();
+    const { databases, caKey, removed } = db1.layout;
+    await waitFor('db1 to learn of its removal', 60_000, () => existsSync(removed));
+    await db1.stopped();
+    expect(existsSync(join(databases, 'shop/PG_VERSION'))).toBe(true);
+    expect(existsSync(caKey)).toBe(false);
   });
 });

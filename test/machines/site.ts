@@ -5,7 +5,7 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
-import { CHECKOUT, killAllIn, type Lab, query } from '../support/lab/index.ts';
+import { CHECKOUT, killAllIn, type Lab, type LabProcess, query, waitFor } from '../support/lab/index.ts';
 import type { ConnectOptions } from '../support/lab/postgres.ts';
 
 /** Keeps every port below those that the lab hands out, and away from the usual ones. */
@@ -29,7 +29,9 @@ export class TestMachine {
   readonly address: string;
   readonly layout: Layout;
   readonly #lab: Lab;
-  #on = true;
+  #commands: readonly string[][] = [];
+  #services: LabProcess[] = [];
+  #on = false;
   #runs = 0;
 
   constructor(lab: Lab, name: string, address: string) {
@@ -60,7 +62,8 @@ export class TestMachine {
   /** Runs `init` or `join`, starts the commands that it prints, and runs it again. @returns the second output */
   async setUp(...args: readonly string[]): Promise<string> {
     const printed = succeeded(await this.run(...args, ...this.identity));
-    for (const [line] of printed.matchAll(/(?<=^ {2})\/.*/gm)) await this.start(line.split(' '));
+    this.#commands = (printed.match(/(?<=^ {2})\/.*/gm) ?? []).map((line) => line.split(' '));
+    await this.powerOn();
     return succeeded(await this.run(...args, ...this.identity));
   }
 
@@ -89,19 +92,33 @@ export class TestMachine {
     return (await query(this.login(port), sql)).flatMap(Object.values);
   }
 
+  async powerOn(): Promise<void> {
+    this.#on = true;
+    for (const command of this.#commands) await this.#start(command);
+  }
+
+  async stopped(): Promise<void> {
+    await waitFor(`the services of ${this.name} to stop`, 60_000, (seen) => {
+      this.#services = this.#services.filter((one) => one.isAlive());
+      seen(this.#services.map(({ name }) => name).join());
+      return this.#services.length === 0;
+    });
+  }
+
   async powerOff(): Promise<void> {
     this.#on = false;
     await killAllIn(this.layout.root);
   }
 
   /** Restarts etcd when it exits, as its unit does. */
-  async start(command: readonly string[]): Promise<void> {
+  async #start(command: readonly string[]): Promise<void> {
     const name = command[0]?.split('/').at(-1) ?? '';
     const running = await this.#lab.spawn(command, { name, cwd: this.layout.root });
+    this.#services.push(running);
     void running.exited
       .then(async () => {
         if (name === 'tenure-etcd' && this.#on && !existsSync(this.layout.removed))
-          await this.start(command);
+          await this.#start(command);
       })
       // The lab refuses to start anything while it closes.
       .catch(() => undefined);

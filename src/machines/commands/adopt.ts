@@ -65,8 +65,17 @@ export async function inspectServer(
     problems: [
       ...(standby ? ['the server is a standby; adopt its primary'] : []),
       ...(managed ? [`Patroni or Tenure already manages ${server.dataDir}`] : []),
+      ...trustProblems(server.hba),
     ],
   };
+}
+
+/** HAProxy's clients reach PostgreSQL from a machine's address, and would pass a rule that trusts that address. */
+export function trustProblems(hba: readonly string[]): string[] {
+  const trusting = /^host\w* \S+ \S+ (?!127\.|::1[/ ]|localhost )\S+ (\S+ )?trust$/;
+  return hba
+    .filter((rule) => trusting.test(rule))
+    .map((rule) => `the pg_hba.conf rule "${rule}" could admit any client of HAProxy; change it`);
 }
 
 async function binDirOf({ version }: Inventory): Promise<string | null> {

@@ -1,0 +1,122 @@
+import { describe, expect, it } from 'vitest';
+import { trustProblems } from '../../src/machines/commands/adopt.ts';
+import { clockProblems } from '../../src/machines/commands/join.ts';
+import { type EtcdState, nextEtcdChange, type Peer } from '../../src/machines/etcd-plan.ts';
+import { memorySettings } from '../../src/machines/files/tenure-config.ts';
+import { type Removal, removalProblems } from '../../src/machines/removal-plan.ts';
+
+/** `a b? c!`: a is a voter, b a learner, and c does not answer. */
+function peers(text: string): Peer[] {
+  return text.split(' ').map((word) => ({
+    id: word.charAt(0),
+    address: word.charAt(0),
+    learner: word.includes('?'),
+    healthy: !word.includes('!'),
+  }));
+}
+
+/** The first member leads. The machine w is a witness, and one with `!` is not ready. */
+function planned(members: string, machines: string, more: Partial<EtcdState> = {}): string | null {
+  const change = nextEtcdChange({
+    members: peers(members),
+    leaderId: members.charAt(0),
+    machines: peers(machines).map(({ address, healthy }) => ({
+      address,
+      witness: address === 'w',
+      ready: healthy,
+    })),
+    removed: [],
+    primary: null,
+    ...more,
+  });
+  return change && `${change.action} ${change.address}${change.afterMs ? ' later' : ''}`;
+}
+
+describe("etcd's next change", () => {
+  it.each<[string, string, Partial<EtcdState>, string | null]>([
+    ['a', 'a', {}, null],
+    ['a', 'a b', {}, 'add b'],
+    ['a', 'a b!', {}, null],
+    ['a b?', 'a b', {}, null],
+    ['a b?', 'a b c!', {}, null],
+    ['a b?!', 'a b c', {}, null],
+    ['a b?', 'a b c', {}, 'promote b'],
+    ['a b', 'a b c', {}, 'add c'],
+    ['a b c?', 'a b c', {}, 'promote c'],
+    ['a b c?!', 'a b c', {}, 'abandon c later'],
+    ['a b c', 'a b c d', {}, null],
+    ['a b c!', 'a b c d', {}, null],
+    ['a b', 'a b', {}, 'remove b later'],
+    ['a w', 'a w', {}, 'lead w later'],
+    ['w a', 'a w', {}, 'remove a later'],
+    ['a x', 'a', {}, null],
+    ['a b c!', 'a b', { removed: ['c'] }, 'remove c'],
+    ['a b c', 'a b', { removed: ['c'] }, 'remove c later'],
+    ['a b c', 'b c', { removed: ['a'] }, 'lead b'],
+    ['a b?', 'b', { removed: ['a'] }, 'promote b'],
+    ['a b?!', 'b', { removed: ['a'] }, null],
+    ['a b c', 'a b c', { primary: 'a' }, 'lead b later'],
+    ['a b! c', 'a b c', { primary: 'a' }, 'lead c later'],
+    ['a b w', 'a b w', { primary: 'a' }, 'lead w later'],
+    ['a b c', 'a b c', { primary: 'b' }, null],
+    ['a b', 'a b', { leaderId: null }, null],
+  ])('with the members %s on the machines %s and %j is %s', (members, machines, more, change) => {
+    expect(planned(members, machines, more)).toBe(change);
+  });
+});
+
+describe('removing c', () => {
+  const usual: Removal = {
+    name: 'c',
+    address: 'c',
+    witness: false,
+    leader: 'a',
+    primaryRuns: true,
+    standbys: ['b', 'c'],
+    paused: false,
+    requiredStandbys: 0,
+    etcd: peers('a b c'),
+  };
+  it.each<[Partial<Removal>, string | null]>([
+    [{}, null],
+    [{ etcd: peers('a b c!'), standbys: ['b'] }, null],
+    [{ etcd: peers('c a?') }, null],
+    [{ etcd: peers('a c?!') }, null],
+    [{ etcd: [] }, null],
+    [{ standbys: ['c'] }, null],
+    [{ witness: true, leader: null }, null],
+    [{ etcd: peers('a b! c') }, 'lose its quorum'],
+    [{ etcd: peers('c a?!') }, 'lose its quorum'],
+    [{ etcd: peers('c') }, 'the only member of etcd'],
+    [{ leader: 'c', standbys: ['b'] }, 'tenurectl switchover'],
+    [{ leader: 'c', standbys: [] }, 'has the only current copy'],
+    [{ leader: null }, 'may have the only current copy'],
+    [{ primaryRuns: false }, 'may have the only current copy'],
+    [{ standbys: ['c'], requiredStandbys: 1 }, 'synchronous_mode_strict'],
+    [{ paused: true }, 'tenurectl resume'],
+  ])('with %j gives %s', (change, problem) => {
+    const expected = problem === null ? [] : [expect.stringContaining(problem)];
+    expect(removalProblems({ ...usual, ...change })).toEqual(expected);
+  });
+});
+
+it('sizes memory to the machine', () => {
+  expect(memorySettings(64 * 2 ** 30)).toEqual({
+    shared_buffers: '16384MB',
+    effective_cache_size: '49152MB',
+    maintenance_work_mem: '2048MB',
+    work_mem: '81MB',
+  });
+});
+
+it('tells a wrong clock from a slow answer', () => {
+  expect(clockProblems(108_000, 100_000, 110_000)).toEqual([]);
+  expect(clockProblems(40_000, 100_000, 100_100)).toEqual([expect.stringContaining('60 s ahead')]);
+  expect(clockProblems(160_100, 100_000, 100_100)).toEqual([expect.stringContaining('60 s behind')]);
+});
+
+it('adopts no server that trusts a network', () => {
+  const safe = ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host all all all md5'];
+  const open = ['host all all 10.0.0.0/8 trust', 'hostssl all all 10.0.0.0 255.0.0.0 trust'];
+  expect(trustProblems([...safe, ...open])).toEqual(open.map((one) => expect.stringContaining(one)));
+});
