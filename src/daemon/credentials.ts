@@ -14,6 +14,7 @@ import {
   type TlsInForce,
 } from '../config/index.ts';
 import { watchCertificateExpiry } from './cert-expiry.ts';
+import { EtcdUrls } from './etcd-urls.ts';
 import { type Access, accessOf, memberFiles } from './member-access.ts';
 import { RenewedFiles } from './renewed-files.ts';
 
@@ -28,11 +29,10 @@ export interface CredentialsOptions {
   /** The current local configuration. */
   readonly local: () => Config;
   readonly renewRest: (rest: NonNullable<TlsInForce['rest']>) => void;
-  /**
-   * Rejects and keeps the previous credentials if etcd refuses the new ones. Resolves with false if the previous
-   * endpoints stay in use.
-   */
-  readonly renewStore: (store: TlsInForce['store']) => Promise<boolean>;
+  /** Rejects and keeps the previous credentials if etcd refuses the new ones. */
+  readonly renewStore: (store: TlsInForce['store']) => Promise<void>;
+  /** Resolves with false if the previous endpoints stay in use. */
+  readonly useStoreUrls: (urls: readonly string[]) => Promise<boolean>;
   /** Rejects and keeps the previous credentials if PostgreSQL refuses the new ones. */
   readonly renewUsers: (users: Users) => Promise<void>;
 }
@@ -41,6 +41,7 @@ export class Credentials {
   readonly #options: CredentialsOptions;
   readonly #storeFiles: RenewedFiles;
   readonly #memberFiles: RenewedFiles;
+  readonly #storeUrls: EtcdUrls;
   #tls: TlsInForce;
   #access: Access;
 
@@ -50,6 +51,15 @@ export class Credentials {
     this.#options = options;
     this.#tls = readTls(local());
     this.#access = accessOf(local(), this.#tls);
+    this.#storeUrls = new EtcdUrls(this.#tls.store.urls, {
+      clock,
+      log: options.log,
+      use: async (urls) => {
+        const used = await options.useStoreUrls(urls);
+        if (used) this.#tls = { ...this.#tls, store: { ...this.#tls.store, urls } };
+        return used;
+      },
+    });
     this.#storeFiles = new RenewedFiles({
       clock,
       files: () => {
@@ -102,6 +112,7 @@ export class Credentials {
   async reload(tls: TlsInForce, users: Users): Promise<void> {
     this.#renewRest(tls);
     await this.#renewStore(tls);
+    this.#storeUrls.want(tls.store.urls);
     await this.#options
       .renewUsers(users)
       .catch((error: unknown) => this.#logRejected('postgresql.authentication.superuser', error));
@@ -148,28 +159,18 @@ export class Credentials {
     if (!same) this.#renewRest(tls);
   }
 
-  /** Replaces the endpoints, the certificates and the password for etcd. Never rejects. */
+  /** Replaces the certificates and the password for etcd. Never rejects. */
   async #renewStore({ store }: TlsInForce): Promise<void> {
     const identity = ({ tls, username, password }: TlsInForce['store']) => [
       tls,
       username,
       password,
     ];
-    const { log } = this.#options;
-    const before = this.#tls.store;
-    const sameLogin = isDeepStrictEqual(identity(store), identity(before));
-    const sameUrls = isDeepStrictEqual(store.urls, before.urls);
-    if (sameLogin && sameUrls) return;
+    if (isDeepStrictEqual(identity(store), identity(this.#tls.store))) return;
     try {
-      const moved = await this.#options.renewStore(store);
-      this.#tls = { ...this.#tls, store: moved ? store : { ...store, urls: before.urls } };
-      if (!sameLogin) log('info', 'reloaded the certificates and password for etcd');
-      if (moved && !sameUrls) log('info', `the etcd endpoints are now ${store.urls.join(', ')}`);
-      if (!moved)
-        log(
-          'warning',
-          'restart the daemon to apply: etcd3.hosts; none of them answers as a member of the etcd cluster in use',
-        );
+      await this.#options.renewStore(store);
+      this.#tls = { ...this.#tls, store: { ...store, urls: this.#tls.store.urls } };
+      this.#options.log('info', 'reloaded the certificates and password for etcd');
     } catch (error) {
       this.#logRejected('etcd3', error);
     }

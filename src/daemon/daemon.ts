@@ -103,6 +103,7 @@ export class Daemon {
       local: () => this.#local,
       renewRest: (rest) => this.#api?.renew(rest),
       renewStore: (store) => this.#etcd.renew(store),
+      useStoreUrls: (urls) => this.#etcd.useUrls(urls),
       renewUsers: (users) => this.#postgres.changeUsers(users),
     });
     this.#log = log;

@@ -139,15 +139,14 @@ export class EtcdKeyValueStore implements KeyValueStore {
     return new EtcdWatch(this.#endpoints, this.#clock, range, onChange, onGap);
   }
 
-  /**
-   * See {@link Endpoints.useUrls} and {@link Endpoints.renew}.
-   * @returns whether `options.urls` are in use
-   * @throws StoreRefused
-   */
-  async renew(options: EtcdOptions): Promise<boolean> {
-    const moved = await this.#endpoints.useUrls(options.urls);
+  /** See {@link Endpoints.renew}. @throws StoreRefused */
+  async renew(options: EtcdOptions): Promise<void> {
     await this.#endpoints.renew(options);
-    return moved;
+  }
+
+  /** See {@link Endpoints.useUrls}. */
+  useUrls(urls: readonly string[]): Promise<boolean> {
+    return this.#endpoints.useUrls(urls);
   }
 
   close(): void {

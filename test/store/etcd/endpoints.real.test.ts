@@ -398,3 +398,13 @@ describe('one member', () => {
     await wrong.range('/', CALL);
   });
 });
+
+test('new URLs are used only if they lead to the same etcd cluster', async () => {
+  const [ours, other] = await Promise.all([Etcd.start(lab), Etcd.start(lab)]);
+  await ours.put('/which', 'ours');
+  const store = connect({ urls: ours.urls });
+  await store.range('/which', CALL);
+  expect(await store.useUrls(other.urls)).toBe(false);
+  expect(await store.useUrls(ours.urls.map((url) => `${url}/`))).toBe(true);
+  expect((await store.range('/which', CALL)).kvs).toMatchObject([{ value: 'ours' }]);
+});
