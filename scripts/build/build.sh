@@ -21,7 +21,8 @@ node_modules/.bin/node scripts/build/client.mjs "$folder/client"
 # etcd3 looks for it beside the folder of its sources, which is lib now.
 mkdir "$folder/proto"
 cp node_modules/etcd3/proto/*.proto "$folder/proto/"
-BUILDING_TENURE=$folder bin/tenure --validate-config config.example.yaml > /dev/null
+# The sample's passwords cause a warning, which is shown only with an error.
+said=$(BUILDING_TENURE=$folder bin/tenure --validate-config config.example.yaml 2>&1) || { echo "$said" >&2; exit 1; }
 # It gets as far as having everything loaded that talks to etcd.
 BUILDING_TENURE=$folder bin/tenurectl -d 127.0.0.1 dsn any --role any --member any 2> /dev/null || true
 # Builds of long ago, but for those that programs start from until the next line. Others may remove the same.

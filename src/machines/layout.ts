@@ -52,6 +52,7 @@ export const DEFAULT_PORTS = {
   agent: 7001,
   rest: 8008,
   machine: 8009,
+  backup: 8432,
   etcdClient: 2379,
   etcdPeer: 2380,
 } as const;

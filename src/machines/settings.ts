@@ -16,6 +16,8 @@ export const clusterSchema = z.object({
   certificate_seconds: z.number().positive(),
   own_etcd: z.boolean(),
   pgbouncer: z.boolean(),
+  /** Printed join commands have --stop-postgresql, because the first machine had Debian's cluster too. */
+  stop_postgresql: z.boolean().optional(),
   backup_repository: z.string().optional(),
   roles: z.object({ superuser: z.string(), replication: z.string(), rewind: z.string() }),
   adopted: z.object({ hba: z.array(z.string()), ident: z.array(z.string()) }).optional(),

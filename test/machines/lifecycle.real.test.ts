@@ -2,13 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import {
-  connect,
-  guarantee,
-  Lab,
-  SteadyWriter,
-  waitFor,
-} from '../support/lab/index.ts';
+import { connect, guarantee, Lab, SteadyWriter, waitFor } from '../support/lab/index.ts';
 import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from './site.ts';
 
 let lab: Lab;

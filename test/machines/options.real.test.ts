@@ -6,15 +6,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import {
-  connect,
-  Etcd,
-  Lab,
-  PostgresServer,
-  query,
-  waitFor,
-  withLab,
-} from '../support/lab/index.ts';
+import { Etcd, Lab, PostgresServer, query, waitFor, withLab } from '../support/lab/index.ts';
 import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from './site.ts';
 
 const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
@@ -30,7 +22,7 @@ async function servedSerial({ address, layout }: TestMachine, port: number): Pro
 }
 
 async function postgresSerial(machine: TestMachine, port: number): Promise<string> {
-  const client = await connect(machine.login(port));
+  const client = await machine.connect(port);
   const { serialNumber } = (client.connection.stream as TLSSocket).getPeerCertificate();
   await client.end();
   return serialNumber;
@@ -61,6 +53,9 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
     expect(refused.text).toContain('it is a witness; name a database machine');
     expect(await db2.join(db1, token)).toContain('3 voters (db1, db2, witness)');
     expect([witness.layout.caKey, witness.layout.passwords].filter(existsSync)).toEqual([]);
+  });
+
+  it('sets up PgBouncer and the zone', async () => {
     expect(await db2.values('SELECT pg_is_in_recovery()', PORTS.pgbouncer)).toEqual([false]);
     expect((await db2.ctl('list', '-e')).text).toContain('zone: a');
     expect((await db2.ctl('doctor')).text).not.toMatch(/poolers\./);
@@ -70,7 +65,9 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
     const served = [
       () => postgresSerial(db1, PORTS.postgres),
       () => postgresSerial(db1, PORTS.pgbouncer),
-      ...[PORTS.rest, PORTS.etcdClient, PORTS.etcdPeer].map((port) => () => servedSerial(db1, port)),
+      ...[PORTS.rest, PORTS.etcdClient, PORTS.etcdPeer].map(
+        (port) => () => servedSerial(db1, port),
+      ),
       ...[PORTS.machine, PORTS.etcdClient].map((port) => () => servedSerial(witness, port)),
     ];
     for (const [index, serial] of served.entries()) {
@@ -84,7 +81,9 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
     const text = succeeded(await db1.run('member', 'remove', 'db2', '--force'));
     expect(text).toContain('one voter (witness) and a learner (db1)');
     await db2.stopped();
-    expect(await db1.values('SELECT slot_name FROM pg_replication_slots', PORTS.primary)).toEqual([]);
+    expect(await db1.values('SELECT slot_name FROM pg_replication_slots', PORTS.primary)).toEqual(
+      [],
+    );
   });
 });
 

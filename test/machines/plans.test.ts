@@ -112,11 +112,15 @@ it('sizes memory to the machine', () => {
 it('tells a wrong clock from a slow answer', () => {
   expect(clockProblems(108_000, 100_000, 110_000)).toEqual([]);
   expect(clockProblems(40_000, 100_000, 100_100)).toEqual([expect.stringContaining('60 s ahead')]);
-  expect(clockProblems(160_100, 100_000, 100_100)).toEqual([expect.stringContaining('60 s behind')]);
+  expect(clockProblems(160_100, 100_000, 100_100)).toEqual([
+    expect.stringContaining('60 s behind'),
+  ]);
 });
 
 it('adopts no server that trusts a network', () => {
   const safe = ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host all all all md5'];
   const open = ['host all all 10.0.0.0/8 trust', 'hostssl all all 10.0.0.0 255.0.0.0 trust'];
-  expect(trustProblems([...safe, ...open])).toEqual(open.map((one) => expect.stringContaining(one)));
+  expect(trustProblems([...safe, ...open])).toEqual(
+    open.map((one) => expect.stringContaining(one)),
+  );
 });

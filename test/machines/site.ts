@@ -3,9 +3,10 @@ import { randomInt } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
+import pg from 'pg';
 import { parse } from 'yaml';
 import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
-import { CHECKOUT, killAllIn, type Lab, type LabProcess, query, waitFor } from '../support/lab/index.ts';
+import { CHECKOUT, killAllIn, type Lab, type LabProcess, waitFor } from '../support/lab/index.ts';
 import type { ConnectOptions } from '../support/lab/postgres.ts';
 
 /** Keeps every port below those that the lab hands out, and away from the usual ones. */
@@ -89,7 +90,17 @@ export class TestMachine {
   }
 
   async values(sql: string, port = PORTS.postgres): Promise<unknown[]> {
-    return (await query(this.login(port), sql)).flatMap(Object.values);
+    const client = await this.connect(port);
+    return (await client.query(sql).finally(() => client.end())).rows.flatMap(Object.values);
+  }
+
+  /** Unlike the lab's connections, it sets no statement_timeout, which PgBouncer would refuse. */
+  async connect(port: number): Promise<pg.Client> {
+    const limits = { connectionTimeoutMillis: 20_000, query_timeout: 20_000 };
+    const client = new pg.Client({ ...this.login(port), ...limits, database: 'postgres' });
+    client.on('error', () => undefined);
+    await client.connect();
+    return client;
   }
 
   async powerOn(): Promise<void> {

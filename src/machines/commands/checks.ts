@@ -107,10 +107,11 @@ export async function fileProblems(machine: Machine, { owner, systemd }: Host): 
   return problems;
 }
 
-export function debianProblems(clusters: readonly DebianCluster[], port: number): string[] {
+export function debianProblems(clusters: readonly DebianCluster[], machine: Machine): string[] {
+  const adopt = machine.first ? ', or use init --adopt to take it over' : '';
   return clusters.map(
     ({ version, name }) =>
-      `Debian's PostgreSQL cluster ${version}/${name} uses port ${port}; add --stop-postgresql to stop it and keep its data, or use init --adopt to take it over`,
+      `Debian's PostgreSQL cluster ${version}/${name} uses port ${machine.ports.postgres}; add --stop-postgresql to stop it and keep its data${adopt}`,
   );
 }
 

@@ -58,7 +58,6 @@ export async function init(options: InitOptions, terminal: Terminal): Promise<vo
   const token = {
     uses: wholeFrom('--token-uses', options.tokenUses, 1, MAX_MACHINES),
     ttlMs: durationFrom('--token-ttl', options.tokenTtl, 1),
-    flags: options.stopPostgresql || options.adopt ? ' --stop-postgresql' : '',
   };
   if (options.dsn !== undefined && !options.adopt) throw new Error('--dsn needs --adopt');
   const host = await hostFrom(options, terminal);
@@ -123,6 +122,7 @@ function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): Clu
       durationFrom('--certificate-lifetime', lifetime, MIN_CERTIFICATE_SECONDS) / 1000,
     own_etcd: options.etcd === undefined,
     pgbouncer: options.pgbouncer === true,
+    stop_postgresql: options.stopPostgresql ?? options.adopt,
     backup_repository: repository === undefined ? undefined : resolve(repository),
     roles: {
       superuser: host.owner.name,
@@ -160,7 +160,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ...(postgres?.problems ?? []),
     ...(adoption?.problems ?? []),
     ...(await programProblems(machine, null)),
-    ...(options.stopPostgresql ? [] : debianProblems(debian, machine.ports.postgres)),
+    ...(options.stopPostgresql ? [] : debianProblems(debian, machine)),
     ...ports.problems,
     ...(await fileProblems(machine, host)),
     ...(external ? await externalEtcdProblems(external, scope) : []),

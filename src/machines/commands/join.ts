@@ -160,7 +160,7 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
   refuseProblems(host.terminal, [
     ...(postgres?.problems ?? []),
     ...(await programProblems(machine, offer.etcdVersion)),
-    ...(options.stopPostgresql ? [] : debianProblems(debian, machine.ports.postgres)),
+    ...(options.stopPostgresql ? [] : debianProblems(debian, machine)),
     ...problems,
     ...(await fileProblems(machine, host)),
     ...clocks,

@@ -13,7 +13,7 @@ const ID_LENGTH = 8;
 export async function createToken(
   terminal: Terminal,
   cluster: Cluster,
-  { uses, ttlMs, flags = '' }: { uses: number; ttlMs: number; flags?: string },
+  { uses, ttlMs }: { readonly uses: number; readonly ttlMs: number },
 ): Promise<void> {
   const { address, layout, ports, witness, cluster: settings } = cluster.machine;
   if (witness) throw new Error('a witness admits no machines; run this on a database machine');
@@ -22,6 +22,7 @@ export async function createToken(
   const expires = now + ttlMs;
   await cluster.update(({ registry }) => withToken(registry, token.secret, { uses, expires }, now));
   const contact = settings.port_offset === 0 ? address : hostPort(address, ports.machine);
+  const flags = settings.stop_postgresql ? ' --stop-postgresql' : '';
   const limits = `${uses} ${uses === 1 ? 'machine' : 'machines'}, until ${new Date(expires).toISOString()}`;
   terminal.say(`To add a machine, run this on it (${limits}):`);
   terminal.say(`  sudo tenurectl join ${contact} --token ${tokenText(token)}${flags}`);

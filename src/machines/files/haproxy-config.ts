@@ -44,6 +44,8 @@ export function haproxyConfig(machine: Machine, sample: string): string {
       /^(#.*\n)+/,
       `# Port ${ports.primary} is the primary, port ${ports.replicas} any replica.\n# After a change, run: systemctl reload tenure-haproxy\n`,
     )
+    // HAProxy runs in the foreground, where it prints the same events itself.
+    .replace(/^ +log (stdout|global).*\n/gm, '')
     .replace(/^global\n/m, `$&    stats socket ${layout.haproxySocket} mode 600 level admin\n`)
     .replace(/bind (?:\*|127\.0\.0\.1):(5000|5001|7000|7001)\n/g, (_line, port: string) => {
       const host = Number(port) < 7000 ? anywhere : local;

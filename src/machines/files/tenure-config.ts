@@ -142,7 +142,7 @@ export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: A
     tags: machine.zone === undefined ? undefined : { zone: machine.zone },
     tenure: {
       guard: 'required',
-      backup: repository === undefined ? undefined : { repository },
+      backup: repository === undefined ? undefined : { repository, port: ports.backup },
       ...(cluster.pgbouncer && {
         poolers: poolerUrls(machine, [address]),
         pooler_password: passwords.pgbouncer,

@@ -301,6 +301,16 @@ describe('slots', () => {
     expect(publishedSlots(seen)).toEqual({ n1: 5000, n2: 100, cdc: 300 });
   });
 
+  it('count as long gone after member remove, unless the member is back', () => {
+    const members = [given.member('back')];
+    const value = given.cluster({ members, removedMembers: ['n-4', 'back'] });
+    expect(rememberSlots({ n_4: 99, n5: 99 }, 100, { known: true, value })).toEqual({
+      n_4: Number.MIN_SAFE_INTEGER,
+      n5: 99,
+      back: 100,
+    });
+  });
+
   it('are remembered as a member’s from etcd and from what a former leader kept', () => {
     const value = given.cluster({
       members: [given.member('n-2'), given.member('by-hand', { leaseId: null })],
