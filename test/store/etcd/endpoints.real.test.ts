@@ -400,7 +400,9 @@ describe('one member', () => {
 });
 
 test('new URLs are used only if they lead to the same etcd cluster', async () => {
-  const [ours, other] = await Promise.all([Etcd.start(lab), Etcd.start(lab)]);
+  const elsewhere = Lab.open();
+  lab.onClose(() => elsewhere.close());
+  const [ours, other] = await Promise.all([Etcd.start(lab), Etcd.start(elsewhere)]);
   await ours.put('/which', 'ours');
   const store = connect({ urls: ours.urls });
   await store.range('/which', CALL);
