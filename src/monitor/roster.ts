@@ -40,7 +40,8 @@ export class Roster {
     // The cluster stops expecting a member back when it drops the member's slot.
     const listedMs = Math.max(MIN_LISTED_MS, settings.memberSlotsTtlMs);
     for (const [rank, { name, forMs }] of departed.sort((a, b) => a.forMs - b.forMs).entries()) {
-      if (rank < MAX_DEPARTED && forMs < listedMs) continue;
+      const removed = cluster.removedMembers?.includes(name) === true;
+      if (!removed && rank < MAX_DEPARTED && forMs < listedMs) continue;
       this.#entries.get(name)?.checks.close();
       this.#entries.delete(name);
     }

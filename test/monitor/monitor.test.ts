@@ -153,3 +153,14 @@ test('a member without a key is listed for member_slots_ttl', async () => {
   monitor.close();
   expect(vi.getTimerCount()).toBe(0);
 });
+
+test('a member without a key stays listed, unless it was removed from the cluster', async () => {
+  await monitor.clusterStatus();
+  peers = { n3: 'dead' };
+  cluster = { ...cluster, members: cluster.members.filter(({ name }) => name !== 'n3') };
+  await pass(10_000);
+  expect(await member('n3')).toBeDefined();
+  cluster = { ...cluster, removedMembers: ['n3'] };
+  await pass(10_000);
+  expect(await member('n3')).toBeUndefined();
+});
