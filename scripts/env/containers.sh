@@ -1,7 +1,9 @@
 #!/bin/sh
 # containers.sh TASK... [ARGS]: builds the images and tests them, in a Docker engine of its own (as root, or by
 # sudo without a password) or in the one that answers. ARGS go to vitest in the last task.
-#   tests        test/e2e/containers: the images, docker-compose.yml, the systemd unit
+#   tests        test/e2e/containers: the images, docker-compose.yml, the systemd unit, the tutorial
+#   tutorial     only the tutorial's test, which needs one image and the .deb
+#   bench        scripts/bench-setup on the tutorial's machines; ARGS: its options
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
@@ -20,7 +22,7 @@ postgres=
 while [ $# -gt 0 ]; do
   case $1 in
     --buildkit) buildkit=--buildkit; shift; continue ;;
-    tests) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | bench) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
     *) break ;;
@@ -30,7 +32,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [tests] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [tests | tutorial | bench] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
 last=${tasks##* }
 report=${TENURE_TEST_REPORT:-}
@@ -52,7 +54,7 @@ cleanup() {
   if [ -n "${own:-}" ]; then
     engine_stop
   else
-    for one in tenure etcd haproxy pgbouncer lab "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
+    for one in tenure etcd haproxy pgbouncer lab machine "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
     for one in $fetched; do docker rmi "$one" > /dev/null 2>&1 || true; done
   fi
   [ -n "$cache" ] || rm -rf "$engine_work"
@@ -143,6 +145,18 @@ our_images() {
   build lab --build-arg BASE="$images/tenure" -f test/e2e/containers/lab.Dockerfile
 }
 
+# Debian servers with systemd, and the .deb that the tutorial installs on them.
+machine_image() {
+  # As the owner of the checkout, if sudo started this.
+  ${SUDO_USER:+sudo -u "$SUDO_USER" env PATH="$PATH"} npm run --silent package > "$engine_work/package.log" 2>&1 &
+  packaging=$!
+  debian_image trixie
+  build machine --build-arg BASE="$debian" -f test/e2e/containers/machine.Dockerfile
+  wait "$packaging" || { cat "$engine_work/package.log" >&2; return 1; }
+  deb=$PWD/$(tail -n 1 "$engine_work/package.log")
+  say "built ${deb##*/}"
+}
+
 [ -z "$own" ] || engine_start shared
 # Another PostgreSQL than the image's needs nothing of ours but the checkout.
 lab=lab
@@ -153,7 +167,12 @@ if [ -n "$postgres" ] && [ "$suite" != trixie ]; then
   build "$lab" --build-arg BASE="$debian" --build-arg ALSO="postgresql-${postgres#postgres} patroni python3-etcd" \
     -f test/e2e/containers/lab.Dockerfile
 fi
-[ "$tasks" = " $postgres" ] && [ "$lab" != lab ] || our_images
+case $tasks in
+  *tests*) our_images ;;
+  *postgres*) [ "$lab" != lab ] || our_images ;;
+esac
+deb=
+case $tasks in *tests* | *tutorial* | *bench*) machine_image ;; esac
 if [ -n "$own" ]; then
   # From here on, nothing that runs in a container reaches anything outside of this machine.
   engine_stop
@@ -163,14 +182,18 @@ if [ -n "$own" ]; then
   [ -z "$left" ] || docker rm -fv $left > /dev/null
 fi
 
-run_tests() {
-  set -- vitest run --configLoader native --project containers "$@"
+# Runs a command where it reaches the containers, with the names of the images in its environment.
+beside_containers() {
   [ -z "$own" ] || set -- nsenter --net="/proc/$engine_pid/ns/net" "$@"
   env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
     TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
+    TENURE_TEST_MACHINE="$images/machine" TENURE_TEST_DEB="$deb" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.tests$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"
 }
+run_tests() { beside_containers vitest run --configLoader native --project containers "$@"; }
+run_tutorial() { run_tests test/e2e/containers/tutorial "$@"; }
+run_bench() { beside_containers node scripts/bench-setup/main.ts "$@"; }
 # As root, so that unprivileged.sh can copy a checkout that others may not read.
 machine=tenure-$postgres-$$
 run_postgres() {

@@ -23,6 +23,7 @@ export interface WriterOptions {
   /** Default: the loopback, and the lab's own password. */
   readonly host?: string;
   readonly password?: string;
+  readonly ssl?: pg.ClientConfig['ssl'];
   /** Milliseconds between the starts of two inserts, default 5. */
   readonly everyMs?: number;
   /** Default: steady */

@@ -1,0 +1,150 @@
+/** Debian machines with systemd and addresses of their own: containers on a network that has no way out. */
+import { execa } from 'execa';
+import { waitFor } from '../../support/lab/index.ts';
+import { told } from './composed.ts';
+
+/** Reserved for documentation (RFC 5737), so that an engine's route to it hides no real network. */
+export const SUBNET = '198.51.100.';
+
+/**
+ * systemd gets a cgroup tree of its own. Shared mounts are what it has on a real machine, and what its units need
+ * for their credentials and private directories. The machine reports 2 GB of memory, not all of its host's.
+ */
+const BOOT = `
+umount -R /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup
+sed 's/^MemTotal:.*/MemTotal: 2097152 kB/' /proc/meminfo > /run/meminfo && mount --bind /run/meminfo /proc/meminfo
+mount --make-rshared /
+exec /usr/lib/systemd/systemd`;
+
+export interface Outcome {
+  readonly code: number;
+  /** Standard output and standard error, as a terminal would show them. */
+  readonly output: string;
+}
+
+async function docker(...args: string[]): Promise<string> {
+  return (await execa('docker', args)).stdout;
+}
+
+export class Machine {
+  readonly name: string;
+  readonly address: string;
+  readonly #container: string;
+
+  constructor(name: string, address: string, container: string) {
+    this.name = name;
+    this.address = address;
+    this.#container = container;
+  }
+
+  /** Runs a command line as an ordinary user who may use sudo, in that user's home directory. */
+  async type(line: string): Promise<Outcome> {
+    const { exitCode, stdout, stderr } = await execa(
+      'docker',
+      ['exec', '-u', 'dba', '-w', '/home/dba', this.#container, 'bash', '-c', `exec 2>&1\n${line}`],
+      { reject: false },
+    );
+    return { code: exitCode ?? -1, output: `${stdout}${stderr}`.trim() };
+  }
+
+  /** The output of a command line that must succeed. */
+  async run(line: string): Promise<string> {
+    const { code, output } = await this.type(line);
+    if (code !== 0) throw new Error(`${this.name}$ ${line}\nexit code ${code}:\n${output}`);
+    return output;
+  }
+
+  async upload(file: string): Promise<void> {
+    await docker('cp', file, `${this.#container}:/home/dba/`);
+  }
+
+  async powerOn(): Promise<void> {
+    await docker('start', this.#container);
+    await waitFor(
+      `systemd on ${this.name}`,
+      120_000,
+      async (seen) => {
+        const { output } = await this.type('systemctl is-system-running --wait');
+        seen(output);
+        return /^(running|degraded)$/.test(output);
+      },
+      250,
+    );
+  }
+
+  /** The link goes down before the processes die, so that no peer sees a connection being closed. */
+  async cutPower(): Promise<void> {
+    await docker('exec', this.#container, 'ip', 'link', 'set', 'eth0', 'down');
+    await docker('kill', this.#container);
+  }
+
+  async reboot(): Promise<void> {
+    await docker('stop', '-t', '120', this.#container);
+    await this.powerOn();
+  }
+
+  async journal(): Promise<string> {
+    return (
+      await this.type(
+        'sudo journalctl --no-pager -o short-precise -n 100 -u tenure@main -u tenure-machine -u tenure-haproxy',
+      )
+    ).output;
+  }
+}
+
+export class Machines {
+  readonly #network = `tenure-machines-${process.pid}`;
+  readonly #machines = new Map<string, Machine>();
+
+  /** Boots db1, db2 and so on, at the addresses .11, .12 and so on, with the .deb in the user's home directory. */
+  async boot(count: number): Promise<void> {
+    await docker('network', 'create', '--internal', `--subnet=${SUBNET}0/24`, this.#network);
+    const booted = await Promise.allSettled(
+      Array.from({ length: count }, (_, index) => this.#boot(index + 1)),
+    );
+    for (const one of booted) if (one.status === 'rejected') throw one.reason;
+  }
+
+  async #boot(number: number): Promise<void> {
+    const name = `db${number}`;
+    const machine = new Machine(name, `${SUBNET}${10 + number}`, `${this.#network}-${name}`);
+    await docker(
+      'create',
+      `--name=${this.#network}-${name}`,
+      `--hostname=${name}`,
+      `--network=${this.#network}`,
+      `--ip=${machine.address}`,
+      '--cap-add=SYS_ADMIN',
+      '--cap-add=NET_ADMIN',
+      '--security-opt=seccomp=unconfined',
+      '--security-opt=apparmor=unconfined',
+      '--cgroupns=private',
+      '--tmpfs=/run',
+      '--shm-size=1g',
+      '--env=container=docker',
+      '--stop-signal=SIGRTMIN+3',
+      told('TENURE_TEST_MACHINE'),
+      ...['sh', '-ec', BOOT],
+    );
+    this.#machines.set(name, machine);
+    await machine.upload(told('TENURE_TEST_DEB'));
+    await machine.powerOn();
+  }
+
+  get(name: string): Machine {
+    const machine = this.#machines.get(name);
+    if (machine === undefined) throw new Error(`there is no machine ${name}`);
+    return machine;
+  }
+
+  get all(): readonly Machine[] {
+    return [...this.#machines.values()].toSorted((a, b) => a.name.localeCompare(b.name));
+  }
+
+  async remove(): Promise<void> {
+    const containers = this.all.map(({ name }) => `${this.#network}-${name}`);
+    if (containers.length > 0) await docker('rm', '--force', '--volumes', ...containers);
+    this.#machines.clear();
+    await docker('network', 'rm', this.#network);
+  }
+}

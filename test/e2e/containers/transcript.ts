@@ -1,0 +1,60 @@
+/**
+ * The `console` blocks of a page of the manual: lines such as `db1$ command`, each followed by its output.
+ * In the output, `…` stands for any text in a line, or alone for any number of lines. `<name>` stands for a word,
+ * which later commands may use.
+ */
+
+export interface Step {
+  readonly machine: string;
+  readonly command: string;
+  /** No lines: the page does not show the output. */
+  readonly output: readonly string[];
+}
+
+const PLACEHOLDER = /<([a-z]+)>/g;
+
+/** The steps between a heading and the next heading of any level. */
+export function stepsUnder(page: string, heading: string): Step[] {
+  const section = page.split(/^#{2,} /m).find((one) => one.startsWith(`${heading}\n`)) ?? '';
+  const blocks = section.match(/(?<=^```console\n)[\s\S]*?(?=^```)/gm) ?? [];
+  const steps = blocks
+    .flatMap((block) => block.split(/^(?=\w+\$ )/m))
+    .map((text) => {
+      const [, machine, command, output] = /^(\w+)\$ ((?:.*\\\n)*.*)\n([\s\S]*)$/.exec(text) ?? [];
+      if (!machine || !command) throw new Error(`"${heading}" has no prompt before: ${text}`);
+      return { machine, command, output: linesOf(output ?? '') };
+    });
+  if (steps.length === 0) throw new Error(`the page has no commands under "${heading}"`);
+  return steps;
+}
+
+/** Without empty lines and the padding of tables, which depends on the values. */
+function linesOf(text: string): string[] {
+  return text
+    .split('\n')
+    .map((line) => line.trim().replace(/\s+/g, ' ').replace(/-{3,}/g, '---'))
+    .filter((line) => line !== '');
+}
+
+/** The values of the placeholders, or undefined if the output is not what the step shows. */
+export function match(step: Step, output: string): Record<string, string> | undefined {
+  if (step.output.length === 0) return {};
+  const pattern = step.output.map((line) =>
+    line === '…'
+      ? '(?:.*\\n)*?'
+      : `${line
+          .replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+          .replace(/ ?… ?/g, '.*')
+          .replace(PLACEHOLDER, '(?<$1>\\S+)')}\\n`,
+  );
+  const found = new RegExp(`^${pattern.join('')}$`).exec(`${linesOf(output).join('\n')}\n`);
+  return found === null ? undefined : { ...found.groups };
+}
+
+export function fill(command: string, values: Readonly<Record<string, string>>): string {
+  return command.replace(PLACEHOLDER, (placeholder, name: string) => {
+    const value = values[name];
+    if (value === undefined) throw new Error(`no earlier output has shown ${placeholder}`);
+    return value;
+  });
+}

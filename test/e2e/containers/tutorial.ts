@@ -1,0 +1,97 @@
+/** Types the tutorial of docs/guide/getting-started.md on the machines, and inspects the cluster that results. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ConnectionOptions } from 'node:tls';
+import { parse } from 'yaml';
+import { CHECKOUT, waitFor } from '../../support/lab/index.ts';
+import { type Machine, type Machines, SUBNET } from './machines.ts';
+import { fill, match, type Step, stepsUnder } from './transcript.ts';
+
+/** These report a state that settles by itself, so a reader would also repeat them. */
+const REPORTS = /tenurectl (list|doctor)$/;
+/** Printed only while a step takes long. */
+const SLOW_STEP = /^ +waiting: .*$/gm;
+
+export class Tutorial {
+  /** Every command so far, with its output. */
+  readonly transcript: string[] = [];
+  /** The words that the page shows as `<name>`, from the latest output that had them. */
+  readonly values: Record<string, string> = {};
+  readonly #machines: Machines;
+  readonly #page = readFileSync(join(CHECKOUT, 'docs/guide/getting-started.md'), 'utf8').replaceAll(
+    '10.0.0.',
+    SUBNET,
+  );
+
+  constructor(machines: Machines) {
+    this.#machines = machines;
+  }
+
+  /** The page shows the installation once, for every machine. */
+  async install(): Promise<void> {
+    for (const step of stepsUnder(this.#page, 'Install the packages')) {
+      await Promise.all(
+        this.#machines.all.map(({ name }) => this.#type({ ...step, machine: name })),
+      );
+    }
+  }
+
+  /** Types the commands under a heading. Each must succeed and print what the page shows. */
+  async follow(heading: string): Promise<void> {
+    for (const step of stepsUnder(this.#page, heading)) {
+      if (!REPORTS.test(step.command)) await this.#type(step);
+      else await waitFor(step.command, 60_000, () => this.#type(step), 1000);
+    }
+  }
+
+  async #type(step: Step): Promise<true> {
+    const output = await this.#machines.get(step.machine).run(fill(step.command, this.values));
+    this.transcript.push(`${step.machine}$ ${step.command}\n${output}`);
+    const values = match(step, output.replace(SLOW_STEP, ''));
+    if (values === undefined) {
+      throw new Error(
+        `${step.machine}$ ${step.command}\n${output}\n\nbut the page shows:\n${step.output.join('\n')}`,
+      );
+    }
+    Object.assign(this.values, values);
+    return true;
+  }
+}
+
+export interface Login {
+  readonly host: string;
+  readonly port: number;
+  readonly password: string;
+  readonly ssl: ConnectionOptions;
+}
+
+/** The superuser's login at port 5000 of a machine. The certificate is verified as with `sslmode=verify-ca`. */
+export async function loginAt(machine: Machine): Promise<Login> {
+  const passwords = parse(await machine.run('sudo cat /etc/tenure/passwords.yml'), {
+    schema: 'failsafe',
+  }) as { superuser: string };
+  const ca = await machine.run('cat /etc/tenure/tls/ca.crt');
+  const ssl = { ca, checkServerIdentity: () => undefined };
+  return { host: machine.address, port: 5000, password: passwords.superuser, ssl };
+}
+
+/** The command line of etcdctl for a machine's own etcd member. */
+export function etcdctl(machine: Machine, identity = '/etc/tenure/tls/machine'): string {
+  return `sudo etcdctl --endpoints https://${machine.address}:2379 --cacert /etc/tenure/tls/ca.crt --cert ${identity}.crt --key ${identity}.key`;
+}
+
+/** The names of etcd's voting members. */
+export async function etcdVoters(machine: Machine): Promise<string[]> {
+  const rows = table(await machine.run(`${etcdctl(machine)} member list`));
+  return rows.flatMap((row) => (row.at(-1) === 'false' ? [row[2] ?? ''] : [])).toSorted();
+}
+
+/** The id of a machine's etcd member, and whether it is etcd's leader. */
+export async function etcdStatus(machine: Machine): Promise<{ id: string; leads: boolean }> {
+  const [row = []] = table(await machine.run(`${etcdctl(machine)} endpoint status`));
+  return { id: row[1] ?? '', leads: row[4] === 'true' };
+}
+
+function table(output: string): string[][] {
+  return output.split('\n').map((line) => line.split(', '));
+}
