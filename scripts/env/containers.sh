@@ -145,17 +145,14 @@ our_images() {
   build lab --build-arg BASE="$images/tenure" -f test/e2e/containers/lab.Dockerfile
 }
 
-# Debian servers with systemd, and the .deb that the tutorial installs on them.
-machine_image() {
-  # As the owner of the checkout, if sudo started this.
-  ${SUDO_USER:+sudo -u "$SUDO_USER" env PATH="$PATH"} npm run --silent package > "$engine_work/package.log" 2>&1 &
-  packaging=$!
-  debian_image trixie
-  build machine --build-arg BASE="$debian" -f test/e2e/containers/machine.Dockerfile
-  wait "$packaging" || { cat "$engine_work/package.log" >&2; return 1; }
-  deb=$PWD/$(tail -n 1 "$engine_work/package.log")
-  say "built ${deb##*/}"
-}
+# The tutorial's .deb, built beside the images, and as the owner of the checkout if sudo started this.
+packaging=
+case $tasks in
+  *tests* | *tutorial* | *bench*)
+    ${SUDO_USER:+sudo -u "$SUDO_USER" env PATH="$PATH"} npm run --silent package > "$engine_work/package.log" 2>&1 &
+    packaging=$!
+    ;;
+esac
 
 [ -z "$own" ] || engine_start shared
 # Another PostgreSQL than the image's needs nothing of ours but the checkout.
@@ -172,7 +169,13 @@ case $tasks in
   *postgres*) [ "$lab" != lab ] || our_images ;;
 esac
 deb=
-case $tasks in *tests* | *tutorial* | *bench*) machine_image ;; esac
+if [ -n "$packaging" ]; then
+  debian_image trixie
+  build machine --build-arg BASE="$debian" -f test/e2e/containers/machine.Dockerfile
+  wait "$packaging" || { cat "$engine_work/package.log" >&2; exit 1; }
+  deb=$PWD/$(tail -n 1 "$engine_work/package.log")
+  say "built ${deb##*/}"
+fi
 if [ -n "$own" ]; then
   # From here on, nothing that runs in a container reaches anything outside of this machine.
   engine_stop
