@@ -5,6 +5,7 @@ import { anyObject, problem } from './openapi/schemas.ts';
 import { reply } from './operator.ts';
 import type { Route } from './route.ts';
 import { swapConfig } from './write/config.ts';
+import { putProcedure } from './write/procedure.ts';
 
 const NO_KEYS = 'This server does not read etcd for its callers.';
 
@@ -34,6 +35,21 @@ export const KEY_ROUTES: readonly Route[] = [
       200: ['The new configuration.', anyObject],
       400: 'A field is missing, or a value is invalid.',
       409: ['The configuration has another revision.', problem],
+    },
+  },
+  {
+    kind: 'write',
+    method: 'PUT',
+    path: '/api/db/keys/procedure',
+    summary: 'Record the maintenance procedure unless it has changed (used by tenurectl)',
+    periodic: true,
+    handle: putProcedure,
+    responses: {
+      200: ['The new `modRevision`.', anyObject],
+      400: 'A field is missing or invalid.',
+      409: 'The record has another revision.',
+      501: 'This server does not write to etcd for its callers.',
+      503: 'This member cannot write to etcd.',
     },
   },
 ];

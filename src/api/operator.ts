@@ -9,6 +9,7 @@ import type {
   RequestAnswer,
   ScheduledRestart,
 } from '../core/model/model.ts';
+import type { ProcedureWrite } from '../core/model/procedure.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
@@ -63,6 +64,7 @@ export interface Operator {
   readonly clock: Clock;
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
   readonly tokensKey?: Pick<TokensKey, 'read' | 'replace'>;
+  readonly writeProcedure?: (write: ProcedureWrite) => Promise<number | null>;
   /** Reads etcd after the call. */
   readonly publicKeys?: () => Promise<PublicKeys>;
   readonly peers: {

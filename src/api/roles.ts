@@ -39,6 +39,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'DELETE /restart': 'operator',
   'POST /api/db/members/:name/restart': 'operator',
   'POST /reload': 'operator',
+  'PUT /api/db/keys/procedure': 'operator',
   'POST /failover/check-health': 'operator',
   // Only to pause and resume; see roleForBody.
   'PATCH /config': 'operator',

@@ -86,6 +86,15 @@ export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
     writeFailover: () => needsEtcd('a request that no daemon takes'),
     deleteFailover: () => needsEtcd('cancelling a request without a daemon'),
     removeCluster: () => needsEtcd('removing a cluster'),
+    writeProcedure: async (write) => {
+      const candidates = leaderFirst(await reads.read());
+      const path = 'api/db/keys/procedure';
+      const { name, answer } = await sendToAny(members, candidates, 'PUT', path, { ...write });
+      if (answer.status === 409) return null;
+      const { modRevision } = fieldsOf<{ modRevision: number }>(answer.text);
+      if (answer.status === 200 && modRevision !== undefined) return modRevision;
+      throw new CtlError(refusalOf(name, answer));
+    },
     replaceConfig: async (config, modRevision) => {
       const candidates = leaderFirst(await reads.read());
       const body = { config, modRevision };

@@ -2,6 +2,7 @@
 
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
+import { procedureLine } from '../core/model/procedure.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../core/model/settings.ts';
 import { type ClusterBody, clusterBody, type MemberBody } from '../protocol/cluster-body.ts';
 import { type Format, printRows, yamlText } from './formats.ts';
@@ -76,6 +77,7 @@ export function printMembers(
   const below = rows.map((row) => row.slice(1));
   printRows(terminal, 'pretty', shown, below, title);
   printService(terminal, body);
+  if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);
 }
 
 function identifierOf({ initialize }: ClusterView): string {

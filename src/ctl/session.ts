@@ -25,6 +25,7 @@ export interface Session {
     | 'deleteFailover'
     | 'replaceConfig'
     | 'removeCluster'
+    | 'writeProcedure'
     | 'leaseRemaining'
   > & { readonly failovers?: Pick<ClusterStore['failovers'], 'value'> };
   readonly members: MemberApi;

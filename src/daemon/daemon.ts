@@ -347,6 +347,7 @@ export class Daemon {
       clock: this.#clock,
       store: this.#store,
       tokensKey: this.#store.tokens,
+      writeProcedure: (write) => this.#store.writeProcedure(write),
       publicKeys: () => keys.run(),
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,

@@ -37,6 +37,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
     synchronousMode: snapshot.settings.synchronousMode,
     failoverCandidate: forecast.winner,
     ...takeoverOf(snapshot, reachable),
+    ...procedureOf(snapshot),
     members: collected.members
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
@@ -52,6 +53,12 @@ export function readsEtcd(
 ): boolean {
   if (clusterReadAt === null || readFailed) return false;
   return now - clusterReadAt < settings.loopWaitMs + ETCD_OVERDUE_MS;
+}
+
+function procedureOf({ cluster }: Snapshot): Pick<ClusterStatus, 'procedure'> {
+  if (cluster?.procedure === undefined) return {};
+  const { kind, title, progress, command, startedAt, heartbeat } = cluster.procedure;
+  return { procedure: { kind, title, progress, command, startedAt, running: heartbeat !== null } };
 }
 
 function takeoverOf(

@@ -49,6 +49,18 @@ export interface ClusterStatus {
   readonly failovers: readonly FailoverRecord[];
   /** Absent without `tenure.backup`, and until the backup state has been read from etcd. */
   readonly backup?: BackupStatus | undefined;
+  /** A rolling restart, drain or upgrade. `running` is false once its command has stopped. */
+  readonly procedure?:
+    | {
+        readonly kind: string;
+        readonly title: string;
+        readonly progress: string;
+        /** The command that continues it. */
+        readonly command: string;
+        readonly startedAt: string;
+        readonly running: boolean;
+      }
+    | undefined;
   readonly totals: {
     /** Unplanned changes of the primary. */
     readonly failovers: number;

@@ -186,6 +186,16 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     members: z.array(member()),
     failovers: z.array(failoverRecord()),
     backup: backupStatus().optional(),
+    procedure: z
+      .object({
+        kind: z.string(),
+        title: z.string(),
+        progress: z.string(),
+        command: z.string(),
+        startedAt: z.string(),
+        running: z.boolean(),
+      })
+      .optional(),
     totals: z.object({
       failovers: z.number(),
       switchovers: z.number(),

@@ -10,6 +10,7 @@ import type {
   TimelineReservations,
   Unconfirmed,
 } from '../core/model/model.ts';
+import type { ProcedureWrite } from '../core/model/procedure.ts';
 import type { Takeover } from '../core/model/takeover.ts';
 import * as winning from './acquire-leader.ts';
 import { Calls } from './calls.ts';
@@ -25,6 +26,7 @@ import type { KeyValueStore } from './keyvalue.ts';
 import { leadershipCompares, refresh, renew } from './lease-renewal.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
 import * as operators from './operators.ts';
+import { writeProcedure } from './procedure.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import { FormerReservations, restoreReservations } from './reset/former-reservations.ts';
 import { LastElection } from './reset/last-election.ts';
@@ -402,6 +404,10 @@ export class ClusterStore implements Store {
     // The cached value of the leader's last write no longer describes the key.
     this.#written.forget(this.#calls.keys.config);
     return operators.replaceConfig(this.#calls, config, modRevision, this.#calls.budget());
+  }
+
+  writeProcedure(write: ProcedureWrite): Promise<number | null> {
+    return writeProcedure(this.#calls, write);
   }
 
   /** Only operator commands call this. See {@link operators.removeCluster}. */

@@ -34,6 +34,7 @@ export class Hints {
   #isRelevant({ key, value }: Change): boolean {
     if (key === this.#keys.status || key === this.#keys.optime) return false;
     if (key === this.#keys.failovers || key === this.#keys.backup) return false;
+    if (key === this.#keys.heartbeat) return value === null;
     if (key.startsWith(this.#keys.poolers)) return false;
     if (this.#isOwn(key, value)) return false;
     if (memberName(this.#keys, key) === null) return true;

@@ -25,6 +25,8 @@ const PUBLIC = [
   'unconfirmed',
   'failovers',
   'bootstrap',
+  'procedure',
+  'heartbeat',
 ] as const;
 
 export async function readPublicKeys(

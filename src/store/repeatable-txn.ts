@@ -7,10 +7,10 @@ import { retry, UNKNOWN_OUTCOME } from './retry.ts';
  * Runs `attempt`, and repeats it once within the budget if its outcome is unknown.
  * @param attempt receives true on the second run, and must then recognize the effect of the first as success
  */
-export function repeatIfOutcomeUnknown(
+export function repeatIfOutcomeUnknown<Result>(
   budget: Budget,
-  attempt: (repeated: boolean) => Promise<boolean>,
-): Promise<boolean> {
+  attempt: (repeated: boolean) => Promise<Result>,
+): Promise<Result> {
   let first: unknown;
   return retry({ on: UNKNOWN_OUTCOME, attempts: 2, hasTime: () => budget.leftMs > 0 }, (retries) =>
     attempt(retries > 0).catch((error: unknown) => {

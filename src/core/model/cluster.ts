@@ -1,6 +1,7 @@
 /** The decoded contents of the cluster's keys in etcd. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
+import type { Procedure } from './procedure.ts';
 import type { ReplayObstacle } from './replay-obstacle.ts';
 import type { Tags } from './settings.ts';
 import type { StreamObstacle } from './stream-obstacle.ts';
@@ -264,6 +265,8 @@ export interface ClusterView {
   readonly takeovers?: readonly RecentTakeover[];
   /** Members that were removed for good. No slot is kept for them while they are absent. */
   readonly removedMembers?: readonly string[];
+  /** The maintenance procedure that is running or unfinished. */
+  readonly procedure?: Procedure;
   /** How often this daemon has seen etcd restored or replaced. Absent if never. */
   readonly replaced?: number;
   /** etcd is out of space and rejects writes, so the leader key can be neither released nor acquired. */

@@ -36,6 +36,10 @@ export interface Keys {
   readonly backup: string;
   /** The hashes of the API tokens. No HA rule reads it. */
   readonly tokens: string;
+  /** The maintenance procedure of `tenurectl`. No HA rule reads it. */
+  readonly procedure: string;
+  /** Exists while a command runs that procedure. */
+  readonly heartbeat: string;
   /** The name of the member that is bootstrapping while `initialize` is empty. */
   readonly bootstrap: string;
 }
@@ -66,6 +70,8 @@ export function keysOf(namespace: string, scope: string): Keys {
     poolers: `${base}/tenure/poolers/`,
     backup: `${base}/tenure/backup`,
     tokens: `${base}/tenure/tokens`,
+    procedure: `${base}/tenure/procedure`,
+    heartbeat: `${base}/tenure/procedure-heartbeat`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }

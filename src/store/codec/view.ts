@@ -23,6 +23,7 @@ import { type Keys, memberName } from './keys.ts';
 import { decodeRemoved, removedKey } from './machine-keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
+import { decodeProcedure } from './procedure-key.ts';
 import { decodeTakeoverKeys } from './takeover-keys.ts';
 import {
   decodeElected,
@@ -88,6 +89,7 @@ export function decodeView(
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
     ...decodeRemoved(...at(removedKey(keys))),
+    ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),
     // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });

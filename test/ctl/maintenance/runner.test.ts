@@ -1,0 +1,100 @@
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import type {
+  ProcedureDefinition,
+  ProcedureOptions,
+} from '../../../src/ctl/maintenance/procedure.ts';
+import { cancelProcedure, runProcedure } from '../../../src/ctl/maintenance/runner.ts';
+import { Scene } from '../scene.ts';
+import { drive } from './drive.ts';
+
+const OPTIONS = { force: true, timeout: 10 };
+
+interface World {
+  visited: string[];
+  stuck?: string | undefined;
+  problems?: string[];
+}
+
+/** Visits a, b and c. `world.stuck` names a member that never finishes. */
+function visits(world: World, title = 'Visiting'): ProcedureDefinition<string[], string[], string> {
+  return {
+    kind: 'visit',
+    title,
+    command: 'tenurectl visit',
+    question: 'Visit?',
+    stateSchema: z.array(z.string()),
+    observe: async () => [...world.visited],
+    plan: () => ({ state: ['a', 'b', 'c'], lines: ['a, b, c'], problems: world.problems ?? [] }),
+    next: (visited, [name, ...rest]) => {
+      if (name === undefined) return { kind: 'done', why: 'all visited' };
+      if (!visited.includes(name)) return { kind: 'act', why: `Visiting ${name}`, action: name };
+      if (name === world.stuck)
+        return { kind: 'wait', why: `Awaiting ${name}`, withoutReads: name };
+      return { kind: 'wait', why: `Visited ${name}`, state: rest };
+    },
+    act: async (name) => void world.visited.push(name),
+  };
+}
+
+describe('the runner of procedures', () => {
+  it('runs every step once and leaves no record', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [] } as World];
+    expect(await drive(scene, runProcedure(scene.session, visits(world), OPTIONS))).toBe('ok');
+    expect(world.visited).toEqual(['a', 'b', 'c']);
+    expect(await scene.value('tenure/procedure')).toBeUndefined();
+    expect(await scene.value('tenure/procedure-heartbeat')).toBeUndefined();
+  });
+
+  it('changes nothing in a dry run, after a refusal, or without confirmation', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [] } as World];
+    const run = (options: ProcedureOptions, more = {}) =>
+      drive(scene, runProcedure(scene.session, visits({ ...world, ...more }), options));
+    expect(await run({ ...OPTIONS, dryRun: true })).toBe('ok');
+    expect(scene.person.output).toBe('a, b, c\nDry run, nothing was changed.\n');
+    expect(await run(OPTIONS, { problems: ['x', 'y'] })).toMatch(/^2 problems found/);
+    expect(scene.person.warnings).toEqual(['  - x', '  - y']);
+    scene.person.answers = ['n'];
+    expect(await run({ ...OPTIONS, force: false })).toMatch(/^Aborted/);
+    expect([world.visited, await scene.value('tenure/procedure')]).toEqual([[], undefined]);
+  });
+
+  it('stops without progress, shows that in list, and continues from its record', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [], stuck: 'b' } as World];
+    expect(await drive(scene, runProcedure(scene.session, visits(world), OPTIONS))).toBe(
+      'no progress for 10 s: Awaiting b. To continue, run: tenurectl visit',
+    );
+    expect(await scene.said('list')).toContain(
+      ' Visiting: not finished (no progress for 10 s: Awaiting b); continue with: tenurectl visit',
+    );
+    expect((await scene.session.store.read()).procedure?.withoutReads).toBeUndefined();
+    const again = { visited: [] } as World;
+    expect(await drive(scene, runProcedure(scene.session, visits(again), OPTIONS))).toBe('ok');
+    expect(again.visited).toEqual(['b', 'c']);
+  });
+
+  it('refuses a second procedure and a cancellation while one runs', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [], stuck: 'a' } as World];
+    const first = runProcedure(scene.session, visits(world), { ...OPTIONS, timeout: 100 });
+    await drive(scene, first, () => scene.person.output.includes('Awaiting a'));
+    const other = { visited: [] } as World;
+    const refusal = 'only one procedure runs at a time. Visiting: Awaiting a';
+    expect(await drive(scene, runProcedure(scene.session, visits(other, 'B'), OPTIONS))).toBe(
+      refusal,
+    );
+    expect(await drive(scene, cancelProcedure(scene.session, 'visit'))).toBe(refusal);
+    expect(other.visited).toEqual([]);
+    expect((await scene.session.store.read()).procedure?.withoutReads).toBe('a');
+  });
+
+  it('takes no further action once another command has taken over', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [], stuck: 'a' } as World];
+    const first = runProcedure(scene.session, visits(world), OPTIONS);
+    await drive(scene, first, () => scene.person.output.includes('Awaiting a'));
+    await scene.change('tenure/procedure', { runner: 'another' });
+    world.stuck = undefined;
+    expect(await drive(scene, first)).toMatch(/^another command has taken over/);
+    expect(world.visited).toEqual(['a']);
+    expect(await scene.value('tenure/procedure')).toContain('"runner":"another"');
+  });
+});
