@@ -59,7 +59,9 @@ describe('a cluster that init and join set up', () => {
     const report = JSON.parse((await db3.ctl('doctor', '-f', 'json')).text);
     // A busy test machine makes etcd slow.
     const ids = report.findings.map(({ id }: { id: string }) => id);
-    expect(ids.filter((id: string) => !/^(etcd\.slow|backup\.)/.test(id))).toEqual([]);
+    expect(ids.filter((id: string) => !id.startsWith('etcd.slow'))).toEqual([
+      'backup.not-configured',
+    ]);
   });
 
   it("refuses a used-up, wrong or expired token, and another cluster's", async () => {

@@ -1,7 +1,7 @@
 /** Runs every check over the facts. Pure. */
 import { checkApi } from './checks/api.ts';
 import { checkArchive } from './checks/archive.ts';
-import { backupAges, backupOf, checkBackup } from './checks/backup.ts';
+import { backupAges, backupOf, checkBackup, lacksBackups } from './checks/backup.ts';
 import { checkCertificates } from './checks/certificates.ts';
 import { checkCollations } from './checks/collations.ts';
 import { checkEtcd } from './checks/etcd.ts';
@@ -56,7 +56,7 @@ export function examine(facts: Facts): Report {
   const backup = backupOf(facts);
   const checks = {
     ...CHECKS,
-    ...(backup && { backup: checkBackup }),
+    ...((backup || lacksBackups(facts)) && { backup: checkBackup }),
     ...(hasPoolers(facts) && { poolers: checkPoolers }),
   };
   for (const [name, check] of Object.entries(checks)) {

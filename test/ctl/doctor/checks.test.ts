@@ -300,7 +300,17 @@ const TABLE: Record<string, readonly Row[]> = {
     ['lost', slot('old', null, { lost: true }), 'warning slots.lost n1'],
   ],
   archive: [
-    ['off everywhere', { both: archive({ mode: 'off' }) }, ''],
+    ['off everywhere', { both: archive({ mode: 'off' }) }, 'warning backup.not-configured'],
+    [
+      'off in a standby cluster',
+      { both: archive({ mode: 'off' }), primary: { role: 'standby_leader' } },
+      '',
+    ],
+    [
+      'unknown on the primary',
+      { n1: { archive: UNKNOWN }, n2: archive({ mode: 'off' }) },
+      'unchecked archive n1',
+    ],
     ['off on a candidate', { n2: archive({ mode: 'off' }) }, 'error archive.not-configured n2'],
     ['no command', { n2: archive({ hasCommand: false }) }, 'error archive.not-configured n2'],
     [

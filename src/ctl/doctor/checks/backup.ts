@@ -1,10 +1,10 @@
-/** Whether the backups of `tenure.backup` are recent and known to restore. */
+/** Whether there are backups, and whether those of `tenure.backup` are recent and known to restore. */
 import {
   type BackupStatus,
   type RecoveryFault,
   windowText,
 } from '../../../protocol/backup-status.ts';
-import { type Facts, type Results, step } from '../facts.ts';
+import { diagnosticsOf, type Facts, leaderOf, type Results, statusOf, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
 
 const TASKS = [
@@ -54,6 +54,14 @@ const STALE_MS = 30 * 60_000;
 export const backupOf = ({ status }: Facts): BackupStatus | undefined =>
   status.known ? status.value.backup : undefined;
 
+/** Backups by other means show as WAL archiving. A standby cluster's data is backed up at its primary site. */
+export function lacksBackups(facts: Facts): boolean {
+  const leader = leaderOf(facts) ?? '';
+  const archive = diagnosticsOf(facts, leader)?.archive;
+  const archivesNothing = archive?.known === true && archive.value.mode === 'off';
+  return archivesNothing && statusOf(facts, leader)?.role === 'primary' && !backupOf(facts);
+}
+
 export function backupAges({ last, verified, recovery }: BackupStatus, now: number): string {
   const age = (backup: BackupStatus['last']): string => {
     if (backup === null) return 'none';
@@ -65,6 +73,16 @@ export function backupAges({ last, verified, recovery }: BackupStatus, now: numb
 }
 
 export function* checkBackup(facts: Facts): Results {
+  if (lacksBackups(facts))
+    yield {
+      id: 'backup.not-configured',
+      // Not an error, because snapshots or dumps may protect the cluster.
+      severity: 'warning',
+      member: null,
+      problem: 'tenure.backup is not set, and the primary archives no WAL.',
+      impact: 'Standbys repeat a wrong DELETE or DROP, and there is no earlier state to restore.',
+      remedy: [step('Set tenure.backup on every member; see "Backups" in the manual.')],
+    };
   const backup = backupOf(facts);
   if (backup === undefined) return;
   if (backup.retentionWarning !== undefined)
