@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { trustProblems } from '../../src/machines/commands/adopt.ts';
 import { clockProblems } from '../../src/machines/commands/join.ts';
 import { type EtcdState, nextEtcdChange, type Peer } from '../../src/machines/etcd-plan.ts';
-import { memorySettings } from '../../src/machines/files/tenure-config.ts';
+import { hbaRules, memorySettings } from '../../src/machines/files/tenure-config.ts';
 import { type Removal, removalProblems } from '../../src/machines/removal-plan.ts';
 
 /** `a b? c!`: a is a voter, b a learner, and c does not answer. */
@@ -123,4 +123,13 @@ it('adopts no server that trusts a network', () => {
   expect(trustProblems([...safe, ...open])).toEqual(
     open.map((one) => expect.stringContaining(one)),
   );
+});
+
+it("opens an adopted server's superuser to the network only with a password that init made", () => {
+  const roles = { superuser: 'postgres', replication: 'replicator', rewind: 'rewinder' };
+  const cluster = { roles, pgbouncer: false, adopted: { hba: [], ident: [] } };
+  const remote = (superuser?: string) =>
+    hbaRules(cluster, { superuser }).filter((rule) => rule.startsWith('hostssl postgres'));
+  expect(remote()).toEqual(['hostssl postgres rewinder all scram-sha-256']);
+  expect(remote('random')).toEqual(['hostssl postgres rewinder,postgres all scram-sha-256']);
 });

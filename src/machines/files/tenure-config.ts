@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { NAMESPACE } from '../cluster.ts';
 import { hostPort, localAddress } from '../layout.ts';
-import { commented, type Machine, type Passwords } from '../settings.ts';
+import { type ClusterSettings, commented, type Machine, type Passwords } from '../settings.ts';
 import { PGBOUNCER_ROLE, poolerUrls } from './pgbouncer-config.ts';
 
 const MB = 1024 * 1024;
@@ -34,17 +34,22 @@ export function memorySettings(bytes: number): Record<string, string> {
   };
 }
 
-function hbaRules({ cluster: { roles, adopted, pgbouncer } }: Machine): string[] {
+export function hbaRules(
+  { roles, adopted, pgbouncer }: Pick<ClusterSettings, 'roles' | 'adopted' | 'pgbouncer'>,
+  passwords: Pick<Passwords, 'superuser'>,
+): string[] {
   const own = [
     `local replication ${roles.replication} scram-sha-256`,
     `hostssl replication ${roles.replication} all scram-sha-256`,
   ];
   if (adopted === undefined)
     return ['local all all peer', ...own, 'hostssl all all all scram-sha-256'];
+  // A password that the superuser already had may be weak or an MD5 hash, so the server's own rules decide on it.
+  const remote = passwords.superuser === undefined ? [] : [roles.superuser];
   return [
     `local all ${roles.superuser} peer`,
     ...own,
-    `hostssl postgres ${roles.rewind},${roles.superuser} all scram-sha-256`,
+    `hostssl postgres ${[roles.rewind, ...remote]} all scram-sha-256`,
     ...(pgbouncer ? [`hostssl all ${PGBOUNCER_ROLE} all scram-sha-256`] : []),
     ...adopted.hba,
   ];
@@ -106,7 +111,7 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
       replication: login('replication'),
       rewind: login('rewind'),
     },
-    pg_hba: hbaRules(machine),
+    pg_hba: hbaRules(cluster, passwords),
     pg_ident: cluster.adopted?.ident.length ? cluster.adopted.ident : undefined,
     parameters: {
       unix_socket_directories: adopted?.sockets ?? layout.sockets,
