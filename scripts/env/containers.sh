@@ -6,6 +6,7 @@
 #   bench        scripts/bench-setup on the tutorial's machines; ARGS: its options
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
+#   --no-tutorial  the task tests without the tutorial, its image and the .deb
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
 # Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FOLDER/NAME the reason is in
@@ -18,10 +19,12 @@ cd "$(dirname "$0")/../.."
 . scripts/env/stand-ins.sh
 tasks=
 buildkit=
+no_tutorial=
 postgres=
 while [ $# -gt 0 ]; do
   case $1 in
     --buildkit) buildkit=--buildkit; shift; continue ;;
+    --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     tests | tutorial | bench) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
@@ -32,7 +35,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [tests | tutorial | bench] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--no-tutorial] [tests | tutorial | bench] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
 last=${tasks##* }
 report=${TENURE_TEST_REPORT:-}
@@ -68,7 +71,7 @@ if ! docker info > /dev/null 2>&1; then
     say "starting again as root, for an engine of its own"
     [ -n "$cache" ] || rm -rf "$engine_work"
     exec sudo -n env PATH="$PATH" TENURE_TEST_REPORT="$report" TENURE_CONTAINERS_CACHE="$cache" \
-      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" $buildkit $tasks "$@"
+      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" $buildkit $no_tutorial $tasks "$@"
   fi
   why=$(engine_obstacle)
   if [ -n "$why" ]; then
@@ -147,7 +150,8 @@ our_images() {
 
 # The tutorial's .deb, built beside the images, and as the owner of the checkout if sudo started this.
 packaging=
-case $tasks in
+case $no_tutorial$tasks in
+  --no-tutorial*) ;;
   *tests* | *tutorial* | *bench*)
     ${SUDO_USER:+sudo -u "$SUDO_USER" env PATH="$PATH"} npm run --silent package > "$engine_work/package.log" 2>&1 &
     packaging=$!
@@ -194,7 +198,7 @@ beside_containers() {
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.tests$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"
 }
-run_tests() { beside_containers vitest run --configLoader native --project containers "$@"; }
+run_tests() { beside_containers vitest run --configLoader native --project containers ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
 run_tutorial() { run_tests test/e2e/containers/tutorial "$@"; }
 run_bench() { beside_containers node scripts/bench-setup/main.ts "$@"; }
 # As root, so that unprivileged.sh can copy a checkout that others may not read.

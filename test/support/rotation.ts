@@ -33,6 +33,9 @@ export const ROTATED_FILES: readonly string[] = [
   'test/backup/repository.real.test.ts',
   'test/backup/verify.real.test.ts',
   'test/backup/backup.real.test.ts',
+  'test/machines/lifecycle.real.test.ts',
+  'test/machines/options.real.test.ts',
+  'test/e2e/cluster/tokens.real.test.ts',
 ];
 
 /**
