@@ -22,13 +22,21 @@ import type { ClusterView } from '../core/model/model.ts';
 import { asksForStandbyCluster, type Settings } from '../core/model/settings.ts';
 import type { PolicySource } from '../ha/policy-source.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
-import { StandbyRecord } from './standby-record.ts';
+import { maintenanceOf, NO_MAINTENANCE, underMaintenance } from './maintenance-settings.ts';
+import { StateFile } from './state-file.ts';
 
 type Tree = Readonly<Record<string, unknown>>;
 
 export class Policy implements PolicySource {
   readonly #log: Log;
-  readonly #standby: StandbyRecord;
+  /**
+   * Exists while this member belongs to a standby cluster, and holds the last `/config`. The copy in the data
+   * directory cannot be trusted there: a clone or rewind replaces it with the remote cluster's.
+   */
+  readonly #standby: StateFile;
+  /** Exists while this member is drained, so that it takes no reads after a reboot without etcd. */
+  readonly #drained: StateFile;
+  #maintenance = NO_MAINTENANCE;
   #config: Config;
   #dynamic: Tree | null = null;
   /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
@@ -45,7 +53,10 @@ export class Policy implements PolicySource {
   constructor(config: Config, log: Log) {
     this.#config = config;
     this.#log = log;
-    this.#standby = new StandbyRecord(config.tenure.state_dir, (text) => log('warning', text));
+    const stateFile = (name: string): StateFile =>
+      new StateFile(join(config.tenure.state_dir, name), (text) => log('warning', text));
+    this.#standby = stateFile('standby-cluster.json');
+    this.#drained = stateFile('drained');
     const effective = effectiveSettings(config, null, { allMembersRunTenure: true });
     this.#settings = effective.settings;
     this.#server = effective.server;
@@ -89,6 +100,11 @@ export class Policy implements PolicySource {
 
   /** Loads the `/config` cached by the previous run. It overrides the bootstrap section until etcd answers. */
   async loadCache(): Promise<void> {
+    // An unreadable state_dir is reported below.
+    if ((await this.#drained.load().catch(() => null)) !== null) {
+      this.#maintenance = { ...NO_MAINTENANCE, drained: [this.#config.name] };
+      this.#apply();
+    }
     try {
       const standby = await this.#standby.load();
       // The bootstrap was interrupted before there was a /config.
@@ -111,7 +127,11 @@ export class Policy implements PolicySource {
   }
 
   persist(): Promise<void> | null {
-    return this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null);
+    const writes = [
+      this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null),
+      this.#drained.save(this.#maintenance.drained.includes(this.#config.name) ? '' : null),
+    ].filter((write) => write !== null);
+    return writes.length === 0 ? null : Promise.all(writes).then(() => undefined);
   }
 
   /** Returns the configuration that this `/config` would produce, without applying it. */
@@ -136,11 +156,14 @@ export class Policy implements PolicySource {
         member.tenure !== null || member.leaseId === null || member.name === this.#config.name,
     );
     const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : this.#dynamic;
+    const maintenance = maintenanceOf(cluster, this.#config.name);
     const same =
-      dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic);
+      (dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic)) &&
+      JSON.stringify(maintenance) === JSON.stringify(this.#maintenance);
     const cascade = cluster.members.some(({ tags }) => tags.replicatefrom === this.#config.name);
     if (tenure === this.#allMembersRunTenure && cascade === this.#hasCascade && same) return false;
     this.#hasCascade = cascade;
+    this.#maintenance = maintenance;
     this.#allMembersRunTenure = tenure;
     this.#dynamic = dynamic;
     return this.#apply();
@@ -180,7 +203,7 @@ export class Policy implements PolicySource {
       keepUsable(this.#usable, keepStandbySection(this.#usable, this.#dynamic, kept), kept);
     const effective = this.effectiveWith(this.#usable);
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
-    this.#settings = effective.settings;
+    this.#settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);
     this.#server = effective.server;
     this.#scripts = effective.scripts;
     return JSON.stringify([this.#settings, this.#server]) !== before;

@@ -431,6 +431,7 @@ export class Status implements StatusSource {
       standbyCluster: now.settings.standbyCluster,
       ...(now.settings.takeover && { takeover: true }),
       fastForward: true,
+      maintenance: true,
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
       ...(this.#awaited && { awaited: this.#awaited }),

@@ -1,5 +1,6 @@
 /** The cluster's keys that a viewer may read. They let `tenurectl` work without access to etcd. */
 import type { PublicKeys } from '../protocol/public-keys.ts';
+import { drainedKey } from './codec/drained-keys.ts';
 import { keysOf, memberName } from './codec/keys.ts';
 import type { KeyValueStore } from './keyvalue.ts';
 
@@ -36,6 +37,8 @@ export async function readPublicKeys(
   const keys = keysOf(namespace, scope);
   const { revision, kvs } = await store.range(keys.prefix, { timeoutMs: READ_MS });
   const isPublic = (key: string): boolean =>
-    memberName(keys, key) !== null || PUBLIC.some((name) => keys[name] === key);
+    memberName(keys, key) !== null ||
+    key.startsWith(drainedKey(keys, '')) ||
+    PUBLIC.some((name) => keys[name] === key);
   return { namespace, scope, revision, kvs: kvs.filter(({ key }) => isPublic(key)) };
 }

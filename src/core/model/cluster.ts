@@ -1,5 +1,6 @@
 /** The decoded contents of the cluster's keys in etcd. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
+import type { DrainedMember } from './drain.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Procedure } from './procedure.ts';
 import type { ReplayObstacle } from './replay-obstacle.ts';
@@ -80,6 +81,8 @@ export interface TenureRecord {
   readonly takeover?: true;
   /** The member can fetch missing WAL from another standby, and takes part in elections while outside `/sync`. */
   readonly fastForward?: true;
+  /** The member follows `tenure/drained/` and the `withoutReads` of a procedure. */
+  readonly maintenance?: true;
   /** Absent: replay runs freely, or its version does not report this. */
   readonly replay?: ReplayObstacle;
   /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */
@@ -265,6 +268,8 @@ export interface ClusterView {
   readonly takeovers?: readonly RecentTakeover[];
   /** Members that were removed for good. No slot is kept for them while they are absent. */
   readonly removedMembers?: readonly string[];
+  /** Absent if no member is drained. */
+  readonly drained?: readonly DrainedMember[];
   /** The maintenance procedure that is running or unfinished. */
   readonly procedure?: Procedure;
   /** How often this daemon has seen etcd restored or replaced. Absent if never. */

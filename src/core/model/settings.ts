@@ -95,6 +95,8 @@ export interface Settings {
   /** The hosts of `standby_cluster`; absent or empty: none, as with an archive alone. */
   readonly remoteServers?: readonly { readonly host: string; readonly port: number }[];
   readonly tags: Tags;
+  /** `nofailover` comes only from a drain, so the member keeps the slots that a leader needs. */
+  readonly leadsAfterDrain?: true;
   /** A `bootstrap` section is configured. */
   readonly mayBootstrap: boolean;
   /** A replica method has `no_leader`. */

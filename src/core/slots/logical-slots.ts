@@ -8,13 +8,14 @@ import type { Settings } from '../model/settings.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
 import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
-import { isRemoved } from './ownership.ts';
+import { isRemoved, keepsLeaderSlots } from './ownership.ts';
 
 const ANSWERS_SOON = ['running', 'starting', 'restarting'];
 
 /** Whether this member, as a standby, keeps copies of the logical slots. */
-export function keepsCopies({ useSlots, standbyCluster, tags }: Settings): boolean {
-  return useSlots && !standbyCluster && !tags.nofailover && !tags.nostream;
+export function keepsCopies(settings: Settings): boolean {
+  const { useSlots, standbyCluster, tags } = settings;
+  return useSlots && !standbyCluster && keepsLeaderSlots(settings) && !tags.nostream;
 }
 
 /** Null: no logical slot is configured or to be dropped. */

@@ -1,6 +1,6 @@
 /** Which replication slots the configuration protects from being dropped. */
 import type { ClusterView } from '../model/cluster.ts';
-import { SLOT_KEYS, type SlotMatcher } from '../model/settings.ts';
+import { type Settings, SLOT_KEYS, type SlotMatcher } from '../model/settings.ts';
 
 /**
  * Whether `/config` is known not to name the slot. The effective settings cannot tell: they also lack a slot whose entry
@@ -31,4 +31,9 @@ export function isIgnored(slot: Matched, matchers: readonly SlotMatcher[]): bool
         (key) => (matcher[key] ?? slot[key]) === slot[key],
       ),
   );
+}
+
+/** Whether this member keeps the slots that it would need as the leader. */
+export function keepsLeaderSlots({ tags, leadsAfterDrain }: Settings): boolean {
+  return !tags.nofailover || leadsAfterDrain === true;
 }

@@ -17,7 +17,7 @@ import { staysToConfirm } from '../replica/cascading.ts';
 import type { Situation } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
 import { failsafeTask, logicalTask, unsafeCopies } from './logical-slots.ts';
-import { isIgnored, isRemoved } from './ownership.ts';
+import { isIgnored, isRemoved, keepsLeaderSlots } from './ownership.ts';
 
 type SlotsStep = Step & { do: 'slots' } & LogicalSlotsChange;
 
@@ -38,7 +38,7 @@ export function wantedSlots(situation: Situation): SlotsStep | null {
   const { observation, cluster, sql } = situation;
   if (!observation.settings.useSlots || sql === null) return null;
   const own = slotName(observation.name);
-  const leads = !observation.settings.tags.nofailover;
+  const leads = keepsLeaderSlots(observation.settings);
   const source = isSource(situation, sql);
   // A member that never leads keeps WAL only for its own standbys, unless a candidate may have to fast-forward from it.
   const keepsWal = leads || isSynchronous(observation.name, cluster);

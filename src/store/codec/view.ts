@@ -18,6 +18,7 @@ import {
   decodeSync,
 } from './codecs.ts';
 import { DecodeCache, sameKeys } from './decode-cache.ts';
+import { decodeDrained } from './drained-keys.ts';
 import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
 import { decodeRemoved, removedKey } from './machine-keys.ts';
@@ -89,6 +90,7 @@ export function decodeView(
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
     ...decodeRemoved(...at(removedKey(keys))),
+    ...decodeDrained(keys, kvs),
     ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),
     // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],

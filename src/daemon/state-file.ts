@@ -1,20 +1,17 @@
-/**
- * `standby-cluster.json` in state_dir exists while this member belongs to a standby cluster, and holds the last `/config`.
- * The copy in the data directory cannot be trusted there: a clone or rewind replaces it with the remote cluster's.
- */
-import { dirname, join } from 'node:path';
+/** A small file in state_dir that tells the next run what it must know before etcd answers. */
+import { dirname } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder, readIfThere, removeIfThere, writeAtomically } from '../base/files.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 
-export class StandbyRecord {
+export class StateFile {
   readonly #path: string;
   readonly #failures: WarnOnce;
   #saved: string | null = null;
   #saving = false;
 
-  constructor(stateDir: string, warn: (text: string) => void) {
-    this.#path = join(stateDir, 'standby-cluster.json');
+  constructor(path: string, warn: (text: string) => void) {
+    this.#path = path;
     this.#failures = new WarnOnce(warn);
   }
 

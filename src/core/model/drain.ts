@@ -1,0 +1,27 @@
+/** Members that `tenurectl drain` has taken out of service. */
+
+/** The key `tenure/drained/<name>`. It has no lease, so it outlasts the member's reboot. */
+export interface DrainedMember {
+  readonly name: string;
+  /** ISO 8601. Null: the value of the key is unreadable. */
+  readonly since: string | null;
+}
+
+/** What a drained member publishes in addition to its own tags. */
+export const DRAINED_TAGS = {
+  drained: true,
+  nofailover: true,
+  nosync: true,
+  noloadbalance: true,
+  nobackup: true,
+} as const;
+
+/** The least `member_slots_ttl` while a member is drained, so that its slot outlasts a reboot. */
+export const DRAINED_SLOT_TTL_MS = 30 * 60_000;
+
+export function isDrained(
+  { drained = [] }: { readonly drained?: readonly DrainedMember[] },
+  name: string,
+): boolean {
+  return drained.some((member) => member.name === name);
+}
