@@ -21,9 +21,14 @@ export interface State {
   readonly replication_state?: string;
   readonly xlog?: {
     readonly location?: number;
+    readonly received_location?: number;
     readonly replayed_location?: number;
     readonly paused?: boolean;
   };
+  readonly pending_restart?: boolean;
+  readonly pending_restart_reason?: Readonly<
+    Record<string, { readonly old_value?: unknown; readonly new_value?: unknown }>
+  >;
   readonly patroni?: { readonly version?: string; readonly name?: string; readonly scope?: string };
   readonly tenure?: {
     readonly version?: string;

@@ -77,6 +77,22 @@ export const statistics = () =>
     /** Null: no WAL receiver is streaming. */
     receiver: z.object({ host: text(), port: number() }).nullable(),
     connections: connections(),
+    /** Sessions other than the daemons' own. Older daemons omit it. */
+    clients: z
+      .object({
+        count: z.number(),
+        /** The oldest open transaction. */
+        oldest: z
+          .object({
+            pid: z.number(),
+            application: z.string(),
+            state: text(),
+            startedAt: z.string(),
+            ageMs: z.number(),
+          })
+          .nullable(),
+      })
+      .optional(),
     /** Newest connection first. */
     senders: z.array(
       z.object({

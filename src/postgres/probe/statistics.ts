@@ -24,7 +24,9 @@ const iso = (time: string): string =>
 
 const STATISTICS_SQL = `WITH
   activity AS MATERIALIZED (
-    SELECT pid, state, backend_type, backend_start, application_name FROM ${ACTIVITY}),
+    SELECT pid, state, backend_type, backend_start, xact_start, application_name FROM ${ACTIVITY}),
+  clients AS (SELECT * FROM activity
+    WHERE backend_type = 'client backend' AND application_name <> 'Tenure'),
   server AS MATERIALIZED (SELECT recovery,
     CASE WHEN recovery THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END AS lsn,
     CASE WHEN recovery THEN pg_last_wal_receive_lsn() END AS received,
@@ -46,6 +48,11 @@ SELECT json_build_object(
       'max', current_setting('max_connections')::int, 'byState', json_object_agg(state, n))
     FROM (SELECT coalesce(state, 'starting') AS state, count(*) AS n FROM activity
       WHERE backend_type = 'client backend' GROUP BY 1) states),
+  'clients', json_build_object('count', (SELECT count(*) FROM clients),
+    'oldest', (SELECT json_build_object('pid', pid, 'application', application_name, 'state', state,
+        'startedAt', ${iso('xact_start')},
+        'ageMs', round(1000 * extract(epoch FROM clock_timestamp() - xact_start)))
+      FROM clients WHERE xact_start IS NOT NULL ORDER BY xact_start LIMIT 1)),
   'senders', (SELECT coalesce(json_agg(json_build_object('name', a.application_name,
       'syncState', sync_state, 'sentLsn', sent_lsn - '0/0'::pg_lsn,
       'writeLsn', write_lsn - '0/0'::pg_lsn, 'flushLsn', flush_lsn - '0/0'::pg_lsn,

@@ -1,0 +1,105 @@
+/** Takes the reads off a standby without cutting off a running query. */
+import { messageOf } from '../../base/errors.ts';
+import type { Statistics } from '../../protocol/statistics.ts';
+import { ANSWER_MS, fieldsOf } from '../member-status.ts';
+import type { Session } from '../session.ts';
+import { type LiveCluster, type LiveMember, liveMember } from './members.ts';
+
+/** A younger transaction is ordinary traffic, which a persistent connection never stops sending. */
+const LONG_MS = 1000;
+/** The supplied HAProxy configurations notice a failed check within about a second. */
+const NOTICE_MS = 2000;
+/** While clients are still connected. It covers HAProxy's usual `inter 3s fall 3`. */
+const SLOW_NOTICE_MS = 10_000;
+
+type Clients = NonNullable<Statistics['clients']>;
+
+export interface Reads {
+  readonly name: string;
+  /** `unsupported`: Patroni or an older daemon, which also ignores `withoutReads`. */
+  readonly clients: Clients | 'unsupported' | { readonly unknown: string };
+  /** Since this command began to watch the member. */
+  readonly watchedMs: number;
+  /** Since `/replica` fails. Null: it passes. */
+  readonly withdrawnMs: number | null;
+}
+
+/** Remembers when it began to watch a standby, and when its `/replica` began to fail. */
+export class ReadWatch {
+  readonly #session: Session;
+  #watched: { readonly name: string; readonly since: number; withdrawnAt: number | null } | null =
+    null;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** @returns null if `name` is null, or PostgreSQL is not known to run on that member */
+  async observe(cluster: LiveCluster, name: string | null): Promise<Reads | null> {
+    const { clock, members } = this.#session;
+    const member = name === null ? null : liveMember(cluster, name);
+    if (member?.live.state !== 'running') {
+      this.#watched = null;
+      return null;
+    }
+    if (this.#watched?.name !== member.name)
+      this.#watched = { name: member.name, since: clock.now(), withdrawnAt: null };
+    const watched = this.#watched;
+    const [{ status }, clients] = await Promise.all([
+      members.send(member, 'GET', 'replica', ANSWER_MS),
+      clientsOf(this.#session, member),
+    ]);
+    const now = clock.now();
+    watched.withdrawnAt = status === 200 ? null : (watched.withdrawnAt ?? now);
+    const withdrawnMs = watched.withdrawnAt === null ? null : now - watched.withdrawnAt;
+    return { name: member.name, clients, watchedMs: now - watched.since, withdrawnMs };
+  }
+}
+
+async function clientsOf({ members }: Session, member: LiveMember): Promise<Reads['clients']> {
+  if (member.tenure === null) return 'unsupported';
+  const answer = await members.send(member, 'GET', 'api/db/node', ANSWER_MS).catch(messageOf);
+  if (typeof answer === 'string') return { unknown: answer };
+  type Node = { monitor: { statistics: Statistics | null; problem: string | null } };
+  const { monitor } = fieldsOf<Node>(answer.text);
+  if (monitor === undefined) return 'unsupported';
+  if (monitor.statistics === null) return { unknown: monitor.problem ?? 'no statistics' };
+  return monitor.statistics.clients ?? 'unsupported';
+}
+
+/** Can be spread into a step of the kind `wait`. */
+export interface ReadsWait {
+  readonly why: string;
+  readonly withoutReads?: string;
+}
+
+/**
+ * What to wait for before the standby is stopped or promoted; null: nothing. Later steps must repeat `withoutReads`.
+ * @param withdraw false keeps the standby in the load balancer, and waits for long transactions only
+ */
+export function readsWait(reads: Reads, withdraw = true): ReadsWait | null {
+  const { name, clients, watchedMs, withdrawnMs } = reads;
+  if (clients === 'unsupported') return null;
+  const withoutReads = withdraw && withdrawnMs !== null ? { withoutReads: name } : {};
+  if ('unknown' in clients)
+    return { why: `Waiting for the sessions of ${name}: ${clients.unknown}`, ...withoutReads };
+  const { count, oldest } = clients;
+  // Some load balancers close the sessions of a server that fails its check. So a transaction that was already running
+  // ends before the check fails.
+  const spared = withdraw && withdrawnMs === null ? watchedMs : 0;
+  if (oldest !== null && oldest.ageMs >= spared + LONG_MS) {
+    const { pid, application, startedAt } = oldest;
+    const what = `pid ${pid}, application ${JSON.stringify(application)}, since ${startedAt}`;
+    return { why: `Waiting for a transaction on ${name} to end (${what})`, ...withoutReads };
+  }
+  if (!withdraw || (withdrawnMs ?? 0) >= (count === 0 ? NOTICE_MS : SLOW_NOTICE_MS)) return null;
+  return { why: `Draining ${name} of reads`, withoutReads: name };
+}
+
+/** Whether another standby passes `/replica`, as far as its state and tags tell. */
+export function othersServeReads({ members }: LiveCluster, name: string): boolean {
+  return members.some(
+    ({ name: other, live, tags }) =>
+      other !== name && live.state === 'running' && live.role === 'replica' && !tags.noloadbalance,
+  );
+}

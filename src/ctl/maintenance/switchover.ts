@@ -1,0 +1,54 @@
+/** The switchover of a maintenance procedure. */
+import { rankedFailoverCandidates } from '../../core/election/successors.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import { isHeldBack } from '../../core/model/replay-obstacle.ts';
+import { postAndWait } from '../long-request.ts';
+import { refusalOf } from '../refusals.ts';
+import { CtlError, type Session } from '../session.ts';
+import { type LiveCluster, liveMember, whyUnready } from './members.ts';
+
+/** For a daemon that has stopped answering. */
+export const SILENCE_MS = 30_000;
+
+/** The standbys that could take over now, the best first. In synchronous mode they are in `/sync`. */
+export function switchoverCandidates(cluster: LiveCluster): readonly string[] {
+  const { view, leader } = cluster;
+  if (leader === null) return [];
+  const synchronousMode = view.sync?.leader ? 'on' : 'off';
+  // Positions change all the time, and the choice must not.
+  const members = view.members.map((member) => ({ ...member, position: null }));
+  return rankedFailoverCandidates({ ...view, members }, leader.name, { synchronousMode }).filter(
+    (name) =>
+      whyUnready(cluster, name) === null && !isHeldBack(liveMember(cluster, name)?.tenure?.replay),
+  );
+}
+
+/** Whether a switchover or failover was requested and has not ended. A scheduled one does not count. */
+export function isSwitchingOver({ failover }: ClusterView): boolean {
+  return failover !== null && failover.scheduledAt === null;
+}
+
+/**
+ * Asks `leader` to hand over, and waits for its answer. The request names the leader, so repeating it never causes a
+ * second switchover. It returns also when the outcome is unknown; the next observation shows it.
+ * @throws CtlError the switchover was refused or failed, and `leader` still leads
+ */
+export async function switchOver(
+  session: Session,
+  leader: string,
+  candidate: string,
+): Promise<void> {
+  const member = (await session.store.read()).members.find(({ name }) => name === leader);
+  if (member === undefined) return;
+  const body = { leader, candidate };
+  const answer = await postAndWait(session, member, 'switchover', SILENCE_MS, body).catch(
+    () => null,
+  );
+  if (answer === null || answer.status === 200 || answer.status === 409) return;
+  const view = await session.store.read();
+  if (view.leader?.name !== leader || isSwitchingOver(view)) return;
+  const reason = answer.why === '' ? '' : ` (${answer.why})`;
+  throw new CtlError(
+    `the switchover to ${candidate} failed: ${refusalOf(leader, answer).trim()}${reason}`,
+  );
+}
