@@ -5,7 +5,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 sh scripts/env/setup.sh
-sh scripts/env/system-packages.sh
+sh scripts/env/system-packages.sh zsh bash-completion
 umask 022
 work=$(mktemp -d "${TMPDIR:-/tmp}/tenure-install.XXXXXX")
 chmod 755 "$work"

@@ -25,6 +25,7 @@ missing() {
       pg_cron)
         for version in $found; do [ -e "/usr/lib/postgresql/$version/lib/pg_cron.so" ] || echo "postgresql-$version-cron"; done
         continue ;;
+      bash-completion) [ -e /usr/share/bash-completion/bash_completion ] || echo "$package"; continue ;;
       python3-*) [ -d "/usr/lib/python3/dist-packages/${package#python3-}" ] || echo "$package"; continue ;;
       *) program=$package ;;
     esac
@@ -58,6 +59,7 @@ why() {
     wrk) echo "wrk, with which the bench asks for health checks" ;;
     chromium) echo "Chromium, in which the dashboard is tested" ;;
     prometheus) echo "Prometheus, with which the alert rules are tested" ;;
+    zsh | bash-completion) echo "with which the completion of tenurectl is tested" ;;
     util-linux) echo "setpriv, with which root runs all this as an unprivileged user" ;;
   esac
 }

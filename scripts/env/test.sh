@@ -9,7 +9,7 @@ sh scripts/env/setup.sh
 if [ "${TENURE_TEST_PART:-}" = quick ]; then
   sh scripts/env/system-packages.sh
 else
-  sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader python3-django python3-psycopg2
+  sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader python3-django python3-psycopg2 zsh
   # Its package is named after the version of PostgreSQL, which must be installed first.
   sh scripts/env/system-packages.sh pg_cron
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2

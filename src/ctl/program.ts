@@ -3,8 +3,10 @@ import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
 import { addBackup, type BackupCommands } from './backup/arguments.ts';
+import { addCompletion } from './completion/arguments.ts';
 import { type EditTools, editConfig, showConfig } from './config-commands.ts';
 import { FORMATS, type Format } from './formats.ts';
+import { groupCommands } from './help-groups.ts';
 import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import { addMachineCommands, type MachineCommands } from './machine-commands.ts';
@@ -96,6 +98,8 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
       throw new CtlError("this command acts on this machine's own cluster; leave out -c and -d");
     return await wiring.machines();
   });
+  addCompletion(program, wiring);
+  groupCommands(program);
   for (const command of program.commands)
     command.addOption(new Option('--group <number>').hideHelp()).on('option:group', () => {
       command.error('error: --group selects a Citus group, and Tenure does not support Citus');
@@ -403,7 +407,8 @@ function addMemberCommands(program: Command, commands: Commands): void {
     );
   program
     .command('flush')
-    .description('cancel a scheduled operation: flush CLUSTER [MEMBERS...] restart|switchover')
+    .description('cancel a scheduled restart or switchover')
+    .usage('[options] <cluster> [members...] <restart|switchover>')
     .argument('<cluster>')
     .argument('<members-and-target...>')
     .addOption(roleOption('any'))

@@ -2,7 +2,8 @@
 import { existsSync, globSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { openShell } from '../../ctl/completion/shell.ts';
 import { Etcd, Lab, Node, waitFor } from '../../support/lab/index.ts';
 import { guardIs } from '../cluster/guarded.ts';
 
@@ -116,6 +117,19 @@ describe('the .deb', () => {
       env,
     });
     expect(stdout).toContain('scope: "demo"');
+  });
+
+  it.each([
+    ['bash', 'source /usr/share/bash-completion/bash_completion'],
+    ['zsh', 'fpath+=($XDG_DATA_DIRS/zsh/vendor-completions); autoload -U compinit; compinit -u -D'],
+  ] as const)('has a completion that %s loads by itself', async (name, setup) => {
+    const shell = await openShell(name, setup, lab.path(name), {
+      PATH: `${fromDeb('usr/bin')}:${env.PATH}`,
+      XDG_DATA_DIRS: fromDeb('usr/share'),
+    });
+    onTestFinished(() => shell.close());
+    const words = await shell.wordsAfter('tenurectl bac\tcr\t--type=d\t');
+    expect(words).toEqual(['backup', 'create', '--type=diff']);
   });
 
   it('has the example files that its manual links to', () => {

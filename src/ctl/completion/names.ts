@@ -1,0 +1,43 @@
+/** Looks up the names of the cluster and its members for completion. */
+import { homedir } from 'node:os';
+import { RealClock, within } from '../../base/clock.ts';
+import { ETCD_WAIT_MS, listMembers } from '../member-list.ts';
+import type { Globals, Session } from '../session.ts';
+import type { Expected } from './expected.ts';
+
+export type OpenSessions = (
+  globals: Globals,
+  clusters: readonly string[],
+) => Promise<readonly Session[]>;
+
+/** The shell is blocked meanwhile. It leaves the local member time to answer in place of etcd. */
+const LOOKUP_MS = ETCD_WAIT_MS + 1000;
+
+/** The names found in time. An error has no place on the command line; running the command shows it. */
+export async function namesFor(expected: Expected, open: OpenSessions): Promise<string[]> {
+  const { kinds, cluster, operands } = expected;
+  if (!kinds.includes('cluster') && !kinds.includes('member')) return [];
+  const names: string[] = [];
+  const lookUp = async (): Promise<void> => {
+    const named = cluster !== undefined && kinds.includes('member') ? [cluster] : [];
+    const [session] = await open(globalsOf(expected), named);
+    if (session === undefined) return;
+    if (kinds.includes('cluster') && !operands.includes(session.scope)) names.push(session.scope);
+    if (!kinds.includes('member')) return;
+    const given = operands.slice(named.length);
+    for (const { name } of (await listMembers(session)).members)
+      if (!given.includes(name)) names.push(name);
+  };
+  await within(new RealClock(), LOOKUP_MS, 'the cluster', lookUp()).catch(() => undefined);
+  // A control character would reach the terminal, and a leading hyphen would make an option.
+  return names.filter((name) => /^(?!-)\P{C}+$/u.test(name));
+}
+
+function globalsOf({ globals }: Expected): Globals {
+  const file = globals.get('--config-file');
+  return {
+    ...(file !== undefined && { configFile: file.replace(/^~(?=\/)/, homedir) }),
+    dcsUrl: globals.get('--dcs-url') ?? globals.get('--dcs'),
+    insecure: globals.has('--insecure'),
+  };
+}
