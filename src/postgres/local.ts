@@ -98,7 +98,7 @@ export class LocalPostgres implements Postgres {
     const places = placesOf(options);
     const listen = parseListen(options.listen);
     const { clock, log } = options;
-    const tools = new Tools(options.binDir, options.binNames);
+    const tools = new Tools(options.binDir, options.binNames, places.stateDir);
     const instance = new Instance(commandsOf(tools), toolSessions);
     const hint: HintListener = (why, code) => {
       for (const listener of this.#listeners) listener(why, code);

@@ -64,7 +64,7 @@ async function machineWarnings(config: Config, ignorePorts: boolean): Promise<re
   const options = postgresOptions(config);
   const places = placesOf({ ...options, clock: new RealClock(), log: () => undefined });
   const version = await dataVersion(places).catch(() => null);
-  const tools = new Tools(options.binDir, options.binNames);
+  const tools = new Tools(options.binDir, options.binNames, options.stateDir);
   const warnings = tools.missing(
     ['postgres', 'pg_controldata', 'pg_waldump', 'pg_basebackup', 'initdb'],
     version,

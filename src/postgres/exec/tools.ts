@@ -2,6 +2,7 @@
 import { accessSync, constants, readdirSync, realpathSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { PostgresError } from '../postgres.ts';
+import { readVersions, recordedBinDir, type Versions } from './versions.ts';
 
 export type ToolName =
   | 'postgres'
@@ -9,10 +10,15 @@ export type ToolName =
   | 'pg_checksums'
   | 'pg_controldata'
   | 'pg_basebackup'
+  | 'pg_config'
+  | 'pg_ctl'
   | 'pg_dump'
+  | 'pg_resetwal'
   | 'pg_restore'
   | 'pg_rewind'
-  | 'pg_waldump';
+  | 'pg_upgrade'
+  | 'pg_waldump'
+  | 'vacuumdb';
 
 const DEBIAN = '/usr/lib/postgresql';
 export const OLDEST_VERSION = 13;
@@ -21,8 +27,11 @@ export const NEWEST_VERSION = 18;
 export class Tools {
   readonly #binDir: string;
   readonly #names: Readonly<Record<string, string>>;
+  readonly #versions: Versions | null;
 
-  constructor(binDir = '', names: Readonly<Record<string, string>> = {}) {
+  /** @param stateDir of the member, whose upgrades then override `binDir` @throws PostgresError */
+  constructor(binDir = '', names: Readonly<Record<string, string>> = {}, stateDir?: string) {
+    this.#versions = stateDir === undefined ? null : readVersions(stateDir);
     this.#binDir = binDir;
     this.#names = names;
   }
@@ -61,7 +70,8 @@ export class Tools {
   }
 
   #folders(version: number | null): string[] {
-    if (this.#binDir !== '') return [this.#binDir];
+    const named = recordedBinDir(this.#versions, this.#binDir, version) ?? this.#binDir;
+    if (named !== '') return [named];
     const path = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '');
     if (version !== null) return [...path, join(DEBIAN, String(version), 'bin')];
     return [...path, ...debianVersions().map((found) => join(DEBIAN, String(found), 'bin'))];
