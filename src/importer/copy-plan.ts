@@ -26,7 +26,7 @@ export interface CopyPlan {
   begin(replicates: string | undefined): Promise<void>;
   copy(copy: Connection, snapshot: string): Promise<void>;
   refreshViews(copy: Connection): Promise<void>;
-  /** Repeats the warnings that the operator can still act on before the cut-over. */
+  /** Checks again what the operator can still correct before the cut-over. */
   remind?(): Promise<void>;
   /** The source must be in a transaction with TEXT_FORMATS. */
   recopy(copy: Connection, tables: readonly Table[]): Promise<void>;

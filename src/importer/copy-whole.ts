@@ -1,4 +1,5 @@
 /** Checks and copies a whole PostgreSQL database: roles, settings, schema and rows. */
+import { isDeepStrictEqual } from 'node:util';
 import { extensionProblems, requireNone } from './checks.ts';
 import type { Connection } from './connection.ts';
 import { contentsOf } from './contents.ts';
@@ -8,7 +9,7 @@ import { copyData, withSchema } from './dump.ts';
 import { copyGlobals, localeOptions } from './globals.ts';
 import { handOver } from './handover.ts';
 import { copySequences } from './logical/unreplicated.ts';
-import { loginProblems, loginWarnings } from './logins.ts';
+import { type LoginProblem, loginProblems, loginWarnings } from './logins.ts';
 import { listMaterializedViews, refreshMaterializedViews } from './materialized-views.ts';
 import { reportOmissions } from './omissions.ts';
 import { CRON_JOBS, copyFacts, recopyDisabled, reportOutbound } from './outbound.ts';
@@ -46,7 +47,7 @@ export async function prepareWhole(context: CopyContext): Promise<CopyPlan> {
   const reowned = await source.column(ORDINARY_OWNERS, [superusers.map(({ name }) => name)]);
   job.warnOf("only a superuser may own these, so they go to the cluster's", reowned);
   const tolerated = reowned.length > 0 ? (error: string) => SUPERUSER_ONLY.test(error) : undefined;
-  await checkLogins(context, roles);
+  const reported = await checkLogins(context, roles);
 
   const transfer = { job, tools, source: source.endpoint, excluded };
   const jobs = tables.filter(({ name, ofExtension }) => ofExtension && name === CRON_JOBS);
@@ -80,11 +81,7 @@ export async function prepareWhole(context: CopyContext): Promise<CopyPlan> {
       await handOver(copy, roles);
     },
     refreshViews: (copy) => refreshMaterializedViews(job, copy, views),
-    async remind() {
-      const now = { ...roles, target: await readRoles(admin), created: [], granted: [] };
-      for (const warning of loginWarnings(await loginProblems(source, target, now)))
-        job.warn(warning);
-    },
+    remind: () => recheckLogins(context, roles, reported),
     recopy: (copy, unreplicated) => recopyDisabled(source, copy, unreplicated, facts),
     async copySequences(copy: Connection) {
       const names = await listSequences(source, excluded.relations);
@@ -117,7 +114,7 @@ async function checkDatabase({ job, source, target }: CopyContext): Promise<stri
 async function checkLogins(
   { job, request, source, target }: CopyContext,
   roles: RolePlan,
-): Promise<void> {
+): Promise<LoginProblem[]> {
   const problems = await loginProblems(source, target, roles);
   const connected = await source.column(
     'SELECT usename FROM pg_stat_activity WHERE datname = current_database() AND application_name <> $1',
@@ -134,4 +131,22 @@ async function checkLogins(
     throw new Error(
       `the cut-over would lock out clients of the source: ${loginWarnings(fatal).join('. Also, ')}. Leave out a role that is not needed with --exclude-role`,
     );
+  return problems;
+}
+
+/** The copy can take hours, in which roles and rules may change. Only a new problem is explained. */
+async function recheckLogins(
+  { job, source, target }: CopyContext,
+  roles: RolePlan,
+  reported: readonly LoginProblem[],
+): Promise<void> {
+  const now = { ...roles, target: await readRoles(target.admin), created: [], granted: [] };
+  const problems = await loginProblems(source, target, now);
+  const known = problems.filter((one) => reported.some((old) => isDeepStrictEqual(old, one)));
+  job.warnOf(
+    'the login problems above remain for these roles',
+    known.map(({ role }) => role),
+  );
+  for (const warning of loginWarnings(problems.filter((one) => !known.includes(one))))
+    job.warn(warning);
 }

@@ -282,6 +282,15 @@ describe('the dry run', () => {
   });
 });
 
+it('explains a login problem once, and only names the role again before the cut-over', async () => {
+  await create(onSource, 'reminded', 'CREATE ROLE forgetful LOGIN');
+  const lines = (await imported('reminded', { method: 'logical' })).split('\n');
+  expect(lines.filter((line) => /^Warning.*forgetful/.test(line))).toEqual([
+    expect.stringMatching(/may be unable to log in .*no password/),
+    expect.stringMatching(/^Warning: the login problems above remain for these roles: /),
+  ]);
+});
+
 it('disables the jobs and foreign servers that would act on the source', async () => {
   await create(
     onSource,
