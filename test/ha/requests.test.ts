@@ -83,6 +83,11 @@ describe('a scheduled restart', () => {
     expect(parseScheduled(scheduledFields(plain))).toEqual(plain);
   });
 
+  it('takes restart_pending with any value as the condition, as Patroni does', () => {
+    const restored = parseScheduled({ schedule: plan.at, restart_pending: false });
+    expect(restored?.filter).toEqual({ ...ANY, pendingOnly: true });
+  });
+
   it.each([{}, { schedule: 'soon' }, { schedule: plan.at, postgres_version: 'x' }])(
     '%j is none',
     (fields) => {
