@@ -109,6 +109,14 @@ export function troubled(text: string): ClusterStatus {
       scope: text,
       state: 'degraded',
       problems: [text],
+      procedure: {
+        kind: 'drain',
+        title: text,
+        progress: text,
+        command: text,
+        startedAt: '2026-01-01T11:55:00Z',
+        running: false,
+      },
       backup: {
         last: { label: '20260101-010000F', at: '2026-01-01T01:00:00Z' },
         verified: null,

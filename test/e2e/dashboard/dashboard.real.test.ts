@@ -131,6 +131,7 @@ it('shows cascades, jobs, losses and stale values, with markup in every text', a
     page.getByLabel(`Standbys of ${MARKUP}`),
     /bNo answer.*Stale or incomplete: its daemon/,
   );
+  await shows(panel('Maintenance'), /Not finishedStarted 5 min ago; last read from etcd just now/);
   await shows(panel('WAL held by slots'), '3 GBa2 slots, 1 lost');
   await shows(panel('Failover history'), 'At least 8 kB of WAL lost');
   await shows(page.getByRole('main'), /Failing12 files waiting.*etcdUnreachable/);
@@ -143,6 +144,36 @@ it('shows cascades, jobs, losses and stale values, with markup in every text', a
   await shows(dialog(), MARKUP);
   expect(await page.locator('#injected').count()).toBe(0);
   expect(await pageWidth()).toBe(PHONE.width);
+});
+
+it('shows a procedure while it runs, and the command that continues it once it has stopped', async () => {
+  const record = {
+    kind: 'rolling-restart',
+    title: 'Rolling restart',
+    command: 'tenurectl restart demo --rolling',
+    startedAt: new Date().toISOString(),
+    runner: 'test',
+    progress: 'restarting n3',
+    state: null,
+  };
+  let modRevision = 0;
+  const write = async (change: object): Promise<void> => {
+    const body = { modRevision, ...change };
+    const answer = await n3.rest('/api/db/keys/procedure', { method: 'PUT', body });
+    expect(answer.status).toBe(200);
+    ({ modRevision } = answer.json as { modRevision: number });
+  };
+  await open(n3);
+  expect(await panel('Maintenance').count()).toBe(0);
+  const running = async (): Promise<string | undefined> => {
+    await write({ record, running: true });
+    return (await panel('Maintenance').allTextContents())[0];
+  };
+  await expect.poll(running, PATIENCE).toMatch(/^Rolling restartRunningStarted .*restarting n3$/);
+  await write({ running: false });
+  await shows(panel('Maintenance'), /Not finished.*n3Continue with tenurectl restart demo --roll/);
+  await write({ record: null, running: false });
+  await panel('Maintenance').waitFor({ state: 'detached' });
 });
 
 it('does not poll while it is hidden', async () => {

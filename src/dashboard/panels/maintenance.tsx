@@ -1,0 +1,29 @@
+import type { VNode } from 'preact';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
+import { ago } from '../model/format.ts';
+import { Badge } from '../widgets/indicators.tsx';
+
+export function Procedure({ status }: { status: ClusterStatus }): VNode | null {
+  const { procedure, etcd, collectedAt } = status;
+  if (procedure === undefined) return null;
+  const { title, progress, command, startedAt, running } = procedure;
+  const tone = running ? 'info' : 'warning';
+  return (
+    <section class={`banner ${tone}`} aria-label="Maintenance">
+      <p class="row">
+        <strong>{title}</strong>
+        <Badge tone={tone} text={running ? 'Running' : 'Not finished'} />
+        <span class="note neutral">
+          Started {ago(startedAt, collectedAt)}
+          {!etcd.reachable && `; last read from etcd ${ago(etcd.lastReadAt, collectedAt)}`}
+        </span>
+      </p>
+      <p aria-live="polite">{progress}</p>
+      {!running && (
+        <p>
+          Continue with <code class="command">{command}</code>
+        </p>
+      )}
+    </section>
+  );
+}
