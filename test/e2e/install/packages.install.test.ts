@@ -130,6 +130,8 @@ describe('the .deb', () => {
     onTestFinished(() => shell.close());
     const words = await shell.wordsAfter('tenurectl bac\tcr\t--type=d\t');
     expect(words).toEqual(['backup', 'create', '--type=diff']);
+    const afterSudo = await shell.wordsAfter('sudo tenurectl li\t--format=ya\t');
+    expect(afterSudo).toEqual(['tenurectl', 'list', '--format=yaml']);
   });
 
   it('has the example files that its manual links to', () => {
