@@ -1,6 +1,7 @@
 /** The routes through which `tenurectl` reads and writes etcd when it has only a token. */
 import { messageOf } from '../base/errors.ts';
 import { publicKeysSchema } from '../protocol/public-keys.ts';
+import { DRAIN_ROUTES } from './drain.ts';
 import { anyObject, problem } from './openapi/schemas.ts';
 import { reply } from './operator.ts';
 import type { Route } from './route.ts';
@@ -52,4 +53,5 @@ export const KEY_ROUTES: readonly Route[] = [
       503: 'This member cannot write to etcd.',
     },
   },
+  ...DRAIN_ROUTES,
 ];

@@ -2,6 +2,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { PeerTls } from '../base/net/http.ts';
+import type { Drain } from '../core/model/drain.ts';
 import type {
   ClusterView,
   LocalRequest,
@@ -13,6 +14,7 @@ import type { ProcedureWrite } from '../core/model/procedure.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
+import type { EtcdVoter } from '../protocol/etcd-voters.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { PublicKeys } from '../protocol/public-keys.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -65,6 +67,11 @@ export interface Operator {
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
   readonly tokensKey?: Pick<TokensKey, 'read' | 'replace'>;
   readonly writeProcedure?: (write: ProcedureWrite) => Promise<number | null>;
+  readonly drains?: {
+    write(name: string, drain: Drain | null): Promise<void>;
+    etcdVoters(): Promise<readonly EtcdVoter[]>;
+    moveEtcdLeader(to: string): Promise<void>;
+  };
   /** Reads etcd after the call. */
   readonly publicKeys?: () => Promise<PublicKeys>;
   readonly peers: {

@@ -40,6 +40,9 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/members/:name/restart': 'operator',
   'POST /reload': 'operator',
   'PUT /api/db/keys/procedure': 'operator',
+  'PUT /api/db/keys/drained': 'operator',
+  'GET /api/db/etcd': 'operator',
+  'PUT /api/db/etcd/leader': 'operator',
   'POST /failover/check-health': 'operator',
   // Only to pause and resume; see roleForBody.
   'PATCH /config': 'operator',

@@ -60,8 +60,12 @@ export function plan(state: State, facts: PlanFacts): State {
   return { ...state, job: { ...job, attempt } };
 }
 
-function interruption({ kind, attempt }: Job, { primary, silentMs }: PlanFacts): string | null {
+function interruption({ kind, attempt }: Job, facts: PlanFacts): string | null {
+  const { primary, members, silentMs } = facts;
   if (kind !== 'verify' && attempt?.primary !== primary) return 'the primary changed';
+  // A drained primary would get the job again, so its attempt lasts until the switchover.
+  const member = members.find(({ name }) => name === attempt?.member && name !== primary);
+  if (member?.tags.raw.drained === true) return 'it was drained';
   if (attempt?.beat === 0 && silentMs > ACCEPT_MS)
     return 'it did not accept the job; check that it has tenure.backup';
   return silentMs > SILENCE_MS ? `its daemon was silent for ${SILENCE_MS / 1000} s` : null;
@@ -101,6 +105,7 @@ function chooseMember(job: Job, facts: PlanFacts): { member: string; why: string
 
 function whyUnfit(replica: Member, leader: Member | undefined): string | null {
   if (replica.tenure === null) return 'runs Patroni';
+  if (replica.tags.raw.drained === true) return 'is drained';
   if (parseBoolean(replica.tags.raw.nobackup)) return 'has the tag nobackup';
   if (replica.state !== 'running' || replica.replicationState !== 'streaming')
     return 'is not streaming';

@@ -95,6 +95,12 @@ export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
       if (answer.status === 200 && modRevision !== undefined) return modRevision;
       throw new CtlError(refusalOf(name, answer));
     },
+    writeDrained: async (member, drain) => {
+      const candidates = leaderFirst(await reads.read());
+      const [path, body] = ['api/db/keys/drained', { name: member, drain }];
+      const { name, answer } = await sendToAny(members, candidates, 'PUT', path, body);
+      if (answer.status !== 200) throw new CtlError(refusalOf(name, answer));
+    },
     replaceConfig: async (config, modRevision) => {
       const candidates = leaderFirst(await reads.read());
       const body = { config, modRevision };

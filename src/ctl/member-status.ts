@@ -25,6 +25,10 @@ export interface State {
     readonly replayed_location?: number;
     readonly paused?: boolean;
   };
+  /** The rows of pg_stat_replication. */
+  readonly replication?: readonly Partial<
+    Readonly<Record<'application_name' | 'state' | 'sync_state', string>>
+  >[];
   readonly pending_restart?: boolean;
   readonly pending_restart_reason?: Readonly<
     Record<string, { readonly old_value?: unknown; readonly new_value?: unknown }>

@@ -26,6 +26,7 @@ export interface Session {
     | 'replaceConfig'
     | 'removeCluster'
     | 'writeProcedure'
+    | 'writeDrained'
     | 'leaseRemaining'
   > & { readonly failovers?: Pick<ClusterStore['failovers'], 'value'> };
   readonly members: MemberApi;

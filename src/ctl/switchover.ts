@@ -102,6 +102,11 @@ async function candidateOf(
   const names = view.members
     .filter(({ name, tags }) => name !== current && !tags.nofailover)
     .map(({ name }) => name);
+  const drained = view.drained?.find(({ name }) =>
+    candidate === undefined ? names.length === 0 : name === candidate,
+  );
+  if (drained !== undefined && drained.name !== current)
+    throw new CtlError(`Member ${drained.name} is drained; run tenurectl undrain first`);
   if (names.length === 0) throw new CtlError(`No candidates found to ${action} to`);
   const list = `[${names.map((name) => `'${name}'`).join(', ')}]`;
   const said = candidate ?? (force ? '' : await terminal.ask(`Candidate ${list}`, ''));

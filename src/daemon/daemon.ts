@@ -50,6 +50,7 @@ import { NodeStateFile } from '../state/node-state.ts';
 import type { Identity } from '../status/status.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
+import { moveEtcdLeader, readVoters } from '../store/etcd/voters.ts';
 import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
 import { Credentials } from './credentials.ts';
@@ -337,6 +338,15 @@ export class Daemon {
     });
   }
 
+  #drains(): NonNullable<Operator['drains']> {
+    const voters = new SingleFlight(() => readVoters(this.#credentials.tls.store, this.#clock));
+    return {
+      write: (name, drain) => this.#store.writeDrained(name, drain),
+      etcdVoters: () => voters.run(),
+      moveEtcdLeader: (to) => moveEtcdLeader(this.#credentials.tls.store, this.#clock, to),
+    };
+  }
+
   /** The operations that the REST API can invoke. */
   #operator(): Operator {
     const keys = new SingleFlight(
@@ -348,6 +358,7 @@ export class Daemon {
       store: this.#store,
       tokensKey: this.#store.tokens,
       writeProcedure: (write) => this.#store.writeProcedure(write),
+      drains: this.#drains(),
       publicKeys: () => keys.run(),
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,

@@ -1,7 +1,9 @@
 /** A machine's view of its cluster, through etcd and the other machines' services. */
 import { loadClient } from '../config/client.ts';
+import { isDrained } from '../core/model/drain.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
+import { drainedKey } from '../store/codec/drained-keys.ts';
 import { type Keys, keysOf } from '../store/codec/keys.ts';
 import { machinesKey, removedKey } from '../store/codec/machine-keys.ts';
 import { decodeView } from '../store/codec/view.ts';
@@ -91,7 +93,14 @@ export class Cluster {
       const registry = await change(snapshot);
       const value = JSON.stringify(registry);
       if (value === JSON.stringify(snapshot.registry)) return snapshot;
-      const values = { [machines]: value, [removed]: JSON.stringify(vacated(registry, 'name')) };
+      const gone = vacated(registry, 'name');
+      const values: Record<string, string | null> = {
+        [machines]: value,
+        [removed]: JSON.stringify(gone),
+      };
+      // A machine that joins under the same name must not inherit the drain.
+      for (const name of gone)
+        if (isDrained(snapshot.view, name)) values[drainedKey(this.#keys, name)] = null;
       if (await this.etcd.replace(machines, snapshot.registryRevision, values))
         return { ...snapshot, registry };
     }
@@ -121,6 +130,7 @@ export class Cluster {
       machines: hosts,
       removed: vacated(registry, 'address'),
       primary: registry.machines.find(({ name }) => name === view.leader?.name)?.address ?? null,
+      drained: registry.machines.flatMap((one) => (isDrained(view, one.name) ? [one.address] : [])),
     };
   }
 

@@ -31,6 +31,8 @@ export interface EtcdState {
   readonly removed: readonly string[];
   /** The address of the primary's machine. */
   readonly primary: string | null;
+  /** The addresses of drained machines, which may be switched off at any time. */
+  readonly drained?: readonly string[];
 }
 
 export interface EtcdChange {
@@ -49,7 +51,7 @@ const change = (
 
 /** Null: etcd is at rest, or nothing can be done. */
 export function nextEtcdChange(state: EtcdState): EtcdChange | null {
-  const { members, machines, removed } = state;
+  const { members, machines, removed, drained = [] } = state;
   const leader = members.find(({ id }) => id === state.leaderId);
   if (leader === undefined) return null;
   const voters = members.filter(({ learner }) => !learner);
@@ -67,8 +69,11 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
   }
 
   if (voters.length >= VOTERS) {
-    const shared = leader.address === state.primary;
-    return shared && successor ? change('lead', successor, SETTLE_MS) : null;
+    const misplaced = leader.address === state.primary || drained.includes(leader.address);
+    const fit = [successor, ...followers].find(
+      (one) => one && one.address !== state.primary && !drained.includes(one.address),
+    );
+    return misplaced && fit ? change('lead', fit, SETTLE_MS) : null;
   }
   const spare = machines.find(
     ({ address, ready }) => ready && !members.some((one) => one.address === address),

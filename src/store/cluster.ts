@@ -1,6 +1,7 @@
 /** Implements {@link Store} on a {@link KeyValueStore}. Writes by the leader compare the leader key (rule S2). */
 
 import type { Clock } from '../base/clock.ts';
+import type { Drain } from '../core/model/drain.ts';
 import type { HistoryEntry } from '../core/model/history.ts';
 import type {
   ClusterView,
@@ -20,6 +21,7 @@ import { keysOf, memberKey } from './codec/keys.ts';
 import { encodeMember, type PublishedMember } from './codec/members.ts';
 import { encodeHandover, encodeUnconfirmed } from './codec/tenure-keys.ts';
 import { decodeView, ViewCache } from './codec/view.ts';
+import { writeDrained } from './drained.ts';
 import { FailoversKey } from './failovers-key.ts';
 import { Hints } from './hints.ts';
 import type { KeyValueStore } from './keyvalue.ts';
@@ -404,6 +406,10 @@ export class ClusterStore implements Store {
     // The cached value of the leader's last write no longer describes the key.
     this.#written.forget(this.#calls.keys.config);
     return operators.replaceConfig(this.#calls, config, modRevision, this.#calls.budget());
+  }
+
+  writeDrained(name: string, drain: Drain | null): Promise<void> {
+    return writeDrained(this.#calls, name, drain);
   }
 
   writeProcedure(write: ProcedureWrite): Promise<number | null> {

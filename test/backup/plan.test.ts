@@ -58,6 +58,7 @@ it.each<[string, Partial<Job>, Partial<PlanFacts>, string]>([
 it.each([
   ['runs Patroni', { tenure: undefined }],
   ['has the tag nobackup', { tags: { nobackup: true } }],
+  ['is drained', { tags: { drained: true, nobackup: true } }],
   ['is not streaming', { replication_state: 'in archive recovery' }],
   ['is on another timeline', { timeline: 1 }],
   ['has an unknown lag', { replay_lsn: undefined }],
@@ -75,6 +76,18 @@ it.each<[string, Partial<Job>]>([
   expect(Object.values(planned(job).results)).toMatchObject([
     { ok: false, text: expect.stringContaining('disk full') },
   ]);
+});
+
+it('takes a running job from a drained replica, but not from a drained primary', () => {
+  const members = ['n1', 'n2'].map((name) => member(name, { tags: { drained: true } }));
+  const running = { id: 'a', primary: 'n1', why: '', beat: 1, phase: '', percent: null };
+  const jobOn = (name: string) =>
+    planned({ attempt: { ...running, member: name } }, { members }).job;
+  expect(jobOn('n2')).toMatchObject({
+    attempt: null,
+    failures: [{ member: 'n2', interrupted: true, error: 'it was drained' }],
+  });
+  expect(jobOn('n1')).toMatchObject({ attempt: { member: 'n1' }, failures: [] });
 });
 
 it('raises no alert for a mistyped label', () => {

@@ -10,7 +10,7 @@ import { Policy } from '../../src/daemon/policy.ts';
 import { folder, MINIMAL } from '../config/files.ts';
 import { cluster } from '../core/observations.ts';
 
-const drained = (name: string) => cluster({ drained: [{ name, since: null }] });
+const drained = (name: string) => cluster({ drained: [{ name, since: null, etcd: [] }] });
 
 function node(tags = '{}'): () => Policy {
   const data = join(folder(), 'data');

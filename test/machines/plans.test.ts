@@ -59,6 +59,9 @@ describe("etcd's next change", () => {
     ['a b! c', 'a b c', { primary: 'a' }, 'lead c later'],
     ['a b w', 'a b w', { primary: 'a' }, 'lead w later'],
     ['a b c', 'a b c', { primary: 'b' }, null],
+    ['a b c', 'a b c', { primary: 'a', drained: ['b'] }, 'lead c later'],
+    ['a b c!', 'a b c', { primary: 'a', drained: ['b'] }, null],
+    ['a b c', 'a b c', { primary: 'b', drained: ['a'] }, 'lead c later'],
     ['a b', 'a b', { leaderId: null }, null],
   ])('with the members %s on the machines %s and %j is %s', (members, machines, more, change) => {
     expect(planned(members, machines, more)).toBe(change);

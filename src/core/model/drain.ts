@@ -1,7 +1,14 @@
 /** Members that `tenurectl drain` has taken out of service. */
 
+export interface Drain {
+  /** ISO 8601. */
+  readonly since: string;
+  /** The ids of the etcd members on the machine, which cannot be asked once it is off. */
+  readonly etcd: readonly string[];
+}
+
 /** The key `tenure/drained/<name>`. It has no lease, so it outlasts the member's reboot. */
-export interface DrainedMember {
+export interface DrainedMember extends Pick<Drain, 'etcd'> {
   readonly name: string;
   /** ISO 8601. Null: the value of the key is unreadable. */
   readonly since: string | null;

@@ -16,8 +16,12 @@ export function decodeDrained(keys: Keys, kvs: readonly KeyValue[]): Pick<Cluste
     .filter(({ key }) => key.startsWith(prefix))
     .map(({ key, value }) => {
       const parsed = parseJson(value);
-      const since = isObject(parsed) && typeof parsed.since === 'string' ? parsed.since : null;
-      return { name: key.slice(prefix.length), since };
+      const { since, etcd } = isObject(parsed) ? parsed : {};
+      return {
+        name: key.slice(prefix.length),
+        since: typeof since === 'string' ? since : null,
+        etcd: Array.isArray(etcd) ? etcd.map(String) : [],
+      };
     });
   return drained.length > 0 ? { drained } : {};
 }

@@ -19,6 +19,11 @@ export interface EtcdMember {
   readonly learner: boolean;
 }
 
+export interface EtcdVoterUrls extends Pick<EtcdMember, 'id' | 'name'> {
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+}
+
 export interface EtcdStatus {
   readonly id: string;
   /** Null: this member knows of no leader. */
@@ -78,11 +83,11 @@ export class EtcdAdmin {
     throw new Error(`etcd does not answer: ${failures.join('; ')}`);
   }
 
-  /** Writes `values` if `key` still has `modRevision` (0 for an absent key), where the last read succeeded. */
+  /** Writes `values` (null deletes) if `key` still has `modRevision` (0: absent), where the last read succeeded. */
   async replace(
     key: string,
     modRevision: number,
-    values: Readonly<Record<string, string>>,
+    values: Readonly<Record<string, string | null>>,
   ): Promise<boolean> {
     const compare = {
       key: Buffer.from(key),
@@ -90,9 +95,11 @@ export class EtcdAdmin {
       target: CompareTarget.Mod,
       mod_revision: modRevision,
     };
-    const success = Object.entries(values).map(([name, value]) => ({
-      request_put: { key: Buffer.from(name), value: Buffer.from(value) },
-    }));
+    const success = Object.entries(values).map(([name, value]) =>
+      value === null
+        ? { request_delete_range: { key: Buffer.from(name) } }
+        : { request_put: { key: Buffer.from(name), value: Buffer.from(value) } },
+    );
     const answer = await this.#send(this.#urls[0] ?? '', (client, deadline) =>
       client.kv.txn({ compare: [compare], success }, deadline),
     );
@@ -104,6 +111,21 @@ export class EtcdAdmin {
       client.maintenance.status(deadline),
     );
     return { id: header.member_id, leaderId: leader === '0' ? null : leader, version };
+  }
+
+  /** Before etcd 3.5 this is the member's own list, which may be behind. */
+  async voters(url: string): Promise<EtcdVoterUrls[]> {
+    const { members } = await this.#send(url, (client, deadline) =>
+      client.cluster.memberList({}, deadline),
+    );
+    return members
+      .filter(({ isLearner }) => !isLearner)
+      .map(({ ID: id, name, peerURLs, clientURLs }) => ({
+        id,
+        name: name || id,
+        peerUrls: peerURLs,
+        clientUrls: clientURLs,
+      }));
   }
 
   async addLearner(url: string, peerUrl: string): Promise<void> {

@@ -1,0 +1,89 @@
+/** `tenurectl drain` and `undrain`: their procedures and actions. */
+import { z } from 'zod';
+import { isDrained } from '../../../core/model/drain.ts';
+import { shell } from '../../doctor/remedies.ts';
+import { refusalOf } from '../../refusals.ts';
+import { CtlError, type Session } from '../../session.ts';
+import { type LiveCluster, liveMember, observeMembers } from '../members.ts';
+import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
+import { cancelProcedure, runProcedure } from '../runner.ts';
+import { switchOver } from '../switchover.ts';
+import { drainPlan, drainProblems, noSuchMember } from './checks.ts';
+import { type DrainFacts, drainObserver, ETCD_ANSWER_MS } from './facts.ts';
+import { type DrainAction, nextDrainStep } from './next-step.ts';
+import { nextUndrainStep } from './undrain-step.ts';
+
+export interface DrainOptions extends ProcedureOptions {
+  readonly skipEtcdCheck?: boolean;
+}
+
+export interface UndrainOptions extends ProcedureOptions {
+  readonly now?: boolean;
+}
+
+const drainTitle = (name: string): string => `Draining ${name}`;
+
+export async function drain(session: Session, name: string, options: DrainOptions): Promise<void> {
+  const flags = options.skipEtcdCheck ? ['--skip-etcd-check'] : [];
+  const definition: ProcedureDefinition<DrainFacts, null, DrainAction> = {
+    kind: 'drain',
+    title: drainTitle(name),
+    command: shell('tenurectl', 'drain', session.scope, name, ...flags),
+    question: `Drain ${name}?`,
+    stateSchema: z.null(),
+    observe: drainObserver(session, name, !options.skipEtcdCheck),
+    plan: (facts) => ({ state: null, problems: drainProblems(facts), lines: drainPlan(facts) }),
+    next: nextDrainStep,
+    act: (action) => carryOut(session, name, action),
+  };
+  await runProcedure(session, definition, options);
+  if (options.dryRun) return;
+  session.terminal.say(`Afterwards, run: ${shell('tenurectl', 'undrain', session.scope, name)}`);
+}
+
+async function carryOut(session: Session, name: string, action: DrainAction): Promise<void> {
+  const { store, clock, members } = session;
+  if (action.do === 'switchover') return await switchOver(session, name, action.candidate);
+  if (action.do === 'mark')
+    return await store.writeDrained(name, { since: clock.wall().toISOString(), etcd: action.etcd });
+  const member = (await store.read()).members.find((one) => one.name === name);
+  const body = { to: action.to };
+  // Without an answer, the next observation shows what has happened.
+  const answer = await (
+    member && members.send(member, 'PUT', 'api/db/etcd/leader', ETCD_ANSWER_MS, body)
+  )?.catch(() => undefined);
+  if (answer !== undefined && answer.status !== 200) throw new CtlError(refusalOf(name, answer));
+}
+
+export async function undrain(
+  session: Session,
+  name: string,
+  options: UndrainOptions,
+): Promise<void> {
+  const { store, scope, terminal } = session;
+  const { procedure } = await store.read();
+  const title = `Undraining ${name}`;
+  if (procedure?.title === drainTitle(name) && !options.dryRun)
+    if (await cancelProcedure(session, 'drain')) terminal.say(`Cancelled the drain of ${name}`);
+  const replacesAnother = ![undefined, title, drainTitle(name)].includes(procedure?.title);
+  const definition: ProcedureDefinition<LiveCluster, null, null> = {
+    kind: 'undrain',
+    title,
+    command: shell('tenurectl', 'undrain', scope, name),
+    question: replacesAnother ? `Undrain ${name}?` : null,
+    stateSchema: z.null(),
+    observe: (view) => observeMembers(session, view),
+    plan: (cluster) => {
+      const drained = isDrained(cluster.view, name);
+      const when = options.now ? 'at once' : 'once it streams and has caught up (--now: at once)';
+      return {
+        state: null,
+        problems: drained || liveMember(cluster, name) ? [] : [noSuchMember(cluster, name)],
+        lines: [drained ? `${name} returns to service ${when}.` : `${name} is not drained.`],
+      };
+    },
+    next: (cluster) => nextUndrainStep(cluster, name, options.now === true),
+    act: () => store.writeDrained(name, null),
+  };
+  await runProcedure(session, definition, options);
+}

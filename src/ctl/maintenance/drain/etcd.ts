@@ -1,0 +1,51 @@
+/** What switching off the drained machine means for etcd. Pure. */
+import { upstreamOf } from '../../../core/situation.ts';
+import type { EtcdVoter } from '../../../protocol/etcd-voters.ts';
+import type { DrainFacts } from './facts.ts';
+
+const namesOf = (voters: readonly EtcdVoter[]): string => voters.map(({ name }) => name).join(', ');
+
+function votersOf({ etcd }: DrainFacts): readonly EtcdVoter[] {
+  return etcd?.known ? etcd.value : [];
+}
+
+export function localVoters(facts: DrainFacts): readonly EtcdVoter[] {
+  return votersOf(facts).filter(({ local }) => local);
+}
+
+/** The other drained member on whose machine the voter runs. That machine may be switched off at any time. */
+function drainedWith({ view, name }: DrainFacts, { id }: EtcdVoter): string | undefined {
+  return view.drained?.find((one) => one.name !== name && one.etcd.includes(id))?.name;
+}
+
+function remainingVoters(facts: DrainFacts): readonly EtcdVoter[] {
+  return votersOf(facts).filter((one) => one.healthy && !one.local && !drainedWith(facts, one));
+}
+
+/** Null: etcd keeps its quorum without the machine. */
+export function quorumProblem(facts: DrainFacts): string | null {
+  const { etcd, name } = facts;
+  if (etcd === null) return null;
+  if (!etcd.known)
+    return `it is unknown whether etcd keeps its quorum (${etcd.why}); --skip-etcd-check leaves that to you`;
+  const [local, remaining] = [localVoters(facts), remainingVoters(facts)];
+  const needed = Math.floor(etcd.value.length / 2) + 1;
+  if (local.length === 0 || remaining.length >= needed) return null;
+  const others = etcd.value
+    .filter((one) => !one.local && !remaining.includes(one))
+    .map((one) => {
+      const drained = drainedWith(facts, one);
+      return drained ? `${one.name} is on the drained ${drained}` : `${one.name} is down`;
+    });
+  const causes = [`the machine of ${name} runs ${namesOf(local)}`, ...others].join('; ');
+  return `etcd would lose its quorum, ${needed} of ${etcd.value.length}: ${causes}`;
+}
+
+/** The voter that is to lead etcd; null if the present leader may stay. */
+export function etcdSuccessor(facts: DrainFacts): EtcdVoter | null {
+  if (!localVoters(facts).some(({ leader }) => leader)) return null;
+  // Losing etcd's leader together with the primary would delay a failover.
+  const primary = (facts.leader && upstreamOf(facts.leader)?.host) ?? '';
+  const remaining = remainingVoters(facts);
+  return remaining.find(({ hosts }) => !hosts.includes(primary)) ?? remaining[0] ?? null;
+}

@@ -1,0 +1,65 @@
+/** What a drain knows about the cluster, and how it is observed. */
+import { messageOf } from '../../../base/errors.ts';
+import { isDrained } from '../../../core/model/drain.ts';
+import type { ClusterView, Known } from '../../../core/model/model.ts';
+import { type EtcdVoter, etcdVotersSchema } from '../../../protocol/etcd-voters.ts';
+import { clusterStatusOf, fieldsOf } from '../../member-status.ts';
+import { refusalOf } from '../../refusals.ts';
+import type { Session } from '../../session.ts';
+import { type LiveCluster, type LiveMember, liveMember, observeMembers } from '../members.ts';
+import { type Reads, ReadWatch } from '../reads.ts';
+import { switchoverCandidates } from '../switchover.ts';
+
+/** The daemon waits several seconds for each round of etcd members that are switched off. */
+export const ETCD_ANSWER_MS = 20_000;
+
+export interface DrainFacts extends LiveCluster {
+  /** The member to drain. */
+  readonly name: string;
+  /** Null: `--skip-etcd-check`. */
+  readonly etcd: Known<readonly EtcdVoter[]> | null;
+  /** Of the member, or of its successor while it leads. */
+  readonly reads: Reads | null;
+  /** Whether a backup job runs on the member. Asked only once it is drained. */
+  readonly backup: Known<boolean>;
+}
+
+export function drainObserver(
+  session: Session,
+  name: string,
+  checksEtcd: boolean,
+): (view: ClusterView) => Promise<DrainFacts> {
+  const watch = new ReadWatch(session);
+  return async (view) => {
+    const cluster = await observeMembers(session, view);
+    const member = liveMember(cluster, name);
+    const reader = name === view.leader?.name ? switchoverCandidates(cluster)[0] : name;
+    const [etcd, reads, backup] = await Promise.all([
+      checksEtcd ? votersSeenBy(session, member) : null,
+      watch.observe(cluster, reader ?? null),
+      runsBackup(session, isDrained(view, name) ? member : null),
+    ]);
+    return { ...cluster, name, etcd, reads, backup };
+  };
+}
+
+const unknown = (why: string): Known<never> => ({ known: false, why });
+
+/** Only the member's own daemon knows all the addresses of its machine. */
+async function votersSeenBy(
+  { members }: Session,
+  member: LiveMember | null,
+): Promise<Known<readonly EtcdVoter[]>> {
+  if (member === null || member.error !== null) return unknown('the member does not answer');
+  const answer = await members.send(member, 'GET', 'api/db/etcd', ETCD_ANSWER_MS).catch(messageOf);
+  if (typeof answer === 'string') return unknown(answer);
+  const { data } = etcdVotersSchema().safeParse(fieldsOf(answer.text));
+  return data ? { known: true, value: data.voters } : unknown(refusalOf(member.name, answer));
+}
+
+async function runsBackup(session: Session, member: LiveMember | null): Promise<Known<boolean>> {
+  const status = member?.error === null ? await clusterStatusOf(session, member) : null;
+  return member === null || status === null
+    ? unknown('its cluster status is not available')
+    : { known: true, value: status.backup?.running?.member === member.name };
+}

@@ -1,0 +1,121 @@
+/** The next step of a drain. It follows from the facts alone, so the drain has no state. Pure. */
+import { isSynchronous } from '../../../core/sync/eligibility.ts';
+import { includesName } from '../../../core/sync/quorum.ts';
+import { type LiveMember, liveMember } from '../members.ts';
+import type { Step } from '../procedure.ts';
+import { othersServeReads, readsWait } from '../reads.ts';
+import { isSwitchingOver, switchoverCandidates } from '../switchover.ts';
+import { confirmsCommits, drainProblems, synchronousModeIn } from './checks.ts';
+import { etcdSuccessor, localVoters } from './etcd.ts';
+import type { DrainFacts } from './facts.ts';
+
+export type DrainAction =
+  /** `etcd`: the ids of the etcd members on the machine. */
+  | { readonly do: 'mark'; readonly etcd: readonly string[] }
+  | { readonly do: 'switchover'; readonly candidate: string }
+  | { readonly do: 'moveEtcdLeader'; readonly to: string };
+
+type DrainStep = Step<null, DrainAction>;
+
+const wait = (why: string): DrainStep => ({ kind: 'wait', why });
+
+export function nextDrainStep(facts: DrainFacts): DrainStep {
+  const { name, view } = facts;
+  if (isSwitchingOver(view)) return wait('Waiting for the switchover to end');
+  // A failover or a restarted daemon makes the checks fail for a while.
+  const [problem] = drainProblems(facts);
+  const member = liveMember(facts, name);
+  if (problem !== undefined || member === null) return wait(`Waiting, because ${problem}`);
+  return (
+    mark(facts, member) ??
+    handOver(facts) ??
+    leaveSync(facts) ??
+    endWork(facts, member) ??
+    moveEtcdLeader(facts) ?? { kind: 'done', why: summary(facts, member) }
+  );
+}
+
+function mark(facts: DrainFacts, { tags }: LiveMember): DrainStep | null {
+  const { name, view, reads } = facts;
+  const etcd = localVoters(facts).map(({ id }) => id);
+  const drain = view.drained?.find((one) => one.name === name);
+  // The key withdraws the reads at once, and some load balancers then close running transactions.
+  const running = drain === undefined && reads?.name === name ? readsWait(reads) : null;
+  if (running !== null) return { kind: 'wait', ...running };
+  if (drain === undefined || etcd.some((id) => !drain.etcd.includes(id))) {
+    const why = `Marking ${name} as drained`;
+    return { kind: 'act', why, action: { do: 'mark', etcd }, withoutReads: name };
+  }
+  return tags.raw.drained === true ? null : wait(`Waiting for ${name} to apply the drain`);
+}
+
+function handOver(facts: DrainFacts): DrainStep | null {
+  const { name, leader, reads } = facts;
+  const [candidate] = switchoverCandidates(facts);
+  if (leader?.name !== name || candidate === undefined) return null;
+  // A promotion ends the candidate's read sessions in HAProxy.
+  const withdraw = othersServeReads(facts, candidate);
+  const running = reads && readsWait(reads, withdraw);
+  if (running) return { kind: 'wait', ...running };
+  return {
+    kind: 'act',
+    why: `Switching over from ${name} to ${candidate}`,
+    action: { do: 'switchover', candidate },
+    ...(withdraw && { withoutReads: candidate }),
+  };
+}
+
+/** `/sync` is relaxed before synchronous_standby_names, so both are checked. */
+function leaveSync(facts: DrainFacts): DrainStep | null {
+  const { name, view, leader } = facts;
+  const listed =
+    synchronousModeIn(view) !== 'off' && (isSynchronous(name, view) || view.sync?.leader === name);
+  return listed || confirmsCommits(facts, name) || leader?.tenure?.awaited?.includes(name)
+    ? wait(`Waiting until commits no longer need ${name}`)
+    : null;
+}
+
+function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
+  const { name, members, reads, backup } = facts;
+  const { job } = live.tenure ?? {};
+  if (job?.outcome === null) return wait(`Waiting for the job of ${name} to end (${job.kind})`);
+  if (live.state === 'running' ? live.role !== 'replica' : !STOPPED.includes(live.state ?? ''))
+    return wait(`Waiting for ${name} to run as a standby`);
+  const names = members.map((one) => one.name);
+  const sender = live.replication?.find(
+    ({ application_name: application = '', state }) =>
+      state === 'backup' || includesName(names, application),
+  );
+  if (sender) return wait(`Waiting until ${sender.application_name} no longer copies from ${name}`);
+  if (!backup.known) return wait(`Waiting to learn of backup jobs on ${name}: ${backup.why}`);
+  if (backup.value) return wait(`Waiting for the backup job to leave ${name}`);
+  const running = reads && readsWait(reads);
+  return running && { kind: 'wait', ...running };
+}
+
+/** A member whose PostgreSQL does not start can be drained too. In other states its sessions are unknown. */
+const STOPPED = ['stopped', 'crashed', 'start failed'];
+
+/** This comes last, because tenure-machine moves etcd's leadership after a switchover. */
+function moveEtcdLeader(facts: DrainFacts): DrainStep | null {
+  const successor = etcdSuccessor(facts);
+  if (successor === null) return null;
+  const why = `Moving etcd's leadership to ${successor.name}`;
+  return { kind: 'act', why, action: { do: 'moveEtcdLeader', to: successor.id } };
+}
+
+/** Also names the clients that no command can move. */
+function summary({ name, reads, etcd }: DrainFacts, { live }: LiveMember): string {
+  const clients = reads?.clients;
+  const count = typeof clients === 'object' && 'count' in clients ? clients.count : 0;
+  const consumers = (live.replication ?? []).map((one) => one.application_name || 'unnamed');
+  return [
+    `${name} is drained, and the cluster does not need its machine.`,
+    etcd === null && 'etcd was not checked.',
+    count > 0 && `Sessions that are still open on ${name} and will be cut off: ${count}.`,
+    consumers.length > 0 && `These still receive WAL from ${name}: ${consumers.join(', ')}.`,
+    'Clients of a PgBouncer or HAProxy on that machine were not moved.',
+  ]
+    .filter((line) => line !== false)
+    .join('\n');
+}
