@@ -27,6 +27,8 @@ export interface ClusterOptions
   readonly haproxyOptions?: HAProxyOptions;
   /** PgBouncer in front of HAProxy, listed in every node's `tenure.poolers`. Default false. */
   readonly pgbouncer?: boolean;
+  /** Where the nodes reach PgBouncer, which also listens on 127.0.0.1. Default: there. */
+  readonly poolerHost?: string;
   /** Default: demo */
   readonly scope?: string;
 }
@@ -86,7 +88,9 @@ export class Cluster {
     const haproxy = proxied ? await HAProxy.start(lab, nodes, options.haproxyOptions) : undefined;
     const cluster = new Cluster(scope, etcd, nodes, haproxy);
     if (options.pgbouncer === true) {
-      const pooler = await PgBouncer.start(lab, cluster.haproxy.ports.primary);
+      const { poolerHost: host } = options;
+      const listen = host ? { host, settings: { listen_addr: `127.0.0.1,${host}` } } : {};
+      const pooler = await PgBouncer.start(lab, cluster.haproxy.ports.primary, listen);
       for (const node of nodes) node.configure({ tenure: { poolers: [pooler.adminUrl] } });
       cluster.#pgbouncer = pooler;
     }

@@ -46,6 +46,7 @@ export class Machines {
       nodes: layout.flat().filter((name) => name.startsWith('n')).length,
       etcd: 3,
       place: (name) => network.place(name),
+      poolerHost: network.clientsAddress,
       dcs: sampleSettings(dcs),
     });
     return new Machines(cluster, network);

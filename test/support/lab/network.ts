@@ -83,6 +83,10 @@ export class Network {
     ]);
   }
 
+  get clientsAddress(): string {
+    return this.#clients;
+  }
+
   place(name: string): Place {
     const host = this.#host(name);
     return { address: host.address, enter: [...entering(host), ...WITHOUT_RIGHTS] };
