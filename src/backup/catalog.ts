@@ -43,7 +43,10 @@ export interface Backup {
 export const isClean = ({ hasPageErrors, damage }: Backup): boolean =>
   !hasPageErrors && damage === null;
 
-export interface Catalog {
+/** What the stanza holds of one database system, between two runs of `stanza-upgrade`. */
+export interface Database {
+  /** Its number in the stanza's history. */
+  readonly id: number;
   /** Rounded, because JSON numbers have 53 bits. */
   readonly systemIdentifier: number;
   readonly version: number;
@@ -51,6 +54,12 @@ export interface Catalog {
   readonly backups: readonly Backup[];
   /** Null: no WAL has been archived. */
   readonly archive: { readonly id: string; readonly lastSegment: string } | null;
+}
+
+/** The stanza's current database. */
+export interface Catalog extends Database {
+  /** Oldest first. */
+  readonly earlier: readonly Database[];
 }
 
 const database = z.object({ id: z.number() });
@@ -81,9 +90,11 @@ const infoSchema = z.tuple([
   }),
 ]);
 
+type Info = z.infer<typeof infoSchema>[0];
+
 export const timelineOf = (segment: string): number => Number.parseInt(segment.slice(0, 8), 16);
 
-/** Null: the stanza does not exist. Offline backups and those from before a stanza-upgrade are left out. */
+/** Null: the stanza does not exist. Offline backups are left out. */
 export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog | null> {
   const [info] = infoSchema.parse(
     JSON.parse(await tool.run(task, ['info'], { output: 'json' }, INFO)),
@@ -95,13 +106,19 @@ export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog
     const cause = message.split('\n', 2).join(' ');
     throw new Error(`cannot read the backup repository: ${tool.mask(cause)}`);
   }
-  const wal = info.archive.find((one) => one.database.id === current.id);
+  const earlier = info.db.slice(0, -1).map((system) => databaseOf(info, system));
+  return { ...databaseOf(info, current), earlier };
+}
+
+function databaseOf(info: Info, system: Info['db'][number]): Database {
+  const wal = info.archive.find((one) => one.database.id === system.id);
   return {
-    systemIdentifier: current['system-id'],
-    version: Number(current.version),
+    id: system.id,
+    systemIdentifier: system['system-id'],
+    version: Number(system.version),
     archive: wal?.max ? { id: wal.id, lastSegment: wal.max } : null,
     backups: info.backup.flatMap(({ label, type, archive, lsn, ...one }) => {
-      if (one.database.id !== current.id || !archive.start || !lsn?.start || !lsn.stop) return [];
+      if (one.database.id !== system.id || !archive.start || !lsn?.start || !lsn.stop) return [];
       return {
         label,
         type,
@@ -182,7 +199,7 @@ export interface Lineage {
 export const historyFile = ({ lastSegment }: Pick<Lineage, 'lastSegment'>): string =>
   `${lastSegment.slice(0, 8)}.history`;
 
-function archiveOf(tool: PgBackRest, { archive }: Catalog): NonNullable<Catalog['archive']> {
+function archiveOf(tool: PgBackRest, { archive }: Database): NonNullable<Database['archive']> {
   if (archive === null) throw new Error(`the WAL archive of ${tool.stanza} is empty`);
   return archive;
 }
@@ -190,7 +207,7 @@ function archiveOf(tool: PgBackRest, { archive }: Catalog): NonNullable<Catalog[
 export async function readArchivedHistory(
   task: Task,
   tool: PgBackRest,
-  catalog: Catalog,
+  catalog: Database,
   timeline: number,
 ): Promise<HistoryEntry[]> {
   if (timeline === 1) return [];
@@ -201,7 +218,7 @@ export async function readArchivedHistory(
 export async function readLineage(
   task: Task,
   tool: PgBackRest,
-  catalog: Catalog,
+  catalog: Database,
 ): Promise<Lineage> {
   const { lastSegment } = archiveOf(tool, catalog);
   const timeline = timelineOf(lastSegment);

@@ -6,7 +6,14 @@ import { RESTART_PENDING } from './archiver.ts';
 import type { AttemptContext } from './attempt.ts';
 import type { Inspection } from './local-work.ts';
 import { PHASE_WAITING, type PlanFacts, plan } from './plan.ts';
-import { initialState, KIND_NAMES, resultKey, type State, shortened } from './state.ts';
+import {
+  afterUpgrade,
+  initialState,
+  KIND_NAMES,
+  resultKey,
+  type State,
+  shortened,
+} from './state.ts';
 
 const INSPECT_MS = 10 * 60_000;
 const INSPECT_AFTER_PROBLEM_MS = 15_000;
@@ -72,13 +79,15 @@ export class Coordinator {
       .catch((error: unknown): Inspection => ({ problem: messageOf(error) }));
     const found = { ...facts, problem: problem && shortened(problem) };
     if (this.#signal.aborted) return;
+    let isOutdated = false;
     await key.update((state) => {
-      const next = { ...state, ...found };
+      const isNew = found.upgraded && found.upgraded !== state.upgraded;
+      const next = { ...(isNew ? afterUpgrade(state, clock.wall().getTime()) : state), ...found };
       // A backup that was refused for a problem which is now solved must not delay the next one.
       if (found.problem === null && state.results.backup?.text === state.problem)
-        next.results = { ...state.results, backup: undefined };
+        next.results = { ...next.results, backup: undefined };
       // A backup that ended meanwhile may be missing from the listing.
-      const isOutdated = state.results.backup?.id !== before?.results.backup?.id;
+      isOutdated = state.results.backup?.id !== before?.results.backup?.id;
       return isOutdated || isDeepStrictEqual(next, state) ? state : next;
     }, initialState(clock.wall().getTime()));
     const { retentionWarning } = found;
@@ -88,6 +97,7 @@ export class Coordinator {
         log('info', `backups will start later: ${found.problem}`);
       else log('error', `backups cannot run: ${found.problem}`, { event: 'backup.failed' });
     }
+    if (isOutdated) return;
     this.#inspectedAt = clock.now();
     this.#inspectedFor = before?.job?.id;
   }

@@ -29,7 +29,7 @@ const infoSchema = z.tuple([
   }),
 ]);
 
-/** Unlike the catalog, this includes offline backups and those from before a stanza-upgrade. */
+/** Unlike the catalog, this includes offline backups. Those from before a stanza-upgrade count like any other. */
 async function readStored(
   task: Task,
   tool: PgBackRest,

@@ -23,14 +23,17 @@ import {
   withPrimaryAccess,
 } from './primary-access.ts';
 import { requireWalInRepository } from './primary-archiver.ts';
-import { openStanza, rememberStanza } from './stanza.ts';
+import { isFormerSystem, openStanza, rememberStanza } from './stanza.ts';
 import type { BackupMark, BackupType, StanzaRecord, State } from './state.ts';
 import type { Task } from './task.ts';
 import { ensureHistory } from './timeline-history.ts';
 import { removeScratch, verifyBackup } from './verify.ts';
 
 export type Inspection = Partial<
-  Pick<State, 'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem'>
+  Pick<
+    State,
+    'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem' | 'upgraded'
+  >
 >;
 
 export interface Work {
@@ -38,7 +41,7 @@ export interface Work {
   configure(): Promise<unknown>;
   /** Removes what a killed daemon left behind. */
   cleanUp(): Promise<void>;
-  /** On the primary. Creates the first stanza. @throws Error no backup can start */
+  /** On the primary. Creates the first stanza, or upgrades it. @throws Error no backup can start */
   inspect(task: Task, state: State | null): Promise<Inspection>;
   /** Changes when archive_command prints anything, which is a reason to inspect. */
   archiveOutputAt?(): Promise<number>;
@@ -101,7 +104,9 @@ export class LocalWork implements Work {
       stanzas,
       newest: last(all),
       newestFull: last(all.filter(({ type }) => type === 'full')),
-      ...(catalog === null && { verified: null }),
+      ...(all.length === 0 && { verified: null }),
+      upgraded:
+        all.length === 0 && isFormerSystem(config, catalog?.earlier.at(-1)) ? catalog?.id : null,
       retentionWarning: await retentionWarning(task, tool, sectionOf(config), stanzas.at(-1)),
       problem: await findProblem().catch(messageOf),
     };
@@ -169,7 +174,8 @@ export class LocalWork implements Work {
   }
 
   async verify(task: Task, label: string | undefined): Promise<BackupMark> {
-    return markOf(await verifyBackup(task, this.#config(), label));
+    const { backup, isEarlier } = await verifyBackup(task, this.#config(), label);
+    return { ...markOf(backup), ...(isEarlier && { isEarlier }) };
   }
 
   async serve(task: Task, request: ServeRequest): Promise<void> {

@@ -1,7 +1,7 @@
 /** Compares the repository with what the primary's archiver claims to have stored. Runs on the primary. */
 import type { Config } from '../config/config.ts';
 import { DEFAULT_LOGIN_MS, type Session } from '../postgres/sql/session.ts';
-import { type Catalog, requireCatalog, timelineOf } from './catalog.ts';
+import { type Database, requireCatalog, timelineOf } from './catalog.ts';
 import { withLocalSession } from './local-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import type { Kind } from './state.ts';
@@ -48,7 +48,7 @@ export function readArchiver(task: Task, config: Config): Promise<Archiver> {
 /** @param catalog read after `archiver` */
 export function missingFromRepository(
   { segment }: Archiver,
-  { archive }: Catalog,
+  { archive }: Database,
   stanza: string,
 ): string | null {
   if (segment === null || segment <= (archive?.lastSegment ?? '')) return null;
@@ -56,7 +56,7 @@ export function missingFromRepository(
   return `the primary reports WAL file ${segment} as archived, but stanza ${stanza} ${end}: archive_command succeeds without storing the files in this repository, or they were removed`;
 }
 
-export function foreignTimeline({ timeline }: Archiver, { archive }: Catalog): string | null {
+export function foreignTimeline({ timeline }: Archiver, { archive }: Database): string | null {
   const newest = archive === null ? 0 : timelineOf(archive.lastSegment);
   if (newest <= timeline) return null;
   return `the archive has timeline ${newest}, but the primary is on timeline ${timeline}: another server has archived into this stanza, and a restore would follow it`;

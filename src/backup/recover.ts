@@ -11,6 +11,7 @@ import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
 import { type Backup, historyFile, type Lineage, readLineage, requireCatalog } from './catalog.ts';
+import { chooseDatabase, requireBeforeEnd } from './earlier-systems.ts';
 import { type Connect, withIsolatedServer } from './isolated-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import { chooseBackup, replayBounds, type Target, targetSettings, targetText } from './target.ts';
@@ -26,33 +27,61 @@ export interface RecoveryPlan {
   readonly backup: Backup;
   readonly lineage: Lineage;
   readonly program: (name: ToolName) => string;
+  /** The backup is from before a `stanza-upgrade`. */
+  readonly isEarlier: boolean;
 }
 
-/** Changes nothing. @param label the only backup to consider */
+export interface RecoveryRequest {
+  readonly target: Target;
+  /** The only backup to consider. */
+  readonly label: string | undefined;
+  /** No daemon will run the copy, so its programs need not be those of `bin_dir`. */
+  readonly isScratch?: boolean;
+}
+
+/** Changes nothing. */
 export async function planRecovery(
   task: Task,
   config: Config,
   tool: PgBackRest,
-  target: Target,
-  label?: string,
+  { target, label, isScratch = false }: RecoveryRequest,
 ): Promise<RecoveryPlan> {
   const catalog = await requireCatalog(task, tool);
-  const backups = catalog.backups.filter((backup) => backup.label === (label ?? backup.label));
-  if (backups.length === 0)
-    throw new Error(`stanza ${tool.stanza} has no backup ${label ?? 'yet'}`);
-  const lineage = await readLineage(task, tool, catalog);
+  const database = chooseDatabase(catalog, tool.stanza, target, label);
+  const backups = database.backups.filter((backup) => backup.label === (label ?? backup.label));
+  const lineage = await readLineage(task, tool, database);
   const backup = chooseBackup(backups, lineage, target, task.clock.wall().getTime());
-  const { binDir, binNames } = postgresOptions(config);
-  const program = (name: ToolName): string =>
-    new Tools(binDir, binNames).find(name, catalog.version);
-  const version = parseVersion(
-    (await runChild(task, { file: program('postgres'), args: ['--version'] })).stdout,
+  const isEarlier = database !== catalog;
+  if (isEarlier) await requireBeforeEnd(task, tool, database, target);
+  const { version } = database;
+  const program = await findPrograms(task, config, version, isScratch).catch((error: unknown) => {
+    task.signal.throwIfAborted();
+    const remedy =
+      isScratch && isEarlier
+        ? `install it on ${config.name}`
+        : `set postgresql.bin_dir to the programs of PostgreSQL ${version}, such as /usr/lib/postgresql/${version}/bin`;
+    throw new Error(`the backup needs PostgreSQL ${version}, but ${messageOf(error)}; ${remedy}`);
+  });
+  return { config, tool, target, backup, lineage, program, isEarlier };
+}
+
+async function findPrograms(
+  task: Task,
+  config: Config,
+  version: number,
+  isScratch: boolean,
+): Promise<RecoveryPlan['program']> {
+  const { binDir, binNames, stateDir } = postgresOptions(config);
+  const check = async (tools: Tools): Promise<RecoveryPlan['program']> => {
+    const file = tools.find('postgres', version);
+    const found = parseVersion((await runChild(task, { file, args: ['--version'] })).stdout);
+    if (found !== version) throw new Error(`${file} is version ${found}`);
+    return (name) => tools.find(name, version);
+  };
+  return await check(new Tools(binDir, binNames, stateDir)).catch((error: unknown) =>
+    // A member that joined after an upgrade has no record of the earlier programs.
+    isScratch ? check(new Tools()).catch(() => Promise.reject(error)) : Promise.reject(error),
   );
-  if (version !== catalog.version)
-    throw new Error(
-      `the backup needs PostgreSQL ${catalog.version}, but ${program('postgres')} is version ${version}; set postgresql.bin_dir`,
-    );
-  return { config, tool, target, backup, lineage, program };
 }
 
 /** Tablespaces go below `tablespaces`. Other symbolic links, such as pg_wal, become plain directories. */
@@ -101,19 +130,22 @@ export async function replay(
   const control = parseControlData(
     (await runChild(task, { file: program('pg_controldata'), args: [dataDir] })).stdout,
   );
-  const { target, endLsn } = replayBounds(plan.target, lineage, control.walSegmentSize);
-  const { segments, tablespaces } = await scanWal(task, {
+  const { target, segments, tablespaces } = await scanWal(task, {
+    ...replayBounds(plan.target, lineage, control.walSegmentSize),
+    isClosed: plan.isEarlier,
     tool,
     dataDir,
     lineage,
-    target,
     waldump: program('pg_waldump'),
     folder: join(folder, 'wal'),
     startLsn: backup.startLsn,
     consistentLsn: backup.stopLsn,
-    endLsn,
     segmentSize: control.walSegmentSize,
   });
+  if (plan.target.kind === 'time' && target.kind === 'end')
+    task.warn?.(
+      `the archive of this PostgreSQL version has no transaction after ${targetText(plan.target)}, so all of it is replayed`,
+    );
   for (const tablespace of tablespaces) await allowTablespace(tablespace);
   const list = join(folder, 'wal-files');
   await writeFile(

@@ -17,6 +17,7 @@ import {
   missingFromRepository,
   readArchiver,
 } from './primary-archiver.ts';
+import { isFormerSystem } from './stanza.ts';
 import { shortened } from './state.ts';
 import type { StateKey } from './state-key.ts';
 import { damageFaults, gapFaults, surveyArchive, windowsOf } from './survey.ts';
@@ -41,6 +42,8 @@ export interface WatchOptions {
 }
 
 type Findings = Omit<RecoveryStatus, 'checkedAt'>;
+
+const NOTHING_YET: Findings = { windows: [], restorable: false, faults: [] };
 
 const only = (fault: RecoveryFault): Findings => ({
   windows: [],
@@ -118,15 +121,18 @@ export class RecoveryWatch {
     const catalog = await readCatalog(task, tool);
     if (catalog === null) {
       // The leader is about to create the stanza of a new cluster.
-      if (!this.#options.status()?.last) return { windows: [], restorable: false, faults: [] };
+      if (!this.#options.status()?.last) return NOTHING_YET;
       return only({ kind: 'unreadable', text: `the repository has no stanza ${tool.stanza}` });
     }
     const { systemIdentifier } = await readControlHeader(config.postgresql.data_dir);
-    if (catalog.systemIdentifier !== Number(systemIdentifier))
+    if (catalog.systemIdentifier !== Number(systemIdentifier)) {
+      // The leader is about to upgrade the stanza, and reports it if that fails.
+      if (isFormerSystem(config, catalog)) return NOTHING_YET;
       return only({
         kind: 'mismatch',
         text: `stanza ${tool.stanza} belongs to another database system`,
       });
+    }
     const survey = await surveyArchive(
       task,
       config,

@@ -51,6 +51,12 @@ export async function readAllFiles(
   };
 }
 
+/** The report with the segments of an earlier archive in place of the current one's. */
+export function reportOn(report: Report, archiveId: string | undefined): Report {
+  const own = [...report.segments].filter((name) => name.startsWith(`${archiveId}/`));
+  return { ...report, segments: new Set(own.map((name) => name.slice(-24))) };
+}
+
 /** The backups with the report's findings in place of those of the last check. */
 export function withReport(backups: readonly Backup[], report: Report): Backup[] {
   const segments = [...report.segments].filter((name) => !name.includes('/')).sort();

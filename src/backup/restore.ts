@@ -36,7 +36,7 @@ export interface RestoreRequest {
 
 /** Returns lines for the operator. After an error the directories are as they were. */
 export async function restoreCluster(outer: Task, request: RestoreRequest): Promise<string[]> {
-  const { config, tool, from, target, tablespaces } = request;
+  const { config, tool, from, target, label, tablespaces } = request;
   const options = postgresOptions(config);
   const { dataDir, database } = options;
   const report = new RestoreReport();
@@ -47,7 +47,7 @@ export async function restoreCluster(outer: Task, request: RestoreRequest): Prom
   const task = { ...outer, warn };
   task.progress(`restoring ${from} to ${targetText(target)}`);
   await refuseUsedPlaces(task, request);
-  const plan = await planRecovery(task, config, tool.withStanza(from), target, request.label);
+  const plan = await planRecovery(task, config, tool.withStanza(from), { target, label });
   report.say(`Restored ${from} to ${targetText(target)} from backup ${plan.backup.label}.`);
   const damage = await describeDamage(task, plan.tool, plan.backup);
   if (damage !== null) warn(damage);

@@ -12,12 +12,18 @@ const OVERDUE_INTERVALS = 1.5;
 
 /** A job is due when its last success precedes the latest scheduled time, so a missed one runs once. */
 export function dueJob(state: State, schedule: Schedule, now: number): Kind | null {
+  const hasFailed = (kind: Kind, withinMs: number): boolean => {
+    const result = state.results[resultKey(kind)];
+    return result?.ok === false && now - result.at < withinMs;
+  };
+  // Nothing that was written since a major upgrade can be restored without this backup.
+  if (state.upgraded && state.newestFull === null && !hasFailed('full', RETRY_MS.backup))
+    return 'full';
   const origin = FIRST_SUNDAY + (parseStart(schedule.start) ?? 0);
   const isDue = (kind: Kind, interval: number, last = Number.NEGATIVE_INFINITY): boolean => {
     if (interval === 0) return false;
-    const result = state.results[resultKey(kind)];
     const pause = Math.min(interval, kind === 'verify' ? RETRY_MS.verify : RETRY_MS.backup);
-    if (result?.ok === false && now - result.at < pause) return false;
+    if (hasFailed(kind, pause)) return false;
     return last < origin + Math.floor((now - origin) / interval) * interval;
   };
   const backupAt = state.newest?.at;

@@ -1,6 +1,6 @@
 /**
- * Creates the stanza, once. An unmounted share looks like a new repository, so the cluster records
- * where it has had a stanza: in etcd, and on its members in case etcd is lost.
+ * Creates the stanza, once, and upgrades it after a major upgrade. An unmounted share looks like a new repository,
+ * so the cluster records where it has had a stanza: in etcd, and on its members in case etcd is lost.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
@@ -8,8 +8,9 @@ import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
 import { backupFolder, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
+import { readVersions } from '../postgres/exec/versions.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
-import { type Catalog, readCatalog } from './catalog.ts';
+import { type Catalog, type Database, readCatalog } from './catalog.ts';
 import { optionOf, type PgBackRest, sectionOf } from './pgbackrest.ts';
 import { type StanzaRecord, type State, stanzaRecord } from './state.ts';
 import type { Task } from './task.ts';
@@ -26,6 +27,14 @@ export interface OpenedStanza {
   readonly problem: string | null;
 }
 
+const formerSystems = (config: Config): readonly string[] =>
+  readVersions(config.tenure.state_dir)?.formerSystems ?? [];
+
+/** Whether the cluster was this database system before `tenurectl upgrade`, or before its rollback. */
+export function isFormerSystem(config: Config, database: Database | undefined): boolean {
+  return formerSystems(config).some((one) => Number(one) === database?.systemIdentifier);
+}
+
 /** On the primary. @throws Error the stanza cannot be read or created, or is another cluster's */
 export async function openStanza(
   task: Task,
@@ -35,15 +44,22 @@ export async function openStanza(
 ): Promise<OpenedStanza> {
   const { data_dir: dataDir } = config.postgresql;
   const { systemIdentifier } = await readControlHeader(dataDir);
-  const catalog = await readCatalog(task, tool);
-  if (catalog !== null && catalog.systemIdentifier !== Number(systemIdentifier))
-    throw new Error(
-      `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`,
-    );
-  const id = await stanzaId(config);
-  const known =
-    [...(state?.stanzas ?? []), ...(await readLocal(config))].find((one) => one.id === id) ??
-    inheritedRecord(id, state, catalog);
+  let catalog = await readCatalog(task, tool);
+  if (catalog !== null && catalog.systemIdentifier !== Number(systemIdentifier)) {
+    if (!isFormerSystem(config, catalog))
+      throw new Error(
+        `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`,
+      );
+    await tool.run(task, ['stanza-upgrade', '--no-online'], { 'pg1-path': dataDir });
+    catalog = await readCatalog(task, tool);
+  }
+  const id = stanzaId(config, systemIdentifier);
+  const records = [...(state?.stanzas ?? []), ...(await readLocal(config))];
+  // A record from before an upgrade describes the same stanza.
+  const [found] = [systemIdentifier, ...formerSystems(config).toReversed()]
+    .map((system) => stanzaId(config, system))
+    .flatMap((wanted) => records.filter((one) => one.id === wanted));
+  const known = found ? { ...found, id } : inheritedRecord(id, state, catalog);
   const creates = catalog === null && (known === undefined || state?.job?.newStanza === true);
   if (creates) await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
   const hadWal = catalog !== null && catalog.archive !== null && catalog.backups.length === 0;
@@ -64,7 +80,8 @@ export async function rememberStanza(
   config: Config,
   record: StanzaRecord | undefined,
 ): Promise<void> {
-  await saveLocal(config, { ...record, id: await stanzaId(config) });
+  const { systemIdentifier } = await readControlHeader(config.postgresql.data_dir);
+  await saveLocal(config, { ...record, id: stanzaId(config, systemIdentifier) });
 }
 
 /** Earlier releases kept no records and wrote no annotations, but their state shows that they had a stanza, and when. */
@@ -80,10 +97,10 @@ function inheritedRecord(
   return isSameStanza ? { id, unannotated: { from: since - 1000, to: newest.at } } : undefined;
 }
 
-async function stanzaId(config: Config): Promise<string> {
+function stanzaId(config: Config, systemIdentifier: string): string {
   const section = sectionOf(config);
   const identity = [
-    String((await readControlHeader(config.postgresql.data_dir)).systemIdentifier),
+    systemIdentifier,
     ...STORES.map((name) => optionOf(section, `repo1-${name}`)),
     repositoryPath(section),
     stanzaOf(config),

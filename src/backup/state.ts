@@ -75,7 +75,7 @@ const result = z.object({
 });
 
 export const stateSchema = z.object({
-  /** When backups were first configured. */
+  /** When backups were first configured, or the stanza was last upgraded. */
   since: z.number(),
   /** Why no job can start. */
   problem: z.string().nullable(),
@@ -83,6 +83,8 @@ export const stateSchema = z.object({
   stanzas: z.array(stanzaRecord).optional(),
   /** Why the default retention leaves the repository to grow. */
   retentionWarning: z.string().nullish(),
+  /** The number of the stanza's database while it lacks its first backup after a major upgrade. */
+  upgraded: z.number().nullish(),
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
@@ -102,7 +104,10 @@ export type Kind = Job['kind'];
 export type Attempt = z.infer<typeof attempt>;
 export type Endpoint = z.infer<typeof endpoint>;
 export type StanzaRecord = z.infer<typeof stanzaRecord>;
-export type BackupMark = z.infer<typeof backup>;
+export type BackupMark = z.infer<typeof backup> & {
+  /** From before a `stanza-upgrade`, so that its verification says nothing about the current data. */
+  readonly isEarlier?: true;
+};
 
 export const KIND_NAMES: Readonly<Record<Kind, string>> = {
   full: 'full backup',
@@ -133,6 +138,19 @@ export function initialState(since: number): State {
     verified: null,
     job: null,
     results: {},
+  };
+}
+
+/** Forgets the results and failures of the former database system, which must not delay the first backup. */
+export function afterUpgrade(state: State, since: number): State {
+  const { job } = state;
+  // There is no newest backup to verify yet.
+  const isKept = job !== null && resultKey(job.kind, job.label) !== 'verify';
+  return {
+    ...state,
+    since,
+    results: {},
+    job: isKept ? { ...job, attempt: null, failures: [] } : null,
   };
 }
 
@@ -189,6 +207,6 @@ export function finishAttempt(state: State, id: string, mark: BackupMark, now: n
   if (state.job.kind !== 'verify')
     // The label decides, because pgBackRest makes a full backup when there is none to build on.
     return { ...ended, newest: mark, ...(mark.label.endsWith('F') && { newestFull: mark }) };
-  const isOlder = mark.at < (state.verified?.at ?? 0);
+  const isOlder = mark.isEarlier || mark.at < (state.verified?.at ?? 0);
   return isOlder ? ended : { ...ended, verified: { ...mark, verifiedAt: at } };
 }

@@ -6,7 +6,7 @@ import type { RecoveryFault, RecoveryStatus } from '../protocol/backup-status.ts
 import { listSegments, type Segments } from './archive-listing.ts';
 import {
   type Backup,
-  type Catalog,
+  type Database,
   damageText,
   isClean,
   pageErrorsText,
@@ -31,7 +31,7 @@ export async function surveyArchive(
   task: Task,
   config: Config,
   tool: PgBackRest,
-  catalog: Catalog,
+  catalog: Database,
   known?: Segments,
 ): Promise<Survey> {
   const { backups, archive } = catalog;

@@ -48,7 +48,12 @@ export function afterArchive(target: Target, detail: string): Error {
 }
 
 /** pgBackRest rounds the end of a backup down to a second. */
-const consistentAt = ({ at }: Backup): number => at + 1000;
+export const consistentAt = ({ at }: Backup): number => at + 1000;
+
+export function endsBefore(backup: Backup, target: Target): boolean {
+  if (target.kind === 'time') return consistentAt(backup) <= target.epochMs;
+  return target.kind === 'end' || backup.stopLsn <= target.lsn;
+}
 
 /**
  * The newest backup that ended before the target, and a damaged one only if there is no other. One
@@ -69,10 +74,7 @@ export function chooseBackup(
     throw new Error(
       `no such backup is in the history of timeline ${lineage.timeline}, the newest in the archive`,
     );
-  const earlier = usable.filter((backup) => {
-    if (target.kind === 'time') return consistentAt(backup) <= target.epochMs;
-    return target.kind === 'end' || backup.stopLsn <= target.lsn;
-  });
+  const earlier = usable.filter((backup) => endsBefore(backup, target));
   const chosen = earlier.findLast(isClean) ?? earlier.at(-1);
   if (chosen === undefined)
     throw new Error(

@@ -15,7 +15,13 @@ import {
 import { checkChecksums, checkRelations, type Damage } from './page-check.ts';
 import { PgBackRest, sectionOf } from './pgbackrest.ts';
 import { planRecovery, type RecoveryPlan, replay, restoreFiles } from './recover.ts';
-import { readAllFiles, recordDamage, withReport } from './repository-check.ts';
+import {
+  type Report,
+  readAllFiles,
+  recordDamage,
+  reportOn,
+  withReport,
+} from './repository-check.ts';
 import { gapText, isInHistory } from './restore-window.ts';
 import { surveyArchive } from './survey.ts';
 import type { Task } from './task.ts';
@@ -38,14 +44,21 @@ export async function removeScratch(config: Config): Promise<void> {
  * @param label checks only what this backup needs. Absent: the newest backup, and the whole repository.
  * @throws Error with everything that was found
  */
-export async function verifyBackup(task: Task, config: Config, label?: string): Promise<Backup> {
+export async function verifyBackup(
+  task: Task,
+  config: Config,
+  label?: string,
+): Promise<Pick<RecoveryPlan, 'backup' | 'isEarlier'>> {
   const folder = scratchFolder(config);
   await removeScratch(config);
   try {
     // Not the live configuration: a restore empties the spool of asynchronous archiving.
     const tool = await PgBackRest.open(config, folder);
-    const named = label ?? (await newestLabel(task, tool));
-    const plan = await planRecovery(task, config, tool, { kind: 'end' }, named);
+    const plan = await planRecovery(task, config, tool, {
+      target: { kind: 'end' },
+      label: label ?? (await newestLabel(task, tool)),
+      isScratch: true,
+    });
     const { backup } = plan;
     const { faults, isRestorable } =
       label === undefined ? await checkRepository(task, plan) : { faults: [], isRestorable: true };
@@ -56,7 +69,7 @@ export async function verifyBackup(task: Task, config: Config, label?: string): 
     if (fault !== null || !isRestorable) throw new Error([fault ?? [], faults].flat().join('; '));
     if (faults.length > 0)
       throw new Error(`backup ${backup.label} restores, but ${faults.join('; ')}`);
-    return backup;
+    return plan;
   } finally {
     await removeScratch(config);
   }
@@ -77,9 +90,9 @@ async function checkRepository(
 ): Promise<{ readonly faults: readonly string[]; readonly isRestorable: boolean }> {
   const catalog = await requireCatalog(task, tool);
   const report = await readAllFiles(task, tool, catalog.archive?.id);
-  const backups = withReport(catalog.backups, report);
-  for (const [index, backup] of backups.entries())
-    await record(task, tool, catalog.backups[index] ?? backup, backup);
+  for (const { backups, archive } of catalog.earlier)
+    await recordAll(task, tool, backups, reportOn(report, archive?.id));
+  const backups = await recordAll(task, tool, catalog.backups, report);
   const { gaps } = await surveyArchive(task, config, tool, { ...catalog, backups });
   const damaged = backups.filter(({ label }) => report.backups.has(label));
   const faults = [
@@ -132,6 +145,19 @@ async function testRestore(
   const found = places.length === 0 ? null : someOf(places, 2).replaceAll(/\p{Cc}/gu, ' ');
   await record(outer, tool, backup, { ...backup, damage: found });
   return found && damageText(backup, found);
+}
+
+/** Returns the backups with the report's findings. */
+async function recordAll(
+  task: Task,
+  tool: PgBackRest,
+  before: readonly Backup[],
+  report: Report,
+): Promise<Backup[]> {
+  const backups = withReport(before, report);
+  for (const [index, backup] of backups.entries())
+    await record(task, tool, before[index] ?? backup, backup);
+  return backups;
 }
 
 /** A repository that cannot be written must not hide the result. */

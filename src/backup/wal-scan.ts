@@ -30,6 +30,8 @@ export interface ScanRequest {
   readonly endLsn: number;
   readonly segmentSize: number;
   readonly target: Target;
+  /** The archive is closed, and ended after a target time. No later commit is then needed. */
+  readonly isClosed: boolean;
 }
 
 export interface NewTablespace {
@@ -38,6 +40,8 @@ export interface NewTablespace {
 }
 
 export interface Scan {
+  /** For PostgreSQL, which fails if no commit follows a target time. */
+  readonly target: Target;
   /** Recovery must read no others. */
   readonly segments: readonly string[];
   readonly tablespaces: readonly NewTablespace[];
@@ -66,12 +70,14 @@ export async function scanWal(task: Task, request: ScanRequest): Promise<Scan> {
     const found = await findTarget(task, request, from, start + size);
     for (const created of newTablespaces(records, found.stopLsn))
       tablespaces.set(created.lsn, created);
-    if (found.stopLsn !== undefined) return { segments, tablespaces: [...tablespaces.values()] };
+    if (found.stopLsn !== undefined)
+      return { target, segments, tablespaces: [...tablespaces.values()] };
     if (error !== null) throw new Error(`WAL file ${segments.at(-1)} cannot be replayed: ${error}`);
     lastCommit = found.lastCommit ?? lastCommit;
     await rm(localPath(request, start - size), { force: true });
   }
-  if (target.kind === 'end') return { segments, tablespaces: [...tablespaces.values()] };
+  if (target.kind === 'end' || (target.kind === 'time' && request.isClosed))
+    return { target: { kind: 'end' }, segments, tablespaces: [...tablespaces.values()] };
   if (target.kind === 'lsn') throw afterArchive(target, `its last file is ${lineage.lastSegment}`);
   throw afterArchive(
     target,

@@ -40,6 +40,8 @@ export interface CustomMethod {
   readonly noLeader?: true;
   /** The pgBackRest restore of `tenure.backup.create_replicas`. */
   readonly fromRepository?: true;
+  /** Prints pgBackRest's description of that repository, as JSON. */
+  readonly infoCommand?: string;
 }
 
 export interface BootstrapMethod {

@@ -38,11 +38,11 @@ export interface RecoveryStatus {
   readonly faults: readonly RecoveryFault[];
 }
 
-export function windowText(windows: readonly RestoreWindow[]): string {
+export function windowText(windows: readonly RestoreWindow[], title = 'Restore window'): string {
   const periods = windows.map(
     ({ from, to, fromLsn, toLsn }) => `${from} to ${to} (${fromLsn} to ${toLsn})`,
   );
-  return `Restore window: ${periods.join(', and ') || 'none'}.`;
+  return `${title}: ${periods.join(', and ') || 'none'}.`;
 }
 
 /** The backups in the cluster status. Times are ISO 8601. */

@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Work } from '../../src/backup/local-work.ts';
 import { BackupService } from '../../src/backup/service.ts';
-import type { BackupMark } from '../../src/backup/state.ts';
+import { type BackupMark, endJob, type State, submit } from '../../src/backup/state.ts';
 import { StateKey } from '../../src/backup/state-key.ts';
 import { backupSchema } from '../../src/config/schema/backup.ts';
 import type { ClusterView } from '../../src/core/model/model.ts';
@@ -28,6 +28,8 @@ class Scene {
   leaders = ['n1'];
   newest: BackupMark | null = null;
   problem: Error | null = null;
+  upgraded: number | null = null;
+  section = SECTION;
   finish = () => {};
 
   async begin(names = NAMES) {
@@ -48,7 +50,7 @@ class Scene {
         KEYS,
       ),
       work: this.#work(name),
-      section: () => SECTION,
+      section: () => this.section,
       snapshot: () => ({
         name,
         role: this.leaders.includes(name) ? 'primary' : 'replica',
@@ -74,7 +76,11 @@ class Scene {
       inspect: async () =>
         this.problem
           ? Promise.reject(this.problem)
-          : { newest: this.newest, newestFull: this.newest },
+          : {
+              newest: this.newest,
+              newestFull: this.newest,
+              upgraded: this.newest ? null : this.upgraded,
+            },
       backUp: ({ signal }) =>
         new Promise<BackupMark>((resolve, reject) => {
           this.events.push(`${name} starts`);
@@ -156,3 +162,39 @@ it('cancels a job', async () => {
   expect(scene.services.get('n1')?.status()).toMatchObject({ running: null, backupError: null });
   expect(scene.events).toEqual(['n2 starts', 'n2 ends']);
 });
+
+const submitted = (state: State, kind: 'full' | 'verify') =>
+  submit(state, { id: 'old', kind, at: 0 });
+const failure = { member: 'n3', onPrimary: true, interrupted: false, error: 'shutting down' };
+
+it.each<[string, (state: State, now: number) => State]>([
+  ['a backup has just failed', (state, now) => endJob(submitted(state, 'full'), now, false, 'no')],
+  ['a verification was interrupted', (state) => submitted(state, 'verify')],
+  [
+    'a backup is about to be given up',
+    (state) => ({
+      ...state,
+      job: { id: 'old', kind: 'full', at: 0, attempt: null, failures: [failure] },
+    }),
+  ],
+])(
+  'takes one backup after a major upgrade, although the schedule is off and %s',
+  async (_, change) => {
+    const scene = new Scene();
+    scene.section = { ...SECTION, schedule: { ...SECTION.schedule, full: 0, incremental: 0 } };
+    await scene.begin();
+    scene.leaders = [];
+    await scene.key.update((state) => change(state, scene.clock.wall().getTime()));
+    scene.upgraded = 2;
+    scene.leaders = ['n3'];
+    await scene.pass(10);
+    scene.finish();
+    await scene.pass(700);
+    expect(scene.events).toEqual(['n1 starts', 'n1 ends']);
+    expect(scene.services.get('n3')?.status()).toMatchObject({
+      last: { label: 'F' },
+      backupError: null,
+      verificationError: null,
+    });
+  },
+);

@@ -1,18 +1,20 @@
 /** The stanza records, above all after an upgrade from a release that kept none. */
 import { mkdirSync } from 'node:fs';
-import { expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import type { Catalog } from '../../src/backup/catalog.ts';
 import type { PgBackRest } from '../../src/backup/pgbackrest.ts';
 import { openStanza } from '../../src/backup/stanza.ts';
 import { initialState, type State } from '../../src/backup/state.ts';
 import type { Task } from '../../src/backup/task.ts';
 import { loadConfig } from '../../src/config/index.ts';
+import { writeVersions } from '../../src/postgres/exec/versions.ts';
 import { file, folder, MINIMAL } from '../config/files.ts';
 
 const repository = vi.hoisted(() => ({ catalog: null as Catalog | null }));
+const data = vi.hoisted(() => ({ systemIdentifier: '7', formerSystems: [] as string[] }));
 vi.mock('../../src/backup/catalog.ts', () => ({ readCatalog: async () => repository.catalog }));
 vi.mock('../../src/postgres/wal/controlfile.ts', () => ({
-  readControlHeader: async () => ({ systemIdentifier: '7' }),
+  readControlHeader: async () => data,
 }));
 
 const NEW = initialState(5000);
@@ -23,16 +25,24 @@ const holding = (...labels: string[]) => ({
   backups: labels.map((label) => ({ label })),
 });
 
+beforeEach(() => {
+  Object.assign(data, { systemIdentifier: '7', formerSystems: [] });
+});
+
 /** On a member that has no records of its own, as after a failover. */
 async function open(state: State, catalog: object | null, path = '/backups') {
   repository.catalog = catalog as Catalog | null;
   const tenure = { state_dir: folder(), backup: { repository: path } };
   mkdirSync(`${tenure.state_dir}/backup`);
   const { config } = loadConfig(file(`${MINIMAL}tenure: ${JSON.stringify(tenure)}\n`), {});
+  const { formerSystems } = data;
+  if (formerSystems.length > 0)
+    await writeVersions(tenure.state_dir, { current: 17, binDirs: {}, formerSystems });
   const run = vi.fn();
   const tool = { stanza: 'main', run } as unknown as PgBackRest;
   const opened = await openStanza({} as Task, config, tool, state);
-  return { ...opened, isCreated: run.mock.calls.length > 0 };
+  const ran = (command: string) => run.mock.calls.some(([, words]) => words[0] === command);
+  return { ...opened, isCreated: ran('stanza-create'), isUpgraded: ran('stanza-upgrade') };
 }
 
 it('creates a stanza once in each place', async () => {
@@ -63,4 +73,28 @@ it('notes WAL that no backup protects from expiry', async () => {
 
 it("refuses another system's stanza", async () => {
   await expect(open(NEW, { systemIdentifier: 8 })).rejects.toThrow('another database system');
+});
+
+it("upgrades only the stanza of one of the cluster's former systems", async () => {
+  Object.assign(data, { systemIdentifier: '9', formerSystems: ['7', '9'] });
+  expect(await open(NEW, holding('1F'))).toMatchObject({ isUpgraded: true, problem: null });
+  expect(await open(NEW, { ...holding(), systemIdentifier: 9 })).toMatchObject({
+    isUpgraded: false,
+  });
+  await expect(open(NEW, { systemIdentifier: 8 })).rejects.toThrow('another database system');
+});
+
+it('remembers the stanza across a major upgrade', async () => {
+  const { stanzas } = await open(OLD, holding('2F'));
+  Object.assign(data, { systemIdentifier: '9', formerSystems: ['7'] });
+  const state = { ...NEW, stanzas };
+  expect(await open(state, null)).toMatchObject({
+    isCreated: false,
+    problem: expect.stringContaining('is missing'),
+  });
+  // The leader that upgraded the stanza was killed before it recorded that, and WAL has arrived since.
+  expect((await open(state, { ...holding(), systemIdentifier: 9 })).stanzas.at(-1)).toEqual({
+    id: expect.not.stringContaining(String(stanzas[0]?.id)),
+    unannotated: { from: 4000, to: 9000 },
+  });
 });

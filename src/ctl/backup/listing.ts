@@ -1,6 +1,6 @@
 /** The output of `tenurectl backup list`. */
 
-import { type Backup, isClean, requireCatalog } from '../../backup/catalog.ts';
+import { type Backup, type Database, isClean, requireCatalog } from '../../backup/catalog.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Coverage } from '../../backup/restore-window.ts';
 import {
@@ -32,44 +32,75 @@ export interface ListRequest {
   readonly mismatches: readonly RecoveryFault[];
 }
 
+interface Section {
+  readonly database: Database;
+  readonly survey: Coverage | null;
+  readonly faults: readonly RecoveryFault[];
+}
+
 export async function printBackups(
   task: Task,
   terminal: Terminal,
-  { config, tool, format, mismatches }: ListRequest,
+  request: ListRequest,
 ): Promise<void> {
+  const { tool, format, mismatches } = request;
   const catalog = await requireCatalog(task, tool);
-  const faults = [...mismatches, ...(await damageFaults(task, tool, catalog.backups))];
-  const survey = await surveyArchive(task, config, tool, catalog).catch((error: unknown) => {
-    task.signal.throwIfAborted();
-    faults.push({
-      kind: 'unreadable',
-      text: `the WAL archive cannot be read: ${messageOf(error)}`,
-    });
-    return null;
-  });
+  const sections: Section[] = [];
+  for (const database of [...catalog.earlier.filter(({ backups }) => backups.length > 0), catalog])
+    sections.push(await examine(task, request, database));
   const isPretty = format === 'pretty';
-  const rows = catalog.backups.map((backup) => {
-    const until = isClean(backup) ? survey?.reach.get(backup.label) : undefined;
-    const damage = faults.find((fault) => fault.backup?.label === backup.label)?.text;
-    return [
-      backup.label,
-      backup.type,
-      isoSeconds(backup.at),
-      backup.timeline,
-      formatLsn(backup.stopLsn),
-      Math.ceil(backup.databaseBytes / 1024 ** 2),
-      Math.ceil(backup.repositoryBytes / 1024 ** 2),
-      backup.member ?? undefined,
-      stateOf(backup, survey),
-      until && isoSeconds(until.at),
-      ...(isPretty ? [] : [damage]),
-    ];
-  });
-  const columns = isPretty ? COLUMNS : [...COLUMNS, { title: 'Damage' }];
+  const hasVersion = !isPretty || sections.length > 1;
+  const columns = [
+    ...COLUMNS,
+    ...(isPretty ? [] : [{ title: 'Damage' }]),
+    ...(hasVersion ? [{ title: 'PostgreSQL', right: true }] : []),
+  ];
+  const rows = sections.flatMap(({ database, survey, faults }) =>
+    database.backups.map((backup) => [
+      ...cellsOf(backup, survey),
+      ...(isPretty ? [] : [faults.find((fault) => fault.backup?.label === backup.label)?.text]),
+      ...(hasVersion ? [database.version] : []),
+    ]),
+  );
   printRows(terminal, format, columns, rows, `Backups: ${tool.stanza}`);
-  if (isPretty && survey) terminal.say(windowText(windowsOf(survey)));
-  for (const { text } of [...faults, ...(survey ? gapFaults(survey) : [])])
-    terminal.warn(`Warning: ${text}`);
+  for (const { text } of mismatches) terminal.warn(`Warning: ${text}`);
+  for (const { database, survey, faults } of sections) {
+    const earlier = database === catalog ? '' : ` (earlier, on PostgreSQL ${database.version})`;
+    if (isPretty && survey) terminal.say(windowText(windowsOf(survey), `Restore window${earlier}`));
+    for (const { text } of faults) terminal.warn(`Warning${earlier}: ${text}`);
+  }
+}
+
+async function examine(
+  task: Task,
+  { config, tool }: ListRequest,
+  database: Database,
+): Promise<Section> {
+  const faults = await damageFaults(task, tool, database.backups);
+  try {
+    const survey = await surveyArchive(task, config, tool, database);
+    return { database, survey, faults: [...faults, ...gapFaults(survey)] };
+  } catch (error) {
+    task.signal.throwIfAborted();
+    const text = `the WAL archive cannot be read: ${messageOf(error)}`;
+    return { database, survey: null, faults: [...faults, { kind: 'unreadable', text }] };
+  }
+}
+
+function cellsOf(backup: Backup, survey: Coverage | null): (string | number | undefined)[] {
+  const until = isClean(backup) ? survey?.reach.get(backup.label) : undefined;
+  return [
+    backup.label,
+    backup.type,
+    isoSeconds(backup.at),
+    backup.timeline,
+    formatLsn(backup.stopLsn),
+    Math.ceil(backup.databaseBytes / 1024 ** 2),
+    Math.ceil(backup.repositoryBytes / 1024 ** 2),
+    backup.member ?? undefined,
+    stateOf(backup, survey),
+    until && isoSeconds(until.at),
+  ];
 }
 
 function stateOf(backup: Backup, survey: Coverage | null): string {

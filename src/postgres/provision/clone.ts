@@ -25,6 +25,7 @@ import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
 import { applyLayout, type Layout, placementOf, readLayout, refuseLeftoverWal } from './layout.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { pgbackrestPercent, pgbackrestWarning, runMethod } from './methods.ts';
+import { refuseOtherSystem } from './repository-guard.ts';
 import {
   emptyInPlace,
   emptyWithoutLinks,
@@ -240,6 +241,7 @@ async function withCustomMethod(
 ): Promise<void> {
   const { parts, from, source, progress, signal } = request;
   const { places, options, markers } = parts;
+  await refuseOtherSystem(parts, method, request.facts.systemIdentifier, signal);
   // The repository stands in for pg_basebackup, so the directories configured for that apply.
   const placement =
     method.fromRepository && (await placementOf(parts, source, request.layout, configured));
