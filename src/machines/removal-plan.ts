@@ -1,4 +1,4 @@
-/** Decides whether a machine may be removed. */
+/** Decides whether a machine may be removed, and what etcd must still do afterwards. */
 import type { EtcdState } from './etcd-plan.ts';
 
 export interface Removal {
@@ -50,4 +50,18 @@ function quorumProblems({ name, address, etcd }: Removal): string[] {
   if (remaining.length === 0) return [`${name} has the only member of etcd`];
   if (2 * down.length < remaining.length) return [];
   return [`etcd would lose its quorum, because its member on ${down.join(', ')} is down`];
+}
+
+/** The addresses of the machines on which an etcd learner is yet to start. */
+export function awaitedLearners(
+  members: readonly { address: string; learner: boolean; name: string }[],
+  machines: readonly { address: string; etcdFailed?: boolean | undefined }[],
+): string[] {
+  const learner = members.find((one) => one.learner);
+  if (learner !== undefined) return learner.name === '' ? [learner.address] : [];
+  if (members.length >= 3) return [];
+  // A removed voter's etcd exits, and its machine gets a learner only after the unit has restarted.
+  return machines
+    .filter((one) => !one.etcdFailed && !members.some(({ address }) => address === one.address))
+    .map(({ address }) => address);
 }

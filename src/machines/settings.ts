@@ -102,13 +102,18 @@ export function passwordsText(passwords: Passwords): string {
   });
 }
 
-export function settingsText({ layout: _layout, ports: _ports, ...settings }: Machine): string {
-  return commented(settings, {
-    '': 'This machine, for tenurectl and the service tenure-machine. Restart that service after a change.',
-    peers: 'The other machines. Kept current by tenure-machine.',
-    etcd3: 'With own_etcd, hosts is kept current by tenure-machine.',
-    cluster: 'Passed on to the machines that join through this one.',
-  });
+export function settingsText({ layout, ports: _ports, ...settings }: Machine): string {
+  // A witness has no main.yml, from which tenurectl would learn the CA of the REST API.
+  const ctl = settings.witness ? { cacert: layout.caCert } : undefined;
+  return commented(
+    { ...settings, ctl },
+    {
+      '': 'This machine, for tenurectl and the service tenure-machine. Restart that service after a change.',
+      peers: 'The other machines. Kept current by tenure-machine.',
+      etcd3: 'With own_etcd, hosts is kept current by tenure-machine.',
+      cluster: 'Passed on to the machines that join through this one.',
+    },
+  );
 }
 
 /** YAML with a comment above some top-level keys. The comment for '' heads the file. */

@@ -55,6 +55,11 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
     expect([witness.layout.caKey, witness.layout.passwords].filter(existsSync)).toEqual([]);
   });
 
+  it('lets tenurectl on the witness verify the REST API, which asks for a login', async () => {
+    const file = ['-c', witness.layout.machine];
+    expect((await witness.tenurectl([...file, 'token', 'list'])).text).toContain('401');
+  });
+
   it('sets up PgBouncer and the zone', async () => {
     expect(await db2.values('SELECT pg_is_in_recovery()', PORTS.pgbouncer)).toEqual([false]);
     expect((await db2.ctl('list', '-e')).text).toContain('zone: a');
@@ -121,6 +126,7 @@ it('adopts a running server, with an external etcd and a backup repository', () 
       ...[...INIT, '--adopt', '--dsn', `host=${sockets} port=${old.port}`],
       ...['--etcd', etcd.urls.join(), '--backup-repository', lab.path('backups')],
     );
+    expect(text).toContain("The adopted server's pg_hba rules apply");
     expect(await db2.join(db1, tokenIn(text))).toContain('etcd: external.');
     // The lab's password still works: adoption has left it alone.
     const sql = "SELECT id, current_setting('work_mem') AS memory, pg_is_in_recovery() FROM orders";

@@ -3,7 +3,7 @@ import { trustProblems } from '../../src/machines/commands/adopt.ts';
 import { clockProblems } from '../../src/machines/commands/join.ts';
 import { type EtcdState, nextEtcdChange, type Peer } from '../../src/machines/etcd-plan.ts';
 import { hbaRules, memorySettings } from '../../src/machines/files/tenure-config.ts';
-import { type Removal, removalProblems } from '../../src/machines/removal-plan.ts';
+import { awaitedLearners, type Removal, removalProblems } from '../../src/machines/removal-plan.ts';
 
 /** `a b? c!`: a is a voter, b a learner, and c does not answer. */
 function peers(text: string): Peer[] {
@@ -101,6 +101,21 @@ describe('removing c', () => {
     const expected = problem === null ? [] : [expect.stringContaining(problem)];
     expect(removalProblems({ ...usual, ...change })).toEqual(expected);
   });
+});
+
+it.each([
+  ['a', 'a b', ['b']],
+  ['a', 'a b!', []],
+  ['a b?!', 'a b', ['b']],
+  ['a b?', 'a b', []],
+  ['a b c', 'a b c d', []],
+])('after a removal, the members %s on the machines %s await %j', (members, machines, awaited) => {
+  const started = peers(members).map((one) => ({ ...one, name: one.healthy ? one.id : '' }));
+  const entries = peers(machines).map(({ address, healthy }) => ({
+    address,
+    etcdFailed: !healthy,
+  }));
+  expect(awaitedLearners(started, entries)).toEqual(awaited);
 });
 
 it('sizes memory to the machine', () => {

@@ -52,12 +52,12 @@ export class TestMachine {
 
   /** Runs a command that takes `--root`. */
   run(...args: readonly string[]): Promise<Outcome> {
-    return this.#tenurectl([...args, '--root', this.layout.root]);
+    return this.tenurectl([...args, '--root', this.layout.root]);
   }
 
   /** Runs a command that takes `-c`. */
   ctl(...args: readonly string[]): Promise<Outcome> {
-    return this.#tenurectl(['-c', this.layout.tenure, ...args]);
+    return this.tenurectl(['-c', this.layout.tenure, ...args]);
   }
 
   /** Runs `init` or `join`, starts the commands that it prints, and runs it again. @returns the second output */
@@ -135,7 +135,7 @@ export class TestMachine {
       .catch(() => undefined);
   }
 
-  async #tenurectl(args: readonly string[]): Promise<Outcome> {
+  async tenurectl(args: readonly string[]): Promise<Outcome> {
     const options = { name: `${this.name}-${++this.#runs}`, cwd: this.#lab.path('commands') };
     const running = await this.#lab.spawn([join(CHECKOUT, 'bin/tenurectl'), ...args], options);
     const { code } = await running.exited;

@@ -7,7 +7,7 @@ import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { statusOf } from '../protocol.ts';
 import { type Entry, vacated, withoutMachine } from '../registry.ts';
-import { removalProblems } from '../removal-plan.ts';
+import { awaitedLearners, removalProblems } from '../removal-plan.ts';
 import { isStandby, literal, remoteSql } from '../sql.ts';
 import * as ready from './readiness.ts';
 import { refuseProblems, runSteps, type Step } from './steps.ts';
@@ -126,11 +126,11 @@ const hasLeft =
   };
 
 /** Holds once a voter that was turned into a learner has started again, unless its machine is down. */
-const learnerRuns: ready.Condition = async (cluster, { members }) => {
-  const learner = members.find((one) => one.learner && one.name === '');
-  if (learner === undefined || (await statusOf(cluster.machine, learner.address)) === null)
-    return null;
-  return `the etcd learner on ${learner.address} has not started`;
+const learnerRuns: ready.Condition = async ({ machine }, { members, registry }) => {
+  for (const address of awaitedLearners(members, registry.machines))
+    if ((await statusOf(machine, address)) !== null)
+      return `the etcd learner on ${address} has not started`;
+  return null;
 };
 
 const slotsAreDropped =

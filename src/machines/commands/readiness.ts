@@ -136,4 +136,8 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   if (settings.pgbouncer) terminal.say(`  PgBouncer:  ${url(ports.pgbouncer)}`);
   terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
   terminal.say(`  Passwords:  ${layout.passwords}`);
+  if (settings.adopted !== undefined)
+    terminal.say(`
+The adopted server's pg_hba rules apply, and clients of these ports arrive from the machines' addresses.
+Allow those under postgresql.pg_hba in ${layout.tenure} on every machine, and reload.`);
 }

@@ -4,6 +4,8 @@ import type { Terminal } from '../../ctl/session.ts';
 import { clock } from '../programs.ts';
 
 const POLL_MS = 250;
+/** A clone can take hours, and each check may log in to etcd, which hashes the password. */
+const BUSY_POLL_MS = 1000;
 const REPORT_MS = 10_000;
 /** A wait fails when its reason has stayed the same for this long. */
 const STALL_MS = 120_000;
@@ -54,7 +56,7 @@ export async function waitFor(terminal: Terminal, check: () => Promise<Awaited>)
       terminal.say(`      waiting: ${reason}`);
       reportedAt = now;
     }
-    await clock.wait(POLL_MS);
+    await clock.wait(typeof awaited === 'string' ? POLL_MS : BUSY_POLL_MS);
   }
 }
 
