@@ -17,7 +17,7 @@ import {
   securityWarnings,
 } from './config/index.ts';
 import { Daemon } from './daemon/daemon.ts';
-import { takeLauncherVariables } from './daemon/launcher.ts';
+import { startAgain, takeLauncherVariables } from './daemon/launcher.ts';
 import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
@@ -179,6 +179,7 @@ async function serve(
     event: exit.code === 0 ? 'daemon.stopped' : 'daemon.failed',
   });
   await logger.close();
+  if (exit.restarts) startAgain();
   return exit.code;
 }
 

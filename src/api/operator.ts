@@ -17,6 +17,7 @@ import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { EtcdVoter } from '../protocol/etcd-voters.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { PublicKeys } from '../protocol/public-keys.ts';
+import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 import type { TokensKey } from '../store/tokens-key.ts';
@@ -71,6 +72,11 @@ export interface Operator {
     write(name: string, drain: Drain | null): Promise<void>;
     etcdVoters(): Promise<readonly EtcdVoter[]>;
     moveEtcdLeader(to: string): Promise<void>;
+  };
+  readonly upgrade?: {
+    check(request: CheckRequest): Promise<UpgradeCheck>;
+    /** False: the key has another revision. @throws TypeError the record is invalid */
+    replace(record: unknown, modRevision: number): Promise<boolean>;
   };
   /** Reads etcd after the call. */
   readonly publicKeys?: () => Promise<PublicKeys>;

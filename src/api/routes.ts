@@ -22,6 +22,7 @@ import { patroniBody } from './patroni.ts';
 import type { LazySchema, Route } from './route.ts';
 import { switchoverPlanRoute } from './switchover-plan.ts';
 import { TOKEN_ROUTES } from './tokens.ts';
+import { UPGRADE_ROUTES } from './upgrade.ts';
 import { patchConfig, putConfig } from './write/config.ts';
 import { agree } from './write/failsafe.ts';
 import { MEMBER_ROUTES } from './write/forward.ts';
@@ -281,6 +282,7 @@ export const ROUTES: readonly Route[] = [
   DIAGNOSTICS_ROUTE,
   ...TOKEN_ROUTES,
   ...KEY_ROUTES,
+  ...UPGRADE_ROUTES,
 ];
 
 function health(paths: readonly Route['path'][], role: string, query?: LazySchema): Route[] {

@@ -4,6 +4,7 @@ import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { procedureLine } from '../core/model/procedure.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../core/model/settings.ts';
+import { upgradeLine } from '../core/model/upgrade.ts';
 import { type ClusterBody, clusterBody, type MemberBody } from '../protocol/cluster-body.ts';
 import { type Format, printRows, yamlText } from './formats.ts';
 import type { Session, Terminal } from './session.ts';
@@ -78,6 +79,8 @@ export function printMembers(
   printRows(terminal, 'pretty', shown, below, title);
   printService(terminal, body);
   if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);
+  const upgrade = upgradeLine(view.upgrade);
+  if (upgrade !== null && view.procedure?.kind !== 'upgrade') terminal.say(` ${upgrade}`);
 }
 
 function identifierOf({ initialize }: ClusterView): string {

@@ -11,6 +11,7 @@ import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import { addMachineCommands, type MachineCommands } from './machine-commands.ts';
 import { addDrain } from './maintenance/drain/arguments.ts';
+import { addUpgrade } from './maintenance/upgrade/arguments.ts';
 import {
   flush,
   type MemberOptions,
@@ -91,6 +92,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addImport(program, commands, seconds);
   addTokens(program, commands);
   addDrain(program, commands, seconds);
+  addUpgrade(program, commands, seconds);
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
   addMachineCommands(program, async () => {

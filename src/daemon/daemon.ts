@@ -61,6 +61,7 @@ import { PoolerLoader } from './poolers.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 import { RestListener } from './rest-listener.ts';
 import { Tokens } from './tokens.ts';
+import { Upgrades } from './upgrades.ts';
 
 /** Timeout for writing the cached copy of `/config`. */
 const CACHE_MS = 1000;
@@ -85,6 +86,7 @@ export class Daemon {
   readonly #addresses = new AddressCache(this.#clock);
   readonly #credentials: Credentials;
   readonly #tokens: Tokens;
+  readonly #upgrades: Upgrades;
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
   #local: Config;
@@ -162,11 +164,25 @@ export class Daemon {
       measures: this.#measures,
       poolers: () => this.#poolerLoader.poolers,
       onSeen: () => this.#onObserved(),
+      exclusiveWork: (observation) => this.#upgrades.see(observation),
     });
     const { status } = this.#runtime;
     this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log });
     this.#poolerLoader = this.#newPoolerLoader();
     this.#tokens = this.#newTokens();
+    this.#upgrades = this.#newUpgrades();
+  }
+
+  #newUpgrades(): Upgrades {
+    return new Upgrades({
+      config: () => this.#local,
+      postgres: this.#postgres,
+      store: this.#store,
+      nodeState: this.#nodeState,
+      peers: this.#peers,
+      policy: this.#policy,
+      runtime: () => this.#runtime,
+    });
   }
 
   #newTokens(): Tokens {
@@ -245,24 +261,8 @@ export class Daemon {
    * @param onStarted is called once the configuration can no longer make the start fail
    */
   async run(onStarted: () => void = () => undefined): Promise<Exit> {
-    // These run in parallel, because clients may be waiting for this node.
-    const [previous, missing, unreadable] = await Promise.all([
-      replacePreviousDaemon(this.#config.tenure.state_dir, this.#clock, this.#peers),
-      this.#policy
-        .loadCache()
-        .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
-      Promise.all([this.#nodeState.load(), this.#etcdMembers.load(), this.#tokens.load()]).then(
-        () => null,
-        (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
-      ),
-    ]);
-    if (unreadable !== null) return { code: 1, message: unreadable };
-    if (previous.kind === 'healthy') return { code: 1, message: previous.why };
-    if (previous.kind === 'ended') this.#log('warning', previous.why);
-    if (missing.length > 0) return { code: 1, message: missing.join('; ') };
-    // The first release kept no list of slots; the cached /config names those that it created.
-    if (this.#policy.seenConfig !== null)
-      this.#nodeState.slots.add(this.#policy.settings.permanentSlots);
+    const obstacle = await this.#loadState();
+    if (obstacle !== null) return { code: 1, message: obstacle };
     // Bind the REST port first, so that a second daemon fails before it changes anything.
     const { host, port } = restOptions(this.#config).listen;
     const monitor = this.#monitor();
@@ -292,6 +292,7 @@ export class Daemon {
     }
     const unwatch = this.#credentials.watch();
     monitor.start();
+    let restarts = false;
     try {
       await Promise.all([this.#runtime.observeAtStartup(), this.#backups.start()]);
       await this.#poolerLoader.configure(this.#local);
@@ -300,13 +301,16 @@ export class Daemon {
         this.#runtime.run(),
         recordDaemon(this.#config.tenure.state_dir, this.#runtime.status.apiUrl),
       ]);
+      restarts = exit.restarts === true;
       return exit;
     } catch (error) {
       if (error instanceof GuardError) return { code: 1, message: error.message };
       // Otherwise the process would linger without an HA loop, and look healthy to the service manager.
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
-      await this.#poolerLoader.poolers?.close();
+      this.#upgrades.close();
+      // The next daemon resumes the poolers, once the upgraded primary runs.
+      if (!restarts) await this.#poolerLoader.poolers?.close();
       unwatch();
       this.#backups.close();
       monitor.close();
@@ -315,6 +319,34 @@ export class Daemon {
       this.#store.close();
       await this.#callbacks.stopped();
     }
+  }
+
+  /** Returns why the daemon cannot start, or null. */
+  async #loadState(): Promise<string | null> {
+    // These run in parallel, because clients may be waiting for this node.
+    const [previous, missing, unreadable] = await Promise.all([
+      replacePreviousDaemon(this.#config.tenure.state_dir, this.#clock, this.#peers),
+      this.#policy
+        .loadCache()
+        .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
+      Promise.all([
+        this.#nodeState.load(),
+        this.#etcdMembers.load(),
+        this.#tokens.load(),
+        this.#upgrades.start(),
+      ]).then(
+        () => null,
+        (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
+      ),
+    ]);
+    if (unreadable !== null) return unreadable;
+    if (previous.kind === 'healthy') return previous.why;
+    if (previous.kind === 'ended') this.#log('warning', previous.why);
+    if (missing.length > 0) return missing.join('; ');
+    // The first release kept no list of slots; the cached /config names those that it created.
+    if (this.#policy.seenConfig !== null)
+      this.#nodeState.slots.add(this.#policy.settings.permanentSlots);
+    return null;
   }
 
   #monitor(): Monitor {
@@ -359,6 +391,7 @@ export class Daemon {
       tokensKey: this.#store.tokens,
       writeProcedure: (write) => this.#store.writeProcedure(write),
       drains: this.#drains(),
+      upgrade: this.#upgrades,
       publicKeys: () => keys.run(),
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,
@@ -406,6 +439,7 @@ export class Daemon {
   /** Handles SIGTERM and SIGINT. */
   stop(): void {
     this.#runtime.stop();
+    this.#upgrades.close();
     this.#backups.close();
   }
 

@@ -1,5 +1,7 @@
 /** What bin/tenure passes to the daemon through the environment. */
 import { access } from 'node:fs';
+import { packageFile } from '../base/assets.ts';
+import { showMemoryOf } from '../base/core-dumps.ts';
 
 /**
  * Removes the launcher's variables, so that child processes get the operator's environment.
@@ -12,4 +14,15 @@ export function takeLauncherVariables(): number | null {
   for (const name of [...names.split(' '), 'TENURE_LAUNCHER_VARIABLES', 'TENURE_NOTIFY_FD'])
     delete process.env[name];
   return descriptor === undefined ? null : Number(descriptor);
+}
+
+/**
+ * Replaces this process with a new daemon. It keeps the pid, so no service manager is needed or notices.
+ * @throws Error the launcher cannot be run
+ */
+export function startAgain(): void {
+  const launcher = packageFile('bin/tenure');
+  if (launcher === null) throw new Error('bin/tenure is missing; start the daemon again');
+  showMemoryOf(process.pid);
+  process.execve?.(launcher, [launcher, ...process.argv.slice(2)], process.env);
 }

@@ -44,3 +44,9 @@ export function underMaintenance(
     }),
   };
 }
+
+/** A member whose clone must wait gets no slot, which would retain WAL for as long as it waits. */
+export function withCloneHold(settings: Settings, cloneHold: string | null): Settings {
+  if (cloneHold === null) return settings;
+  return { ...settings, cloneHold, tags: parseTags({ ...settings.tags.raw, nostream: true }) };
+}

@@ -22,7 +22,12 @@ import type { ClusterView } from '../core/model/model.ts';
 import { asksForStandbyCluster, type Settings } from '../core/model/settings.ts';
 import type { PolicySource } from '../ha/policy-source.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
-import { maintenanceOf, NO_MAINTENANCE, underMaintenance } from './maintenance-settings.ts';
+import {
+  maintenanceOf,
+  NO_MAINTENANCE,
+  underMaintenance,
+  withCloneHold,
+} from './maintenance-settings.ts';
 import { StateFile } from './state-file.ts';
 
 type Tree = Readonly<Record<string, unknown>>;
@@ -37,6 +42,10 @@ export class Policy implements PolicySource {
   /** Exists while this member is drained, so that it takes no reads after a reboot without etcd. */
   readonly #drained: StateFile;
   #maintenance = NO_MAINTENANCE;
+  #cloneHold: { readonly wanted: string | null; applied: boolean } = {
+    wanted: null,
+    applied: true,
+  };
   #config: Config;
   #dynamic: Tree | null = null;
   /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
@@ -148,6 +157,11 @@ export class Policy implements PolicySource {
     this.#apply();
   }
 
+  /** Takes effect with the next read of etcd. Null allows a clone again. */
+  holdClone(why: string | null): void {
+    if (why !== this.#cloneHold.wanted) this.#cloneHold = { wanted: why, applied: false };
+  }
+
   /** Applies a new read of etcd. Returns whether the effective configuration has changed. */
   see(cluster: ClusterView): boolean {
     // A member key without a lease was written by hand, and does not indicate a Patroni member.
@@ -158,12 +172,14 @@ export class Policy implements PolicySource {
     const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : this.#dynamic;
     const maintenance = maintenanceOf(cluster, this.#config.name);
     const same =
+      this.#cloneHold.applied &&
       (dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic)) &&
       JSON.stringify(maintenance) === JSON.stringify(this.#maintenance);
     const cascade = cluster.members.some(({ tags }) => tags.replicatefrom === this.#config.name);
     if (tenure === this.#allMembersRunTenure && cascade === this.#hasCascade && same) return false;
     this.#hasCascade = cascade;
     this.#maintenance = maintenance;
+    this.#cloneHold.applied = true;
     this.#allMembersRunTenure = tenure;
     this.#dynamic = dynamic;
     return this.#apply();
@@ -203,7 +219,8 @@ export class Policy implements PolicySource {
       keepUsable(this.#usable, keepStandbySection(this.#usable, this.#dynamic, kept), kept);
     const effective = this.effectiveWith(this.#usable);
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
-    this.#settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);
+    const settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);
+    this.#settings = withCloneHold(settings, this.#cloneHold.wanted);
     this.#server = effective.server;
     this.#scripts = effective.scripts;
     return JSON.stringify([this.#settings, this.#server]) !== before;

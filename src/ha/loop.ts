@@ -29,7 +29,7 @@ import {
   rememberWithdrawal,
 } from '../core/memory/transitions.ts';
 import type { Memory } from '../core/model/memory.ts';
-import type { Decision, JobKind, Observation, Step } from '../core/model/model.ts';
+import type { Decision, JobKind, JobState, Observation, Step } from '../core/model/model.ts';
 import { formerLeases } from '../core/model/node-record.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { leaseDeadline } from '../core/model/timing.ts';
@@ -78,6 +78,12 @@ export interface LoopObserver {
   cycleEnded(): void;
 }
 
+/**
+ * Runs in place of an HA cycle, for a major upgrade. It calls `onProgress` to keep the lease, and never rejects.
+ * @returns whether the daemon must start again
+ */
+export type ExclusiveWork = (onProgress: () => void) => Promise<boolean>;
+
 export interface LoopOptions {
   readonly sources: Sources;
   readonly clock: Clock;
@@ -98,6 +104,9 @@ export interface LoopOptions {
   readonly settings: () => Settings;
   /** Applies the configuration just read. Returns a reason if the daemon must exit, otherwise null. */
   readonly onSeen: (observation: PartialObservation) => Promise<string | null>;
+  readonly exclusiveWork?:
+    | ((observation: PartialObservation) => Promise<ExclusiveWork | null>)
+    | undefined;
   /** Called with the settings that this cycle's decision will use. */
   readonly beforeDecision?: (observation: PartialObservation, settings: Settings) => void;
   readonly unreachable?: () => Observation['unreachable'];
@@ -109,6 +118,8 @@ export interface LoopOptions {
 export interface Exit {
   readonly code: number;
   readonly message: string;
+  /** The process is to replace itself with a new daemon. */
+  readonly restarts?: true;
 }
 
 interface Cycle {
@@ -238,7 +249,7 @@ export class Loop {
   }
 
   async #cycle(): Promise<Cycle> {
-    const { sources, lease, jobs, status, name } = this.#options;
+    const { sources, lease, jobs } = this.#options;
     const leadership = lease.leadership;
     // Read the job first, because the observation may not include what the job does in the meantime.
     const job = jobs.state;
@@ -252,6 +263,33 @@ export class Loop {
     // The leadership changed during the read, so the view may predate this member's own write (S3).
     if (lease.leadership !== leadership)
       partial = await beginObservation(sources, this.#options.settings());
+    const work = this.#options.exclusiveWork && (await this.#options.exclusiveWork(partial));
+    if (work) return await this.#runExclusively(work);
+    return await this.#decideAndAct(partial, job, ended);
+  }
+
+  async #runExclusively(work: ExclusiveWork): Promise<Cycle> {
+    const { clock, status } = this.#options;
+    const decision = { rule: 'busy.wait', why: 'a major upgrade is in progress' } as const;
+    status.decided(decision, clock.now());
+    const restarts = await work(() => {
+      this.#lastTick = clock.now();
+    });
+    const message = 'starting again for the major upgrade';
+    if (restarts && !this.#stopping)
+      return { exit: { code: 0, message, restarts }, waitMs: 0, decision };
+    // A running job may still have a server to start and stop.
+    const stops = this.#stopping && (restarts || !this.#options.jobs.running);
+    const exit = stops ? { code: 0, message: 'stopped during a major upgrade' } : null;
+    return { exit, waitMs: 0, decision };
+  }
+
+  async #decideAndAct(
+    partial: PartialObservation,
+    job: JobState | null,
+    ended: JobState | null,
+  ): Promise<Cycle> {
+    const { sources, lease, status, name } = this.#options;
     const settings = this.#options.settings();
     const memory = remember(this.#memory, {
       ...partial,

@@ -9,7 +9,7 @@ import { Measures } from '../base/measures.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
-import type { JobState } from '../core/model/model.ts';
+import type { JobState, RequestAnswer } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { longestCycleMs } from '../core/model/timing.ts';
 import { loggedOutcome } from '../core/patroni-phrases.ts';
@@ -39,7 +39,7 @@ import { Fencing } from './fencing.ts';
 import type { HintCode } from './incidents.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
-import { type Exit, Loop } from './loop.ts';
+import { type Exit, Loop, type LoopOptions } from './loop.ts';
 import { FreshProbe } from './observe/fresh-probe.ts';
 import type { PartialObservation } from './observe/partial-observation.ts';
 import type { PolicySource } from './policy-source.ts';
@@ -75,6 +75,7 @@ export interface RuntimeOptions {
   readonly measures?: Measures;
   /** Called in every HA cycle that finds this cluster's data directory. */
   readonly onSeen?: () => Promise<void>;
+  readonly exclusiveWork?: LoopOptions['exclusiveWork'];
 }
 
 export class Runtime {
@@ -93,6 +94,7 @@ export class Runtime {
   #loop: Loop | null = null;
   readonly #freshProbe = new FreshProbe(() => this.#probePostgres());
   #stopRequested = false;
+  #whileStopped: (() => Promise<void>) | undefined;
   /** The check for another daemon with this name has passed. It runs at the first successful read of etcd. */
   #nameChecked = false;
   readonly #problems = new WarnOnce((text) => this.#options.log('warning', text));
@@ -226,6 +228,22 @@ export class Runtime {
     this.#loop?.stop();
   }
 
+  /** Restarts the primary as `POST /restart` does, with all its WAL archived before `whileStopped` runs. */
+  async restartPrimary(whileStopped: () => Promise<void>): Promise<RequestAnswer> {
+    this.#whileStopped = whileStopped;
+    const filter = { role: 'primary', olderThan: null, pendingOnly: false } as const;
+    const request = { do: 'restart', filter, timeoutMs: null } as const;
+    return await this.requests.submit(request, new AbortController().signal).finally(() => {
+      this.#whileStopped = undefined;
+    });
+  }
+
+  /** Cancels the running job, if it can be cancelled, and resolves when it has ended. */
+  endJob(): Promise<void> {
+    this.#jobs.cancel();
+    return this.#jobs.idle();
+  }
+
   /** After a reload. Returns false if a part could not be applied yet. */
   applyPolicy(): Promise<boolean> {
     return this.#configuration.apply();
@@ -303,6 +321,7 @@ export class Runtime {
       postgres,
       scripts: this.#options.scripts ?? noScripts,
       poolers: this.#options.poolers,
+      whileStopped: () => this.#whileStopped,
       policy,
       log,
       lastView: () => this.status.snapshot().cluster,
@@ -346,6 +365,7 @@ export class Runtime {
       unreachable: () => this.#watches.unreachable,
       unreachableStandbys: () => this.#watches.standbys.unreachable,
       onSeen: (observation) => this.#onSeen(observation),
+      exclusiveWork: this.#options.exclusiveWork,
       log,
     });
   }

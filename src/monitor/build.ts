@@ -1,5 +1,6 @@
 /** Builds the cluster status from what was collected. Pure. */
 
+import { upgradeLine } from '../core/model/upgrade.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { takeoverObstacle } from '../core/takeover/conditions.ts';
 import type {
@@ -38,6 +39,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
     failoverCandidate: forecast.winner,
     ...takeoverOf(snapshot, reachable),
     ...procedureOf(snapshot),
+    ...upgradeOf(snapshot),
     members: collected.members
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
@@ -59,6 +61,13 @@ function procedureOf({ cluster }: Snapshot): Pick<ClusterStatus, 'procedure'> {
   if (cluster?.procedure === undefined) return {};
   const { kind, title, progress, command, startedAt, heartbeat } = cluster.procedure;
   return { procedure: { kind, title, progress, command, startedAt, running: heartbeat !== null } };
+}
+
+function upgradeOf({ cluster }: Snapshot): Pick<ClusterStatus, 'upgrade'> {
+  const text = upgradeLine(cluster?.upgrade);
+  return cluster?.upgrade && text !== null
+    ? { upgrade: { phase: cluster.upgrade.phase, text } }
+    : {};
 }
 
 function takeoverOf(

@@ -54,6 +54,8 @@ export class Markers {
   readonly #clock: Clock;
   readonly #stored = new Map<string, StoredMarker>();
   readonly #routes = new Set<string>();
+  /** The stored keys that this process has written. */
+  readonly #written = new Set<string>();
   #onMarker: () => void = () => undefined;
 
   constructor(store: MarkerStore, prefix: string, clock: Clock) {
@@ -100,12 +102,18 @@ export class Markers {
     return this.#routes.has(`${pooler} ${route}`);
   }
 
+  hasWritten(key: string): boolean {
+    return this.#written.has(key);
+  }
+
   newKey(): string {
     return `${this.#prefix}${crypto.randomUUID()}`;
   }
 
   /** False: the key is not at `modRevision`, which is 0 for a new one. */
   write(key: string, marker: Marker, modRevision: number): Promise<boolean> {
+    for (const old of this.#written) if (!this.#stored.has(old)) this.#written.delete(old);
+    this.#written.add(key);
     return this.#transact([{ key, modRevision }], { put: key, value: JSON.stringify(marker) });
   }
 

@@ -60,7 +60,7 @@ export class Recovery {
       const stored = this.#markers.all().find((one) => one.key === key);
       if (stored === undefined || this.#closed.aborted) break;
       ageMs = clock.now() - stored.seenAt;
-      if (ageMs < ABANDONED_MS) continue;
+      if (ageMs < ABANDONED_MS && !this.#isInherited(stored)) continue;
       if (!this.#resumed.has(key))
         await this.#recover(stored).catch((error: unknown) =>
           log('debug', `could not resume pooler ${stored.marker.pooler}: ${messageOf(error)}`),
@@ -74,6 +74,17 @@ export class Recovery {
       if (this.#resumed.has(key) || ageMs > EXPIRY_MS) await this.#remove(key);
     }
     for (const keys of [this.#followed, this.#unresumed, this.#resumed]) keys.delete(key);
+  }
+
+  /** The daemon that paused the poolers for a major upgrade has replaced itself, and its primary is starting. */
+  #followsUpgrade(): boolean {
+    const upgrade = this.#context.status.snapshot().cluster?.upgrade;
+    return upgrade?.phase === 'switched' && !upgrade.rollback && upgrade.ready.length <= 1;
+  }
+
+  #isInherited({ key, marker }: StoredMarker): boolean {
+    const { name } = this.#context.status.snapshot();
+    return marker.member === name && !this.#markers.hasWritten(key) && this.#followsUpgrade();
   }
 
   async #remove(key: string): Promise<void> {
@@ -101,7 +112,8 @@ export class Recovery {
         `resuming pooler ${marker.pooler}, which ${marker.member} left paused`,
       );
       const deadline = new AbortController();
-      const cancel = context.clock.after(ROUTE_MS, () => deadline.abort());
+      const routeMs = this.#followsUpgrade() ? context.settings().pauseTimeoutMs : ROUTE_MS;
+      const cancel = context.clock.after(routeMs, () => deadline.abort());
       await waitForPrimary(context, deadline.signal);
       await this.finish(pause, deadline.signal);
       cancel();

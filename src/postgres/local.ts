@@ -152,6 +152,11 @@ export class LocalPostgres implements Postgres {
     this.statistics = new StatisticsReader(this.#parts);
   }
 
+  /** For a major upgrade, which works on the data directory outside the HA loop. */
+  get parts(): Parts {
+    return this.#parts;
+  }
+
   /** The command names that this server's processes may have. */
   get commands(): readonly string[] {
     return commandsOf(this.#parts.tools);

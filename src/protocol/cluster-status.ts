@@ -61,6 +61,8 @@ export interface ClusterStatus {
         readonly running: boolean;
       }
     | undefined;
+  /** A major upgrade or its rollback, until `tenurectl upgrade --finish`. `text` is one line for people. */
+  readonly upgrade?: { readonly phase: string; readonly text: string } | undefined;
   readonly totals: {
     /** Unplanned changes of the primary. */
     readonly failovers: number;

@@ -202,6 +202,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     members: z.array(member()),
     failovers: z.array(failoverRecord()),
     backup: backupStatus().optional(),
+    upgrade: z.object({ phase: z.string(), text: z.string() }).optional(),
     procedure: z
       .object({
         kind: z.string(),

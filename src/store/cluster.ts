@@ -45,6 +45,7 @@ import type {
 import { writeSync } from './sync.ts';
 import { deleteVote, writeVote } from './takeover.ts';
 import { TokensKey } from './tokens-key.ts';
+import { UpgradeKey } from './upgrade-key.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {
@@ -67,6 +68,7 @@ const KEPT_GRANTS = 8;
 export class ClusterStore implements Store {
   readonly failovers: FailoversKey;
   readonly tokens: TokensKey;
+  readonly upgrade: UpgradeKey;
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
   readonly #written = new WriteCache();
@@ -92,6 +94,7 @@ export class ClusterStore implements Store {
       this.#reservations.replaced();
     });
     this.tokens = new TokensKey(this.#calls);
+    this.upgrade = new UpgradeKey(this.#calls);
   }
 
   /** Applies from the next election on. */

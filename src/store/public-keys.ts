@@ -28,6 +28,7 @@ const PUBLIC = [
   'bootstrap',
   'procedure',
   'heartbeat',
+  'upgrade',
 ] as const;
 
 export async function readPublicKeys(

@@ -54,6 +54,7 @@ const LIBRARY: Record<string, string[]> = {
   ctl: [...SHARED, 'protocol', 'store', 'backup', 'config', 'importer types', 'postgres types'],
   backup: [...SHARED, 'config', 'postgres', 'store', 'status types', 'protocol'],
   importer: [...SHARED, 'postgres'],
+  upgrade: [...SHARED, 'postgres', 'ha types', 'protocol types', 'state types', 'store types'],
   preflight: [...SHARED, 'config', 'postgres'],
 };
 const MAY_IMPORT: Record<string, string[]> = {

@@ -7,6 +7,7 @@ import type { ReplayObstacle } from './replay-obstacle.ts';
 import type { Tags } from './settings.ts';
 import type { StreamObstacle } from './stream-obstacle.ts';
 import type { RecentTakeover, Vote } from './takeover.ts';
+import type { Upgrade } from './upgrade.ts';
 
 /** The `state` in member keys and REST responses, spelled as in Patroni. */
 export type MemberState =
@@ -272,6 +273,8 @@ export interface ClusterView {
   readonly drained?: readonly DrainedMember[];
   /** The maintenance procedure that is running or unfinished. */
   readonly procedure?: Procedure;
+  /** The last major upgrade. */
+  readonly upgrade?: Upgrade;
   /** How often this daemon has seen etcd restored or replaced. Absent if never. */
   readonly replaced?: number;
   /** etcd is out of space and rejects writes, so the leader key can be neither released nor acquired. */

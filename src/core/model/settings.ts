@@ -70,6 +70,8 @@ export interface Settings {
   readonly removeDataDirectoryOnRewindFailure: boolean;
   readonly removeDataDirectoryOnDivergedTimelines: boolean;
   readonly paused: boolean;
+  /** Why an empty data directory must not be filled yet, during a major upgrade. */
+  readonly cloneHold?: string;
   /** A leader that cannot reach etcd continues while all members agree. */
   readonly failsafeMode: boolean;
   /** The timeout for one round of requests to the members in failsafe mode. */

@@ -30,6 +30,7 @@ export const joinRules: readonly Rule[] = [
   bootstrapFailed,
   lostDirectory,
   lostServer,
+  heldClone,
   bootstrap,
   clone,
   cloneWithoutLeader,
@@ -270,6 +271,12 @@ function lostServer({ observation }: Situation): Decision | null {
     [{ do: 'killEverything' }],
     SOON_MS,
   );
+}
+
+function heldClone({ observation }: Situation): Decision | null {
+  const { cloneHold } = observation.settings;
+  if (cloneHold === undefined || !hasEmptyDirectory(observation)) return null;
+  return decision(observation, 'join.clone', cloneHold, [], observation.settings.loopWaitMs);
 }
 
 /**

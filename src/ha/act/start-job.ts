@@ -48,6 +48,8 @@ export interface JobStarterOptions {
   readonly scripts: Scripts;
   /** Undefined: no pooler is configured. */
   readonly poolers?: (() => PoolerControl | undefined) | undefined;
+  /** What the next restart of the primary runs while PostgreSQL is stopped. Undefined: nothing. */
+  readonly whileStopped?: () => (() => Promise<void>) | undefined;
   readonly name: string;
   /** The HA loop's latest view of etcd, which is also updated during a job. Null before the first read. */
   readonly lastView: () => ClusterView | null;
@@ -400,6 +402,7 @@ export class JobStarter {
         ? this.#startLimit(job.as, observation, true)
         : { timeoutMs: job.timeoutMs, whileAdvancing: false };
     const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
+    const whileStopped = primary ? this.#options.whileStopped?.() : undefined;
     const work = withPoolers(this.#poolersOf(observation), (progress, signal, poolers) =>
       this.#runAndAnswer(job.request, 'restart', 'restarted successfully', async () => {
         if (observation.postgres.postmaster.kind !== 'none') {
@@ -408,7 +411,7 @@ export class JobStarter {
           await checkpoint(before).catch((error: unknown) => {
             throw new StepRefused(messageOf(error));
           });
-          await postgres.prepareStop?.({ stopArchiver: true });
+          await postgres.prepareStop?.({ stopArchiver: whileStopped === undefined });
           await scripts.beforeStop();
           if (poolers) await poolers.pause();
         }
@@ -419,8 +422,9 @@ export class JobStarter {
           becomeStandby: true,
           ...this.#fastStopLimits(observation),
           onProgress: () => reportStage(progress, 'stopping'),
-          awaitArchiver: () => false,
+          awaitArchiver: () => whileStopped !== undefined,
         });
+        if (whileStopped) await whileStopped();
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         await (primary ? fence.readyToLead() : fence.ready());
         // In pause there is no deadline and no failover, and no later HA cycle would start the server.

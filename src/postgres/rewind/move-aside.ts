@@ -47,7 +47,7 @@ async function obstacleTo(dataDir: string, stateDir: string): Promise<string | n
   return fits ? null : 'the disk has no room for both';
 }
 
-async function sizeOf(path: string): Promise<number> {
+export async function sizeOf(path: string): Promise<number> {
   const entry = await lstat(path);
   if (!entry.isDirectory()) return entry.size;
   let bytes = 0;

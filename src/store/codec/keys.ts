@@ -40,6 +40,8 @@ export interface Keys {
   readonly procedure: string;
   /** Exists while a command runs that procedure. */
   readonly heartbeat: string;
+  /** The last major upgrade in place. */
+  readonly upgrade: string;
   /** The name of the member that is bootstrapping while `initialize` is empty. */
   readonly bootstrap: string;
 }
@@ -72,6 +74,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     tokens: `${base}/tenure/tokens`,
     procedure: `${base}/tenure/procedure`,
     heartbeat: `${base}/tenure/procedure-heartbeat`,
+    upgrade: `${base}/tenure/upgrade`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }

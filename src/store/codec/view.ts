@@ -32,6 +32,7 @@ import {
   decodeReservations,
   decodeUnconfirmed,
 } from './tenure-keys.ts';
+import { decodeUpgrade } from './upgrade-key.ts';
 
 /** Decoded values that are reused between views, because most keys do not change. */
 export class ViewCache {
@@ -92,6 +93,7 @@ export function decodeView(
     ...decodeRemoved(...at(removedKey(keys))),
     ...decodeDrained(keys, kvs),
     ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),
+    ...decodeUpgrade(...at(keys.upgrade)),
     // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });

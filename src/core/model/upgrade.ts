@@ -1,0 +1,74 @@
+/** A major upgrade in place, as `tenure/upgrade` stores it. The daemons carry it out; no HA rule reads it. */
+
+/**
+ * - requested: the primary is to prepare the new data directory, while it still serves.
+ * - converting: the primary stops and runs pg_upgrade. Until the phase ends, the old data are intact.
+ * - failed: the cluster stays on its version.
+ * - stopping: a rollback has begun, and the source waits until the leader has stopped.
+ * - switched: `/initialize` names the target. The other members are cloned in turn.
+ * - finished: no former data are kept.
+ */
+export const UPGRADE_PHASES = [
+  'requested',
+  'converting',
+  'failed',
+  'stopping',
+  'switched',
+  'finished',
+] as const;
+
+export interface Release {
+  /** The major version. */
+  readonly version: number;
+  /** The system identifier. Empty for an upgrade's target until the phase `converting`. */
+  readonly system: string;
+}
+
+export interface UpgradeRecord {
+  readonly id: string;
+  readonly phase: (typeof UPGRADE_PHASES)[number];
+  /** A rollback swaps `former` and `target`. */
+  readonly rollback: boolean;
+  readonly former: Release;
+  readonly target: Release;
+  /** Where every member has the programs of the upgrade's target. Absent: each one searches. */
+  readonly binDir?: string | undefined;
+  /** The member that has the target's data first, and becomes the primary. */
+  readonly source: string;
+  /** The member that keeps its former data until the phase `finished`. Null once it has deleted them. */
+  readonly keeper: string | null;
+  /** The keeper cannot be cloned beside those data. */
+  readonly keeperWaits?: boolean | undefined;
+  /** The other members, in the order in which they are cloned. */
+  readonly standbys: readonly string[];
+  /** The members that have run on the target. */
+  readonly ready: readonly string[];
+  /** The timeline at the upgrade. */
+  readonly timeline?: number | undefined;
+  /** When the phase `switched` began, ISO 8601. */
+  readonly switchedAt?: string | undefined;
+  /** `rebuilt`, or why the statistics were not. Absent: not finished. */
+  readonly statistics?: string | undefined;
+  /** Why the upgrade failed. */
+  readonly error?: string | undefined;
+}
+
+export interface Upgrade extends UpgradeRecord {
+  readonly modRevision: number;
+}
+
+export const STATISTICS_REBUILT = 'rebuilt';
+
+export function isOpen(upgrade: UpgradeRecord | undefined): upgrade is UpgradeRecord {
+  return upgrade !== undefined && upgrade.phase !== 'failed' && upgrade.phase !== 'finished';
+}
+
+/** One line for `tenurectl list` and the cluster status. Null: there is nothing to show. */
+export function upgradeLine(upgrade: UpgradeRecord | undefined): string | null {
+  if (!isOpen(upgrade)) return null;
+  const { phase, rollback, former, target, keeper } = upgrade;
+  if (phase !== 'switched')
+    return `${rollback ? 'Rollback' : 'Upgrade'} to PostgreSQL ${target.version} in progress`;
+  const kept = keeper === null ? '' : `; ${keeper} keeps the data of ${former.version}`;
+  return `${rollback ? 'Rolled back' : 'Upgraded'} to PostgreSQL ${target.version}${kept}; end with: tenurectl upgrade --finish`;
+}

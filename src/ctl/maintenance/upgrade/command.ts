@@ -1,0 +1,107 @@
+/** `tenurectl upgrade`: `--to`, `--rollback` and `--finish`. */
+import { randomUUID } from 'node:crypto';
+import { z } from 'zod';
+import { isOpen, type UpgradeRecord } from '../../../core/model/upgrade.ts';
+import { leaderFirst } from '../../member-selection.ts';
+import { refusalOf, sendToAny } from '../../refusals.ts';
+import { CtlError, type Session } from '../../session.ts';
+import { readWhenIdle } from '../claim.ts';
+import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
+import { cancelProcedure, runProcedure } from '../runner.ts';
+import { checkMembers, type Facts, observe } from './facts.ts';
+import { type Goal, isRequested, nextStep, type State, type Write } from './next-step.ts';
+import { planFinish, planRollback, planUpgrade, type UpgradePlan, whyNoRollback } from './plan.ts';
+
+const KIND = 'upgrade';
+
+export interface UpgradeOptions extends ProcedureOptions {
+  readonly to?: number;
+  readonly rollback?: true;
+  readonly binDir?: string;
+  readonly abandonLogicalSlots?: true;
+}
+
+const TEXTS = {
+  rollback: [
+    'Rolling the upgrade back',
+    'tenurectl upgrade --rollback',
+    'Roll back, and lose these transactions?',
+  ],
+  finish: ['Finishing the upgrade', 'tenurectl upgrade --finish', 'Finish the upgrade?'],
+} as const;
+
+export async function upgrade(session: Session, options: UpgradeOptions): Promise<void> {
+  const { to } = options;
+  const goal: Goal = to !== undefined ? 'upgrade' : options.rollback ? 'rollback' : 'finish';
+  const view = await readWhenIdle(session);
+  const last = view.upgrade;
+  // The record of the upgrade says what is to be continued, because the daemons go on without the command.
+  const isUnfinished =
+    goal === 'finish' ? last?.keeper !== null || view.procedure?.kind === KIND : isOpen(last);
+  const continued =
+    isRequested(goal, last) && isUnfinished && (to ?? last.target.version) === last.target.version
+      ? last
+      : null;
+  if (!options.dryRun) await cancelProcedure(session, KIND);
+  const [title, command, question] =
+    goal === 'upgrade'
+      ? [`Upgrading to PostgreSQL ${to}`, `tenurectl upgrade --to ${to}`, 'Upgrade the cluster?']
+      : TEXTS[goal];
+  let planned: UpgradeRecord | null = null;
+  const definition: ProcedureDefinition<Facts, State, Write> = {
+    kind: KIND,
+    title,
+    command,
+    question: continued === null ? question : null,
+    stateSchema: z.object({ id: z.string(), backups: z.boolean() }),
+    observe: (current) => observe(session, current),
+    plan: async (facts) => {
+      const backups = facts.status?.backup !== undefined;
+      if (continued !== null)
+        return {
+          state: { id: continued.id, backups },
+          lines: [`${title}: continuing`],
+          problems: [],
+        };
+      const { record, ...plan } = await planFor(session, facts, goal, options);
+      planned = record;
+      return { ...plan, state: { id: record?.id ?? '', backups } };
+    },
+    next: (facts, state) => nextStep(facts, goal, state, planned),
+    act: (write) => writeRecord(session, write),
+  };
+  await runProcedure(session, definition, options);
+}
+
+async function planFor(
+  session: Session,
+  facts: Facts,
+  goal: Goal,
+  options: UpgradeOptions,
+): Promise<UpgradePlan> {
+  const { to: version, binDir, abandonLogicalSlots } = options;
+  const { upgrade: last } = facts.view;
+  if (goal === 'finish') return planFinish(facts);
+  const answering = facts.members.filter(({ error }) => error === null);
+  if (version === undefined) {
+    const asked = whyNoRollback(last) === null ? answering : [];
+    return planRollback(
+      facts,
+      await checkMembers(session, asked, { version: last?.former.version ?? 0, rollback: true }),
+    );
+  }
+  const asked = isOpen(last) ? [] : answering;
+  if (asked.length > 0)
+    session.terminal.say(`Checking ${asked.map(({ name }) => name).join(', ')}`);
+  const checks = await checkMembers(session, asked, { version, binDir });
+  return planUpgrade(facts, checks, { id: randomUUID(), version, binDir, abandonLogicalSlots });
+}
+
+/** Through a member, also with access to etcd, so that the role is checked and the audit log has it. */
+async function writeRecord({ store, members }: Session, write: Write): Promise<void> {
+  const candidates = leaderFirst(await store.read());
+  const { name, answer } = await sendToAny(members, candidates, 'PUT', 'api/db/keys/upgrade', {
+    ...write,
+  });
+  if (answer.status !== 200 && answer.status !== 409) throw new CtlError(refusalOf(name, answer));
+}

@@ -1,0 +1,177 @@
+/**
+ * Decides the command's next step in an upgrade, a rollback or a finish. The daemons do the work, so that it goes on
+ * without the command. The command requests it, and checks each result. Pure.
+ */
+import {
+  STATISTICS_REBUILT,
+  type Upgrade,
+  type UpgradeRecord,
+} from '../../../core/model/upgrade.ts';
+import { liveMember, replayedBy, whyUnready } from '../members.ts';
+import type { Step } from '../procedure.ts';
+import type { Facts } from './facts.ts';
+
+export type Goal = 'upgrade' | 'rollback' | 'finish';
+
+export interface State {
+  readonly id: string;
+  /** The leader has `tenure.backup`. */
+  readonly backups: boolean;
+}
+
+export interface Write {
+  readonly record: UpgradeRecord;
+  readonly modRevision: number;
+}
+
+type UpgradeStep = Step<State, Write>;
+
+const wait = (why: string, advance: string | number = 0): UpgradeStep => ({
+  kind: 'wait',
+  why,
+  advance,
+});
+const abandon = (why: string): UpgradeStep => ({ kind: 'stop', why, abandoned: true });
+
+/** Whether the record shows that the goal has been requested. */
+export function isRequested(goal: Goal, upgrade: Upgrade | undefined): upgrade is Upgrade {
+  if (upgrade === undefined) return false;
+  return goal === 'finish'
+    ? upgrade.phase === 'finished'
+    : upgrade.rollback === (goal === 'rollback');
+}
+
+/** @param planned what the operator has approved; null when a command continues */
+export function nextStep(
+  facts: Facts,
+  goal: Goal,
+  state: State,
+  planned: UpgradeRecord | null,
+): UpgradeStep {
+  const { upgrade } = facts.view;
+  if (upgrade?.id === state.id && isRequested(goal, upgrade))
+    return follow(facts, goal, state, upgrade);
+  const hasEnded =
+    upgrade === undefined || upgrade.phase === 'failed' || upgrade.phase === 'finished';
+  const isUnchanged =
+    goal === 'upgrade' ? hasEnded : upgrade?.id === state.id && upgrade.phase === 'switched';
+  if (
+    planned === null ||
+    !isUnchanged ||
+    (goal === 'finish' && planned.rollback !== upgrade?.rollback)
+  )
+    return abandon('another command has changed the upgrade');
+  const record =
+    goal === 'finish' && upgrade ? ({ ...upgrade, phase: 'finished' } as const) : planned;
+  return {
+    kind: 'act',
+    why: `Requesting the ${goal}`,
+    action: { record, modRevision: upgrade?.modRevision ?? 0 },
+  };
+}
+
+function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): UpgradeStep {
+  const { phase, source, former, target, modRevision } = upgrade;
+  const { leader, revision } = facts.view;
+  if (phase === 'failed')
+    return (
+      serving(facts, former.version) ??
+      abandon(
+        `the upgrade failed, and the cluster runs on PostgreSQL ${former.version}: ${upgrade.error}`,
+      )
+    );
+  if (phase === 'requested' || phase === 'converting') {
+    const error = `${source} lost the leader key`;
+    if (leader !== null && leader.name !== source)
+      return {
+        kind: 'act',
+        why: `Cancelling: ${error}`,
+        action: { record: { ...upgrade, phase: 'failed', error }, modRevision },
+      };
+    // A daemon that answers gives up by itself when its work stalls.
+    const advance = liveMember(facts, source)?.error === null ? revision : 0;
+    return wait(
+      phase === 'requested'
+        ? `Preparing PostgreSQL ${target.version} on ${source}`
+        : `Stopping ${source} and running pg_upgrade`,
+      advance,
+    );
+  }
+  if (phase === 'stopping')
+    return wait(`Waiting for the leader to stop, so that ${source} can lead`);
+  if (!upgrade.ready.includes(source))
+    return wait(`Starting ${source} on PostgreSQL ${target.version}`, replayedBy(facts, source));
+  if (goal === 'finish' && upgrade.keeper !== null)
+    return wait(`Deleting the data of PostgreSQL ${former.version} on ${upgrade.keeper}`);
+  return (
+    serving(facts, target.version) ??
+    clones(facts, upgrade) ??
+    completion(facts, goal, state, upgrade)
+  );
+}
+
+function serving(facts: Facts, version: number): UpgradeStep | null {
+  const why =
+    facts.leader === null
+      ? 'the cluster has no leader'
+      : whyNotOn(facts, facts.leader.name, version);
+  return why === null ? null : wait(`Waiting for the primary: ${why}`);
+}
+
+function whyNotOn(facts: Facts, name: string, version: number): string | null {
+  const running = Math.floor((liveMember(facts, name)?.live.server_version ?? 0) / 10_000);
+  return (
+    whyUnready(facts, name) ?? (running === version ? null : `${name} runs PostgreSQL ${running}`)
+  );
+}
+
+const isWaiting = ({ keeper, keeperWaits, phase }: Upgrade, name: string): boolean =>
+  name === keeper && keeperWaits === true && phase !== 'finished';
+
+function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
+  for (const name of upgrade.standbys) {
+    // A member that is absent changes its version when it returns.
+    if (isWaiting(upgrade, name) || liveMember(facts, name) === null) continue;
+    if (whyNotOn(facts, name, upgrade.target.version) === null) continue;
+    const member = facts.status?.members.find((one) => one.name === name);
+    const failure = liveMember(facts, name)?.live.tenure?.job?.outcome;
+    const cause = failure?.ok === false ? `; the last attempt failed: ${failure.why}` : '';
+    return wait(
+      `Cloning ${name}${cause}`,
+      `${member?.job?.phase} ${member?.job?.percent} ${replayedBy(facts, name)}`,
+    );
+  }
+  return null;
+}
+
+function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): UpgradeStep {
+  const { rollback, statistics, switchedAt = '', keeper, former, target, standbys } = upgrade;
+  if (!rollback && statistics === undefined)
+    return wait('Rebuilding the statistics', facts.view.revision);
+  const backup = facts.status?.backup;
+  const needsBackup = goal !== 'finish' && (state.backups || backup !== undefined);
+  // pgBackRest records whole seconds.
+  if (needsBackup && (backup?.last?.at ?? '').slice(0, 19) < switchedAt.slice(0, 19)) {
+    const cause = backup?.backupError && backup.running === null ? `: ${backup.backupError}` : '';
+    return wait(`Waiting for the full backup${cause}`, JSON.stringify(backup?.running));
+  }
+  const absent = standbys.filter((name) => liveMember(facts, name) === null);
+  const waiting = standbys.filter((name) => isWaiting(upgrade, name));
+  const running = [upgrade.source, ...standbys].filter(
+    (name) => whyNotOn(facts, name, target.version) === null,
+  );
+  const sentences = [
+    `PostgreSQL ${target.version} runs on ${running.toSorted().join(', ')}.`,
+    ...absent.map((name) => `${name} is absent, and is cloned when it returns.`),
+    ...waiting.map((name) => `${name} is cloned after --finish.`),
+    ...(rollback || statistics === STATISTICS_REBUILT
+      ? []
+      : [`The statistics are incomplete; run vacuumdb --all --analyze-only (${statistics}).`]),
+    ...(needsBackup ? [`The full backup is ${backup?.last?.label}.`] : []),
+    ...(goal === 'finish' || keeper === null
+      ? []
+      : [`${keeper} keeps the data of PostgreSQL ${former.version}.`]),
+    ...(goal === 'finish' ? [] : [`When you are satisfied, run: tenurectl upgrade --finish`]),
+  ];
+  return { kind: 'done', why: sentences.join('\n') };
+}

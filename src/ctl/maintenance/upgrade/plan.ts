@@ -1,0 +1,296 @@
+/** Plans an upgrade or a rollback from the members' checks, and says what it will mean. Pure. */
+import { isPaused } from '../../../core/model/cluster.ts';
+import { nameKey, slotName } from '../../../core/model/names.ts';
+import { asksForStandbyCluster, synchronousModeOf } from '../../../core/model/settings.ts';
+import {
+  isOpen,
+  type Upgrade,
+  type UpgradeRecord,
+  upgradeLine,
+} from '../../../core/model/upgrade.ts';
+import type { UpgradeCheck } from '../../../protocol/upgrade.ts';
+import { whyUnready } from '../members.ts';
+import type { Checks, Facts } from './facts.ts';
+
+/** For the estimate of a clone's duration: a gigabit network, or an ordinary disk. */
+const CLONE_MB_PER_SECOND = 100;
+const CLONE_START_SECONDS = 5;
+
+export interface Request {
+  readonly id: string;
+  readonly version: number;
+  readonly binDir?: string | undefined;
+  readonly abandonLogicalSlots?: boolean | undefined;
+}
+
+export interface UpgradePlan {
+  /** Null if there are problems. */
+  readonly record: UpgradeRecord | null;
+  readonly lines: readonly string[];
+  readonly problems: readonly string[];
+}
+
+type Server = NonNullable<UpgradeCheck['server']>;
+
+export const refusal = (...problems: readonly string[]): UpgradePlan => ({
+  record: null,
+  lines: [],
+  problems,
+});
+
+const configOf = ({ view: { config } }: Facts): Readonly<Record<string, unknown>> =>
+  config.kind === 'valid' ? config.values : {};
+
+function isStrict(facts: Facts): boolean {
+  const { synchronous_mode: mode, synchronous_mode_strict: strict } = configOf(facts);
+  return synchronousModeOf(mode) !== 'off' && synchronousModeOf(strict) !== 'off';
+}
+
+/** What needs no check on the members. */
+export function* clusterProblems(facts: Facts): Generator<string> {
+  const { view, members, leader } = facts;
+  if (isOpen(view.upgrade)) yield `the last upgrade has not ended (${upgradeLine(view.upgrade)})`;
+  if (isPaused(view)) yield 'the cluster is paused';
+  if (asksForStandbyCluster(configOf(facts).standby_cluster))
+    yield 'this is a standby cluster; upgrade its primary site, and create this one again';
+  if (leader === null) yield 'the cluster has no leader';
+  if (view.failover?.leader || view.failover?.candidate)
+    yield 'a switchover or failover is pending';
+  for (const { name, pendingRestart } of members) {
+    const why = whyUnready(facts, name);
+    if (why !== null) yield why;
+    if (pendingRestart) yield `${name} has a pending restart; run tenurectl restart --rolling`;
+  }
+  for (const { name } of view.drained ?? []) yield `${name} is drained`;
+  // It would keep the old data, and could not join afterwards.
+  const known = [
+    ...members.map(({ name }) => name),
+    ...(view.removedMembers ?? []),
+    ...(view.drained ?? []).map(({ name }) => name),
+  ];
+  for (const slot of view.status.retainSlots)
+    if (!known.some((name) => slotName(name) === slot))
+      yield `the member of the slot ${slot} is absent; start it, remove it, or wait until member_slots_ttl has passed`;
+}
+
+/** Equal problems of several members are named once. */
+function memberProblems(checks: Checks): string[] {
+  const all = [...checks].flatMap(([name, { problems }]) =>
+    problems.map((text) => ({ name, text })),
+  );
+  return [...Map.groupBy(all, ({ text }) => text)].map(
+    ([text, members]) => `${members.map(({ name }) => name).join(', ')}: ${text}`,
+  );
+}
+
+export function planUpgrade(facts: Facts, checks: Checks, request: Request): UpgradePlan {
+  const { view, members, leader } = facts;
+  const serverOf = (name = ''): Server | null => checks.get(name)?.server ?? null;
+  const primary = serverOf(leader?.name);
+  const others = members.filter((member) => member !== leader);
+  const rank = ({ name, tags }: Facts['members'][number]): number =>
+    (tags.nofailover ? 4 : 0) +
+    (tags.replicatefrom || tags.nostream ? 2 : 0) +
+    (serverOf(name)?.obstacleToKeeping ? 1 : 0);
+  const keeper = others.toSorted((a, b) => rank(a) - rank(b))[0]?.name ?? null;
+  const obstacle = serverOf(keeper ?? '')?.obstacleToKeeping ?? null;
+  const standbys = [
+    ...others.map(({ name }) => name).filter((name) => name !== keeper),
+    ...(keeper === null ? [] : [keeper]),
+  ];
+  const cloned = obstacle === null ? standbys : standbys.slice(0, -1);
+  const lost = primary === null ? [] : lostReplication(primary);
+  const problems = [
+    ...clusterProblems(facts),
+    ...memberProblems(checks),
+    ...(request.abandonLogicalSlots
+      ? []
+      : lost.map((text) => `${text}; to accept that, add --abandon-logical-slots`)),
+    ...(isStrict(facts) && obstacle !== null && cloned.length === 0
+      ? [
+          `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the old data, because ${obstacle}`,
+        ]
+      : []),
+  ];
+  if (
+    problems.length > 0 ||
+    leader === null ||
+    primary === null ||
+    view.initialize.kind !== 'initialized'
+  )
+    return refusal(...(problems.length > 0 ? problems : ['the cluster is not initialized']));
+  const record = {
+    id: request.id,
+    phase: 'requested',
+    rollback: false,
+    former: { version: primary.version, system: view.initialize.systemIdentifier },
+    target: { version: request.version, system: '' },
+    binDir: request.binDir,
+    source: leader.name,
+    keeper,
+    keeperWaits: obstacle !== null,
+    standbys,
+    ready: [],
+  } as const;
+  const lines = [
+    ...steps(record, primary, cloned),
+    ...consequences(facts, record, primary, cloned, obstacle),
+  ];
+  return {
+    record,
+    lines: [...lines, ...[...lost, ...remarks(facts, primary)].map((text) => `Note: ${text}.`)],
+    problems: [],
+  };
+}
+
+function lostReplication({ logicalSlots, subscriptions }: Server): string[] {
+  return [
+    ...logicalSlots.map(
+      (name) =>
+        `the logical slot ${name} cannot be kept, so its consumer has to copy the data again`,
+    ),
+    ...subscriptions.map(
+      (name) =>
+        `the subscription ${name} may lose its position, and has to be checked and enabled afterwards`,
+    ),
+  ];
+}
+
+function steps(
+  { source, former, target }: UpgradeRecord,
+  primary: Server,
+  cloned: readonly string[],
+): string[] {
+  const clients = primary.poolers
+    ? 'The poolers hold the clients meanwhile.'
+    : 'Clients are disconnected meanwhile.';
+  const list = [
+    `Stop ${source}, run pg_upgrade --link, and start it on PostgreSQL ${target.version}. ${clients}`,
+    ...(cloned.length > 0
+      ? [
+          `Clone ${cloned.join(', then ')} (${megabytes(primary)} MB). A standby serves no reads until it is cloned.`,
+        ]
+      : []),
+    'Rebuild the statistics in stages.',
+    ...(primary.backups ? ['Upgrade the stanza, and take a full backup.'] : []),
+  ];
+  return [
+    `Upgrade from PostgreSQL ${former.version} to ${target.version}; all checks have passed:`,
+    ...list.map((text, index) => `  ${index + 1}. ${text}`),
+  ];
+}
+
+const megabytes = ({ bytes }: Server): number => Math.ceil(bytes / 1024 ** 2);
+
+function* consequences(
+  facts: Facts,
+  { keeper, former }: UpgradeRecord,
+  primary: Server,
+  cloned: readonly string[],
+  obstacle: string | null,
+): Generator<string> {
+  if (keeper === null) {
+    yield 'Without a standby there is no rollback: only a backup leads back to the old version.';
+    return;
+  }
+  const seconds = CLONE_START_SECONDS + Math.ceil(megabytes(primary) / CLONE_MB_PER_SECOND);
+  const estimate = seconds < 120 ? `${seconds} s` : `${Math.ceil(seconds / 60)} min`;
+  const duration =
+    cloned.length > 0
+      ? `until ${cloned[0]} is cloned: about ${estimate} at ${CLONE_MB_PER_SECOND} MB/s`
+      : 'until --finish';
+  yield `The cluster will have one copy of new commits ${duration}.`;
+  yield isStrict(facts)
+    ? 'In strict mode, commits wait for all that time.'
+    : 'Commits do not wait for a standby during that time, and no failover is possible.';
+  yield `${keeper} keeps the data of PostgreSQL ${former.version} for --rollback, until --finish.`;
+  if (obstacle !== null) yield `${keeper} is cloned only after --finish, because ${obstacle}.`;
+}
+
+function* remarks(
+  { members, view }: Facts,
+  { readers, outdatedExtensions }: Server,
+): Generator<string> {
+  if (view.upgrade?.phase === 'failed') yield `the last attempt failed: ${view.upgrade.error}`;
+  for (const reader of readers)
+    if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
+      yield `the replication client "${reader}" is not a member, and cannot follow the upgrade`;
+  if (outdatedExtensions.length > 0)
+    yield `these extensions have newer versions; run ALTER EXTENSION ... UPDATE afterwards: ${outdatedExtensions.join(', ')}`;
+}
+
+/** @param checks of the members that answer */
+export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
+  const { view, members } = facts;
+  const { upgrade } = view;
+  const why = whyNoRollback(upgrade);
+  if (why !== null || upgrade?.keeper == null) return refusal(why ?? '');
+  const { keeper: source, former, target, switchedAt } = upgrade;
+  const problems = [
+    // A paused primary is not fenced when it loses the leader key.
+    ...(isPaused(view) ? ['the cluster is paused'] : []),
+    ...memberProblems(checks),
+    ...(checks.get(source)?.kept === former.system
+      ? []
+      : [
+          `${source} ${checks.has(source) ? 'no longer has the old data' : 'has the old data, but does not answer'}`,
+        ]),
+  ];
+  if (problems.length > 0) return refusal(...problems);
+  const keeper = view.leader?.name ?? view.elected?.name ?? upgrade.source;
+  const everyone = new Set([
+    ...upgrade.standbys,
+    upgrade.source,
+    ...members.map(({ name }) => name),
+    keeper,
+  ]);
+  const standbys = [...everyone]
+    .filter((name) => name !== source)
+    .toSorted((a, b) => Number(a === keeper) - Number(b === keeper));
+  const record = {
+    id: upgrade.id,
+    phase: 'stopping',
+    rollback: true,
+    former: target,
+    target: former,
+    source,
+    keeper,
+    standbys,
+    ready: [],
+    timeline: upgrade.timeline,
+  } as const;
+  const lines = [
+    `Every transaction committed since the upgrade (${switchedAt}) will be lost.`,
+    `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data of that time.`,
+    `Then ${standbys.join(', ')} will be cloned from it.${isStrict(facts) ? ' In strict mode, commits wait for the first clone.' : ''}`,
+    `${keeper} keeps the data of PostgreSQL ${target.version} until --finish.`,
+  ];
+  return { record, lines, problems: [] };
+}
+
+export function whyNoRollback(upgrade: Upgrade | undefined): string | null {
+  if (!isOpen(upgrade))
+    return 'there is no upgrade to roll back; after --finish, only a backup leads back';
+  if (upgrade.phase !== 'switched')
+    return 'the upgrade has not been committed yet; if it fails, it is undone without a rollback';
+  return upgrade.keeper === null ? 'the cluster had no standby that could keep the old data' : null;
+}
+
+export function planFinish(facts: Facts): UpgradePlan {
+  const { upgrade } = facts.view;
+  if (!isOpen(upgrade)) return refusal('there is no upgrade to finish');
+  const { phase, source, keeper, ready, former, rollback } = upgrade;
+  if (phase !== 'switched' || !ready.includes(source))
+    return refusal(`the ${rollback ? 'rollback' : 'upgrade'} is still in progress`);
+  // The kept data may be all that is left.
+  const why =
+    facts.leader === null ? 'the cluster has no leader' : whyUnready(facts, facts.leader.name);
+  if (why !== null) return refusal(why);
+  const lines =
+    keeper === null
+      ? []
+      : [
+          `${keeper} deletes the data of PostgreSQL ${former.version}.${rollback ? '' : ' A rollback is no longer possible then.'}`,
+        ];
+  return { record: { ...upgrade, phase: 'finished' }, lines, problems: [] };
+}

@@ -1,0 +1,95 @@
+/** Connects the code of major upgrades to the daemon, and loads it only once it is needed. */
+import { join } from 'node:path';
+import { exists } from '../base/files.ts';
+import type { Config } from '../config/index.ts';
+import type { ExclusiveWork } from '../ha/loop.ts';
+import type { PartialObservation } from '../ha/observe/partial-observation.ts';
+import type { Runtime } from '../ha/runtime.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { LocalPostgres } from '../postgres/local.ts';
+import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
+import type { NodeState } from '../state/state.ts';
+import type { ClusterStore } from '../store/cluster.ts';
+import type { Context } from '../upgrade/context.ts';
+import type { UpgradeMember } from '../upgrade/member.ts';
+import type { Policy } from './policy.ts';
+
+const PEER_MS = 2000;
+
+export interface UpgradesOptions {
+  readonly config: () => Config;
+  readonly postgres: LocalPostgres;
+  readonly store: ClusterStore;
+  readonly nodeState: NodeState;
+  readonly peers: Peers;
+  readonly policy: Policy;
+  readonly runtime: () => Runtime;
+}
+
+export class Upgrades {
+  readonly #options: UpgradesOptions;
+  readonly #closed = new AbortController();
+  #member: Promise<UpgradeMember> | null = null;
+
+  constructor(options: UpgradesOptions) {
+    this.#options = options;
+  }
+
+  /** @throws Error the journal of an upgrade is damaged */
+  async start(): Promise<void> {
+    const journal = join(this.#options.config().tenure.state_dir, 'upgrade.json');
+    if (await exists(journal)) await this.#load();
+  }
+
+  async see({ cluster, postgres }: PartialObservation): Promise<ExclusiveWork | null> {
+    if (this.#member === null && !(cluster.known && cluster.value.upgrade)) return null;
+    return (await this.#load()).see(cluster, postgres);
+  }
+
+  async check(request: CheckRequest): Promise<UpgradeCheck> {
+    return await (await this.#load()).check(request);
+  }
+
+  replace(record: unknown, modRevision: number): Promise<boolean> {
+    return this.#options.store.upgrade.replace(record, modRevision);
+  }
+
+  /** A conversion that is running is undone. */
+  close(): void {
+    this.#closed.abort();
+  }
+
+  #load(): Promise<UpgradeMember> {
+    this.#member ??= import('../upgrade/member.ts').then(async ({ UpgradeMember }) => {
+      const member = new UpgradeMember(this.#context(), this.#closed.signal);
+      await member.load();
+      return member;
+    });
+    return this.#member;
+  }
+
+  #context(): Context {
+    const { config, postgres, store, nodeState, peers, policy, runtime } = this.#options;
+    const { parts } = postgres;
+    const task = { clock: parts.clock, signal: this.#closed.signal, progress: () => undefined };
+    return {
+      name: config().name,
+      parts,
+      postgres,
+      store,
+      nodeState,
+      settings: () => policy.settings,
+      askPeer: async (member) => (await peers.ask([member], PEER_MS))[0],
+      restartPrimary: (whileStopped) => runtime().restartPrimary(whileStopped),
+      endJob: () => runtime().endJob(),
+      observe: () => runtime().freshen(),
+      hasFailsafePromise: () => runtime().failsafe.standing !== null,
+      holdClone: (why) => policy.holdClone(why),
+      wakeLoop: () => runtime().hint('the major upgrade has advanced'),
+      hasPoolers: () => Boolean(config().tenure.poolers?.length),
+      hasBackups: () => config().tenure.backup !== undefined,
+      whyNoBackups: async (version) =>
+        (await import('../backup/supported-versions.ts')).whyUnsupported(task, config(), version),
+    };
+  }
+}

@@ -1,0 +1,38 @@
+/** The bodies of `POST /api/db/upgrade/check`. */
+import { z } from 'zod';
+
+export const checkRequestSchema = () =>
+  z.object({
+    version: z.int('version must be a major version of PostgreSQL').positive(),
+    binDir: z.string().startsWith('/', 'binDir must be an absolute path').optional(),
+    /** Only look for the programs, and for data that this member has kept. */
+    rollback: z.boolean().optional(),
+  });
+
+export const upgradeCheckSchema = () =>
+  z.object({
+    problems: z.array(z.string()),
+    /** The system identifier of the kept data of that version. */
+    kept: z.string().nullable(),
+    /** Null: not collected, for a rollback or after a problem. */
+    server: z
+      .object({
+        version: z.int(),
+        /** The size of all databases. */
+        bytes: z.number(),
+        /** Why this member could not be cloned while it keeps its old data. */
+        obstacleToKeeping: z.string().nullable(),
+        logicalSlots: z.array(z.string()),
+        subscriptions: z.array(z.string()),
+        /** The application names of its WAL readers. */
+        readers: z.array(z.string()),
+        /** `database: extension`, where the new version has another default version. */
+        outdatedExtensions: z.array(z.string()),
+        backups: z.boolean(),
+        poolers: z.boolean(),
+      })
+      .nullable(),
+  });
+
+export type CheckRequest = z.infer<ReturnType<typeof checkRequestSchema>>;
+export type UpgradeCheck = z.infer<ReturnType<typeof upgradeCheckSchema>>;

@@ -1,0 +1,45 @@
+/** The format of `tenure/upgrade`. */
+import { z } from 'zod';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import { UPGRADE_PHASES, type UpgradeRecord } from '../../core/model/upgrade.ts';
+import type { KeyValue } from '../keyvalue.ts';
+import type { Report } from './problems.ts';
+
+/** Null: it is not an upgrade. Unknown fields are dropped. */
+export function parseUpgrade(value: unknown): UpgradeRecord | null {
+  const release = z.object({ version: z.int().positive(), system: z.string().regex(/^\d*$/) });
+  const schema = z.object({
+    id: z.string(),
+    phase: z.enum(UPGRADE_PHASES),
+    rollback: z.boolean(),
+    former: release,
+    target: release,
+    binDir: z.string().optional(),
+    source: z.string(),
+    keeper: z.string().nullable(),
+    keeperWaits: z.boolean().optional(),
+    standbys: z.array(z.string()),
+    ready: z.array(z.string()),
+    timeline: z.int().optional(),
+    switchedAt: z.string().optional(),
+    statistics: z.string().optional(),
+    error: z.string().optional(),
+  });
+  return schema.safeParse(value).data ?? null;
+}
+
+/** The key outlives the upgrade, and every HA cycle reads it. */
+let last: { readonly value: string; readonly record: UpgradeRecord | null } | undefined;
+
+export function decodeUpgrade(
+  kv: KeyValue | undefined,
+  report: Report,
+): Pick<ClusterView, 'upgrade'> {
+  if (kv === undefined) return {};
+  const { value, modRevision } = kv;
+  if (last?.value !== value) last = { value, record: parseUpgrade(parseJson(value)) };
+  if (last.record !== null) return { upgrade: { ...last.record, modRevision } };
+  report(value, 'the record of a major upgrade');
+  return {};
+}

@@ -1,0 +1,81 @@
+/** Writes `tenure/upgrade`, alone or together with the cluster's change to another system identifier. */
+import type { HistoryEntry } from '../core/model/history.ts';
+import type { UpgradeRecord } from '../core/model/upgrade.ts';
+import type { Calls } from './calls.ts';
+import { encodeHistory } from './codec/codecs.ts';
+import { parseUpgrade } from './codec/upgrade-key.ts';
+import type { Compare, Operation } from './keyvalue.ts';
+import { leadershipCompares } from './lease-renewal.ts';
+import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
+import type { Leadership } from './store.ts';
+
+/** Each write compares the key's `modRevision` (0 for an absent key), and returns false if it has changed. */
+export class UpgradeKey {
+  readonly #calls: Calls;
+
+  constructor(calls: Calls) {
+    this.#calls = calls;
+  }
+
+  /** @throws TypeError `record` is not an upgrade */
+  replace(record: unknown, modRevision: number): Promise<boolean> {
+    return this.#write(record, modRevision, [], []);
+  }
+
+  /** Commits an upgrade. It fails if another member has become the leader on the old data (rule S2). */
+  switchAsLeader(record: UpgradeRecord, modRevision: number, as: Leadership): Promise<boolean> {
+    const guards = leadershipCompares(this.#calls.keys.leader, as);
+    return this.#write(record, modRevision, guards, this.#switchTo(record));
+  }
+
+  /**
+   * Commits a rollback, and gives the free leader key to its source. The timeline reservations stay (rule S6).
+   * @param history the rows that apply to the source's data
+   */
+  switchBack(
+    record: UpgradeRecord,
+    modRevision: number,
+    leaseId: string,
+    history: readonly HistoryEntry[],
+  ): Promise<boolean> {
+    const { keys } = this.#calls;
+    return this.#write(
+      record,
+      modRevision,
+      [{ key: keys.leader, createRevision: 0 }],
+      [
+        ...this.#switchTo(record),
+        { put: keys.leader, value: record.source, leaseId },
+        { put: keys.history, value: encodeHistory(history) },
+        ...[keys.handover, keys.floor, keys.failover].map((key) => ({ delete: key })),
+      ],
+    );
+  }
+
+  /** The deleted keys describe the former data. */
+  #switchTo({ target }: UpgradeRecord): Operation[] {
+    const { initialize, sync, status, unconfirmed } = this.#calls.keys;
+    const deleted = [sync, status, unconfirmed].map((key) => ({ delete: key }));
+    return [{ put: initialize, value: target.system }, ...deleted];
+  }
+
+  async #write(
+    record: unknown,
+    modRevision: number,
+    guards: readonly Compare[],
+    more: readonly Operation[],
+  ): Promise<boolean> {
+    const parsed = parseUpgrade(record);
+    if (parsed === null) throw new TypeError('the record of the upgrade is invalid');
+    const [key, value] = [this.#calls.keys.upgrade, JSON.stringify(parsed)];
+    const budget = this.#calls.budget();
+    return await repeatIfOutcomeUnknown(budget, async (repeated) => {
+      const [compare, then] = [
+        [{ key, modRevision }, ...guards],
+        [{ put: key, value }, ...more],
+      ];
+      const answer = await this.#calls.transact(compare, then, [{ get: key }], budget);
+      return answer.succeeded || (repeated && answer.reads[0]?.value === value);
+    });
+  }
+}

@@ -1,0 +1,248 @@
+/** A member's checks before an upgrade or a rollback. They leave nothing changed. */
+import { constants } from 'node:fs';
+import { access, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
+import { exists, readIfThere } from '../base/files.ts';
+import { readProcess } from '../base/proc.ts';
+import { readSetting, settingLine } from '../postgres/conf/conftext.ts';
+import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
+import { runOrThrow } from '../postgres/exec/run.ts';
+import { NEWEST_VERSION } from '../postgres/exec/tools.ts';
+import { ctlTimeout, type Parts } from '../postgres/parts.ts';
+import { isMountPoint, mountBelow } from '../postgres/provision/mounts.ts';
+import { realDataDir } from '../postgres/provision/swap.ts';
+import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
+import {
+  disabledControl,
+  freeBytes,
+  holdsData,
+  obstacleToKeeping,
+  removeScratch,
+  scratchFolder,
+  versionFolder,
+  workFolder,
+} from './directories.ts';
+import {
+  type ClusterInventory,
+  type DatabaseInventory,
+  readCluster,
+  readDatabases,
+} from './inventory.ts';
+import type { Journal } from './journal.ts';
+import { checkBesideServer, createCluster } from './pg-upgrade.ts';
+import {
+  findBinDir,
+  killProcessesIn,
+  presentBinDir,
+  toolsIn,
+  UPGRADE_TOOLS,
+  usualBinDirs,
+  type Work,
+} from './programs.ts';
+
+/** Free space besides that for the catalogs: the new cluster's templates and first WAL. */
+const RESERVE_BYTES = 256 * 1024 ** 2;
+const CONTAINER_INITS = ['tini', 'docker-init', 'dumb-init', 'catatonit'];
+
+export interface CheckContext extends Work {
+  readonly journal: Journal | null;
+  readonly poolers: boolean;
+  readonly backups: boolean;
+  readonly whyNoBackups: (version: number) => Promise<string | null>;
+}
+
+/** Never rejects: a check that fails is a problem. */
+export async function checkMember(
+  context: CheckContext,
+  request: CheckRequest,
+): Promise<UpgradeCheck> {
+  try {
+    return await (request.rollback ? checkRollback : checkUpgrade)(context, request);
+  } catch (error) {
+    return { problems: [messageOf(error)], kept: null, server: null };
+  }
+}
+
+async function checkRollback(
+  { parts, journal }: CheckContext,
+  { version }: CheckRequest,
+): Promise<UpgradeCheck> {
+  await findBinDir(parts, version, usualBinDirs(parts, version));
+  // pg_upgrade has linked the source's former data into the new cluster.
+  const isUntouched =
+    journal?.former.version === version && !journal.isSource && journal.step !== 'done';
+  const isThere =
+    isUntouched && (await exists(disabledControl(versionFolder(journal.dataDir, version))));
+  return { problems: [], kept: isThere ? journal.former.system : null, server: null };
+}
+
+async function checkUpgrade(
+  context: CheckContext,
+  { version, binDir }: CheckRequest,
+): Promise<UpgradeCheck> {
+  const { parts, whyNoBackups } = context;
+  if (isInContainer())
+    throw new Error(
+      'it runs in a container, whose image sets the version; use the logical method (docs/guide/major-upgrade.md)',
+    );
+  const inventory = await readCluster(parts);
+  if (version <= inventory.version)
+    throw new Error(`it already runs PostgreSQL ${inventory.version}`);
+  if (version > NEWEST_VERSION)
+    throw new Error(`Tenure works with PostgreSQL up to ${NEWEST_VERSION}`);
+  const dataDir = await realDataDir(parts.places);
+  const newBinDir = await findBinDir(
+    parts,
+    version,
+    binDir === undefined ? usualBinDirs(parts, version) : [binDir],
+    UPGRADE_TOOLS,
+  );
+  const databases = await readDatabases(parts, inventory);
+  const installed = await readInstalled(parts, newBinDir, version, inventory, databases);
+  const problems = [
+    ...(await directoryProblems(dataDir, inventory, databases)),
+    ...installed.missing,
+    ...(await rejectedSettings(parts, newBinDir, version, inventory)),
+    ...(inventory.isPrimary && inventory.archiverFails ? ['WAL archiving is failing'] : []),
+    ...[(await whyNoBackups(version)) ?? []].flat(),
+  ];
+  if (inventory.isPrimary && problems.length === 0) {
+    const folder = scratchFolder(dataDir);
+    const oldBinDir = presentBinDir(parts, inventory.version);
+    const conversion = { ...context, dataDir, inventory, version, oldBinDir, newBinDir, folder };
+    try {
+      await createCluster(conversion);
+      await checkBesideServer(conversion);
+    } catch (error) {
+      problems.push(messageOf(error));
+    } finally {
+      await killProcessesIn(parts, folder);
+      await removeScratch(dataDir);
+    }
+  }
+  const { bytes, logicalSlots, subscriptions, readers } = inventory;
+  const server = {
+    version: inventory.version,
+    bytes,
+    obstacleToKeeping: await obstacleToKeeping(dataDir, bytes),
+    logicalSlots: [...logicalSlots],
+    subscriptions: [...subscriptions],
+    readers: [...readers],
+    outdatedExtensions: installed.outdated,
+    backups: context.backups,
+    poolers: context.poolers,
+  };
+  return { problems, kept: null, server };
+}
+
+/** The daemon is a container's main process. A container with systemd is managed like a machine. */
+function isInContainer(): boolean {
+  const parent = process.ppid === 1 ? readProcess(1)?.command : undefined;
+  return (
+    process.env.KUBERNETES_SERVICE_HOST !== undefined ||
+    process.pid === 1 ||
+    CONTAINER_INITS.includes(parent ?? '')
+  );
+}
+
+async function directoryProblems(
+  dataDir: string,
+  { tablespaces, isPrimary }: ClusterInventory,
+  databases: readonly DatabaseInventory[],
+): Promise<string[]> {
+  const problems: string[] = [];
+  const mounted = (await isMountPoint(dataDir)) ? dataDir : await mountBelow(dataDir);
+  if (mounted !== null)
+    problems.push(`${mounted} is a mount point, so the data directory cannot be renamed`);
+  await access(dirname(dataDir), constants.W_OK).catch(() =>
+    problems.push(
+      `the daemon's user cannot write to ${dirname(dataDir)}, where the other version's data go`,
+    ),
+  );
+  if (await holdsData(dataDir))
+    problems.push(
+      `${workFolder(dataDir)} holds data of an earlier upgrade; delete them if they are not needed`,
+    );
+  for (const location of tablespaces)
+    if (!location.startsWith('/') || location.startsWith(`${dataDir}/`))
+      problems.push(`the tablespace ${location} is inside the data directory`);
+  const catalogs = databases.reduce((sum, { catalogBytes }) => sum + catalogBytes, 0);
+  // The primary also holds a dump of the schema, and the WAL of its restore.
+  const missing = RESERVE_BYTES + (isPrimary ? 3 * catalogs : 0) - (await freeBytes(dataDir));
+  if (missing > 0)
+    problems.push(`${dataDir} needs ${Math.ceil(missing / 1024 ** 2)} MB more free space`);
+  return problems;
+}
+
+/** Looks for the extensions and libraries among the new version's files. */
+async function readInstalled(
+  parts: Parts,
+  binDir: string,
+  version: number,
+  { preloaded }: ClusterInventory,
+  databases: readonly DatabaseInventory[],
+): Promise<{ readonly missing: string[]; readonly outdated: string[] }> {
+  const { stdout } = await runOrThrow({
+    file: toolsIn(parts, binDir).find('pg_config', version),
+    args: ['--sharedir', '--pkglibdir'],
+    clock: parts.clock,
+    timeoutMs: ctlTimeout(parts.options),
+  });
+  const [shared = '', libdir = ''] = stdout.split('\n');
+  const [missing, outdated] = [new Set<string>(), [] as string[]];
+  for (const { name, extensions } of databases)
+    for (const [extension, installed] of Object.entries(extensions)) {
+      const control = await readIfThere(join(shared, 'extension', `${extension}.control`));
+      if (control === null) missing.add(`the extension ${extension} (database ${name})`);
+      else if (readSetting(control, 'default_version') !== installed)
+        outdated.push(`${name}: ${extension}`);
+    }
+  const configured = preloaded.split(',').map((name) => name.trim().replace(/^"(.*)"$/, '$1'));
+  for (const library of new Set([
+    ...configured,
+    ...databases.flatMap(({ libraries }) => libraries),
+  ])) {
+    const path = library.startsWith('/')
+      ? library
+      : join(libdir, library.replace(/^\$libdir\//, ''));
+    if (library !== '' && !(await exists(path)) && !(await exists(`${path}.so`)))
+      missing.add(`the library ${library}`);
+  }
+  return { missing: [...missing].map((what) => `PostgreSQL ${version} lacks ${what}`), outdated };
+}
+
+async function rejectedSettings(
+  parts: Parts,
+  binDir: string,
+  version: number,
+  { settings }: ClusterInventory,
+): Promise<string[]> {
+  const dataDir = await mkdtemp(join(tmpdir(), 'tenure-check-'));
+  const postgres = toolsIn(parts, binDir).find('postgres', version);
+  // These are valid only for a role or a database, and need a connection to be checked.
+  const checked = settings.filter(({ name }) => !['role', 'session_authorization'].includes(name));
+  try {
+    const rejected = await findRejectedSettings(
+      { clock: parts.clock, postgres, dataDir, path: join(dataDir, 'postgresql.conf') },
+      (left) =>
+        checked
+          .filter(({ name }) => !left.has(name.toLowerCase()))
+          .map(({ name, value }) => `${settingLine(name, value)}\n`)
+          .join(''),
+      new Set(checked.map(({ name }) => name.toLowerCase())),
+    );
+    return [...rejected].map(([name, why]) => {
+      const sources = checked
+        .filter((one) => one.name.toLowerCase() === name)
+        .map(({ source }) => source);
+      const where = sources.map((source) =>
+        source === parts.places.conf ? "Tenure's configuration" : source,
+      );
+      return `PostgreSQL ${version} rejects a setting of ${[...new Set(where)].join(' and ')}: ${why}`;
+    });
+  } finally {
+    await rm(dataDir, { recursive: true, force: true });
+  }
+}

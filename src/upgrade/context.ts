@@ -1,0 +1,35 @@
+/** What a member's part in an upgrade needs from the daemon. */
+import type { ClusterView, PeerFacts, RequestAnswer } from '../core/model/model.ts';
+import type { Settings } from '../core/model/settings.ts';
+import type { Parts } from '../postgres/parts.ts';
+import type { Postgres } from '../postgres/postgres.ts';
+import type { NodeState } from '../state/state.ts';
+import type { ClusterStore } from '../store/cluster.ts';
+
+export interface Context {
+  readonly name: string;
+  readonly parts: Parts;
+  readonly postgres: Pick<Postgres, 'stop'>;
+  readonly store: Pick<
+    ClusterStore,
+    'read' | 'upgrade' | 'dropLeaderKey' | 'grantLease' | 'leaseRemaining'
+  >;
+  readonly nodeState: NodeState;
+  readonly settings: () => Settings;
+  readonly askPeer: (member: ClusterView['members'][number]) => Promise<PeerFacts | undefined>;
+  /** Restarts the primary as `POST /restart` does, with poolers paused. `whileStopped` runs in between. */
+  readonly restartPrimary: (whileStopped: () => Promise<void>) => Promise<RequestAnswer>;
+  /** Cancels the running job, and resolves when it has ended. */
+  readonly endJob: () => Promise<void>;
+  /** Observes PostgreSQL again, for the status and the fence. */
+  readonly observe: () => Promise<void>;
+  /** This member has promised a leader in failsafe mode not to replace it. */
+  readonly hasFailsafePromise: () => boolean;
+  /** Null allows a clone again. */
+  readonly holdClone: (why: string | null) => void;
+  readonly wakeLoop: () => void;
+  readonly hasPoolers: () => boolean;
+  readonly hasBackups: () => boolean;
+  /** Why the backups would not work on that version, or null. */
+  readonly whyNoBackups: (version: number) => Promise<string | null>;
+}

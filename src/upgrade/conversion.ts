@@ -1,0 +1,133 @@
+/**
+ * The primary's part in an upgrade. It keeps the leader key while it runs pg_upgrade, and the standbys keep their
+ * data. One transaction in etcd then commits the upgrade; until that, any failure returns to the old version.
+ */
+import { rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { removeIfThere } from '../base/files.ts';
+import { ProgressWatch } from '../base/progress.ts';
+import type { Upgrade } from '../core/model/upgrade.ts';
+import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { readLayout } from '../postgres/provision/layout.ts';
+import { realDataDir } from '../postgres/provision/swap.ts';
+import type { ControlData } from '../postgres/wal/controlfile.ts';
+import { carryOverFiles, continueTimeline } from './carry-over.ts';
+import type { Context } from './context.ts';
+import {
+  discard,
+  discardAll,
+  entriesOf,
+  holdsData,
+  moveAside,
+  moveIntoPlace,
+  removeFromTablespaces,
+  scratchFolder,
+  versionFolder,
+  workFolder,
+} from './directories.ts';
+import { readCluster } from './inventory.ts';
+import type { Journal } from './journal.ts';
+import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
+import {
+  findBinDir,
+  killProcessesIn,
+  presentBinDir,
+  UPGRADE_TOOLS,
+  usualBinDirs,
+  type Work,
+} from './programs.ts';
+
+/** How long the keeper may receive nothing while it lacks the shutdown checkpoint, ms. */
+const KEEPER_STALL_MS = 5000;
+const POLL_MS = 50;
+
+export interface Prepared {
+  readonly conversion: Conversion;
+  readonly journal: Journal;
+}
+
+/** Creates the empty new cluster while the server still runs. */
+export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
+  const { parts } = work;
+  const { id, former, target, binDir } = upgrade;
+  const { version } = target;
+  const dataDir = await realDataDir(parts.places);
+  const inventory = await readCluster(parts);
+  if (inventory.version !== former.version || version <= former.version)
+    throw new Error(`the primary runs PostgreSQL ${inventory.version}`);
+  if (await holdsData(dataDir))
+    throw new Error(`${workFolder(dataDir)} holds data of an earlier upgrade`);
+  const oldBinDir = presentBinDir(parts, former.version);
+  const newBinDir = await findBinDir(
+    parts,
+    version,
+    binDir === undefined ? usualBinDirs(parts, version) : [binDir],
+    UPGRADE_TOOLS,
+  );
+  const folder = scratchFolder(dataDir);
+  const conversion = { ...work, dataDir, inventory, version, oldBinDir, newBinDir, folder };
+  const journal = {
+    id,
+    step: 'converting',
+    dataDir,
+    former: { ...former, binDir: oldBinDir },
+    target: { version, system: await createCluster(conversion), binDir: newBinDir },
+    isSource: true,
+    layout: await readLayout(parts),
+  } as const;
+  return { conversion, journal };
+}
+
+/** @returns pg_control of the stopped primary @throws Error a rollback or an old backup would lack commits */
+export async function verifyShutdown(context: Context, { keeper }: Upgrade): Promise<ControlData> {
+  const { parts, store } = context;
+  const control = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
+  if (control.state !== 'shut down') throw new Error('PostgreSQL did not shut down cleanly');
+  const waiting = (await entriesOf(join(parts.places.wal, 'archive_status'))).filter((name) =>
+    name.endsWith('.ready'),
+  );
+  if (waiting.length > 0) throw new Error(`${waiting.length} WAL files are not archived`);
+  if (keeper === null) return control;
+  const member = (await store.read()).members.find(({ name }) => name === keeper);
+  const watch = new ProgressWatch(parts.clock, { stallMs: KEEPER_STALL_MS });
+  while (member !== undefined && watch.expired() === null) {
+    const answer = (await context.askPeer(member))?.answer;
+    const position =
+      answer?.known && answer.value.timeline === control.timeline ? answer.value.position : null;
+    if (position !== null && position > control.checkpointLsn) return control;
+    watch.note(position);
+    await parts.clock.wait(POLL_MS);
+  }
+  throw new Error(
+    `${keeper} has not received the shutdown checkpoint, so a rollback would lose commits`,
+  );
+}
+
+/** The data directory is moved first, so that neither the daemon nor an operator finds pg_upgrade's server in it. */
+export async function convertData(prepared: Conversion, timeline: number): Promise<void> {
+  const { dataDir, version, inventory } = prepared;
+  const folder = versionFolder(dataDir, version);
+  const conversion = { ...prepared, folder };
+  await rename(prepared.folder, folder);
+  const old = versionFolder(dataDir, inventory.version);
+  await moveAside(dataDir, inventory.version);
+  await removeIfThere(join(old, 'standby.signal'));
+  // From version 17 on, pg_upgrade would copy these slots, and the change of the timeline would remove their WAL.
+  for (const slot of inventory.version >= 17 ? inventory.logicalSlots : [])
+    await rm(join(old, 'pg_replslot', slot), { recursive: true, force: true });
+  await convert(conversion, old);
+  await continueTimeline(conversion, old, timeline);
+  await carryOverFiles(old, folder);
+}
+
+/** Returns to the old data. They are intact, because no client has used the new cluster. */
+export async function undoConversion(
+  { parts }: Context,
+  { dataDir, former, target }: Journal,
+): Promise<void> {
+  await killProcessesIn(parts, workFolder(dataDir));
+  await removeFromTablespaces(versionFolder(dataDir, former.version), target.version);
+  await discard(dataDir, target.version);
+  await moveIntoPlace(dataDir, former.version, 'standby');
+  await discardAll(dataDir, null);
+}

@@ -1,0 +1,159 @@
+/**
+ * Moves data directories between `data_dir` and `<data_dir>.upgrade/<version>`, and deletes them there.
+ * Every operation can be repeated after a crash.
+ */
+import { cp, lstat, mkdir, readdir, rename, rm, rmdir, statfs, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  createEmpty,
+  exists,
+  fileMode,
+  isMissing,
+  makePrivateFolder,
+  syncFile,
+  syncFolder,
+} from '../base/files.ts';
+import { hasExternalDirectories } from '../postgres/provision/swap.ts';
+import { linkedDirectories, removePostgresFiles } from '../postgres/provision/tablespaces.ts';
+import { controlPath } from '../postgres/wal/controlbytes.ts';
+
+/** Free space for a clone, as a multiple of the data's size: WAL arrives while it runs. */
+const ROOM_FACTOR = 1.25;
+
+/** On the data directory's file system, as renames and hard links require. */
+export const workFolder = (dataDir: string): string => `${dataDir}.upgrade`;
+
+export const versionFolder = (dataDir: string, version: number): string =>
+  join(workFolder(dataDir), String(version));
+
+/** For a new cluster that holds nothing yet. */
+export const scratchFolder = (dataDir: string): string => join(workFolder(dataDir), 'scratch');
+
+export async function removeScratch(dataDir: string): Promise<void> {
+  await rm(scratchFolder(dataDir), { recursive: true, force: true });
+  await rmdir(workFolder(dataDir)).catch(() => undefined);
+}
+
+export async function holdsData(dataDir: string): Promise<boolean> {
+  return (await entriesOf(workFolder(dataDir))).some((name) => /^\d+$/.test(name));
+}
+
+/** PostgreSQL does not start while pg_control has this name. pg_upgrade uses the same one. */
+export const disabledControl = (folder: string): string => `${controlPath(folder)}.old`;
+
+export async function entriesOf(folder: string): Promise<string[]> {
+  return await readdir(folder).catch((error: unknown) => {
+    if (isMissing(error)) return [];
+    throw error;
+  });
+}
+
+/** Leaves an empty data directory. Even an empty one is moved, so that the new folder proves the move. */
+export async function moveAside(dataDir: string, version: number): Promise<void> {
+  const folder = versionFolder(dataDir, version);
+  if (!(await exists(folder))) {
+    await makePrivateFolder(workFolder(dataDir));
+    await makePrivateFolder(dataDir);
+    await rename(dataDir, folder);
+    await syncFolder(workFolder(dataDir));
+  }
+  await makePrivateFolder(dataDir);
+  await syncFolder(dirname(dataDir));
+}
+
+/** Keeps PostgreSQL from starting in the folder. */
+export async function disable(folder: string): Promise<void> {
+  await renameIfThere(controlPath(folder), disabledControl(folder));
+}
+
+/** The rename fails unless the data directory is empty, so nothing is overwritten. */
+export async function moveIntoPlace(
+  dataDir: string,
+  version: number,
+  as: 'primary' | 'standby',
+): Promise<void> {
+  const folder = versionFolder(dataDir, version);
+  if (!(await exists(folder))) return;
+  if (as === 'standby') await createEmpty(join(folder, 'standby.signal'), await fileMode(folder));
+  await renameIfThere(disabledControl(folder), controlPath(folder));
+  await rename(folder, dataDir);
+  await syncFolder(workFolder(dataDir));
+  await syncFolder(dirname(dataDir));
+}
+
+async function renameIfThere(from: string, to: string): Promise<void> {
+  if (!(await exists(from))) return;
+  await rename(from, to);
+  await syncFolder(dirname(to));
+}
+
+/** Gives the former cluster's WAL directory to the converted one. The former WAL is archived, or not needed. */
+export async function takeOverWalDirectory(
+  from: string,
+  to: string,
+  target: string,
+): Promise<void> {
+  const [wal, copied] = [join(to, 'pg_wal'), join(to, 'pg_wal.copied')];
+  if (!(await exists(to))) return;
+  if ((await lstat(wal).catch(() => null))?.isDirectory()) {
+    // Without its link, deleting the former cluster leaves this directory alone.
+    await rm(join(from, 'pg_wal'), { force: true });
+    await syncFolder(from);
+    await removePostgresFiles([target]);
+    await cp(wal, target, { recursive: true });
+    for (const entry of await readdir(wal, { recursive: true }))
+      await syncFile(join(target, entry));
+    await rename(wal, copied);
+  }
+  if (!(await exists(wal))) await symlink(target, wal);
+  await rm(copied, { recursive: true, force: true });
+  await syncFolder(to);
+}
+
+/** Deletes a version's folder, with its files in tablespaces and in a linked WAL directory. */
+export async function discard(dataDir: string, version: number): Promise<void> {
+  const folder = versionFolder(dataDir, version);
+  const wal = join(folder, 'pg_wal');
+  if ((await lstat(wal).catch(() => null))?.isSymbolicLink())
+    await removePostgresFiles([`${wal}/`]);
+  await removeFromTablespaces(folder, version);
+  await rm(folder, { recursive: true, force: true });
+}
+
+/** Deletes the files of `version` in the tablespaces of the cluster in `folder`. */
+export async function removeFromTablespaces(folder: string, version: number): Promise<void> {
+  for (const location of await linkedDirectories(folder))
+    for (const name of await entriesOf(location))
+      if (name.startsWith(`PG_${version}_`))
+        await rm(join(location, name), { recursive: true, force: true });
+}
+
+/** Deletes the work folder's contents, except for the data of one version. */
+export async function discardAll(dataDir: string, kept: number | null): Promise<void> {
+  const folder = workFolder(dataDir);
+  for (const name of await entriesOf(folder)) {
+    if (name === String(kept)) continue;
+    if (/^\d+$/.test(name)) await discard(dataDir, Number(name));
+    else await rm(join(folder, name), { recursive: true, force: true });
+  }
+  if (kept === null) await rmdir(folder).catch(() => undefined);
+}
+
+export async function freeBytes(folder: string): Promise<number> {
+  const { bavail, bsize } = await statfs(folder);
+  return bavail * bsize;
+}
+
+/** Why a clone of `bytes` cannot be made while the cluster in `folder` is kept, or null. */
+export async function obstacleToKeeping(folder: string, bytes: number): Promise<string | null> {
+  if (await hasExternalDirectories(folder))
+    return 'the clone needs the directories of its tablespaces or its WAL';
+  const fits = bytes * ROOM_FACTOR <= (await freeBytes(folder));
+  return fits ? null : 'its disk has no room for both';
+}
+
+export async function emptyFolder(path: string): Promise<string> {
+  await rm(path, { recursive: true, force: true });
+  await mkdir(path, { recursive: true, mode: 0o700 });
+  return path;
+}

@@ -1,0 +1,101 @@
+/** Reads from the running server what a new major version has to match or provide. */
+import type { Parts } from '../postgres/parts.ts';
+import { localSession } from '../postgres/sql/local-session.ts';
+
+const QUERY_MS = 120_000;
+const SETTINGS = '-c statement_timeout=0 -c search_path=pg_catalog -c jit=off';
+
+interface Setting {
+  readonly name: string;
+  readonly value: string;
+  /** A file, or the role or database that has it. */
+  readonly source: string;
+}
+
+export interface ClusterInventory {
+  readonly version: number;
+  readonly isPrimary: boolean;
+  readonly port: number;
+  /** The user that ran initdb, which pg_upgrade has to be. */
+  readonly owner: string;
+  readonly encoding: string;
+  /** The row of template0, whose locale columns differ between versions. */
+  readonly template: Readonly<Record<string, unknown>>;
+  readonly bytes: number;
+  readonly databases: readonly string[];
+  readonly settings: readonly Setting[];
+  /** What the new server needs in order to restore the schema. */
+  readonly restoreSettings: Readonly<Record<string, string>>;
+  readonly preloaded: string;
+  readonly tablespaces: readonly string[];
+  readonly logicalSlots: readonly string[];
+  readonly subscriptions: readonly string[];
+  readonly readers: readonly string[];
+  readonly archiverFails: boolean;
+}
+
+const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS version,
+  NOT pg_is_in_recovery() AS "isPrimary",
+  current_setting('port')::int AS port,
+  (SELECT rolname FROM pg_roles WHERE oid = 10) AS owner,
+  pg_encoding_to_char(t.encoding) AS encoding,
+  to_json(t) AS template,
+  (SELECT sum(pg_database_size(oid)) FROM pg_database) AS bytes,
+  ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1) AS databases,
+  ARRAY(SELECT json_build_object('name', name, 'value', setting, 'source', sourcefile)
+      FROM pg_file_settings WHERE name IS NOT NULL
+    UNION ALL SELECT json_build_object('name', split_part(c, '=', 1), 'value', substr(c, strpos(c, '=') + 1),
+        'source', concat_ws(' in ', 'role ' || r.rolname, 'database ' || d.datname))
+      FROM pg_db_role_setting s CROSS JOIN unnest(s.setconfig) c
+      LEFT JOIN pg_roles r ON r.oid = s.setrole LEFT JOIN pg_database d ON d.oid = s.setdatabase) AS settings,
+  (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings
+    WHERE name IN ('shared_preload_libraries', 'dynamic_library_path', 'max_locks_per_transaction',
+        'max_connections', 'max_worker_processes')
+      OR name LIKE '%.%' AND source = 'configuration file') AS "restoreSettings",
+  (SELECT string_agg(setting, ',') FROM pg_settings WHERE name IN ('shared_preload_libraries', 'archive_library'))
+    || ',' || (SELECT reset_val FROM pg_settings WHERE name = 'session_preload_libraries') AS preloaded,
+  ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
+  ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
+  ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
+  ARRAY(SELECT application_name FROM pg_stat_replication) AS readers,
+  (SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false)
+    AND current_setting('archive_mode') <> 'off' FROM pg_stat_archiver) AS "archiverFails"
+  FROM pg_database t WHERE t.datname = 'template0'`;
+
+export interface DatabaseInventory {
+  readonly name: string;
+  /** The installed version of each extension. */
+  readonly extensions: Readonly<Record<string, string>>;
+  readonly libraries: readonly string[];
+  /** pg_upgrade links the tables, but writes the catalogs anew. */
+  readonly catalogBytes: number;
+}
+
+const DATABASE = `SELECT current_database() AS name,
+  (SELECT coalesce(json_object_agg(extname, extversion), '{}') FROM pg_extension) AS extensions,
+  ARRAY(SELECT DISTINCT probin FROM pg_proc WHERE prolang = 13 AND probin IS NOT NULL AND oid >= 16384) AS libraries,
+  (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
+    WHERE relnamespace = 11 AND relkind = 'r' AND relname <> 'pg_largeobject') AS "catalogBytes"`;
+
+async function select<Row>(parts: Parts, sql: string, database?: string): Promise<Row> {
+  const session = localSession(parts, () => undefined, SETTINGS, database);
+  try {
+    const [row] = await session.query(`SELECT to_json(q)::text AS json FROM (${sql}) q`, QUERY_MS);
+    return JSON.parse(row?.json ?? '');
+  } finally {
+    session.close();
+  }
+}
+
+export function readCluster(parts: Parts): Promise<ClusterInventory> {
+  return select(parts, CLUSTER);
+}
+
+export async function readDatabases(
+  parts: Parts,
+  { databases }: ClusterInventory,
+): Promise<DatabaseInventory[]> {
+  const found: DatabaseInventory[] = [];
+  for (const name of databases) found.push(await select(parts, DATABASE, name));
+  return found;
+}

@@ -1,0 +1,97 @@
+/** Decides a member's next part in an upgrade or a rollback. Pure. */
+import type { ClusterView } from '../core/model/model.ts';
+import type { Upgrade } from '../core/model/upgrade.ts';
+import type { Journal } from './journal.ts';
+
+export interface MemberFacts {
+  readonly name: string;
+  readonly view: ClusterView;
+  readonly journal: Journal | null;
+  /** The system identifier of the data directory. Null: it holds no complete cluster. Undefined: unknown. */
+  readonly system: string | null | undefined;
+  readonly runs: 'primary' | 'streaming' | null;
+}
+
+export type MemberStep =
+  /** These need the HA loop to stand still. */
+  | 'undo'
+  | 'switch'
+  | 'lead'
+  /** Records that the conversion has failed. After that it can no longer be committed. */
+  | 'fail'
+  | 'convert'
+  /** Deletes or keeps the former data, and lets the clone begin. */
+  | 'take-turn'
+  | 'discard'
+  | 'report-ready'
+  | 'report-discarded'
+  | 'analyze';
+
+/** Not for a member whose conversion is running. */
+export function memberStep(facts: MemberFacts): MemberStep | null {
+  const { name, view, journal } = facts;
+  const { upgrade } = view;
+  const isOwn = upgrade?.source === name;
+  if (journal?.step === 'switching') return 'switch';
+  if (journal?.step === 'converting' && systemOf(view) === journal.target.system) return 'switch';
+  if (isOwn && upgrade.phase === 'converting') return 'fail';
+  if (journal?.step === 'converting') return 'undo';
+  if (isOwn && upgrade.phase === 'requested')
+    return view.leader?.name === name ? 'convert' : 'fail';
+  if (upgrade === undefined || !(isOwn || upgrade.standbys.includes(name))) return null;
+  // The record stays in etcd, and must not apply to a cluster that was replaced by hand since.
+  const expected = upgrade.phase === 'stopping' ? upgrade.former : upgrade.target;
+  if (!['stopping', 'switched', 'finished'].includes(upgrade.phase)) return null;
+  return systemOf(view) === expected.system ? afterSwitch(facts, upgrade) : null;
+}
+
+function afterSwitch(facts: MemberFacts, upgrade: Upgrade): MemberStep | null {
+  const { name, view, journal, system, runs } = facts;
+  const { phase, source, keeper } = upgrade;
+  const isCurrent = isAbout(journal, upgrade);
+  if (!isCurrent && (system === null || system === upgrade.former.system)) return 'switch';
+  if (phase === 'stopping') return isCurrent && source === name ? 'lead' : null;
+  const step = isCurrent ? journal?.step : 'done';
+  if (runs !== null && system === upgrade.target.system && !upgrade.ready.includes(name))
+    return 'report-ready';
+  const waitsForFinish = keeper === name && upgrade.keeperWaits === true && phase !== 'finished';
+  if (step === 'waiting' && !waitsForFinish && hasTurn(name, view, upgrade)) return 'take-turn';
+  if (step === 'keeping' && phase === 'finished') return 'discard';
+  if (step === 'done' && phase === 'finished' && keeper === name) return 'report-discarded';
+  const needsStatistics = !upgrade.rollback && upgrade.statistics === undefined;
+  return runs === 'primary' && needsStatistics ? 'analyze' : null;
+}
+
+export function isAbout(journal: Journal | null, upgrade: Upgrade | undefined): boolean {
+  return (
+    journal !== null &&
+    journal.id === upgrade?.id &&
+    journal.target.system === upgrade.target.system
+  );
+}
+
+/** No former data are deleted before the target has served (rule S7). An absent member is not waited for. */
+function hasTurn(name: string, { leader, members }: ClusterView, upgrade: Upgrade): boolean {
+  const { source, standbys, ready } = upgrade;
+  if (leader === null || !ready.includes(source)) return false;
+  const earlier = name === source ? [] : standbys.slice(0, standbys.indexOf(name));
+  return earlier.every(
+    (one) => ready.includes(one) || !members.some((member) => member.name === one),
+  );
+}
+
+/** Why this member must not be cloned now, or null. */
+export function cloneHold(
+  name: string,
+  journal: Journal | null,
+  upgrade: Upgrade | undefined,
+): string | null {
+  if (journal?.step !== 'waiting' || journal.isSource || journal.id !== upgrade?.id) return null;
+  return upgrade.keeper === name && upgrade.keeperWaits === true && upgrade.phase !== 'finished'
+    ? `keeping the data of PostgreSQL ${journal.former.version}; this member is cloned after tenurectl upgrade --finish`
+    : `waiting for this member's turn to be cloned on PostgreSQL ${journal.target.version}`;
+}
+
+function systemOf({ initialize }: ClusterView): string | undefined {
+  return initialize.kind === 'initialized' ? initialize.systemIdentifier : undefined;
+}

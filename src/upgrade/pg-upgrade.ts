@@ -1,0 +1,181 @@
+/** Creates the new cluster and runs pg_upgrade, as a check beside the running server or for real. */
+import { appendFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { availableParallelism, tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { fileMode } from '../base/files.ts';
+import { settingLine } from '../postgres/conf/conftext.ts';
+import type { RunResult } from '../postgres/exec/run.ts';
+import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { writePgpass } from '../postgres/sql/conninfo.ts';
+import { emptyFolder, workFolder } from './directories.ts';
+import type { ClusterInventory } from './inventory.ts';
+import { runIn, toolsIn, type Work } from './programs.ts';
+
+export interface Conversion extends Work {
+  /** The real path of the data directory. */
+  readonly dataDir: string;
+  readonly inventory: ClusterInventory;
+  readonly version: number;
+  readonly oldBinDir: string;
+  readonly newBinDir: string;
+  /** Of the new cluster. */
+  readonly folder: string;
+}
+
+const PROVIDERS: Readonly<Record<string, string>> = { i: 'icu', b: 'builtin' };
+const MAX_JOBS = 8;
+const MAX_EXPLANATION = 1500;
+
+/**
+ * These override ALTER SYSTEM. With an empty archive_command the server keeps its WAL, which a standby or pg_rewind
+ * needs if the upgrade is undone.
+ */
+const OLD_SERVER =
+  '-c archive_command= -c synchronous_standby_names= -c ssl=off -c logging_collector=off -c wal_keep_size=1GB -c huge_pages=off';
+
+/** initdb's options for a cluster that pg_upgrade accepts in place of the present one. */
+export function initdbOptions(
+  { owner, encoding, template }: Pick<ClusterInventory, 'owner' | 'encoding' | 'template'>,
+  old: { readonly dataChecksums: boolean; readonly walSegmentSize: number; readonly mode: number },
+  version: number,
+): string[] {
+  const provider = PROVIDERS[String(template.datlocprovider)];
+  const rules = template.daticurules;
+  return [
+    `--username=${owner}`,
+    `--encoding=${encoding}`,
+    `--lc-collate=${template.datcollate}`,
+    `--lc-ctype=${template.datctype}`,
+    ...(provider === undefined
+      ? []
+      : [
+          `--locale-provider=${provider}`,
+          `--${provider}-locale=${template.datlocale ?? template.daticulocale}`,
+        ]),
+    ...(typeof rules === 'string' ? [`--icu-rules=${rules}`] : []),
+    `--wal-segsize=${old.walSegmentSize / 1024 ** 2}`,
+    ...(old.dataChecksums ? ['--data-checksums'] : version >= 18 ? ['--no-data-checksums'] : []),
+    ...(old.mode === 0o640 ? ['--allow-group-access'] : []),
+  ];
+}
+
+/** The cluster listens only on pg_upgrade's private socket until it gets the member's configuration files. */
+export async function createCluster(conversion: Conversion): Promise<string> {
+  const { parts, dataDir, folder, inventory, version, newBinDir } = conversion;
+  const control = await readControl(parts, dataDir, ctlTimeout(parts.options));
+  const options = initdbOptions(inventory, { ...control, mode: await fileMode(dataDir) }, version);
+  await emptyFolder(folder);
+  await runIn(conversion, workFolder(dataDir), {
+    file: toolsIn(parts, newBinDir).find('initdb', version),
+    // pg_upgrade syncs the directory at its end.
+    args: ['-D', folder, '--no-sync', '--auth=trust', ...options],
+  });
+  const settings = Object.entries({ ...inventory.restoreSettings, listen_addresses: '' });
+  await appendFile(join(folder, 'postgresql.conf'), settingLines(settings));
+  return (
+    await readControl(
+      { ...parts, tools: toolsIn(parts, newBinDir) },
+      folder,
+      ctlTimeout(parts.options),
+    )
+  ).systemIdentifier;
+}
+
+const settingLines = (settings: readonly (readonly [string, string])[]): string =>
+  settings.map(([name, value]) => `${settingLine(name, value)}\n`).join('');
+
+/** @throws Error with pg_upgrade's findings */
+export async function checkBesideServer(conversion: Conversion): Promise<void> {
+  const { parts, dataDir, inventory } = conversion;
+  const pgpass = join(workFolder(dataDir), 'pgpass');
+  await writePgpass(pgpass, '*', inventory.port, parts.options.superuser);
+  try {
+    const args = ['--check', `--old-datadir=${dataDir}`, `--old-port=${inventory.port}`];
+    // The two servers must have different ports, although the new one opens none.
+    const newPort = `--new-port=${inventory.port === 50_432 ? 50_433 : 50_432}`;
+    await pgUpgrade(conversion, [...args, newPort], { PGPASSFILE: pgpass });
+  } finally {
+    await rm(pgpass, { force: true });
+  }
+}
+
+/** Converts the stopped cluster, which has been moved to `old`. @throws Error with pg_upgrade's findings */
+export async function convert(conversion: Conversion, old: string): Promise<void> {
+  const { parts, dataDir } = conversion;
+  const { conf, configDir } = parts.places;
+  const settings = await emptyFolder(join(workFolder(dataDir), 'old-settings'));
+  const own = configDir === parts.places.dataDir ? join(old, basename(conf)) : conf;
+  const hba = join(settings, 'pg_hba.conf');
+  await writeFile(hba, 'local all all trust\n');
+  await writeFile(
+    join(settings, 'postgresql.conf'),
+    settingLines([
+      ['include', own],
+      ['data_directory', old],
+      ['hba_file', hba],
+      ['ident_file', '/dev/null'],
+    ]),
+  );
+  const archiveLibrary = conversion.inventory.version >= 15 ? ' -c archive_library=' : '';
+  await pgUpgrade(conversion, [
+    `--old-datadir=${settings}`,
+    `--old-options=${OLD_SERVER}${archiveLibrary}`,
+  ]);
+}
+
+async function pgUpgrade(
+  conversion: Conversion,
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  const { parts, dataDir, folder, inventory, version, oldBinDir, newBinDir } = conversion;
+  // Private, because the servers trust every login; short, because a socket's path is limited.
+  const sockets = await mkdtemp(join(tmpdir(), 'tenure-'));
+  const common = [
+    '--link',
+    `--old-bindir=${oldBinDir}`,
+    `--new-bindir=${newBinDir}`,
+    `--new-datadir=${folder}`,
+    `--username=${inventory.owner}`,
+    `--socketdir=${sockets}`,
+    `--jobs=${Math.min(MAX_JOBS, availableParallelism())}`,
+  ];
+  const file = toolsIn(parts, newBinDir).find('pg_upgrade', version);
+  try {
+    await runIn(
+      conversion,
+      workFolder(dataDir),
+      { file, args: [...common, ...args], env },
+      (result) => explain(result, workFolder(dataDir), folder),
+    );
+  } finally {
+    await rm(sockets, { recursive: true, force: true });
+  }
+}
+
+/** pg_upgrade names its reports and logs instead of printing them, and they are about to be deleted. */
+async function explain(
+  { stdout, stderr }: RunResult,
+  cwd: string,
+  folder: string,
+): Promise<string> {
+  const said = `${stdout}\n${stderr}`
+    .split('\n')
+    .filter((line) => !/\sok$|^-+$|^Performing |^Failure, exiting|^\s*$/.test(line));
+  const output = join(folder, 'pg_upgrade_output.d');
+  // Before version 15 the files are in the working directory.
+  const files = [
+    ...(await readdir(output, { recursive: true }).catch(() => [])).map((name) =>
+      join(output, name),
+    ),
+    ...(await readdir(cwd)).map((name) => join(cwd, name)),
+  ].filter((path) => /\.(?:txt|log)$/.test(path) && stdout.includes(basename(path)));
+  const details: string[] = [];
+  for (const path of files) {
+    const lines = (await readFile(path, 'utf8')).split('\n').filter((line) => line.trim() !== '');
+    const errors = lines.filter((line) => /\b(?:ERROR|FATAL|error):/.test(line));
+    details.push(...(path.endsWith('.txt') ? lines.slice(0, 20) : errors.slice(-3)));
+  }
+  const words = [...said.filter((line) => !line.includes(output)), ...details].join(' ');
+  return `pg_upgrade failed: ${words.replace(/\s+/g, ' ').trim().slice(-MAX_EXPLANATION)}`;
+}

@@ -1,0 +1,144 @@
+/** Finds the programs of another major version on this member, and runs them. */
+import { readlinkSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { allProcesses, type ProcessEntry, signalProcess } from '../base/proc.ts';
+import { failureOf, type RunRequest, type RunResult, run } from '../postgres/exec/run.ts';
+import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
+import { readVersions } from '../postgres/exec/versions.ts';
+import { ctlTimeout, type Parts, timeoutsOf } from '../postgres/parts.ts';
+import { activityOf } from '../postgres/process/activity.ts';
+import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
+
+const VERSION_MS = 10_000;
+
+/** What a daemon needs, and then what an upgrade needs besides. */
+const DAEMON_TOOLS = [
+  'postgres',
+  'pg_controldata',
+  'pg_waldump',
+  'pg_basebackup',
+  'pg_rewind',
+] as const;
+export const UPGRADE_TOOLS = [
+  'initdb',
+  'pg_upgrade',
+  'pg_resetwal',
+  'pg_ctl',
+  'pg_config',
+  'vacuumdb',
+] as const;
+
+/** The directory of an earlier upgrade, the present one with the version replaced, and those of Debian and Red Hat. */
+export function usualBinDirs(parts: Parts, version: number): string[] {
+  const recorded = readVersions(parts.places.stateDir)?.binDirs[version];
+  return [
+    ...new Set([
+      ...(recorded === undefined ? [] : [recorded]),
+      presentBinDir(parts, null).replace(/\d+(?:\.\d+)*(?=\D*$)/, String(version)),
+      `/usr/lib/postgresql/${version}/bin`,
+      `/usr/pgsql-${version}/bin`,
+    ]),
+  ];
+}
+
+/** The first directory that holds this version. @throws Error that names the directories */
+export async function findBinDir(
+  parts: Parts,
+  version: number,
+  candidates: readonly string[],
+  more: readonly ToolName[] = [],
+): Promise<string> {
+  for (const folder of candidates) {
+    if ((await versionIn(parts, folder)) !== version) continue;
+    const [missing] = toolsIn(parts, folder).missing([...DAEMON_TOOLS, ...more], version);
+    if (missing !== undefined) throw new Error(missing.replace(' (postgresql.bin_dir)', ''));
+    return resolve(folder);
+  }
+  throw new Error(
+    `PostgreSQL ${version} is not in ${candidates.join(' or ')}; install it, or name its directory with --bin-dir`,
+  );
+}
+
+/** The directory of the programs that this daemon runs for the version. They may have been uninstalled. */
+export function presentBinDir({ tools, options }: Parts, version: number | null): string {
+  const isInstalled = tools.missing(['postgres'], version).length === 0;
+  return resolve(isInstalled ? dirname(tools.find('postgres', version)) : options.binDir || '/');
+}
+
+export const toolsIn = ({ options }: Parts, binDir: string): Tools =>
+  new Tools(binDir, options.binNames);
+
+async function versionIn(parts: Parts, folder: string): Promise<number | null> {
+  const tools = toolsIn(parts, folder);
+  if (tools.missing(['postgres'], null).length > 0) return null;
+  const file = tools.find('postgres', null);
+  const result = await run({
+    file,
+    args: ['--version'],
+    clock: parts.clock,
+    timeoutMs: VERSION_MS,
+  });
+  return parseVersion(result.stdout);
+}
+
+/** pg_upgrade's servers leave its session, but they all work below its directory. */
+function processesIn(folder: string): ProcessEntry[] {
+  const inside = allProcesses().filter(({ pid }) => {
+    try {
+      return `${readlinkSync(`/proc/${pid}/cwd`)}/`.startsWith(`${folder}/`);
+    } catch {
+      return false;
+    }
+  });
+  // An operator's shell may be there too.
+  const tools = inside.filter(({ command }) => /^(?:postgres|initdb|pg_)/.test(command));
+  const sessions = tools
+    .filter(({ command }) => command === 'pg_upgrade')
+    .map(({ session }) => session);
+  return inside.filter((entry) => tools.includes(entry) || sessions.includes(entry.session));
+}
+
+/** Ends pg_upgrade and its servers. @throws Error one of them does not exit */
+export async function killProcessesIn({ clock, options }: Parts, folder: string): Promise<void> {
+  // After SIGQUIT a server removes its shared memory.
+  for (const signal of ['SIGQUIT', 'SIGKILL', 'SIGKILL'] as const) {
+    const found = processesIn(folder);
+    for (const entry of found)
+      signalProcess(entry, entry.command === 'postgres' ? signal : 'SIGKILL');
+    await waitUntilGone(clock, found, signal === 'SIGQUIT' ? 2000 : ctlTimeout(options));
+  }
+  const [left] = processesIn(folder);
+  if (left !== undefined)
+    throw new Error(`${left.command} (pid ${left.pid}) still runs in ${folder}`);
+}
+
+export interface Work {
+  readonly parts: Parts;
+  readonly signal: AbortSignal;
+  readonly onProgress: () => void;
+}
+
+/**
+ * Runs a program in `cwd` for as long as anything there makes progress (rule S11).
+ * @throws Error with the text that `explain` gives, or else the program's last output
+ */
+export async function runIn(
+  { parts, signal, onProgress }: Work,
+  cwd: string,
+  request: Pick<RunRequest, 'file' | 'args' | 'env' | 'locale'>,
+  explain: (result: RunResult) => Promise<string | null> = async () => null,
+): Promise<RunResult> {
+  const result = await run({
+    ...request,
+    cwd,
+    clock: parts.clock,
+    signal,
+    onProgress,
+    stallMs: timeoutsOf(parts).stallMs,
+    measure: () => activityOf(processesIn(cwd)),
+  });
+  onProgress();
+  if (result.exitCode === 0 && !result.cancelled && !result.timedOut) return result;
+  const ranToEnd = result.exitCode !== null && !result.cancelled && !result.timedOut;
+  throw new Error((ranToEnd && (await explain(result))) || failureOf(result));
+}

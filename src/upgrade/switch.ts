@@ -1,0 +1,147 @@
+/** Changes a member from the former version to the target: its data directory, its programs and its state files. */
+import { join } from 'node:path';
+import { exists, modeIfThere, readIfThere, writeAtomically } from '../base/files.ts';
+import type { Upgrade } from '../core/model/upgrade.ts';
+import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
+import { timeoutsOf } from '../postgres/parts.ts';
+import { readLayout } from '../postgres/provision/layout.ts';
+import { newIncarnation } from '../postgres/provision/markers.ts';
+import { realDataDir } from '../postgres/provision/swap.ts';
+import type { Context } from './context.ts';
+import {
+  disable,
+  disabledControl,
+  moveAside,
+  moveIntoPlace,
+  takeOverWalDirectory,
+  versionFolder,
+} from './directories.ts';
+import type { Journal } from './journal.ts';
+import { findBinDir, presentBinDir, usualBinDirs } from './programs.ts';
+
+const POLL_MS = 200;
+
+/** Stops PostgreSQL and releases the leader key. @returns the journal with which the switch begins */
+export async function stopForSwitch(
+  context: Context,
+  upgrade: Upgrade,
+  before: Journal | null,
+): Promise<Journal> {
+  const { name, parts, postgres, store } = context;
+  const { id, former, target, rollback } = upgrade;
+  await context.endJob();
+  const timeoutMs = timeoutsOf(parts).stallMs;
+  const becomeStandby = await exists(join(parts.places.dataDir, 'PG_VERSION'));
+  await postgres
+    .stop('fast', { becomeStandby, timeoutMs })
+    .catch(() => postgres.stop('immediate', { becomeStandby, timeoutMs }));
+  await context.observe();
+  const { leader } = await store.read();
+  if (leader?.name === name && leader.leaseId !== null)
+    await store.dropLeaderKey({ leaseId: leader.leaseId, modRevision: leader.modRevision });
+  const dataDir = before?.dataDir ?? (await realDataDir(parts.places));
+  const isSource = upgrade.source === name && upgrade.phase === 'stopping';
+  if (isSource && !(await exists(disabledControl(versionFolder(dataDir, target.version)))))
+    throw new Error(
+      `the data of PostgreSQL ${target.version} are not in ${versionFolder(dataDir, target.version)}`,
+    );
+  const named = rollback || upgrade.binDir === undefined ? [] : [upgrade.binDir];
+  const binDir = await findBinDir(parts, target.version, [
+    ...named,
+    ...usualBinDirs(parts, target.version),
+  ]);
+  return {
+    id,
+    step: 'switching',
+    dataDir,
+    former: { ...former, binDir: presentBinDir(parts, former.version) },
+    target: { ...target, binDir },
+    isSource,
+    layout: { ...(await parts.markers.read())?.layout, ...(await readLayout(parts)) },
+  };
+}
+
+/** Can be repeated after a crash. */
+export async function switchData(context: Context, journal: Journal): Promise<void> {
+  const { parts, nodeState } = context;
+  const { dataDir, former, target, isSource, layout } = journal;
+  const { stateDir } = parts.places;
+  const before = readVersions(stateDir);
+  await writeVersions(stateDir, {
+    current: target.version,
+    binDirs: {
+      ...before?.binDirs,
+      [former.version]: former.binDir,
+      [target.version]: target.binDir,
+    },
+    formerSystems: [...new Set([...(before?.formerSystems ?? []), former.system])],
+  });
+  await moveAside(dataDir, former.version);
+  await disable(versionFolder(dataDir, former.version));
+  await parts.markers.end();
+  if (isSource) await install(context, journal);
+  // The clone gets the member's WAL directory and tablespaces from this marker.
+  else if (Object.keys(layout).length > 0)
+    await parts.markers.begin({
+      kind: 'clone',
+      startedAt: parts.clock.wall().toISOString(),
+      from: null,
+      folder: null,
+      swapping: false,
+      incarnation: null,
+      replaces: null,
+      layout,
+    });
+  await nodeState.recordSuccessor(null);
+  await nodeState.recordTimelineOwner({ owner: null, claim: null, parted: null });
+}
+
+async function install(
+  { parts, settings }: Context,
+  { dataDir, former, target, layout }: Journal,
+): Promise<void> {
+  const isUpgrade = target.version > former.version;
+  const [from, to] = [
+    versionFolder(dataDir, former.version),
+    versionFolder(dataDir, target.version),
+  ];
+  if (isUpgrade && layout.pg_wal !== undefined) await takeOverWalDirectory(from, to, layout.pg_wal);
+  await moveIntoPlace(dataDir, target.version, isUpgrade ? 'primary' : 'standby');
+  await parts.markers.setIncarnation(newIncarnation());
+  const { synchronousMode, synchronousModeStrict } = settings();
+  if (isUpgrade && synchronousMode !== 'off' && !synchronousModeStrict)
+    await forgetStandbys(parts.places.conf);
+}
+
+/** `/sync` was deleted with the switch, and the standbys that the file names have no data yet. */
+async function forgetStandbys(conf: string): Promise<void> {
+  const [text, mode] = [await readIfThere(conf), await modeIfThere(conf)];
+  if (text === null || mode === null) return;
+  await writeAtomically(conf, text.replace(/^synchronous_standby_names\b.*\n/m, ''), mode);
+}
+
+/**
+ * The source of a rollback takes the leader key once the last leader cannot accept writes: it has released the key,
+ * or its lease has expired and it cannot rely on failsafe mode (rule S1).
+ */
+export async function leadRollback(
+  context: Context,
+  signal: AbortSignal,
+  onProgress: () => void,
+): Promise<void> {
+  const { parts, store, nodeState, settings } = context;
+  while (!signal.aborted) {
+    onProgress();
+    const { upgrade, leader, history } = await store.read();
+    if (upgrade?.phase !== 'stopping') return;
+    if (leader === null && !context.hasFailsafePromise()) {
+      const { leaseId } = await store.grantLease(Math.ceil(settings().ttlMs / 1000));
+      await nodeState.recordLease(leaseId);
+      const switchedAt = parts.clock.wall().toISOString();
+      const rows = (history ?? []).filter(({ timeline }) => timeline < (upgrade.timeline ?? 0));
+      const record = { ...upgrade, phase: 'switched', switchedAt } as const;
+      if (await store.upgrade.switchBack(record, upgrade.modRevision, leaseId, rows)) return;
+    }
+    await parts.clock.wait(POLL_MS, signal);
+  }
+}
