@@ -45,8 +45,6 @@ export const isClean = ({ hasPageErrors, damage }: Backup): boolean =>
 
 /** What the stanza holds of one database system, between two runs of `stanza-upgrade`. */
 export interface Database {
-  /** Its number in the stanza's history. */
-  readonly id: number;
   /** Rounded, because JSON numbers have 53 bits. */
   readonly systemIdentifier: number;
   readonly version: number;
@@ -113,7 +111,6 @@ export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog
 function databaseOf(info: Info, system: Info['db'][number]): Database {
   const wal = info.archive.find((one) => one.database.id === system.id);
   return {
-    id: system.id,
     systemIdentifier: system['system-id'],
     version: Number(system.version),
     archive: wal?.max ? { id: wal.id, lastSegment: wal.max } : null,

@@ -74,15 +74,18 @@ export class Coordinator {
     const { clock, key, work, log } = this.#context;
     const warn = (text: string): void => log('warning', text);
     this.#archiveOutputAt = await work.archiveOutputAt?.();
-    const { problem = null, ...facts } = await work
+    const {
+      problem = null,
+      formerSystem,
+      ...facts
+    } = await work
       .inspect({ clock, signal: this.#signal, progress: () => undefined, warn }, before)
       .catch((error: unknown): Inspection => ({ problem: messageOf(error) }));
     const found = { ...facts, problem: problem && shortened(problem) };
     if (this.#signal.aborted) return;
     let isOutdated = false;
     await key.update((state) => {
-      const isNew = found.upgraded && found.upgraded !== state.upgraded;
-      const next = { ...(isNew ? afterUpgrade(state, clock.wall().getTime()) : state), ...found };
+      const next = { ...afterUpgrade(state, formerSystem, clock.wall().getTime()), ...found };
       // A backup that was refused for a problem which is now solved must not delay the next one.
       if (found.problem === null && state.results.backup?.text === state.problem)
         next.results = { ...next.results, backup: undefined };

@@ -23,18 +23,18 @@ import {
   withPrimaryAccess,
 } from './primary-access.ts';
 import { requireWalInRepository } from './primary-archiver.ts';
-import { isFormerSystem, openStanza, rememberStanza } from './stanza.ts';
+import { formerSystems, openStanza, rememberStanza } from './stanza.ts';
 import type { BackupMark, BackupType, StanzaRecord, State } from './state.ts';
 import type { Task } from './task.ts';
 import { ensureHistory } from './timeline-history.ts';
 import { removeScratch, verifyBackup } from './verify.ts';
 
 export type Inspection = Partial<
-  Pick<
-    State,
-    'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem' | 'upgraded'
-  >
->;
+  Pick<State, 'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem'>
+> & {
+  /** The database system that the cluster left in its last major upgrade or rollback. */
+  readonly formerSystem?: string | undefined;
+};
 
 export interface Work {
   /** Writes pgBackRest's configuration, with the current contents of the secret files. */
@@ -105,8 +105,7 @@ export class LocalWork implements Work {
       newest: last(all),
       newestFull: last(all.filter(({ type }) => type === 'full')),
       ...(all.length === 0 && { verified: null }),
-      upgraded:
-        all.length === 0 && isFormerSystem(config, catalog?.earlier.at(-1)) ? catalog?.id : null,
+      formerSystem: formerSystems(config).at(-1),
       retentionWarning: await retentionWarning(task, tool, sectionOf(config), stanzas.at(-1)),
       problem: await findProblem().catch(messageOf),
     };

@@ -17,8 +17,7 @@ export function dueJob(state: State, schedule: Schedule, now: number): Kind | nu
     return result?.ok === false && now - result.at < withinMs;
   };
   // Nothing that was written since a major upgrade can be restored without this backup.
-  if (state.upgraded && state.newestFull === null && !hasFailed('full', RETRY_MS.backup))
-    return 'full';
+  if (state.upgrade?.needsBackup && !hasFailed('full', RETRY_MS.backup)) return 'full';
   const origin = FIRST_SUNDAY + (parseStart(schedule.start) ?? 0);
   const isDue = (kind: Kind, interval: number, last = Number.NEGATIVE_INFINITY): boolean => {
     if (interval === 0) return false;

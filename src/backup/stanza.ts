@@ -27,12 +27,12 @@ export interface OpenedStanza {
   readonly problem: string | null;
 }
 
-const formerSystems = (config: Config): readonly string[] =>
+export const formerSystems = (config: Config): readonly string[] =>
   readVersions(config.tenure.state_dir)?.formerSystems ?? [];
 
 /** Whether the cluster was this database system before `tenurectl upgrade`, or before its rollback. */
-export function isFormerSystem(config: Config, database: Database | undefined): boolean {
-  return formerSystems(config).some((one) => Number(one) === database?.systemIdentifier);
+export function isFormerSystem(config: Config, database: Database): boolean {
+  return formerSystems(config).some((one) => Number(one) === database.systemIdentifier);
 }
 
 /** On the primary. @throws Error the stanza cannot be read or created, or is another cluster's */

@@ -75,7 +75,7 @@ const result = z.object({
 });
 
 export const stateSchema = z.object({
-  /** When backups were first configured, or the stanza was last upgraded. */
+  /** When backups were first configured, or the cluster was last upgraded. */
   since: z.number(),
   /** Why no job can start. */
   problem: z.string().nullable(),
@@ -83,8 +83,8 @@ export const stateSchema = z.object({
   stanzas: z.array(stanzaRecord).optional(),
   /** Why the default retention leaves the repository to grow. */
   retentionWarning: z.string().nullish(),
-  /** The number of the stanza's database while it lacks its first backup after a major upgrade. */
-  upgraded: z.number().nullish(),
+  /** The last major upgrade or rollback, identified by the database system that the cluster left. */
+  upgrade: z.object({ from: z.string(), needsBackup: z.boolean() }).optional(),
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
@@ -141,14 +141,19 @@ export function initialState(since: number): State {
   };
 }
 
-/** Forgets the results and failures of the former database system, which must not delay the first backup. */
-export function afterUpgrade(state: State, since: number): State {
+/**
+ * Asks for a full backup, once for each upgrade. The results and failures of the former database system are
+ * forgotten, so that they do not delay it.
+ */
+export function afterUpgrade(state: State, from: string | undefined, since: number): State {
+  if (from === undefined || from === state.upgrade?.from) return state;
   const { job } = state;
   // There is no newest backup to verify yet.
   const isKept = job !== null && resultKey(job.kind, job.label) !== 'verify';
   return {
     ...state,
     since,
+    upgrade: { from, needsBackup: true },
     results: {},
     job: isKept ? { ...job, attempt: null, failures: [] } : null,
   };
@@ -204,9 +209,12 @@ export function finishAttempt(state: State, id: string, mark: BackupMark, now: n
   const at = Math.max(now, state.job.at);
   const verb = state.job.kind === 'verify' ? 'verified' : 'created';
   const ended = endJob(state, at, true, `Backup ${mark.label} ${verb} on ${member} (${why})`);
-  if (state.job.kind !== 'verify')
+  if (state.job.kind !== 'verify') {
     // The label decides, because pgBackRest makes a full backup when there is none to build on.
-    return { ...ended, newest: mark, ...(mark.label.endsWith('F') && { newestFull: mark }) };
+    if (!mark.label.endsWith('F')) return { ...ended, newest: mark };
+    const upgrade = state.upgrade && { ...state.upgrade, needsBackup: false };
+    return { ...ended, newest: mark, newestFull: mark, ...(upgrade && { upgrade }) };
+  }
   const isOlder = mark.isEarlier || mark.at < (state.verified?.at ?? 0);
   return isOlder ? ended : { ...ended, verified: { ...mark, verifiedAt: at } };
 }

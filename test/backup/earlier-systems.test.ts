@@ -10,9 +10,8 @@ import { refuseOtherSystem } from '../../src/postgres/provision/repository-guard
 import { file, MINIMAL } from '../config/files.ts';
 
 const database = (id: number, version: number, ...ends: number[]): Database => ({
-  id,
   version,
-  systemIdentifier: version,
+  systemIdentifier: id,
   archive: null,
   backups: ends.map((end) => ({ label: `${end}F`, at: end * 1000, stopLsn: end }) as Backup),
 });
@@ -20,7 +19,7 @@ const EARLIER = [database(1, 15, 10, 20), database(2, 17, 30)];
 const at = (seconds: number): Target => ({ kind: 'time', epochMs: seconds * 1000, iso: '' });
 const END: Target = { kind: 'end' };
 const choose = (catalog: Catalog, target: Target, label?: string) =>
-  chooseDatabase(catalog, 'main', target, label).id;
+  chooseDatabase(catalog, 'main', target, label).systemIdentifier;
 
 it.each<[Target, string | undefined, number]>([
   [END, undefined, 3],

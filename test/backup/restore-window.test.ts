@@ -125,7 +125,6 @@ it('compares the archive with the primary', () => {
     failedFile: null,
   };
   const endingAt = (lastSegment: string): Catalog => ({
-    id: 1,
     systemIdentifier: 1,
     version: 15,
     backups: [],
