@@ -76,7 +76,7 @@ export class Coordinator {
     this.#archiveOutputAt = await work.archiveOutputAt?.();
     const {
       problem = null,
-      formerSystem,
+      upgradeId,
       ...facts
     } = await work
       .inspect({ clock, signal: this.#signal, progress: () => undefined, warn }, before)
@@ -85,7 +85,7 @@ export class Coordinator {
     if (this.#signal.aborted) return;
     let isOutdated = false;
     await key.update((state) => {
-      const next = { ...afterUpgrade(state, formerSystem, clock.wall().getTime()), ...found };
+      const next = { ...afterUpgrade(state, upgradeId, clock.wall().getTime()), ...found };
       // A backup that was refused for a problem which is now solved must not delay the next one.
       if (found.problem === null && state.results.backup?.text === state.problem)
         next.results = { ...next.results, backup: undefined };

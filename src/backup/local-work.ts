@@ -23,7 +23,7 @@ import {
   withPrimaryAccess,
 } from './primary-access.ts';
 import { requireWalInRepository } from './primary-archiver.ts';
-import { formerSystems, openStanza, rememberStanza } from './stanza.ts';
+import { openStanza, rememberStanza } from './stanza.ts';
 import type { BackupMark, BackupType, StanzaRecord, State } from './state.ts';
 import type { Task } from './task.ts';
 import { ensureHistory } from './timeline-history.ts';
@@ -32,8 +32,8 @@ import { removeScratch, verifyBackup } from './verify.ts';
 export type Inspection = Partial<
   Pick<State, 'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem'>
 > & {
-  /** The database system that the cluster left in its last major upgrade or rollback. */
-  readonly formerSystem?: string | undefined;
+  /** Changes with each major upgrade or rollback. */
+  readonly upgradeId?: string | undefined;
 };
 
 export interface Work {
@@ -83,7 +83,7 @@ export class LocalWork implements Work {
   async inspect(task: Task, state: State | null): Promise<Inspection> {
     const config = this.#config();
     const tool = await this.configure();
-    const { catalog, stanzas, problem } = await openStanza(task, config, tool, state);
+    const { catalog, stanzas, problem, upgradeId } = await openStanza(task, config, tool, state);
     if (problem !== null) return { stanzas, problem };
     const all = catalog?.backups ?? [];
     const last = (backups: readonly Backup[]): BackupMark | null =>
@@ -105,7 +105,7 @@ export class LocalWork implements Work {
       newest: last(all),
       newestFull: last(all.filter(({ type }) => type === 'full')),
       ...(all.length === 0 && { verified: null }),
-      formerSystem: formerSystems(config).at(-1),
+      upgradeId,
       retentionWarning: await retentionWarning(task, tool, sectionOf(config), stanzas.at(-1)),
       problem: await findProblem().catch(messageOf),
     };

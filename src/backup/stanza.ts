@@ -25,9 +25,11 @@ export interface OpenedStanza {
   readonly stanzas: StanzaRecord[];
   /** Set if the stanza is missing. */
   readonly problem: string | null;
+  /** Changes with each major upgrade or rollback. Absent: this member has had none. */
+  readonly upgradeId?: string;
 }
 
-export const formerSystems = (config: Config): readonly string[] =>
+const formerSystems = (config: Config): readonly string[] =>
   readVersions(config.tenure.state_dir)?.formerSystems ?? [];
 
 /** Whether the cluster was this database system before `tenurectl upgrade`, or before its rollback. */
@@ -55,8 +57,9 @@ export async function openStanza(
   }
   const id = stanzaId(config, systemIdentifier);
   const records = [...(state?.stanzas ?? []), ...(await readLocal(config))];
+  const former = formerSystems(config);
   // A record from before an upgrade describes the same stanza.
-  const [found] = [systemIdentifier, ...formerSystems(config).toReversed()]
+  const [found] = [systemIdentifier, ...former.toReversed()]
     .map((system) => stanzaId(config, system))
     .flatMap((wanted) => records.filter((one) => one.id === wanted));
   const known = found ? { ...found, id } : inheritedRecord(id, state, catalog);
@@ -67,6 +70,7 @@ export async function openStanza(
   await saveLocal(config, record);
   return {
     catalog,
+    ...(former.length > 0 && { upgradeId: `${former.at(-1)} ${systemIdentifier}` }),
     stanzas: withRecord(state?.stanzas ?? [], record),
     problem:
       catalog === null && !creates

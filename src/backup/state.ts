@@ -83,8 +83,8 @@ export const stateSchema = z.object({
   stanzas: z.array(stanzaRecord).optional(),
   /** Why the default retention leaves the repository to grow. */
   retentionWarning: z.string().nullish(),
-  /** The last major upgrade or rollback, identified by the database system that the cluster left. */
-  upgrade: z.object({ from: z.string(), needsBackup: z.boolean() }).optional(),
+  /** The last major upgrade or rollback. */
+  upgrade: z.object({ id: z.string(), needsBackup: z.boolean() }).optional(),
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
@@ -145,15 +145,15 @@ export function initialState(since: number): State {
  * Asks for a full backup, once for each upgrade. The results and failures of the former database system are
  * forgotten, so that they do not delay it.
  */
-export function afterUpgrade(state: State, from: string | undefined, since: number): State {
-  if (from === undefined || from === state.upgrade?.from) return state;
+export function afterUpgrade(state: State, id: string | undefined, since: number): State {
+  if (id === undefined || id === state.upgrade?.id) return state;
   const { job } = state;
   // There is no newest backup to verify yet.
   const isKept = job !== null && resultKey(job.kind, job.label) !== 'verify';
   return {
     ...state,
     since,
-    upgrade: { from, needsBackup: true },
+    upgrade: { id, needsBackup: true },
     results: {},
     job: isKept ? { ...job, attempt: null, failures: [] } : null,
   };

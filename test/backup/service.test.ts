@@ -28,7 +28,7 @@ class Scene {
   leaders = ['n1'];
   newest: BackupMark | null = null;
   problem: Error | null = null;
-  formerSystem: string | undefined;
+  upgradeId: string | undefined;
   section = SECTION;
   finish = () => {};
 
@@ -79,7 +79,7 @@ class Scene {
           : {
               newest: this.newest,
               newestFull: this.newest,
-              formerSystem: this.formerSystem,
+              upgradeId: this.upgradeId,
             },
       backUp: ({ signal }) =>
         new Promise<BackupMark>((resolve, reject) => {
@@ -185,7 +185,7 @@ it.each<[string, (state: State, now: number) => State]>([
     await scene.begin();
     scene.leaders = [];
     await scene.key.update((state) => change(state, scene.clock.wall().getTime()));
-    scene.formerSystem = '7';
+    scene.upgradeId = '7';
     scene.leaders = ['n3'];
     await scene.pass(10);
     scene.finish();

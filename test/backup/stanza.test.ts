@@ -98,3 +98,13 @@ it('remembers the stanza across a major upgrade', async () => {
     unannotated: { from: 4000, to: 9000 },
   });
 });
+
+it('tells a second upgrade from the rollback before it', async () => {
+  const idOn = async (systemIdentifier: string, ...formerSystems: string[]) => {
+    Object.assign(data, { systemIdentifier, formerSystems });
+    return (await open(NEW, holding())).upgradeId;
+  };
+  expect(await idOn('7')).toBeUndefined();
+  const ids = [await idOn('8', '7'), await idOn('7', '7', '8'), await idOn('9', '7', '8')];
+  expect(new Set(ids).size).toBe(3);
+});
