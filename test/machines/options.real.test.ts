@@ -1,7 +1,7 @@
 /** The options of `init` and `join`, on real servers. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -97,13 +97,13 @@ it('names all problems at once, and changes nothing', () =>
     const db1 = siteIn(lab)('db1');
     const data = lab.path('db1/var/lib/postgresql/shop');
     writeFileSync(join(data, 'PG_VERSION'), '15\n');
-    const server = createServer().listen(PORTS.rest, db1.address);
+    const server = createServer().listen(PORTS.backup, db1.address);
     await once(server, 'listening');
     const missing = join(lab.folder, 'missing');
     const { code, text } = await db1.run(...INIT, ...db1.identity, '--backup-repository', missing);
     server.close();
     expect(code).toBe(1);
-    expect(text).toContain(`${db1.address}:${PORTS.rest} is in use`);
+    expect(text).toContain(`${db1.address}:${PORTS.backup} is in use`);
     expect(text).toContain(`${data} already exists`);
     expect(text).toContain(`${missing} is not a directory`);
     expect(text).toContain('3 problems found; nothing was changed');
@@ -122,10 +122,15 @@ it('adopts a running server, with an external etcd and a backup repository', () 
     writeFileSync(join(old.dataDir, 'pg_hba.conf'), rules);
     await old.start();
     await old.query('CREATE TABLE orders AS SELECT 42 AS id');
-    const text = await db1.setUp(
+    const adopt = [
       ...[...INIT, '--adopt', '--dsn', `host=${sockets} port=${old.port}`],
       ...['--etcd', etcd.urls.join(), '--backup-repository', lab.path('backups')],
-    );
+    ];
+    // The state that an interruption leaves after main.yml is written.
+    succeeded(await db1.run(...adopt, ...db1.identity));
+    rmSync(join(old.dataDir, 'pg_hba.conf.before-tenure'));
+    const text = await db1.setUp(...adopt);
+    expect(readFileSync(join(old.dataDir, 'pg_hba.conf.before-tenure'), 'utf8')).toBe(rules);
     expect(text).toContain("The adopted server's pg_hba rules apply");
     expect(await db2.join(db1, tokenIn(text))).toContain('etcd: external.');
     // The lab's password still works: adoption has left it alone.

@@ -1,8 +1,8 @@
 /** `init --adopt`: makes a running server the primary of the new cluster, with one restart. */
-import { copyFile, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { exists } from '../../base/files.ts';
+import { exists, writeAtomically } from '../../base/files.ts';
 import { loadClient } from '../../config/client.ts';
 import { configOf } from '../../config/generate.ts';
 import { isWildcard } from '../../config/schema/address.ts';
@@ -11,9 +11,9 @@ import { type Inventory, takeInventory } from '../../postgres/probe/inventory.ts
 import { formatConninfo, parseConninfo } from '../../postgres/sql/conninfo.ts';
 import { REWIND_FUNCTIONS } from '../../postgres/sql/roles.ts';
 import type { Adopted } from '../files/tenure-config.ts';
-import { DEFAULT_PORTS } from '../layout.ts';
+import { DEFAULT_PORTS, type Layout } from '../layout.ts';
 import { asOwner, clock } from '../programs.ts';
-import { type Machine, readPasswords } from '../settings.ts';
+import { type Machine, readDocument, readPasswords } from '../settings.ts';
 import { ensureRole, identifier, isStandby, localSql, socketSql } from '../sql.ts';
 import { invalid } from './arguments.ts';
 import { findPostgres } from './checks.ts';
@@ -100,8 +100,19 @@ function adoptedFrom(server: Inventory, address: string, socket: string): Adopte
   };
 }
 
-/** @param server undefined if an earlier run has written main.yml */
-export function prepareStep(host: Host, machine: Machine, server: Inventory | undefined): Step {
+/** Keeps the server's rules before the daemon rewrites them. A repeated run leaves the first copy alone. */
+async function keepRules(layout: Layout): Promise<void> {
+  const config = await readDocument(layout.tenure);
+  const setting = (key: string): unknown => config?.getIn(['postgresql', key]);
+  for (const name of ['pg_hba.conf', 'pg_ident.conf']) {
+    const path = join(String(setting('config_dir') ?? setting('data_dir')), name);
+    const copy = `${path}.before-tenure`;
+    if ((await exists(path)) && !(await exists(copy)))
+      await writeAtomically(copy, await readFile(path, 'utf8'), 0o600);
+  }
+}
+
+export function prepareStep(host: Host, machine: Machine): Step {
   const { roles } = machine.cluster;
   const createRoles = async (): Promise<void> => {
     const sql = await localSql(machine);
@@ -114,17 +125,11 @@ export function prepareStep(host: Host, machine: Machine, server: Inventory | un
       `GRANT EXECUTE ON FUNCTION ${REWIND_FUNCTIONS.join(', ')} TO ${identifier(roles.rewind)}`,
     );
   };
-  const keepRules = async (): Promise<void> => {
-    for (const name of server ? ['pg_hba.conf', 'pg_ident.conf'] : []) {
-      const path = join(server?.configDir ?? '', name);
-      if (await exists(path)) await copyFile(path, `${path}.before-tenure`);
-    }
-  };
   return {
     title: `Create the roles ${roles.replication} and ${roles.rewind} in the running server`,
     run: async () => {
       if (await exists(markerOf(machine))) return;
-      await asOwner(host.owner, keepRules);
+      await asOwner(host.owner, () => keepRules(host.layout));
       await asOwner(host.owner, createRoles);
       for (const cluster of await debianClusters(host.layout, machine.ports.postgres))
         await releaseDebianCluster(cluster, host.owner, host.systemd);

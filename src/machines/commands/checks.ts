@@ -129,6 +129,7 @@ export async function occupyPorts(
     wanted.push([address, ports.rest], [local, ports.stats], [local, ports.agent]);
     wanted.push([anywhere, ports.primary], [anywhere, ports.replicas]);
     if (cluster.pgbouncer) wanted.push([address, ports.pgbouncer]);
+    if (cluster.backup_repository !== undefined) wanted.push([address, ports.backup]);
     if (withPostgres)
       for (const host of new Set([address, local])) wanted.push([host, ports.postgres]);
   }
@@ -143,7 +144,14 @@ export async function occupyPorts(
   const held = wanted.filter(
     ([host], index) => host === address && typeof results[index] !== 'string',
   );
-  const forMembers = [ports.machine, ports.etcdClient, ports.etcdPeer, ports.rest, ports.postgres];
+  const forMembers = [
+    ports.machine,
+    ports.etcdClient,
+    ports.etcdPeer,
+    ports.rest,
+    ports.postgres,
+    ports.backup,
+  ];
   return {
     servers: results.filter((result) => typeof result !== 'string'),
     listening: held.map(([, port]) => port).filter((port) => forMembers.includes(port)),

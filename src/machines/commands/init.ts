@@ -69,7 +69,7 @@ export async function init(options: InitOptions, terminal: Terminal): Promise<vo
   const all = [
     ...steps,
     writeFilesStep(host, machine, adoption?.adopted),
-    ...(adopts ? [prepareStep(host, machine, adoption?.server)] : []),
+    ...(adopts ? [prepareStep(host, machine)] : []),
     startStep(host, machine),
     ready.waitStep(host, 'Wait for etcd and PostgreSQL', ready.postgresRuns),
     ...(adopts ? [restartStep(host, machine)] : []),
