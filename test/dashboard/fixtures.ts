@@ -109,6 +109,7 @@ export function troubled(text: string): ClusterStatus {
       scope: text,
       state: 'degraded',
       problems: [text],
+      upgrade: { phase: 'switched', text },
       procedure: {
         kind: 'drain',
         title: text,

@@ -27,3 +27,14 @@ export function Procedure({ status }: { status: ClusterStatus }): VNode | null {
     </section>
   );
 }
+
+/** An upgrade stays open after its procedure has ended, until `tenurectl upgrade --finish`. */
+export function Upgrade({ status }: { status: ClusterStatus }): VNode | null {
+  if (status.upgrade === undefined || status.procedure?.kind === 'upgrade') return null;
+  return (
+    <section class="banner info" aria-label="Major upgrade">
+      <strong>Major upgrade</strong>
+      <p>{status.upgrade.text}</p>
+    </section>
+  );
+}

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { troubled } from '../../dashboard/fixtures.ts';
+import { member, NOW, status, troubled } from '../../dashboard/fixtures.ts';
 import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { logged, logMark } from '../daemon/watching.ts';
 import { launchChromium } from './browser.ts';
@@ -174,6 +174,18 @@ it('shows a procedure while it runs, and the command that continues it once it h
   await shows(panel('Maintenance'), /Not finished.*n3Continue with tenurectl restart demo --roll/);
   await write({ record: null, running: false });
   await panel('Maintenance').waitFor({ state: 'detached' });
+});
+
+it('shows an upgrade that awaits --finish, unless its procedure is shown', async () => {
+  const text = 'Upgraded to PostgreSQL 17; end with: tenurectl upgrade --finish';
+  let json = status([member('a', null)], { upgrade: { phase: 'switched', text } });
+  await page.route('**/api/db/status', (route) => route.fulfill({ json }));
+  await open(n3);
+  await shows(panel('Major upgrade'), text);
+  const step = { title: 'Upgrade', progress: 'cloning b', command: '', startedAt: NOW };
+  json = { ...json, procedure: { ...step, kind: 'upgrade', running: true } };
+  await shows(panel('Maintenance'), 'cloning b');
+  expect(await panel('Major upgrade').count()).toBe(0);
 });
 
 it('does not poll while it is hidden', async () => {
