@@ -50,8 +50,25 @@ const RULES: readonly Rule[] = [
   { matches: () => true, passes: isSynchronous, tagged: true },
 ];
 
-/** 200 when the check that `path` asks for passes, else 503. Query parameters: `lag`, `tag_…`. */
-export function check(path: string, query: URLSearchParams, snapshot: Snapshot): HealthStatus {
+/**
+ * 200 when the check that `path` asks for passes, else 503. Query parameters: `lag`, `tag_…`, `drain`. With `drain`,
+ * a replica that fails only for `noloadbalance` answers 404, on which HAProxy keeps its sessions (`disable-on-404`).
+ */
+export function check(
+  path: string,
+  query: URLSearchParams,
+  snapshot: Snapshot,
+): HealthStatus | 404 {
+  const status = plainCheck(path, query, snapshot);
+  const { settings } = snapshot;
+  if (status === 200 || !settings.tags.noloadbalance || !query.has('drain')) return status;
+  const tags = { ...settings.tags, noloadbalance: false };
+  return plainCheck(path, query, { ...snapshot, settings: { ...settings, tags } }) === 200
+    ? 404
+    : 503;
+}
+
+function plainCheck(path: string, query: URLSearchParams, snapshot: Snapshot): HealthStatus {
   const asked = path === '/' ? '/primary' : path;
   const rule = RULES.find(({ matches }) => matches(asked));
   if (!rule?.passes(snapshot, query, asked)) return 503;

@@ -288,6 +288,9 @@ export const ROUTES: readonly Route[] = [
 function health(paths: readonly Route['path'][], role: string, query?: LazySchema): Route[] {
   const responses: Responses = {
     200: ['The check passes.', schemas.nodeStatus],
+    ...(query === schemas.replicaQuery && {
+      404: ['With drain: the replica takes no new sessions.', schemas.nodeStatus],
+    }),
     503: ['The check fails.', schemas.nodeStatus],
   };
   const summary = `Check that this node is ${role}`;

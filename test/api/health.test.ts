@@ -35,6 +35,15 @@ describe('the same answers as Patroni 4.1.4 (C-3.2)', () => {
   });
 });
 
+test('with drain, a replica that fails only for noloadbalance answers 404', () => {
+  const drained = { settings: settings({ tags: tags({ noloadbalance: true }) }) };
+  const urls = ['/replica', '/replica?drain', '/read-only?drain', '/primary?drain'];
+  expect(urls.map((url) => ask(replica(drained), url))).toEqual([503, 404, 404, 503]);
+  expect(ask(replica(), '/replica?drain')).toBe(200);
+  expect(ask(replica({ ...drained, streamObstacle: 'disk-full' }), '/replica?drain')).toBe(503);
+  expect(ask(primary(drained), '/replica?drain')).toBe(503);
+});
+
 test('a standby whose WAL disk is full is no replica for clients', () => {
   const full = replica({ streamObstacle: 'disk-full' });
   expect(['/replica', '/read-only', '/health'].map((url) => ask(full, url))).toEqual([

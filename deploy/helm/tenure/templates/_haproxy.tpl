@@ -67,7 +67,8 @@ listen primary
 listen replicas
     bind *:5001
     balance roundrobin
-    option httpchk OPTIONS /replica
+    option httpchk OPTIONS /replica?drain
+    http-check disable-on-404
     http-check expect status 200
     {{- include "tenure.servers" (list . `5432 check port 8008`) }}
 
