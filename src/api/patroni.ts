@@ -126,6 +126,8 @@ function tenureFields(snapshot: Snapshot): Fields {
     ...claimedField(snapshot),
     ...newStoreField(snapshot),
     ...syncField(snapshot),
+    ...(snapshot.configRevision && { config_revision: snapshot.configRevision }),
+    ...(snapshot.postgres?.binaries && { binaries: snapshot.postgres.binaries }),
   };
 }
 

@@ -1,5 +1,6 @@
 /** The member table printed by `list` and `topology`. */
 
+import { outdatedText } from '../core/model/binaries.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { procedureLine } from '../core/model/procedure.ts';
@@ -53,7 +54,9 @@ export function printMembers(
   const body = bodyOf(scope, view);
   const members = format === 'topology' ? asTree(body.members) : body.members;
   const more = MORE.filter(([, of]) => extended || members.some((member) => member[of]));
-  const columns = [...COLUMNS, ...more.map(([title]) => ({ title }))];
+  const outdated = view.members.some(({ tenure }) => tenure?.outdated);
+  const titles = [...more.map(([title]) => title), ...(outdated ? ['Outdated binaries'] : [])];
+  const columns = [...COLUMNS, ...titles.map((title) => ({ title }))];
   const named = hostsOf(members);
   const rows = members.map((member) => [
     scope,
@@ -64,6 +67,7 @@ export function printMembers(
     member.timeline,
     ...positionsOf(member),
     ...more.map(([, of]) => detailOf(member, of, format)),
+    ...(outdated ? [outdatedOf(view, member)] : []),
   ]);
   if (format !== 'pretty' && format !== 'topology') {
     printRows(terminal, format, columns, rows);
@@ -81,6 +85,12 @@ export function printMembers(
   if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);
   const upgrade = upgradeLine(view.upgrade);
   if (upgrade !== null && view.procedure?.kind !== 'upgrade') terminal.say(` ${upgrade}`);
+}
+
+/** By `api_url`, because the topology indents the names. */
+function outdatedOf({ members }: ClusterView, { api_url }: MemberBody): string | undefined {
+  const outdated = members.find(({ apiUrl }) => apiUrl === api_url)?.tenure?.outdated;
+  return outdated && outdatedText(outdated);
 }
 
 function identifierOf({ initialize }: ClusterView): string {

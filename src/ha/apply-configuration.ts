@@ -52,7 +52,7 @@ export class ConfigurationApplier {
 
   /** Called in each HA cycle that could read etcd. Applies what has changed or has failed before. */
   async update(cluster: ClusterView, postgres: PostgresFacts): Promise<void> {
-    const { name, clock, policy, jobs, postgres: server, hint } = this.#options;
+    const { name, clock, policy, jobs, postgres: server, status, hint } = this.#options;
     if (policy.see(cluster)) this.#applied = false;
     const saving = policy.persist?.() ?? null;
     if (saving !== null)
@@ -71,6 +71,8 @@ export class ConfigurationApplier {
       await server.configure(policy.server).catch(() => {
         this.#applied = false;
       });
+    if (this.#applied && !server.needsValidation && cluster.config.kind === 'valid')
+      status.configured(cluster.config.modRevision, clock.now() + RELOAD_MS);
   }
 
   /** Returns false if a part could not be applied. A later HA cycle tries again. */

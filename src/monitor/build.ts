@@ -134,6 +134,7 @@ function memberStatus(
     stale: staleness(collected.snapshot.now, member),
     observedAt: isoTime(collected, sampledAt(member)),
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
+    ...(key?.tenure?.outdated && { outdated: key.tenure.outdated }),
     health,
     server: report && serverStatus(report),
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),

@@ -90,6 +90,16 @@ export interface MemberStatus {
   /** When the values were observed. */
   readonly observedAt: string | null;
   readonly pendingRestart: boolean;
+  /** Present while PostgreSQL runs other files than are installed. */
+  readonly outdated?:
+    | {
+        readonly running: string;
+        /** Null: the installed program is missing or does not run. */
+        readonly installed: string | null;
+        /** The program and the libraries that were replaced since PostgreSQL started. */
+        readonly replaced: readonly string[];
+      }
+    | undefined;
   readonly health: MemberHealth;
   readonly server: ServerStatus | null;
   /** Null for the primary. */

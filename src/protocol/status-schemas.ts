@@ -157,6 +157,9 @@ const member = (): z.ZodType<MemberStatus> =>
     stale: text(),
     observedAt: text(),
     pendingRestart: z.boolean(),
+    outdated: z
+      .object({ running: z.string(), installed: text(), replaced: z.array(z.string()) })
+      .optional(),
     health: memberHealth(),
     server: server().nullable(),
     replication: replication().nullable(),

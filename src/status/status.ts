@@ -14,6 +14,7 @@ import {
   lateAnswer,
   rememberServerAnswer,
 } from '../core/memory/last-answer.ts';
+import { isOutdated } from '../core/model/binaries.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type {
@@ -82,6 +83,8 @@ export interface Snapshot {
   /** When the next HA cycle is due at the latest, in monotonic ms. */
   readonly nextTickDue: number;
   readonly pendingRestart: readonly PendingSetting[];
+  /** The mod_revision of the `/config` that `pendingRestart` reflects. Absent: none yet. */
+  readonly configRevision?: number | undefined;
   readonly scheduledRestart: ScheduledRestart | null;
   /** The timelines for which this node remembers an election, independently of etcd. */
   readonly elections: readonly number[];
@@ -164,6 +167,7 @@ export class Status implements StatusSource {
   #withdrawing = false;
   #fenced = false;
   #goneAt: number | null = null;
+  #configured: { readonly revision: number; readonly loadedAt: number } | null = null;
   #observedSince = Number.NEGATIVE_INFINITY;
   /**
    * True after a pause until a lease limits this server's writes again. The member key keeps `pause` set
@@ -204,6 +208,18 @@ export class Status implements StatusSource {
 
   set settings(settings: Settings) {
     this.#settings = settings;
+  }
+
+  /** Records that this revision of `/config` is applied. PostgreSQL has reloaded by `loadedAt`, in monotonic ms. */
+  configured(revision: number, loadedAt: number): void {
+    if (this.#configured?.revision !== revision) this.#configured = { revision, loadedAt };
+  }
+
+  #configRevision(): number | undefined {
+    const configured = this.#configured;
+    return configured && configured.loadedAt <= this.#observedSince
+      ? configured.revision
+      : undefined;
   }
 
   /** While set, this member publishes `nosync` regardless of its tags, as Patroni does. */
@@ -354,6 +370,7 @@ export class Status implements StatusSource {
       job: this.#job(),
       nextTickDue: this.#nextTickDue,
       pendingRestart: sql?.pendingRestart ?? NOTHING_PENDING,
+      configRevision: this.#configRevision(),
       scheduledRestart: this.#scheduledRestart(),
       elections: this.#elections,
       newStore: this.#memory?.store ?? NO_ETCD_RESET,
@@ -426,6 +443,7 @@ export class Status implements StatusSource {
 
   #tenureRecord(now: Snapshot, sql: SqlFacts | null): TenureRecord {
     const replay = sql && replayObstacle(sql);
+    const binaries = now.postgres?.binaries;
     return {
       version: TENURE_VERSION,
       standbyCluster: now.settings.standbyCluster,
@@ -435,6 +453,7 @@ export class Status implements StatusSource {
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
       ...(this.#awaited && { awaited: this.#awaited }),
+      ...(binaries && isOutdated(binaries) && { outdated: binaries }),
       incarnation: now.postgres?.incarnation ?? null,
       ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
     };

@@ -48,6 +48,13 @@ export const nodeStatus = (): z.ZodType =>
       guard: z.string(),
       watchdog: z.string(),
       job: anyObject().nullable(),
+      config_revision: z
+        .number()
+        .optional()
+        .describe('The etcd revision of the configuration that pending_restart reflects.'),
+      binaries: anyObject()
+        .optional()
+        .describe('The running and installed PostgreSQL versions, and the replaced libraries.'),
     }),
   });
 
@@ -124,6 +131,10 @@ export const replicaQuery = (): z.ZodType =>
       .string()
       .optional()
       .describe('Required state: streaming, or in archive recovery.'),
+    drain: z
+      .string()
+      .optional()
+      .describe('Answer 404 instead of 503 if only the noloadbalance tag fails the check.'),
   });
 
 export const readinessQuery = (): z.ZodType =>

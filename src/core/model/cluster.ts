@@ -1,5 +1,6 @@
 /** The decoded contents of the cluster's keys in etcd. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
+import type { Binaries } from './binaries.ts';
 import type { DrainedMember } from './drain.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Procedure } from './procedure.ts';
@@ -90,6 +91,8 @@ export interface TenureRecord {
   readonly streamObstacle?: StreamObstacle;
   /** On the leader: the missing standbys that its commits wait for. */
   readonly awaited?: readonly string[];
+  /** Present while PostgreSQL runs other files than are installed. */
+  readonly outdated?: Binaries;
 }
 
 export interface Member extends MemberRecord {

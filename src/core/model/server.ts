@@ -1,5 +1,6 @@
 /** Observed facts about a PostgreSQL server, the local one or the leader's. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
+import type { Binaries } from './binaries.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 
@@ -170,6 +171,8 @@ export interface PostgresFacts {
   readonly replayNeeds?: Readonly<Record<string, number>>;
   /** A standby whose WAL disk has no room for another segment. */
   readonly walDiskFull?: true;
+  /** Absent: PostgreSQL does not answer, or its files have not been compared yet. */
+  readonly binaries?: Binaries;
   /** A job that a previous run of the daemon left unfinished, according to `state_dir` (rule S7). */
   readonly interrupted: InterruptedWork | null;
   /** Identifies the data directory, and changes with every initdb and clone. It is kept in `state_dir` (rule S5). */

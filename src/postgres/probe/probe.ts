@@ -30,6 +30,7 @@ import { ACTIVITY_SQL, parseActivity } from './activity.ts';
 import { DiskProbe, touchDisk } from './disk-probe.ts';
 import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { HangWatch } from './hang-watch.ts';
+import { InstalledBinaries } from './installed-binaries.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
@@ -90,6 +91,7 @@ export class ServerProbe {
   readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
   readonly #walSpace: WalSpace;
+  readonly #binaries: InstalledBinaries;
   readonly #sessions: SessionPool;
   #controlMs = CONTROL_MS;
   /** A search whose result no observation has used yet, and the pg_control that it began with. */
@@ -114,6 +116,7 @@ export class ServerProbe {
     this.#hangWatch = new HangWatch(parts, this.#diskProbe, wake);
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
     this.#walSpace = new WalSpace(parts.places.wal);
+    this.#binaries = new InstalledBinaries(parts, wake);
     this.#sessions = new SessionPool(parts.clock);
   }
 
@@ -143,6 +146,10 @@ export class ServerProbe {
     if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#hangWatch.start();
     else if (answer.facts.known || postmaster.kind === 'none') this.#hangWatch.stop();
     if (!stopped || disk.marker !== null) this.#walSearch = null;
+    const binaries =
+      postmaster.kind === 'alive' &&
+      answer.facts.known &&
+      this.#binaries.latest({ pid: postmaster.pid, version: answer.facts.value.sql.serverVersion });
     return {
       dataDirectory: disk.dataDirectory,
       control,
@@ -156,6 +163,7 @@ export class ServerProbe {
       ...(gateClosed && { doorShut: true }),
       ...(needs && { replayNeeds: needs }),
       ...(disk.standbySignal && this.#walSpace.isFull() && { walDiskFull: true }),
+      ...(binaries && { binaries }),
       interrupted: disk.marker,
       incarnation: disk.incarnation,
       walEnd:

@@ -2,6 +2,7 @@
 
 import { isObject } from '../../base/objects.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
+import { binariesOf } from '../../core/model/binaries.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { MemberRecord, TenureRecord } from '../../core/model/model.ts';
 import { REPLAY_OBSTACLES } from '../../core/model/replay-obstacle.ts';
@@ -59,6 +60,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     replay: tenure.replay,
     stream_obstacle: tenure.streamObstacle,
     awaited: tenure.awaited,
+    outdated: tenure.outdated,
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
@@ -129,6 +131,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const awaited = Array.isArray(value.awaited)
     ? value.awaited.filter((name) => typeof name === 'string')
     : null;
+  const outdated = binariesOf(value.outdated);
   return {
     version: value.version,
     incarnation,
@@ -140,6 +143,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(replay && { replay }),
     ...(streamObstacle && { streamObstacle }),
     ...(awaited && { awaited }),
+    ...(outdated && { outdated }),
   };
 }
 

@@ -264,6 +264,17 @@ const TABLE: Record<string, readonly Row[]> = {
       'warning settings.pending-restart n1, warning settings.differ n2',
     ],
     [
+      'new minor release',
+      { standby: { outdated: { running: '17.3', installed: '17.4', replaced: ['postgres'] } } },
+      'warning settings.outdated-binaries n2',
+      'restart demo --rolling --pending',
+    ],
+    [
+      'removed package',
+      { standby: { outdated: { running: '17.3', installed: null, replaced: ['postgres'] } } },
+      'error settings.outdated-binaries n2',
+    ],
+    [
       'version',
       { n2: settings({ server_version_num: setting('170003') }) },
       'warning settings.version-differs n2',

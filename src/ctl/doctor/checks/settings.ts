@@ -1,8 +1,10 @@
 /** Whether a standby would run with the primary's settings after its promotion. */
+import { type Binaries, canRestart, outdatedText } from '../../../core/model/binaries.ts';
 import type { Diagnostics, ServerSetting } from '../../../protocol/diagnostics.ts';
 import {
   diagnosed,
   type Facts,
+  type Finding,
   leaderOf,
   mayBePrimary,
   need,
@@ -26,7 +28,10 @@ const DURABILITY: readonly string[] = ['fsync', 'full_page_writes', 'synchronous
 const NOT_COMPARED: readonly string[] = ['data_checksums', 'recovery_min_apply_delay'];
 
 export function* checkSettings(facts: Facts): Results {
-  for (const { name, pendingRestart } of (yield* need(null, facts.status))?.members ?? [])
+  const members = (yield* need(null, facts.status))?.members ?? [];
+  for (const { name, outdated } of members)
+    if (outdated) yield outdatedBinaries(facts, name, outdated);
+  for (const { name, pendingRestart } of members)
     if (pendingRestart)
       yield {
         id: 'settings.pending-restart',
@@ -43,6 +48,34 @@ export function* checkSettings(facts: Facts): Results {
     reference ??= member;
     for (const entry of Object.entries(settings)) yield* compare(facts, reference, member, entry);
   }
+}
+
+function outdatedBinaries(facts: Facts, member: string, binaries: Binaries): Finding {
+  const finding = {
+    id: 'settings.outdated-binaries',
+    member,
+    problem: `The server does not run the installed files: ${outdatedText(binaries)}.`,
+  };
+  if (!canRestart(binaries))
+    return {
+      ...finding,
+      severity: 'error',
+      impact: 'PostgreSQL does not come back after a restart or crash.',
+      remedy: [
+        step(`Install PostgreSQL ${binaries.running} or a later minor release on ${member}`),
+      ],
+    };
+  return {
+    ...finding,
+    severity: 'warning',
+    impact: 'The installed fixes are not in effect, and loading an extension can fail.',
+    remedy: [
+      step(
+        'Restart the members that need it, one at a time',
+        tenurectl(facts, 'restart', [], ['--rolling', '--pending']),
+      ),
+    ],
+  };
 }
 
 function pendingNames({ members }: Facts, member: string): string {

@@ -1,0 +1,106 @@
+/** Notices that a package upgrade has replaced the running server's program or one of its libraries. */
+import type { Stats } from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { type Binaries, isOutdated } from '../../core/model/binaries.ts';
+import { run } from '../exec/run.ts';
+import type { Parts } from '../parts.ts';
+
+const CHECK_EVERY_MS = 250;
+const VERSION_MS = 30_000;
+/** A program that does not run may only lack a library that is still being installed. */
+const RETRY_MS = 30_000;
+/** They are published in the member key. */
+const MOST_NAMES = 5;
+
+interface Server {
+  readonly pid: number;
+  /** server_version_num */
+  readonly version: number;
+}
+
+/** Checks in the background, one check at a time, so that the HA cycle never waits for the disk of the programs. */
+export class InstalledBinaries {
+  readonly #parts: Pick<Parts, 'clock' | 'tools'>;
+  readonly #wake: (why: string) => void;
+  #checking = false;
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  #result: { readonly pid: number; readonly binaries: Binaries } | null = null;
+  /** Finding the program blocks the event loop, so it is done once for each postmaster. */
+  #program: { readonly pid: number; readonly path: string } | null = null;
+  /** The answer of `postgres -V`, and the file that gave it. */
+  #asked: { readonly file: string; readonly version: string | null; readonly at: number } | null =
+    null;
+
+  constructor(parts: Pick<Parts, 'clock' | 'tools'>, wake: (why: string) => void) {
+    this.#parts = parts;
+    this.#wake = wake;
+  }
+
+  /** Starts a check and returns the result of the previous one. Undefined: not known yet. */
+  latest(server: Server): Binaries | undefined {
+    const now = this.#parts.clock.now();
+    if (!this.#checking && now - this.#checkedAt >= CHECK_EVERY_MS) {
+      [this.#checking, this.#checkedAt] = [true, now];
+      this.#check(server)
+        // The postmaster has exited.
+        .catch(() => undefined)
+        .finally(() => {
+          this.#checking = false;
+        });
+    }
+    return this.#result?.pid === server.pid ? this.#result.binaries : undefined;
+  }
+
+  async #check(server: Server): Promise<void> {
+    const { pid, version } = server;
+    const before = JSON.stringify(this.#result?.binaries);
+    const running = `${Math.floor(version / 10_000)}.${version % 10_000}`;
+    const installed = await this.#installedVersion(server, running).catch(() => {
+      this.#program = null;
+      return null;
+    });
+    // The kernel hides the mappings of a program that has file capabilities.
+    const maps = await readFile(`/proc/${pid}/maps`, 'utf8').catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'EACCES') return '';
+      throw error;
+    });
+    const binaries = { running, installed, replaced: replacedFiles(maps) };
+    this.#result = { pid, binaries };
+    if (isOutdated(binaries) && JSON.stringify(binaries) !== before)
+      this.#wake("PostgreSQL's installed files have changed");
+  }
+
+  async #installedVersion({ pid, version }: Server, running: string): Promise<string | null> {
+    const { clock, tools } = this.#parts;
+    if (this.#program?.pid !== pid)
+      this.#program = { pid, path: tools.find('postgres', Math.floor(version / 10_000)) };
+    const { path } = this.#program;
+    const [onDisk, loaded] = await Promise.all([
+      stat(path),
+      stat(`/proc/${pid}/exe`).catch(() => null),
+    ]);
+    const file = identityOf(onDisk);
+    if (loaded !== null && identityOf(loaded) === file) return running;
+    const asked = this.#asked;
+    if (asked?.file === file && (asked.version !== null || clock.now() - asked.at < RETRY_MS))
+      return asked.version;
+    this.#result = null;
+    const { stdout } = await run({ file: path, args: ['-V'], clock, timeoutMs: VERSION_MS });
+    const [, major, minor = '0'] = /\(PostgreSQL\) (\d+)(?:\.(\d+))?/.exec(stdout) ?? [];
+    this.#asked = { file, version: major ? `${major}.${minor}` : null, at: clock.now() };
+    return this.#asked.version;
+  }
+}
+
+function identityOf({ dev, ino, size, ctimeMs }: Stats): string {
+  return `${dev} ${ino} ${size} ${ctimeMs}`;
+}
+
+/** The deleted files that are mapped as code. Shared memory is listed as deleted too, but is not executable. */
+export function replacedFiles(maps: string): string[] {
+  const lines = maps.matchAll(/^\S+ r-xp \S+ \S+ \d+ +(\/(?!memfd:).*) \(deleted\)$/gm);
+  // dpkg and rpm may rename the old file before they delete it.
+  const names = [...lines].map(([, path = '']) => basename(path).replace(/\.dpkg-\w+$|;\w+$/, ''));
+  return [...new Set(names)].sort().slice(0, MOST_NAMES);
+}
