@@ -103,7 +103,7 @@ async function untilRaised({ clock, store }: Session, found: readonly Member[]):
 type Restarted = 'done' | 'refused' | 'down';
 
 /** Of status 503 too, with nothing begun. */
-const REFUSED =
+export const REFUSED =
   /^(?:restart conditions are not satisfied|postgres is still starting|.* already in progress)/;
 
 /** @param instead of one that is scheduled already */

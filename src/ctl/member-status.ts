@@ -2,6 +2,7 @@
 
 import { messageOf } from '../base/errors.ts';
 import { isObject } from '../base/objects.ts';
+import type { Binaries } from '../core/model/binaries.ts';
 import type { Member } from '../core/model/model.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Session } from './session.ts';
@@ -29,6 +30,7 @@ export interface State {
   readonly replication?: readonly Partial<
     Readonly<Record<'application_name' | 'state' | 'sync_state', string>>
   >[];
+  readonly tags?: Readonly<Record<string, unknown>>;
   readonly pending_restart?: boolean;
   readonly pending_restart_reason?: Readonly<
     Record<string, { readonly old_value?: unknown; readonly new_value?: unknown }>
@@ -39,6 +41,8 @@ export interface State {
     readonly rule?: string | null;
     readonly why?: string | null;
     readonly job?: Job | null;
+    readonly config_revision?: number;
+    readonly binaries?: Binaries;
   };
 }
 

@@ -11,12 +11,16 @@ import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import { addMachineCommands, type MachineCommands } from './machine-commands.ts';
 import { addDrain } from './maintenance/drain/arguments.ts';
+import {
+  type RestartArguments,
+  rollingOptionsOf,
+  withRollingOptions,
+} from './maintenance/rolling/arguments.ts';
 import { addUpgrade } from './maintenance/upgrade/arguments.ts';
 import {
   flush,
   type MemberOptions,
   type ReinitOptions,
-  type RestartOptions,
   reinit,
   reload,
   restart,
@@ -378,26 +382,48 @@ function addHandovers(program: Command, commands: Commands): void {
     .action((cluster: string | undefined, options: Given) => begin('failover', cluster, options));
 }
 
-function memberCommand(program: Command, name: string, description: string): Command {
+function memberCommand(
+  program: Command,
+  name: string,
+  description: string,
+  cluster = '<cluster>',
+): Command {
   return program
     .command(name)
     .description(description)
-    .argument('<cluster>')
+    .argument(cluster)
     .argument('[members...]')
     .option(...FORCE);
 }
 
-function addMemberCommands(program: Command, commands: Commands): void {
-  memberCommand(program, 'restart', 'restart PostgreSQL, replicas first')
+function addRestart(program: Command, commands: Commands): void {
+  const plain = memberCommand(program, 'restart', 'restart PostgreSQL, replicas first', CLUSTER)
     .addOption(roleOption('any'))
     .option('--any', 'restart one member, chosen at random')
     .option('--scheduled <time>', 'schedule for this time (ISO 8601)')
     .option('--pg-version <version>', 'only members with an older PostgreSQL version')
-    .option('--pending', 'only members with a pending restart')
-    .option('--timeout <time>', 'fail over if the primary takes longer to restart')
-    .action((cluster: string, members: string[], options: RestartOptions) =>
-      commands.on(cluster, (session) => restart(session, members, options)),
+    .option(
+      '--pending',
+      'only members with a pending restart; with --rolling, also those with outdated binaries',
+    )
+    .option(
+      '--timeout <time>',
+      'fail over if the primary takes longer to restart; with --rolling, stop when a step makes no progress for this many seconds',
     );
+  withRollingOptions(plain).action(
+    (cluster: string | undefined, members: string[], options: RestartArguments) => {
+      const rolling = rollingOptionsOf(plain, options);
+      return commands.on(cluster, async (session) => {
+        if (rolling === null) return await restart(session, members, options);
+        const { rollingRestart } = await import('./maintenance/rolling/command.ts');
+        return await rollingRestart(session, rolling);
+      });
+    },
+  );
+}
+
+function addMemberCommands(program: Command, commands: Commands): void {
+  addRestart(program, commands);
   memberCommand(program, 'reload', 'reload the configuration file of members')
     .addOption(roleOption('any'))
     .action((cluster: string, members: string[], options: MemberOptions) =>

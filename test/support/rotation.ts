@@ -36,6 +36,8 @@ export const ROTATED_FILES: readonly string[] = [
   'test/machines/lifecycle.real.test.ts',
   'test/machines/options.real.test.ts',
   'test/e2e/cluster/tokens.real.test.ts',
+  'test/ctl/maintenance/rolling/rolling.real.test.ts',
+  'test/ctl/maintenance/rolling/killed.real.test.ts',
 ];
 
 /**

@@ -58,7 +58,8 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   if (member === null) return `${name} has no member key in etcd`;
   if (member.error !== null) return `${name} does not answer (${member.error})`;
   const { state = 'unknown', role = 'unknown', tenure } = member.live;
-  if (state !== 'running') return `the state of ${name} is "${state}"`;
+  // A server that fails to start goes through several states again and again, which is no progress.
+  if (state !== 'running') return `PostgreSQL is not running on ${name}`;
   if (tenure?.job?.outcome === null) return `${name} is busy with a job (${tenure.job.kind})`;
   if (name === cluster.leader?.name)
     return takesWrites({ role, state }) ? null : `${name} is not promoted yet`;

@@ -71,6 +71,9 @@ async function clientsOf({ members }: Session, member: LiveMember): Promise<Read
 export interface ReadsWait {
   readonly why: string;
   readonly withoutReads?: string;
+  readonly advance?: number;
+  /** The transaction that is waited for. Each new one restarts `--timeout`, so bound their sum by `watchedMs`. */
+  readonly transaction?: string;
 }
 
 /**
@@ -80,20 +83,25 @@ export interface ReadsWait {
 export function readsWait(reads: Reads, withdraw = true): ReadsWait | null {
   const { name, clients, watchedMs, withdrawnMs } = reads;
   if (clients === 'unsupported') return null;
-  const withoutReads = withdraw && withdrawnMs !== null ? { withoutReads: name } : {};
-  if ('unknown' in clients)
-    return { why: `Waiting for the sessions of ${name}: ${clients.unknown}`, ...withoutReads };
-  const { count, oldest } = clients;
   // Some load balancers close the sessions of a server that fails its check. So a transaction that was already running
   // ends before the check fails.
-  const spared = withdraw && withdrawnMs === null ? watchedMs : 0;
-  if (oldest !== null && oldest.ageMs >= spared + LONG_MS) {
-    const { pid, application, startedAt } = oldest;
-    const what = `pid ${pid}, application ${JSON.stringify(application)}, since ${startedAt}`;
-    return { why: `Waiting for a transaction on ${name} to end (${what})`, ...withoutReads };
-  }
-  if (!withdraw || (withdrawnMs ?? 0) >= (count === 0 ? NOTICE_MS : SLOW_NOTICE_MS)) return null;
-  return { why: `Draining ${name} of reads`, withoutReads: name };
+  const waiting = transactionWait(reads, withdraw && withdrawnMs === null ? watchedMs : 0);
+  if (waiting !== null)
+    return withdraw && withdrawnMs !== null ? { ...waiting, withoutReads: name } : waiting;
+  const noticeMs = 'count' in clients && clients.count === 0 ? NOTICE_MS : SLOW_NOTICE_MS;
+  if (!withdraw || (withdrawnMs ?? 0) >= noticeMs) return null;
+  return { why: `Draining ${name} of reads`, withoutReads: name, advance: withdrawnMs ?? 0 };
+}
+
+/** Waits for a long transaction, unless it began in the last `recentMs`. */
+export function transactionWait({ name, clients }: Reads, recentMs: number): ReadsWait | null {
+  if (clients === 'unsupported') return null;
+  if ('unknown' in clients)
+    return { why: `Waiting for the sessions of ${name}: ${clients.unknown}` };
+  if (clients.oldest === null || clients.oldest.ageMs < recentMs + LONG_MS) return null;
+  const { pid, application, startedAt } = clients.oldest;
+  const transaction = `pid ${pid}, application ${JSON.stringify(application)}, since ${startedAt}`;
+  return { why: `Waiting for a transaction on ${name} to end (${transaction})`, transaction };
 }
 
 /** Whether another standby passes `/replica`, as far as its state and tags tell. */

@@ -1,0 +1,74 @@
+/** Collects the facts of a rolling restart. */
+import type { ClusterView } from '../../../core/model/model.ts';
+import { clusterStatusOf } from '../../member-status.ts';
+import type { Session } from '../../session.ts';
+import { type LiveCluster, observeMembers } from '../members.ts';
+import { ReadWatch } from '../reads.ts';
+import { type Facts, stateSchema } from './model.ts';
+import { affectedBy, unsettledMembers } from './next-step.ts';
+
+/** For the load balancer to use one standby again before the next one leaves. */
+const RETURN_MS = 3000;
+/** A member compares its files in the background, after it has been asked. */
+const LOOK_MS = 500;
+const SETTLE_MS = 10_000;
+const DEFAULT_LOOP_WAIT_SECONDS = 10;
+
+export class Observer {
+  readonly #session: Session;
+  readonly #watches: readonly [ReadWatch, ReadWatch];
+  #firstLeader: string | null = null;
+  #withdrawn: { readonly name: string; readonly seenAt: number } | null = null;
+
+  constructor(session: Session) {
+    this.#session = session;
+    this.#watches = [new ReadWatch(session), new ReadWatch(session)];
+  }
+
+  async observe(view: ClusterView): Promise<Facts> {
+    const { clock } = this.#session;
+    const cluster = await observeMembers(this.#session, view);
+    this.#firstLeader ??= cluster.leader?.name ?? null;
+    const turn = stateSchema.safeParse(view.procedure?.state).data?.turn;
+    const names = turn ? affectedBy(turn) : [];
+    const [backup, ...reads] = await Promise.all([
+      turn ? this.#backup(cluster) : null,
+      ...this.#watches.map((watch, index) => watch.observe(cluster, names[index] ?? null)),
+    ]);
+    const name = view.procedure?.withoutReads;
+    if (name !== undefined) this.#withdrawn = { name, seenAt: clock.now() };
+    const withdrawn = this.#withdrawn;
+    return {
+      cluster,
+      firstLeader: this.#firstLeader,
+      reads: reads.filter((one) => one !== null),
+      returning: withdrawn && clock.now() - withdrawn.seenAt < RETURN_MS ? withdrawn.name : null,
+      backup,
+    };
+  }
+
+  async #backup({ leader }: LiveCluster): Promise<Facts['backup']> {
+    if (!leader?.tenure || leader.error !== null) return null;
+    const running = (await clusterStatusOf(this.#session, leader))?.backup?.running;
+    // A verification restores into a server of its own.
+    if (!running?.kind.endsWith(' backup')) return null;
+    return { member: running.member, progress: `${running.phase} ${running.percent}` };
+  }
+
+  /** Observes until the members have noticed a setting or a package that changed just before the command. */
+  async settle({ view, members }: LiveCluster): Promise<LiveCluster> {
+    const { clock, store } = this.#session;
+    // Patroni and older daemons do not say which configuration they have applied.
+    if (members.some(({ tenure }) => !tenure?.maintenance)) {
+      const configured = view.config.kind === 'valid' && view.config.values.loop_wait;
+      await clock.wait(1000 * ((Number(configured) || DEFAULT_LOOP_WAIT_SECONDS) + 1));
+    }
+    const end = clock.now() + SETTLE_MS;
+    for (;;) {
+      await clock.wait(LOOK_MS);
+      const cluster = await observeMembers(this.#session, await store.read());
+      this.#firstLeader = cluster.leader?.name ?? null;
+      if (unsettledMembers(cluster, []).length === 0 || clock.now() >= end) return cluster;
+    }
+  }
+}
