@@ -82,6 +82,8 @@ export function printMembers(
   const below = rows.map((row) => row.slice(1));
   printRows(terminal, 'pretty', shown, below, title);
   printService(terminal, body);
+  for (const { name, since } of view.drained ?? [])
+    terminal.say(` Drained: ${name}${since === null ? '' : ` (since ${since})`}`);
   if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);
   const upgrade = upgradeLine(view.upgrade);
   if (upgrade !== null && view.procedure?.kind !== 'upgrade') terminal.say(` ${upgrade}`);

@@ -121,6 +121,7 @@ function memberStatus(
   const { name, key, report, health } = member;
   const address = key && upstreamOf(key);
   const role = report?.role ?? roleByKey(collected.snapshot, member);
+  const drained = collected.snapshot.cluster?.drained?.find((one) => one.name === name);
   const isPrimary = report?.server ? !report.server.inRecovery : role === 'primary';
   return {
     name,
@@ -135,6 +136,7 @@ function memberStatus(
     observedAt: isoTime(collected, sampledAt(member)),
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
     ...(key?.tenure?.outdated && { outdated: key.tenure.outdated }),
+    ...(drained && { drained: { since: drained.since } }),
     health,
     server: report && serverStatus(report),
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),

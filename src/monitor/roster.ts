@@ -1,4 +1,4 @@
-/** The members to check: those in etcd, this daemon's own, and those whose key went away recently. */
+/** The members to check: those in etcd, this daemon's own, drained ones, and those whose key went away recently. */
 import type { Member } from '../core/model/model.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { CollectedMember } from './collected.ts';
@@ -25,7 +25,8 @@ export class Roster {
 
   update({ cluster, name: own, now, settings }: Snapshot): void {
     const keys = new Map(cluster?.members.map((key) => [key.name, key]));
-    for (const name of [own, ...keys.keys()]) {
+    const always = [own, ...(cluster?.drained ?? []).map(({ name }) => name)];
+    for (const name of [...always, ...keys.keys()]) {
       if (!this.#entries.has(name))
         this.#entries.set(name, { key: null, goneSince: null, checks: this.#checksOf(name) });
     }
@@ -34,7 +35,7 @@ export class Roster {
     for (const [name, entry] of this.#entries) {
       entry.key = keys.get(name) ?? entry.key;
       entry.goneSince = keys.has(name) ? null : (entry.goneSince ?? now);
-      if (entry.goneSince !== null && name !== own)
+      if (entry.goneSince !== null && !always.includes(name))
         departed.push({ name, forMs: now - entry.goneSince });
     }
     // The cluster stops expecting a member back when it drops the member's slot.

@@ -135,6 +135,9 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
     report,
     goneSince = null,
   } = collected.members.find((one) => one.name === name) ?? {};
+  // The cluster does not rely on a drained standby, and its machine is expected to go down.
+  if (member.drained) yield ['note', `${name} is drained`];
+  if (member.drained && name !== collected.snapshot.cluster?.leader?.name) return;
   if (job !== null && RECOVERY_JOBS.includes(job.kind))
     return yield ['recovery', `${name}: ${job.kind} in progress`];
   if (RECOVERY_STATES.includes(state)) return yield ['recovery', `${name}: ${state}`];

@@ -90,6 +90,8 @@ export interface MemberStatus {
   /** When the values were observed. */
   readonly observedAt: string | null;
   readonly pendingRestart: boolean;
+  /** Present from `tenurectl drain` until `undrain`, also while the machine is off. */
+  readonly drained?: { readonly since: string | null } | undefined;
   /** Present while PostgreSQL runs other files than are installed. */
   readonly outdated?:
     | {

@@ -151,6 +151,7 @@ const member = (): z.ZodType<MemberStatus> =>
     port: number(),
     apiUrl: text(),
     tags: z.looseObject({}),
+    drained: z.object({ since: text() }).optional(),
     role: z.string(),
     state: z.string(),
     timeline: number(),

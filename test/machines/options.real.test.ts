@@ -82,10 +82,15 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
     expect(await db1.values(STARTED)).toEqual(started);
   });
 
-  it('removes a living standby, and leaves the witness as the voter', async () => {
+  it('removes a drained standby, and leaves the witness as the voter', async () => {
+    // These machines are all one host.
+    expect((await db1.ctl('drain', 'db2', '--force')).text).toContain('lose its quorum, 2 of 3');
+    succeeded(await db1.ctl('drain', 'db2', '--force', '--skip-etcd-check'));
+    expect(succeeded(await db1.ctl('list'))).toContain('Drained: db2');
     const text = succeeded(await db1.run('member', 'remove', 'db2', '--force'));
     expect(text).toContain('one voter (witness) and a learner (db1)');
     await db2.stopped();
+    expect(succeeded(await db1.ctl('list'))).not.toContain('db2');
     expect(await db1.values('SELECT slot_name FROM pg_replication_slots', PORTS.primary)).toEqual(
       [],
     );

@@ -164,3 +164,15 @@ test('a member without a key stays listed, unless it was removed from the cluste
   await pass(10_000);
   expect(await member('n3')).toBeUndefined();
 });
+
+test('a drained member stays listed while its machine is off, and is no fault', async () => {
+  peers = { n3: 'dead' };
+  const members = cluster.members.filter(({ name }) => name !== 'n3');
+  cluster = { ...cluster, members, drained: [{ name: 'n3', since: 'noon', etcd: [] }] };
+  await pass(3_600_000);
+  expect(await member('n3')).toMatchObject({ drained: { since: 'noon' }, server: null });
+  expect(await monitor.clusterStatus()).toMatchObject({
+    state: 'healthy',
+    problems: ['n3 is drained'],
+  });
+});

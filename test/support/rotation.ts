@@ -38,6 +38,8 @@ export const ROTATED_FILES: readonly string[] = [
   'test/e2e/cluster/tokens.real.test.ts',
   'test/ctl/maintenance/rolling/rolling.real.test.ts',
   'test/ctl/maintenance/rolling/killed.real.test.ts',
+  'test/ctl/maintenance/drain/drain.real.test.ts',
+  'test/ctl/maintenance/drain/power-off.real.test.ts',
 ];
 
 /**

@@ -72,6 +72,18 @@ const TABLE: Record<string, readonly Row[]> = {
       'reload demo n2',
     ],
     [
+      'a drained member that is switched off',
+      { standby: { ...nofailover, drained: { since: null }, server: null } },
+      'warning failover.drained n2, unchecked slots n2, unchecked archive n2',
+      'undrain demo n2',
+    ],
+    [
+      'no candidate but a drained one',
+      { status: { failoverCandidate: null }, standby: { ...nofailover, drained: { since: null } } },
+      'error failover.no-candidate, warning failover.drained n2',
+      'End the drain of n2',
+    ],
+    [
       'a standby whose first report is late',
       { status: { failoverCandidate: null }, standby: { server: null, stale: NO_REPORT_YET } },
       'unchecked failover,slots,archive n2',

@@ -51,6 +51,8 @@ export function* checkFailover(facts: Facts): Results {
   const status = yield* need(null, facts.status);
   if (status === null) return;
   for (const member of status.members) {
+    if (member.drained) yield leftDrained(facts, member);
+    if (member.drained && member.name !== leaderOf(facts)) continue;
     if (isUnreported(member)) yield { member: member.name, reason: NO_REPORT_YET };
     else yield* checkMember(facts, member);
   }
@@ -94,6 +96,17 @@ function isUnreported({ stale }: MemberStatus): boolean {
   return stale === NO_REPORT_YET;
 }
 
+function leftDrained(facts: Facts, { name, drained }: MemberStatus): Finding {
+  return {
+    id: 'failover.drained',
+    severity: 'warning',
+    member: name,
+    problem: `${name} is drained${drained?.since ? `, since ${drained.since}` : ''}.`,
+    impact: 'It serves no reads, confirms no commits, and is never promoted.',
+    remedy: [step('When its maintenance is over', tenurectl(facts, 'undrain', [name]))],
+  };
+}
+
 function* checkMember(
   facts: Facts,
   { name, server, stale, state, replication, tags }: MemberStatus,
@@ -134,7 +147,7 @@ function* checkMember(
 function noCandidate(facts: Facts, { members }: ClusterStatus): Finding {
   const standbys = members.filter(({ promotion }) => promotion !== null);
   const reasons = standbys.map(({ name, promotion }) => `${name}: ${promotion?.reason}`);
-  const tagged = standbys.find(({ name }) => !mayBePrimary(facts, name));
+  const tagged = standbys.find(({ name, drained }) => !drained && !mayBePrimary(facts, name));
   const remedy =
     standbys.length === 0
       ? [
@@ -144,6 +157,8 @@ function noCandidate(facts: Facts, { members }: ClusterStatus): Finding {
           ),
         ]
       : [askWhy(facts)];
+  for (const { name, drained } of standbys)
+    if (drained) remedy.push(step(`End the drain of ${name}`, tenurectl(facts, 'undrain', [name])));
   if (tagged)
     remedy.push(
       editLocalFile(

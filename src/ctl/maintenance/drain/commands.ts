@@ -31,7 +31,10 @@ export async function drain(session: Session, name: string, options: DrainOption
     command: shell('tenurectl', 'drain', session.scope, name, ...flags),
     question: `Drain ${name}?`,
     stateSchema: z.null(),
-    observe: drainObserver(session, name, !options.skipEtcdCheck),
+    observe: drainObserver(session, name, {
+      checksEtcd: !options.skipEtcdCheck,
+      timeoutMs: options.timeout * 1000,
+    }),
     plan: (facts) => ({ state: null, problems: drainProblems(facts), lines: drainPlan(facts) }),
     next: nextDrainStep,
     act: (action) => carryOut(session, name, action),

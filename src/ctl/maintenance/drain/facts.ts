@@ -16,6 +16,7 @@ export const ETCD_ANSWER_MS = 20_000;
 export interface DrainFacts extends LiveCluster {
   /** The member to drain. */
   readonly name: string;
+  readonly timeoutMs: number;
   /** Null: `--skip-etcd-check`. */
   readonly etcd: Known<readonly EtcdVoter[]> | null;
   /** Of the member, or of its successor while it leads. */
@@ -27,7 +28,7 @@ export interface DrainFacts extends LiveCluster {
 export function drainObserver(
   session: Session,
   name: string,
-  checksEtcd: boolean,
+  { checksEtcd, timeoutMs }: { readonly checksEtcd: boolean; readonly timeoutMs: number },
 ): (view: ClusterView) => Promise<DrainFacts> {
   const watch = new ReadWatch(session);
   return async (view) => {
@@ -39,7 +40,7 @@ export function drainObserver(
       watch.observe(cluster, reader ?? null),
       runsBackup(session, isDrained(view, name) ? member : null),
     ]);
-    return { ...cluster, name, etcd, reads, backup };
+    return { ...cluster, name, timeoutMs, etcd, reads, backup };
   };
 }
 

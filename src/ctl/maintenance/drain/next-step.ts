@@ -40,8 +40,8 @@ function mark(facts: DrainFacts, { tags }: LiveMember): DrainStep | null {
   const etcd = localVoters(facts).map(({ id }) => id);
   const drain = view.drained?.find((one) => one.name === name);
   // The key withdraws the reads at once, and some load balancers then close running transactions.
-  const running = drain === undefined && reads?.name === name ? readsWait(reads) : null;
-  if (running !== null) return { kind: 'wait', ...running };
+  const running = drain === undefined && reads?.name === name ? endReads(facts) : null;
+  if (running !== null) return running;
   if (drain === undefined || etcd.some((id) => !drain.etcd.includes(id))) {
     const why = `Marking ${name} as drained`;
     return { kind: 'act', why, action: { do: 'mark', etcd }, withoutReads: name };
@@ -50,13 +50,13 @@ function mark(facts: DrainFacts, { tags }: LiveMember): DrainStep | null {
 }
 
 function handOver(facts: DrainFacts): DrainStep | null {
-  const { name, leader, reads } = facts;
+  const { name, leader } = facts;
   const [candidate] = switchoverCandidates(facts);
   if (leader?.name !== name || candidate === undefined) return null;
   // A promotion ends the candidate's read sessions in HAProxy.
   const withdraw = othersServeReads(facts, candidate);
-  const running = reads && readsWait(reads, withdraw);
-  if (running) return { kind: 'wait', ...running };
+  const running = endReads(facts, withdraw);
+  if (running !== null) return running;
   return {
     kind: 'act',
     why: `Switching over from ${name} to ${candidate}`,
@@ -76,7 +76,7 @@ function leaveSync(facts: DrainFacts): DrainStep | null {
 }
 
 function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
-  const { name, members, reads, backup } = facts;
+  const { name, members, backup } = facts;
   const { job } = live.tenure ?? {};
   if (job?.outcome === null) return wait(`Waiting for the job of ${name} to end (${job.kind})`);
   if (live.state === 'running' ? live.role !== 'replica' : !STOPPED.includes(live.state ?? ''))
@@ -89,8 +89,17 @@ function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
   if (sender) return wait(`Waiting until ${sender.application_name} no longer copies from ${name}`);
   if (!backup.known) return wait(`Waiting to learn of backup jobs on ${name}: ${backup.why}`);
   if (backup.value) return wait(`Waiting for the backup job to leave ${name}`);
-  const running = reads && readsWait(reads);
-  return running && { kind: 'wait', ...running };
+  return endReads(facts);
+}
+
+/** A series of long transactions looks like progress to the runner, so `--timeout` bounds their sum here. */
+function endReads({ reads, timeoutMs }: DrainFacts, withdraw = true): DrainStep | null {
+  const waiting = reads && readsWait(reads, withdraw);
+  if (reads === null || waiting === null) return null;
+  const { transaction, ...step } = waiting;
+  return transaction === undefined || reads.watchedMs < timeoutMs
+    ? { kind: 'wait', ...step }
+    : { kind: 'stop', why: `a transaction is still running on ${reads.name} (${transaction})` };
 }
 
 /** A member whose PostgreSQL does not start can be drained too. In other states its sessions are unknown. */

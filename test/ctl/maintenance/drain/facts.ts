@@ -58,6 +58,7 @@ export function factsOf(name: string, situation: Situation = {}): DrainFacts {
   );
   return {
     name,
+    timeoutMs: 300_000,
     view,
     members,
     leader: members.find((one) => one.name === leader) ?? null,

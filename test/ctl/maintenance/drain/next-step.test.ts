@@ -67,6 +67,11 @@ describe('a drain of n1', () => {
       {},
     ],
     [
+      'a transaction is still running on n1 (pid 7',
+      { ...moved, facts: reads('n1', { watchedMs: 3e5, clients: { count: 1, oldest: REPORT } }) },
+      { kind: 'stop' },
+    ],
+    [
       "Moving etcd's leadership to e3",
       { ...moved, etcdLeader: 'e1' },
       { action: { do: 'moveEtcdLeader', to: 'e3' } },
