@@ -40,6 +40,7 @@ export const ROTATED_FILES: readonly string[] = [
   'test/ctl/maintenance/rolling/killed.real.test.ts',
   'test/ctl/maintenance/drain/drain.real.test.ts',
   'test/ctl/maintenance/drain/power-off.real.test.ts',
+  'test/ctl/maintenance/upgrade-backups.real.test.ts',
 ];
 
 /**
