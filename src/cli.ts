@@ -27,7 +27,7 @@ const { env, stdin, stdout, stderr } = process;
 const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stderr });
 
 /** The `postgresql` section of the configuration file, once a session is open. */
-let localPostgresql: unknown;
+let localPostgresql: () => unknown = () => undefined;
 
 const wiring: Wiring = {
   terminal,
@@ -43,7 +43,7 @@ const wiring: Wiring = {
   runImport: async (request, operator) => {
     const { importTarget } = await import('./config/import-target.ts');
     const { runImport } = await import('./importer/import.ts');
-    await runImport(request, operator, importTarget(localPostgresql));
+    await runImport(request, operator, importTarget(localPostgresql()));
   },
   editTools: async () => {
     const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
@@ -58,7 +58,7 @@ const wiring: Wiring = {
       warnings: async (before, after) => {
         const { parametersOf } = await import('./config/unusable-parameters.ts');
         const { rejectedParameters } = await import('./preflight/parameter-check.ts');
-        const rejected = await rejectedParameters(parametersOf(after, before), localPostgresql);
+        const rejected = await rejectedParameters(parametersOf(after, before), localPostgresql());
         return [...dynamicWarnings(before, after), ...rejected];
       },
       faults: dynamicFaults,

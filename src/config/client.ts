@@ -6,6 +6,7 @@
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
 import { textOf } from '../core/model/text.ts';
+import { postgresqlInForce } from './bin-dir.ts';
 import { peerCredentials } from './component-options.ts';
 import { ConfigError, describeFound } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
@@ -57,7 +58,7 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     namespace: config.namespace,
     store,
     /** Of a member's own file, unchecked: it says where PostgreSQL is installed. */
-    postgresql: tree.postgresql,
+    postgresql: () => postgresqlInForce(tree),
     apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),
     token: config.ctl.token,
@@ -87,7 +88,7 @@ export function loadApiClient(options: ClientOptions, environment: Environment) 
   const peers = peerTls(config);
   return {
     urls: addresses.map((address) => `${scheme}://${addressText(address)}/patroni`),
-    postgresql: tree.postgresql,
+    postgresql: () => postgresqlInForce(tree),
     credentials: peerCredentials(config),
     token: config.ctl.token,
     tls: { ...peers, insecure: peers.insecure || options.insecure },

@@ -22,7 +22,8 @@ export function takeLauncherVariables(): number | null {
  */
 export function startAgain(): void {
   const launcher = packageFile('bin/tenure');
-  if (launcher === null) throw new Error('bin/tenure is missing; start the daemon again');
+  if (launcher === null || process.execve === undefined)
+    throw new Error('the daemon cannot replace itself; start it again');
   showMemoryOf(process.pid);
-  process.execve?.(launcher, [launcher, ...process.argv.slice(2)], process.env);
+  process.execve(launcher, [launcher, ...process.argv.slice(2)], process.env);
 }

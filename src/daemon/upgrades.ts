@@ -88,6 +88,7 @@ export class Upgrades {
       wakeLoop: () => runtime().hint('the major upgrade has advanced'),
       hasPoolers: () => Boolean(config().tenure.poolers?.length),
       hasBackups: () => config().tenure.backup !== undefined,
+      hasUnarchivedWal: () => (postgres.archive.backlog()?.pending ?? 0) > 0,
       whyNoBackups: async (version) =>
         (await import('../backup/supported-versions.ts')).whyUnsupported(task, config(), version),
     };

@@ -6,6 +6,7 @@
 import { constants, type Stats } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { postgresqlInForce } from '../config/bin-dir.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
 import {
   type Config,
@@ -33,7 +34,7 @@ export async function sharedWarnings(config: Config): Promise<readonly string[]>
     ...problem,
     ...warnings.map((warning) => warning.replace(/^\/config /, name)),
     ...parameterWarnings(parameters),
-    ...(await rejectedParameters(parameters, config.postgresql)),
+    ...(await rejectedParameters(parameters, postgresqlInForce(config))),
     ...(await scriptWarnings(scripts)),
   ];
 }

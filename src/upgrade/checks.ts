@@ -50,6 +50,7 @@ export interface CheckContext extends Work {
   readonly journal: Journal | null;
   readonly poolers: boolean;
   readonly backups: boolean;
+  readonly hasUnarchivedWal: boolean;
   readonly whyNoBackups: (version: number) => Promise<string | null>;
 }
 
@@ -105,7 +106,12 @@ async function checkUpgrade(
     ...(await directoryProblems(dataDir, inventory, databases)),
     ...installed.missing,
     ...(await rejectedSettings(parts, newBinDir, version, inventory)),
-    ...(inventory.isPrimary && inventory.archiverFails ? ['WAL archiving is failing'] : []),
+    ...(inventory.isPrimary && inventory.archives && inventory.archiverFails
+      ? ['WAL archiving is failing']
+      : []),
+    ...(context.hasUnarchivedWal
+      ? ['it still holds WAL of an earlier primary that is not archived']
+      : []),
     ...[(await whyNoBackups(version)) ?? []].flat(),
   ];
   if (inventory.isPrimary && problems.length === 0) {

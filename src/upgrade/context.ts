@@ -30,6 +30,8 @@ export interface Context {
   readonly wakeLoop: () => void;
   readonly hasPoolers: () => boolean;
   readonly hasBackups: () => boolean;
+  /** The daemon has saved WAL that it has yet to archive. */
+  readonly hasUnarchivedWal: () => boolean;
   /** Why the backups would not work on that version, or null. */
   readonly whyNoBackups: (version: number) => Promise<string | null>;
 }

@@ -25,7 +25,7 @@ import {
   versionFolder,
   workFolder,
 } from './directories.ts';
-import { readCluster } from './inventory.ts';
+import { type ClusterInventory, readCluster } from './inventory.ts';
 import type { Journal } from './journal.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
 import {
@@ -79,14 +79,19 @@ export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
 }
 
 /** @returns pg_control of the stopped primary @throws Error a rollback or an old backup would lack commits */
-export async function verifyShutdown(context: Context, { keeper }: Upgrade): Promise<ControlData> {
+export async function verifyShutdown(
+  context: Context,
+  { keeper }: Upgrade,
+  { archives }: ClusterInventory,
+): Promise<ControlData> {
   const { parts, store } = context;
   const control = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
   if (control.state !== 'shut down') throw new Error('PostgreSQL did not shut down cleanly');
   const waiting = (await entriesOf(join(parts.places.wal, 'archive_status'))).filter((name) =>
     name.endsWith('.ready'),
   );
-  if (waiting.length > 0) throw new Error(`${waiting.length} WAL files are not archived`);
+  if (archives && waiting.length > 0)
+    throw new Error(`${waiting.length} WAL files are not archived`);
   if (keeper === null) return control;
   const member = (await store.read()).members.find(({ name }) => name === keeper);
   const watch = new ProgressWatch(parts.clock, { stallMs: KEEPER_STALL_MS });

@@ -31,6 +31,7 @@ export interface ClusterInventory {
   readonly logicalSlots: readonly string[];
   readonly subscriptions: readonly string[];
   readonly readers: readonly string[];
+  readonly archives: boolean;
   readonly archiverFails: boolean;
 }
 
@@ -58,8 +59,9 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
   ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
   ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
   ARRAY(SELECT application_name FROM pg_stat_replication) AS readers,
-  (SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false)
-    AND current_setting('archive_mode') <> 'off' FROM pg_stat_archiver) AS "archiverFails"
+  current_setting('archive_mode') <> 'off'
+    AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> '' AS archives,
+  (SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false) FROM pg_stat_archiver) AS "archiverFails"
   FROM pg_database t WHERE t.datname = 'template0'`;
 
 export interface DatabaseInventory {

@@ -85,11 +85,12 @@ export class UpgradeMember {
   async check(request: CheckRequest): Promise<UpgradeCheck> {
     if (this.#running.has('check') || this.#running.has('convert'))
       return { problems: ['another check or upgrade is running'], kept: null, server: null };
-    const { hasPoolers, hasBackups, whyNoBackups } = this.#context;
+    const { hasPoolers, hasBackups, hasUnarchivedWal, whyNoBackups } = this.#context;
     const facts = {
       journal: this.#journal,
       poolers: hasPoolers(),
       backups: hasBackups(),
+      hasUnarchivedWal: hasUnarchivedWal(),
       whyNoBackups,
     };
     this.#running.add('check');
@@ -223,7 +224,7 @@ export class UpgradeMember {
     onProgress: () => void,
   ): Promise<void> {
     const { name, parts, store } = this.#context;
-    const { timeline } = await verifyShutdown(this.#context, upgrade);
+    const { timeline } = await verifyShutdown(this.#context, upgrade, conversion.inventory);
     parts.log('info', `running pg_upgrade to PostgreSQL ${upgrade.target.version}`, {
       event: 'upgrade.converting',
     });

@@ -2,6 +2,7 @@
 import { appendFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
 import { fileMode } from '../base/files.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
 import type { RunResult } from '../postgres/exec/run.ts';
@@ -94,6 +95,10 @@ export async function checkBesideServer(conversion: Conversion): Promise<void> {
     // The two servers must have different ports, although the new one opens none.
     const newPort = `--new-port=${inventory.port === 50_432 ? 50_433 : 50_432}`;
     await pgUpgrade(conversion, [...args, newPort], { PGPASSFILE: pgpass });
+  } catch (error) {
+    if (!/connect/.test(messageOf(error))) throw error;
+    const hint = `it logs in as ${inventory.owner} through the server's socket, which needs unix_socket_directories and a "local" line in pg_hba.conf`;
+    throw new Error(`${messageOf(error)}; ${hint}`, { cause: error });
   } finally {
     await rm(pgpass, { force: true });
   }

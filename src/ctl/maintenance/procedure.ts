@@ -44,7 +44,8 @@ export interface ProcedureDefinition<Facts, State, Action> {
   readonly command: string;
   /** Null: the procedure needs no confirmation. */
   readonly question: string | null;
-  readonly stateSchema: z.ZodType<State>;
+  /** Null: every run is planned anew, because the cluster itself shows what is to be continued. */
+  readonly stateSchema: z.ZodType<State> | null;
   /** Asks the members. A failure counts as a wait. */
   observe(view: ClusterView): Promise<Facts>;
   /** Checks a new run. It must leave nothing changed, because a dry run calls it too. */

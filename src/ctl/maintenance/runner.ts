@@ -48,7 +48,7 @@ function recordedRun<Facts, State, Action>(
   { procedure }: ClusterView,
   { kind, title, stateSchema }: ProcedureDefinition<Facts, State, Action>,
 ): Start<State> | null {
-  if (procedure?.kind !== kind || procedure.title !== title) return null;
+  if (procedure?.kind !== kind || procedure.title !== title || stateSchema === null) return null;
   const parsed = stateSchema.safeParse(procedure.state);
   if (parsed.success) return { startedAt: procedure.startedAt, state: parsed.data };
   throw new CtlError(`${title} was begun by another release of tenurectl; continue it with that`);
@@ -68,7 +68,7 @@ async function approve<Facts, State, Action>(
     throw new CtlError(`${cause}. Nothing was changed.`);
   }
   for (const line of lines) terminal.say(line);
-  if (view.procedure !== undefined)
+  if (view.procedure !== undefined && view.procedure.title !== definition.title)
     terminal.warn(`Warning: this replaces the record "${procedureLine(view.procedure)}"`);
   if (dryRun) terminal.say('Dry run, nothing was changed.');
   else if (!force && definition.question !== null && !(await terminal.confirm(definition.question)))

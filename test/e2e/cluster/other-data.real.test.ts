@@ -1,4 +1,4 @@
-/** docs/guide/operations.md, "Major upgrade or point-in-time restore": what pg_upgrade leaves has another system identifier. */
+/** docs/guide/operations.md, "Replacing the data in place": what pg_upgrade leaves has another system identifier. */
 import { chmodSync, copyFileSync, cpSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -28,7 +28,7 @@ it('one node begins anew with other data, and the others copy them', {
   const settings = 'patroni.dynamic.json';
   copyFileSync(join(`${primary.dataDir}.old`, settings), join(primary.dataDir, settings));
   await guarantee('bad restore', () =>
-    expectRefusal(primary, [/belongs to another cluster.*Major upgrade or point-in-time restore/]),
+    expectRefusal(primary, [/belongs to another cluster.*Replacing the data in place/]),
   );
 
   // As `tenurectl remove` does.

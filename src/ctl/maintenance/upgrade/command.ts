@@ -1,13 +1,12 @@
 /** `tenurectl upgrade`: `--to`, `--rollback` and `--finish`. */
 import { randomUUID } from 'node:crypto';
-import { z } from 'zod';
 import { isOpen, type UpgradeRecord } from '../../../core/model/upgrade.ts';
 import { leaderFirst } from '../../member-selection.ts';
 import { refusalOf, sendToAny } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';
 import { readWhenIdle } from '../claim.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
-import { cancelProcedure, runProcedure } from '../runner.ts';
+import { runProcedure } from '../runner.ts';
 import { checkMembers, type Facts, observe } from './facts.ts';
 import { type Goal, isRequested, nextStep, type State, type Write } from './next-step.ts';
 import { planFinish, planRollback, planUpgrade, type UpgradePlan, whyNoRollback } from './plan.ts';
@@ -42,7 +41,6 @@ export async function upgrade(session: Session, options: UpgradeOptions): Promis
     isRequested(goal, last) && isUnfinished && (to ?? last.target.version) === last.target.version
       ? last
       : null;
-  if (!options.dryRun) await cancelProcedure(session, KIND);
   const [title, command, question] =
     goal === 'upgrade'
       ? [`Upgrading to PostgreSQL ${to}`, `tenurectl upgrade --to ${to}`, 'Upgrade the cluster?']
@@ -53,7 +51,7 @@ export async function upgrade(session: Session, options: UpgradeOptions): Promis
     title,
     command,
     question: continued === null ? question : null,
-    stateSchema: z.object({ id: z.string(), backups: z.boolean() }),
+    stateSchema: null,
     observe: (current) => observe(session, current),
     plan: async (facts) => {
       const backups = facts.status?.backup !== undefined;

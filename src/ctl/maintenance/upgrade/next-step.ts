@@ -100,7 +100,10 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
   if (phase === 'stopping')
     return wait(`Waiting for the leader to stop, so that ${source} can lead`);
   if (!upgrade.ready.includes(source))
-    return wait(`Starting ${source} on PostgreSQL ${target.version}`, replayedBy(facts, source));
+    return wait(
+      `Starting ${source} on PostgreSQL ${target.version}${lastFailure(facts, source)}`,
+      replayedBy(facts, source),
+    );
   if (goal === 'finish' && upgrade.keeper !== null)
     return wait(`Deleting the data of PostgreSQL ${former.version} on ${upgrade.keeper}`);
   return (
@@ -108,6 +111,11 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
     clones(facts, upgrade) ??
     completion(facts, goal, state, upgrade)
   );
+}
+
+function lastFailure(facts: Facts, name: string): string {
+  const outcome = liveMember(facts, name)?.live.tenure?.job?.outcome;
+  return outcome?.ok === false ? `; the last attempt failed: ${outcome.why}` : '';
 }
 
 function serving(facts: Facts, version: number): UpgradeStep | null {
@@ -134,10 +142,8 @@ function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
     if (isWaiting(upgrade, name) || liveMember(facts, name) === null) continue;
     if (whyNotOn(facts, name, upgrade.target.version) === null) continue;
     const member = facts.status?.members.find((one) => one.name === name);
-    const failure = liveMember(facts, name)?.live.tenure?.job?.outcome;
-    const cause = failure?.ok === false ? `; the last attempt failed: ${failure.why}` : '';
     return wait(
-      `Cloning ${name}${cause}`,
+      `Cloning ${name}${lastFailure(facts, name)}`,
       `${member?.job?.phase} ${member?.job?.percent} ${replayedBy(facts, name)}`,
     );
   }

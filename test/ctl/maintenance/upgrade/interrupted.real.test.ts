@@ -4,7 +4,16 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
 import { Ctl, DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
-import { amcheck, NEW, OLD, startUpgradable, succeeds, UPGRADE, upgradeOf, versionOf } from './site.ts';
+import {
+  amcheck,
+  NEW,
+  OLD,
+  startUpgradable,
+  succeeds,
+  UPGRADE,
+  upgradeOf,
+  versionOf,
+} from './site.ts';
 
 describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => {
   let lab: Lab;
@@ -42,7 +51,9 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     await first.query('CREATE VIEW checkpoints AS SELECT checkpoints_timed FROM pg_stat_bgwriter');
     const { primary, command } = await begin();
     const { code, output } = await command.ended();
-    expect(output).toMatch(/the cluster runs on PostgreSQL \d+: pg_upgrade failed: .*checkpoints_timed/);
+    expect(output).toMatch(
+      /the cluster runs on PostgreSQL \d+: pg_upgrade failed: .*checkpoints_timed/,
+    );
     expect(code).toBe(1);
     expect(await load?.finish()).toEqual([]);
     expect(await cluster.healthy(DEADLINE_MS)).toBe(primary);
@@ -55,7 +66,10 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     await appears(primary, String(OLD), 'global', 'pg_control.old');
     await primary.kill();
     const { code, output } = await command.ended();
-    expect([code, output]).toEqual([1, expect.stringContaining(`${primary.name} lost the leader key`)]);
+    expect([code, output]).toEqual([
+      1,
+      expect.stringContaining(`${primary.name} lost the leader key`),
+    ]);
     await primary.start();
     expect(await cluster.healthy(DEADLINE_MS)).not.toBe(primary);
     await load?.finish();
@@ -69,7 +83,10 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     await command.killAt(/running pg_upgrade/);
     await primary.killEverything();
     await primary.start();
-    await until('the failure to be recorded', async () => (await upgradeOf(primary)).phase === 'failed');
+    await until(
+      'the failure to be recorded',
+      async () => (await upgradeOf(primary)).phase === 'failed',
+    );
     await cluster.healthy(DEADLINE_MS);
     await load?.finish();
     expect([await versions(), leftovers()]).toEqual([[OLD, OLD, OLD], []]);
@@ -79,16 +96,23 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     const { primary, command } = await begin();
     await command.killAt(/Preparing|running pg_upgrade/);
     const journal = join(`${primary.dataDir}.tenure`, 'upgrade.json');
-    await until('the commit', () => /"step":"(switching|waiting)"/.test(readFileSync(journal, 'utf8')), 1);
+    await until(
+      'the commit',
+      () => /"step":"(switching|waiting)"/.test(readFileSync(journal, 'utf8')),
+      1,
+    );
     await primary.kill();
     const elsewhere = otherThan(primary);
     await (await Ctl.start(lab, elsewhere, UPGRADE)).killAt(/Starting/);
     await primary.start();
     await (await Ctl.start(lab, elsewhere, UPGRADE)).killAt(/Cloning|Rebuilding|Success/);
-    expect(await succeeds(lab, primary, ...UPGRADE)).toContain(`PostgreSQL ${NEW} runs on n1, n2, n3`);
+    expect(await succeeds(lab, primary, ...UPGRADE)).toContain(
+      `PostgreSQL ${NEW} runs on n1, n2, n3`,
+    );
     await load?.finish();
     await guarantee('lost commit', async () => {
-      for (const node of cluster.nodes) expect([await versionOf(node), await amcheck(node)]).toEqual([NEW, '']);
+      for (const node of cluster.nodes)
+        expect([await versionOf(node), await amcheck(node)]).toEqual([NEW, '']);
     });
   });
 
@@ -103,11 +127,17 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     await primary.kill();
     const rollback = ['upgrade', '--rollback', '--force'];
     await (await Ctl.start(lab, keeper, rollback)).killAt(/Waiting for the leader to stop/);
-    await until('the keeper to lead', async () => (await keeper.query('SELECT WHERE NOT pg_is_in_recovery()')).length === 1, 20);
+    await until(
+      'the keeper to lead',
+      async () => (await keeper.query('SELECT WHERE NOT pg_is_in_recovery()')).length === 1,
+      20,
+    );
     await guarantee('two writers', () => expect(primary.postgresProcesses()).toEqual([]));
     await primary.start();
     await cluster.healthy(DEADLINE_MS);
-    expect((await tenurectl(lab, primary, ...rollback)).output).toContain(`PostgreSQL ${OLD} runs on n1, n2, n3`);
+    expect((await tenurectl(lab, primary, ...rollback)).output).toContain(
+      `PostgreSQL ${OLD} runs on n1, n2, n3`,
+    );
     expect(leftovers()).toEqual([primary]);
   });
 });

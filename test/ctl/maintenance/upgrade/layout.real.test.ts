@@ -4,7 +4,16 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { binDir, type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
 import { DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
-import { amcheck, NEW, OLD, startUpgradable, succeeds, UPGRADE, upgradeOf, versionOf } from './site.ts';
+import {
+  amcheck,
+  NEW,
+  OLD,
+  startUpgradable,
+  succeeds,
+  UPGRADE,
+  upgradeOf,
+  versionOf,
+} from './site.ts';
 
 describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600_000 }, () => {
   let lab: Lab;
@@ -16,35 +25,71 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
     (node: Node) => string,
     (node: Node) => string,
   ];
-  const versionsIn = (node: Node) => readdirSync(space(node)).map((name) => Number(name.split('_')[1]));
+  const versionsIn = (node: Node) =>
+    readdirSync(space(node)).map((name) => Number(name.split('_')[1]));
   const rows = async (node: Node) => (await node.query('SELECT count(*)::int AS n FROM far'))[0]?.n;
 
   beforeAll(async () => {
     lab = Lab.open();
     const archive = lab.path('archive');
-    const parameters = { wal_level: 'logical', archive_mode: 'on', archive_command: `test ! -f ${archive}/%f && cp %p ${archive}/%f || cmp %p ${archive}/%f` };
+    const parameters = {
+      wal_level: 'logical',
+      archive_mode: 'on',
+      archive_command: `test ! -f ${archive}/%f && cp %p ${archive}/%f || cmp %p ${archive}/%f`,
+    };
     const postgresql = { parameters, recovery_conf: { restore_command: `cp ${archive}/%f %p` } };
     const source = join(lab.path('n1'), 'space');
     const script = `${join(binDir(), 'psql')} -c "CREATE TABLESPACE far LOCATION '${source}'"`;
     mkdirSync(source);
-    cluster = await startUpgradable(lab, { dcs: { synchronous_mode_strict: true, postgresql } }, (node) => {
-      const isFirst = node.name === 'n1';
-      const mappings = ['n1', 'n2', 'n3']
-        .filter((name) => name !== node.name)
-        .map((name) => ({ 'tablespace-mapping': `${join(lab.path(name), 'space')}=${space(node)}` }));
-      node.configure({
-        bootstrap: isFirst ? { initdb: [{ encoding: 'UTF8' }, { waldir: wal(node) }], post_bootstrap: script } : undefined,
-        postgresql: {
-          config_dir: join(node.folder, 'etc'),
-          basebackup: isFirst ? [{ checkpoint: 'fast' }] : [{ checkpoint: 'fast' }, { waldir: wal(node) }, mappings[0]],
-        },
-      });
-    });
+    cluster = await startUpgradable(
+      lab,
+      { dcs: { synchronous_mode_strict: true, postgresql } },
+      (node) => {
+        const isFirst = node.name === 'n1';
+        const mappings = ['n1', 'n2', 'n3']
+          .filter((name) => name !== node.name)
+          .map((name) => ({
+            'tablespace-mapping': `${join(lab.path(name), 'space')}=${space(node)}`,
+          }));
+        node.configure({
+          bootstrap: isFirst
+            ? { initdb: [{ encoding: 'UTF8' }, { waldir: wal(node) }], post_bootstrap: script }
+            : undefined,
+          postgresql: {
+            config_dir: join(node.folder, 'etc'),
+            basebackup: isFirst
+              ? [{ checkpoint: 'fast' }]
+              : [{ checkpoint: 'fast' }, { waldir: wal(node) }, mappings[0]],
+          },
+        });
+      },
+    );
     primary = cluster.node('n1');
-    await primary.query('CREATE EXTENSION amcheck; CREATE TABLE far TABLESPACE far AS SELECT generate_series(1, 5000)');
+    await primary.query(
+      'CREATE EXTENSION amcheck; CREATE TABLE far TABLESPACE far AS SELECT generate_series(1, 5000)',
+    );
     // Two changes of the primary leave history files in the archive.
-    for (const [leader, candidate] of [['n1', 'n2'], ['n2', 'n1']] as const) {
-      await until('a switchover', async () => (await tenurectl(lab, primary, '--strict', 'switchover', '--force', '--leader', leader, '--candidate', candidate)).code === 0);
+    for (const [leader, candidate] of [
+      ['n1', 'n2'],
+      ['n2', 'n1'],
+    ] as const) {
+      await until(
+        'a switchover',
+        async () =>
+          (
+            await tenurectl(
+              lab,
+              primary,
+              '--strict',
+              'switchover',
+              '--force',
+              '--leader',
+              leader,
+              '--candidate',
+              candidate,
+            )
+          ).code === 0,
+      );
       await cluster.healthy(DEADLINE_MS);
     }
   }, 600_000);
@@ -56,7 +101,10 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
   it('refuses to lose a logical slot unless told to', async () => {
     await primary.query("SELECT pg_create_logical_replication_slot('feed', 'pgoutput')");
     const { code, output } = await tenurectl(lab, primary, ...UPGRADE);
-    expect([code, output]).toEqual([1, expect.stringContaining('the logical slot feed cannot be kept')]);
+    expect([code, output]).toEqual([
+      1,
+      expect.stringContaining('the logical slot feed cannot be kept'),
+    ]);
   });
 
   it('keeps the layout, and leaves the keeper without a clone', async () => {
@@ -67,18 +115,45 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
     expect(output).toContain('In strict mode, commits wait for all that time.');
     expect(output).toContain(`${keeper.name} is cloned after --finish.`);
     for (const node of cluster.others(keeper.name)) {
-      expect([await versionOf(node), readlinkSync(join(node.dataDir, 'pg_wal')), versionsIn(node)]).toEqual([NEW, wal(node), [NEW]]);
-      await guarantee('lost commit', async () => expect([await rows(node), await amcheck(node)]).toEqual([5000, '']));
+      expect([
+        await versionOf(node),
+        readlinkSync(join(node.dataDir, 'pg_wal')),
+        versionsIn(node),
+      ]).toEqual([NEW, wal(node), [NEW]]);
+      await guarantee('lost commit', async () =>
+        expect([await rows(node), await amcheck(node)]).toEqual([5000, '']),
+      );
     }
     expect([versionsIn(keeper), readdirSync(keeper.dataDir)]).toEqual([[OLD], []]);
-    await until("the keeper's slot to be dropped", async () => (await primary.query('TABLE pg_replication_slots')).length === 1);
+    await until(
+      "the keeper's slot to be dropped",
+      async () => (await primary.query('TABLE pg_replication_slots')).length === 1,
+    );
   });
 
   it('clones the keeper with --finish, and can then promote it', async () => {
     await succeeds(lab, primary, 'upgrade', '--finish', '--force');
-    expect([await versionOf(keeper), readlinkSync(join(keeper.dataDir, 'pg_wal')), versionsIn(keeper)]).toEqual([NEW, wal(keeper), [NEW]]);
+    expect([
+      await versionOf(keeper),
+      readlinkSync(join(keeper.dataDir, 'pg_wal')),
+      versionsIn(keeper),
+    ]).toEqual([NEW, wal(keeper), [NEW]]);
     expect(existsSync(`${keeper.dataDir}.upgrade`)).toBe(false);
-    await until('a switchover', async () => (await tenurectl(lab, primary, '--strict', 'switchover', '--force', '--candidate', keeper.name)).code === 0);
+    await until(
+      'a switchover',
+      async () =>
+        (
+          await tenurectl(
+            lab,
+            primary,
+            '--strict',
+            'switchover',
+            '--force',
+            '--candidate',
+            keeper.name,
+          )
+        ).code === 0,
+    );
     expect(await cluster.healthy(DEADLINE_MS)).toBe(keeper);
     await guarantee('lost commit', async () => expect(await rows(keeper)).toBe(5000));
   });

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { binDir, type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
+import { binDir, type Cluster, guarantee, Lab, Node } from '../../../support/lab/index.ts';
 import { run } from '../../../support/lab/run.ts';
 import { DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
 import {
@@ -78,6 +78,21 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
     expect(dryRun).toMatch(/one copy of new commits until n\d is cloned: about \d+ s/);
     expect(await upgradeOf(primary)).toEqual({});
     expect(existsSync(`${primary.dataDir}.upgrade`)).toBe(false);
+  });
+
+  it('refuses in a container', async () => {
+    const node = await Node.create(lab, {
+      scope: 'pod',
+      name: 'pod',
+      etcdHosts: cluster.etcd.hosts,
+      env: { KUBERNETES_SERVICE_HOST: '127.0.0.1' },
+    });
+    await node.start();
+    await until('its primary', async () => (await node.rest('/primary')).status === 200);
+    expect((await tenurectl(lab, node, ...UPGRADE)).output).toMatch(
+      /pod: it runs in a container.*logical method/,
+    );
+    await node.stop();
   });
 
   it('upgrades every member while the pooler holds the clients', async () => {

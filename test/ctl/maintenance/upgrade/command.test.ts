@@ -1,0 +1,155 @@
+/** The plans and refusals of `tenurectl upgrade`, and its transactions, over a store in memory. n1 leads. */
+import { describe, expect, it } from 'vitest';
+import type { UpgradeRecord } from '../../../../src/core/model/upgrade.ts';
+import type { ClusterStore } from '../../../../src/store/cluster.ts';
+import { Scene } from '../../scene.ts';
+import { drive } from '../drive.ts';
+
+const SERVER = {
+  version: 15,
+  bytes: 5000 * 1024 ** 2,
+  obstacleToKeeping: null,
+  logicalSlots: [],
+  subscriptions: [],
+  readers: [],
+  outdatedExtensions: [],
+  backups: false,
+  poolers: true,
+};
+const SWITCHED: UpgradeRecord = {
+  id: 'u',
+  phase: 'switched',
+  rollback: false,
+  former: { version: 15, system: '15' },
+  target: { version: 17, system: '17' },
+  source: 'n1',
+  keeper: 'n3',
+  standbys: ['n2', 'n3'],
+  ready: ['n1', 'n2', 'n3'],
+  statistics: 'rebuilt',
+  switchedAt: '2030-01-01T00:00:00.000Z',
+};
+
+async function sceneWith(
+  checks: Record<string, object | number> = {},
+  versions: Record<string, number> = {},
+): Promise<Scene> {
+  const scene = await Scene.of();
+  scene.reply = (name, request) => {
+    const check = checks[name] ?? {};
+    if (request.endsWith('upgrade/check'))
+      return typeof check === 'number'
+        ? { status: check }
+        : { text: JSON.stringify({ problems: [], kept: null, server: SERVER, ...check }) };
+    const role =
+      name === 'n1' ? { role: 'primary' } : { role: 'replica', replication_state: 'streaming' };
+    const xlog = { location: 1, replayed_location: 1 };
+    const server_version = (versions[name] ?? 17) * 10_000;
+    return {
+      text: JSON.stringify({
+        state: 'running',
+        ...role,
+        xlog,
+        server_version,
+        patroni: { scope: 'bench', name },
+      }),
+    };
+  };
+  return scene;
+}
+
+const upgrade = (scene: Scene, ...args: string[]) =>
+  drive(scene, scene.run('upgrade', ...args, '--force'));
+const writes = (scene: Scene) => scene.requests.filter((request) => request.includes(' PUT '));
+const noRoom = { server: { ...SERVER, obstacleToKeeping: 'its disk has no room for both' } };
+
+describe('the plan of an upgrade', () => {
+  it('chooses a keeper that can be cloned beside its data, and clones it last', async () => {
+    const scene = await sceneWith({ n2: noRoom });
+    await scene.change('config', { synchronous_mode_strict: true });
+    expect(await upgrade(scene, '--to', '17', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toContain('Clone n2, then n3 (5000 MB)');
+    expect(scene.person.output).toContain(
+      'until n2 is cloned: about 55 s at 100 MB/s.\nIn strict mode, commits wait for all that time.\nn3 keeps',
+    );
+    expect(writes(scene)).toEqual([]);
+  });
+
+  it('points to the logical method beside Patroni or an older Tenure', async () => {
+    const scene = await sceneWith({ n2: 501 });
+    expect(await upgrade(scene, '--to', '17')).toMatch(
+      /^n2: it runs Patroni or an older Tenure; use the logical method/,
+    );
+    expect(writes(scene)).toEqual([]);
+  });
+
+  it('names every obstacle of the cluster', async () => {
+    const scene = await sceneWith({ n1: { server: { ...SERVER, subscriptions: ['orders'] } } });
+    await scene.change('config', { pause: true });
+    await scene.change('members/n2', { pending_restart: true });
+    await scene.change('status', { retain_slots: ['n1', 'n4'] });
+    expect(await upgrade(scene, '--to', '17')).toMatch(/^4 problems found/);
+    expect(scene.person.warnings.join('\n')).toMatch(
+      /paused\n.*n2 has a pending restart.*\n.*slot n4 is absent.*\n.*subscription orders/,
+    );
+  });
+});
+
+describe('after the switch', () => {
+  async function switched(
+    more: Partial<UpgradeRecord>,
+    ...args: Parameters<typeof sceneWith>
+  ): Promise<Scene> {
+    const scene = await sceneWith(...args);
+    await scene.put('tenure/upgrade', JSON.stringify({ ...SWITCHED, ...more }));
+    return scene;
+  }
+
+  it('reports no success while a member runs the old version', async () => {
+    const scene = await switched({}, {}, { n2: 15 });
+    expect(await upgrade(scene, '--to', '17', '--timeout', '5')).toMatch(
+      /^no progress for 5 s: Cloning n2/,
+    );
+  });
+
+  it('says that the statistics are incomplete', async () => {
+    const scene = await switched({ statistics: 'vacuumdb failed' });
+    expect(await upgrade(scene, '--to', '17')).toBe('ok');
+    expect(scene.person.output).toContain('The statistics are incomplete');
+  });
+
+  it('refuses a rollback unless the keeper has the old data', async () => {
+    const scene = await switched({}, { n2: { kept: '15' } });
+    expect(await upgrade(scene, '--rollback')).toMatch(/^n3 no longer has the old data/);
+    expect(writes(scene)).toEqual([]);
+  });
+
+  it('refuses to delete the old data before the new primary has run', async () => {
+    expect(await upgrade(await switched({ ready: [] }), '--finish')).toMatch(
+      /^the upgrade is still in progress/,
+    );
+  });
+
+  it('refuses another upgrade until the finish', async () => {
+    expect(await upgrade(await switched({}), '--to', '18')).toMatch(
+      /^the last upgrade has not ended/,
+    );
+  });
+});
+
+describe('the transactions', () => {
+  it('commit an upgrade only for the present leader, and a rollback only without one', async () => {
+    const scene = await Scene.of();
+    const store = scene.session.store as ClusterStore;
+    const before = await scene.value('initialize');
+    const { leaseId } = await store.grantLease(30);
+    expect(await store.upgrade.switchAsLeader(SWITCHED, 0, { leaseId, modRevision: 1 })).toBe(
+      false,
+    );
+    expect(await store.upgrade.switchBack(SWITCHED, 0, leaseId, [])).toBe(false);
+    expect([await scene.value('initialize'), await scene.value('tenure/upgrade')]).toEqual([
+      before,
+      undefined,
+    ]);
+  });
+});

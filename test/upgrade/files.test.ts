@@ -1,0 +1,134 @@
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { postgresqlInForce } from '../../src/config/bin-dir.ts';
+import { readVersions, writeVersions } from '../../src/postgres/exec/versions.ts';
+import { carryOverFiles } from '../../src/upgrade/carry-over.ts';
+import {
+  discardAll,
+  moveAside,
+  moveIntoPlace,
+  takeOverWalDirectory,
+} from '../../src/upgrade/directories.ts';
+import { initdbOptions } from '../../src/upgrade/pg-upgrade.ts';
+
+const SEGMENT = '000000010000000000000001';
+let root: string;
+const at = (path: string): string => join(root, path);
+function write(...paths: string[]): void {
+  for (const path of paths) {
+    mkdirSync(dirname(at(path)), { recursive: true });
+    writeFileSync(at(path), path);
+  }
+}
+
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), 'upgrade-'));
+});
+afterEach(() => rmSync(root, { recursive: true }));
+
+describe('the directories of an upgrade', () => {
+  it('are switched once, however often that is repeated', async () => {
+    write('data/PG_VERSION', 'data.upgrade/17/PG_VERSION');
+    for (const _round of [1, 2]) {
+      await moveAside(at('data'), 15);
+      await moveIntoPlace(at('data'), 17, 'primary');
+    }
+    expect(readFileSync(at('data/PG_VERSION'), 'utf8')).toBe('data.upgrade/17/PG_VERSION');
+    expect(readFileSync(at('data.upgrade/15/PG_VERSION'), 'utf8')).toBe('data/PG_VERSION');
+  });
+
+  it('never overwrite a data directory', async () => {
+    write('data/PG_VERSION', 'data.upgrade/17/PG_VERSION');
+    await expect(moveIntoPlace(at('data'), 17, 'primary')).rejects.toThrow(/ENOTEMPTY/);
+  });
+
+  it("lose neither the new cluster's WAL nor its tablespace when the old one is deleted", async () => {
+    write(
+      `wal/${SEGMENT}`,
+      'wal/notes',
+      'space/PG_15_1/table',
+      'space/PG_17_2/table',
+      `data.upgrade/17/pg_wal/${SEGMENT}`,
+    );
+    mkdirSync(at('data.upgrade/15/pg_tblspc'), { recursive: true });
+    symlinkSync(at('wal'), at('data.upgrade/15/pg_wal'));
+    symlinkSync(at('space'), at('data.upgrade/15/pg_tblspc/1'));
+    for (const _round of [1, 2])
+      await takeOverWalDirectory(at('data.upgrade/15'), at('data.upgrade/17'), at('wal'));
+    await discardAll(at('data'), 17);
+    expect(readlinkSync(at('data.upgrade/17/pg_wal'))).toBe(at('wal'));
+    expect(readFileSync(at(`wal/${SEGMENT}`), 'utf8')).toBe(`data.upgrade/17/pg_wal/${SEGMENT}`);
+    expect([
+      readdirSync(at('space')),
+      readdirSync(at('data.upgrade')),
+      existsSync(at('wal/notes')),
+    ]).toEqual([['PG_17_2'], ['17'], true]);
+  });
+
+  it("carry over the operator's files and none of the old server's", async () => {
+    write(
+      'old/pg_hba.conf',
+      'old/conf.d/a.conf',
+      'old/base/1',
+      'old/PG_VERSION',
+      'old/standby.signal',
+      'old/postmaster.opts',
+    );
+    write('new/pg_hba.conf', 'new/postgresql.conf', 'new/base/2', 'new/PG_VERSION');
+    await carryOverFiles(at('old'), at('new'));
+    expect(readdirSync(at('new'), { recursive: true }).sort()).toEqual([
+      'PG_VERSION',
+      'base',
+      'base/2',
+      'conf.d',
+      'conf.d/a.conf',
+      'pg_hba.conf',
+    ]);
+    expect(
+      ['pg_hba.conf', 'PG_VERSION'].map((name) => readFileSync(at(`new/${name}`), 'utf8')),
+    ).toEqual(['old/pg_hba.conf', 'new/PG_VERSION']);
+  });
+});
+
+describe('the record of versions', () => {
+  it('overrides a bin_dir from before the upgrade, but not a later one', async () => {
+    mkdirSync(at('data.tenure'));
+    await writeVersions(at('data.tenure'), {
+      current: 17,
+      binDirs: { 15: '/15', 17: '/17' },
+      formerSystems: [],
+    });
+    const binDirOf = (bin_dir?: string) =>
+      postgresqlInForce({ postgresql: { data_dir: at('data'), bin_dir } });
+    expect([undefined, '/15/', '/own'].map(binDirOf)).toMatchObject([
+      { bin_dir: '/17' },
+      { bin_dir: '/17' },
+      { bin_dir: '/own' },
+    ]);
+  });
+
+  it('is never read as absent when it is damaged', () => {
+    write('state/versions.json');
+    expect(() => readVersions(at('state'))).toThrow(/cannot read .*versions\.json/);
+  });
+});
+
+it('turns off the checksums that PostgreSQL 18 would add, and keeps an ICU locale', () => {
+  const template = { datcollate: 'C', datctype: 'C', datlocprovider: 'i', daticulocale: 'de-DE' };
+  const old = { dataChecksums: false, walSegmentSize: 16 * 1024 ** 2, mode: 0o640 };
+  expect(initdbOptions({ owner: 'dba', encoding: 'UTF8', template }, old, 18).join(' ')).toBe(
+    '--username=dba --encoding=UTF8 --lc-collate=C --lc-ctype=C --locale-provider=icu --icu-locale=de-DE --wal-segsize=16 --no-data-checksums --allow-group-access',
+  );
+});
