@@ -41,6 +41,9 @@ export const ROTATED_FILES: readonly string[] = [
   'test/ctl/maintenance/drain/drain.real.test.ts',
   'test/ctl/maintenance/drain/power-off.real.test.ts',
   'test/ctl/maintenance/upgrade-backups.real.test.ts',
+  'test/ctl/maintenance/upgrade/interrupted.real.test.ts',
+  'test/ctl/maintenance/upgrade/upgrade.real.test.ts',
+  'test/ctl/maintenance/upgrade/layout.real.test.ts',
 ];
 
 /**
