@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ago, bytes, duration, stateLabel } from '../../src/dashboard/model/format.ts';
 import { type LagSample, lagSeries, withSample } from '../../src/dashboard/model/lag-history.ts';
-import { dashboardUrl } from '../../src/dashboard/model/members.ts';
+import { dashboardUrl, maintenanceMarks } from '../../src/dashboard/model/members.ts';
 import { type Branch, replicationTrees } from '../../src/dashboard/model/topology.ts';
 import { member, NOW, status, troubled } from './fixtures.ts';
 
@@ -23,6 +23,15 @@ describe('the topology', () => {
     const members = Object.entries(upstreams).map(([name, upstream]) => member(name, upstream));
     expect(outline(replicationTrees(status(members)))).toBe(expected);
   });
+});
+
+it.each([
+  ['15.19', 'warning', 'Runs 15.18, 15.19 installed'],
+  ['15.18', 'warning', 'Runs replaced files'],
+  [null, 'bad', 'Installation broken'],
+])('marks a member that runs 15.18 while %s is installed', (installed, tone, text) => {
+  const outdated = { running: '15.18', installed, replaced: ['postgres'] };
+  expect(maintenanceMarks(member('b', 'a', { outdated }))).toEqual([{ tone, text }]);
 });
 
 describe('the lag history', () => {

@@ -4,11 +4,32 @@ import { label } from './format.ts';
 
 export type Tone = 'good' | 'warning' | 'bad' | 'info' | 'neutral';
 
-export function condition({ health, state, job }: MemberStatus): { tone: Tone; text: string } {
+export interface Mark {
+  readonly tone: Tone;
+  readonly text: string;
+}
+
+export function condition({ health, state, job, drained }: MemberStatus): Mark {
+  // A drained machine is meant to be switched off.
+  if (drained && (state === 'unknown' || !health.healthy))
+    return { tone: 'neutral', text: state === 'unknown' ? 'No answer' : label(state) };
   if (state === 'unknown') return { tone: health.healthy ? 'warning' : 'bad', text: 'No answer' };
   if (!health.healthy) return { tone: job === null ? 'bad' : 'warning', text: label(state) };
   const normal = health.failureCount === 0 && (state === 'running' || state === 'streaming');
   return { tone: normal ? 'good' : 'warning', text: label(state) };
+}
+
+/** What maintenance has done to a member, or has yet to do. */
+export function maintenanceMarks({ drained, outdated, pendingRestart }: MemberStatus): Mark[] {
+  const marks: Mark[] = [];
+  if (drained) marks.push({ tone: 'info', text: 'Drained' });
+  if (pendingRestart) marks.push({ tone: 'warning', text: 'Pending restart' });
+  if (outdated === undefined) return marks;
+  const { running, installed } = outdated;
+  if (installed === null) marks.push({ tone: 'bad', text: 'Installation broken' });
+  else if (installed === running) marks.push({ tone: 'warning', text: 'Runs replaced files' });
+  else marks.push({ tone: 'warning', text: `Runs ${running}, ${installed} installed` });
+  return marks;
 }
 
 export function isSynchronous({ replication }: MemberStatus): boolean {

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { ClusterStatus, JobProgress, MemberStatus } from '../../protocol/cluster-status.ts';
 import { ago, bytes, duration, label, UNKNOWN } from '../model/format.ts';
-import { condition } from '../model/members.ts';
+import { condition, maintenanceMarks } from '../model/members.ts';
 import { Badge, Bar } from '../widgets/indicators.tsx';
 
 function Job({ job, now }: { job: JobProgress; now: string }): VNode {
@@ -34,6 +34,7 @@ export function MemberCard({
 }): VNode {
   const { name, role, timeline, replication, job, stale, observedAt } = member;
   const { leader, ttlMs, collectedAt } = status;
+  const marks = maintenanceMarks(member);
   const leads = leader?.name === name;
   return (
     <article class="member" aria-label={name} data-leader={leads} data-stale={stale !== null}>
@@ -45,6 +46,13 @@ export function MemberCard({
         {label(member.state === 'unknown' ? `last seen as ${role}` : role)} · timeline{' '}
         {timeline ?? UNKNOWN}
       </p>
+      {marks.length > 0 && (
+        <p class="row">
+          {marks.map((mark) => (
+            <Badge key={mark.text} {...mark} />
+          ))}
+        </p>
+      )}
       {leads && (
         <div>
           <p class="spread">
@@ -62,7 +70,7 @@ export function MemberCard({
       )}
       {job && <Job job={job} now={collectedAt} />}
       {stale !== null && (
-        <p class="note warning">
+        <p class={member.drained ? 'note' : 'note warning'}>
           Stale or incomplete: {stale}
           {observedAt !== null && ` (observed ${ago(observedAt, collectedAt)})`}
         </p>

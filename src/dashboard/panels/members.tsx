@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import type { Action } from '../actions/actions.tsx';
 import { bytes, label, UNKNOWN } from '../model/format.ts';
-import { address, condition } from '../model/members.ts';
+import { address, condition, maintenanceMarks } from '../model/members.ts';
 import { Badge } from '../widgets/indicators.tsx';
 import { Panel } from '../widgets/panel.tsx';
 
@@ -31,7 +31,9 @@ const COLUMNS: Readonly<Record<string, (member: MemberStatus) => VNode | string>
     <span class="row">
       <Badge {...condition(member)} />
       {member.stale !== null && <Badge tone="neutral" text="Stale" />}
-      {member.pendingRestart && <Badge tone="warning" text="Pending restart" />}
+      {maintenanceMarks(member).map((mark) => (
+        <Badge key={mark.text} {...mark} />
+      ))}
     </span>
   ),
   Address: address,

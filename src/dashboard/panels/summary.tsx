@@ -40,6 +40,7 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
   const leading = members.find(({ name }) => name === leader?.name);
   const archive = leading?.server?.archive ?? null;
   const healthy = members.filter(({ health }) => health.healthy).length;
+  const away = members.filter(({ health, drained }) => drained && !health.healthy).length;
   const streaming = members.filter(({ state }) => state === 'streaming');
   const synchronous = streaming.filter(isSynchronous).length;
   return (
@@ -54,9 +55,9 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
       <Figure
         name="Healthy members"
         value={`${healthy} of ${members.length}`}
-        alarm={healthy < members.length}
+        alarm={healthy + away < members.length}
       >
-        {count(streaming.length, 'standby')} streaming
+        {count(streaming.length, 'standby')} streaming{away > 0 && `, ${away} drained`}
       </Figure>
       <Figure
         name="Replication"

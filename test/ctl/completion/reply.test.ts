@@ -53,6 +53,10 @@ it.each([
   ['list bench ', ''],
   ['flush bench n1 ', 'restart switchover n2 n3'],
   ['token revoke bench ', ''],
+  ['drain n', 'n1 n2 n3'],
+  ['undrain bench ', 'n1 n2 n3'],
+  ['restart bench --roll', '--rolling'],
+  ['upgrade --fi', '--finish'],
 ])('"tenurectl %s" is completed with "%s"', async (line, words) => {
   expect(await completed(line)).toBe(words);
 });

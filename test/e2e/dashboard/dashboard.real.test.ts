@@ -188,6 +188,24 @@ it('shows an upgrade that awaits --finish, unless its procedure is shown', async
   expect(await panel('Major upgrade').count()).toBe(0);
 });
 
+it('marks drained and outdated members, and raises no alarm for a drained one that is off', async () => {
+  const health = { ...member('c', 'a').health, healthy: false };
+  const off = { state: 'unknown', stale: 'it has no member key', health, replication: null };
+  const outdated = { running: '15.18', installed: '15.19', replaced: ['postgres'] };
+  const others = [member('a', null), member('b', 'a', { outdated })];
+  let json = status([...others, member('c', 'a', { ...off, drained: { since: NOW } })]);
+  await page.route('**/api/db/status', (route) => route.fulfill({ json }));
+  await open(n3);
+  await shows(card({ name: 'b' }), 'Runs 15.18, 15.19 installed');
+  await shows(card({ name: 'c' }), /No answer.*Drained/);
+  await shows(panel('Members'), /Runs 15.18, 15.19 installed.*Drained/);
+  await shows(page.getByRole('main'), '2 of 31 standby streaming, 1 drained');
+  const alarms = () => page.locator('.badge.bad, .figure.bad').allTextContents();
+  expect(await alarms()).toEqual([]);
+  json = status([...others, member('c', 'a', off)]);
+  await expect.poll(alarms, PATIENCE).toEqual(['2 of 3', 'No answer', 'No answer']);
+});
+
 it('does not poll while it is hidden', async () => {
   await page.clock.install();
   await page.addInitScript(`
