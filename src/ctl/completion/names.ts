@@ -1,6 +1,6 @@
 /** Looks up the names of the cluster and its members for completion. */
 import { homedir } from 'node:os';
-import { RealClock, within } from '../../base/clock.ts';
+import { RealClock } from '../../base/clock.ts';
 import { ETCD_WAIT_MS, listMembers } from '../member-list.ts';
 import type { Globals, Session } from '../session.ts';
 import type { Expected } from './expected.ts';
@@ -28,9 +28,23 @@ export async function namesFor(expected: Expected, open: OpenSessions): Promise<
     for (const { name } of (await listMembers(session)).members)
       if (!given.includes(name)) names.push(name);
   };
-  await within(new RealClock(), LOOKUP_MS, 'the cluster', lookUp()).catch(() => undefined);
+  await waitBriefly(lookUp());
   // A control character would reach the terminal, and a leading hyphen would make an option.
   return names.filter((name) => /^(?!-)\P{C}+$/u.test(name));
+}
+
+/** Counts only idle time: on a busy machine, loading the etcd client alone can take seconds. */
+async function waitBriefly(work: Promise<void>): Promise<void> {
+  const clock = new RealClock();
+  const ended = new AbortController();
+  const end = (): void => ended.abort();
+  work.then(end, end);
+  const start = performance.eventLoopUtilization();
+  let leftMs = LOOKUP_MS;
+  while (leftMs > 0 && !ended.signal.aborted) {
+    await clock.wait(leftMs, ended.signal);
+    leftMs = LOOKUP_MS - performance.eventLoopUtilization(start).idle;
+  }
 }
 
 function globalsOf({ globals }: Expected): Globals {

@@ -1,5 +1,6 @@
 /** What the completion scripts are told. shells.real.test.ts has the scripts in their shells. */
 import { homedir } from 'node:os';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
 import { expect, it, vi } from 'vitest';
 import type { OpenSessions } from '../../../src/ctl/completion/names.ts';
@@ -122,4 +123,17 @@ it('offers what it has when the configuration is wrong or etcd is silent', async
   const { session } = await Scene.of();
   vi.spyOn(session.store, 'read').mockReturnValue(new Promise(() => undefined));
   expect(await complete(async () => [session])).toBe('words\nbench\n');
+});
+
+it('does not count its own work, which is slow on a busy machine, as waiting', async () => {
+  const { session } = await Scene.of();
+  const open: OpenSessions = async () => {
+    await setImmediate();
+    // Blocks the event loop, as loading the etcd client does.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2100);
+    await setTimeout(1);
+    return [session];
+  };
+  const said = await reply(newProgram(), open, 'zsh', 'tenurectl new bench ', '');
+  expect(said).toBe('words\nn1\nn2\nn3\n');
 });

@@ -38,9 +38,17 @@ describe.each([
   });
   afterAll(() => shell?.close());
 
-  // On a busy machine the lookup of names can time out, and a user presses Tab again.
-  const typing = (keys: string) =>
-    expect.poll(() => shell.wordsAfter(`tenurectl ${keys}`), { timeout: 30_000 });
+  /** On a busy machine etcd can be too slow for the lookup, and a user presses Tab again. */
+  async function expectWords(keys: string, words: readonly unknown[]): Promise<void> {
+    for (let attemptsLeft = 2; ; attemptsLeft--) {
+      const found = await shell.wordsAfter(`tenurectl ${keys}`);
+      try {
+        return expect(found).toEqual(words);
+      } catch (error) {
+        if (attemptsLeft === 0) throw error;
+      }
+    }
+  }
 
   it.each([
     ['bac\tcr\t--type=d\t', ['backup', 'create', '--type=diff']],
@@ -50,11 +58,11 @@ describe.each([
     ['query -U unrel\t', ['query', '-U', 'unrel']],
     ["-c ~/my\\ site.yml reinit other 'f\t", ['-c', expect.any(String), 'reinit', 'other', 'far']],
   ])('completes %j', async (keys, words) => {
-    await typing(keys).toEqual(words);
+    await expectWords(keys, words);
   });
 
   it('inserts a name from etcd as text', async () => {
-    await typing('dsn -m o\t').toEqual(['dsn', '-m', ODD]);
+    await expectWords('dsn -m o\t', ['dsn', '-m', ODD]);
     expect(existsSync(join(cwd, 'ran'))).toBe(false);
   });
 
@@ -67,9 +75,7 @@ describe.each([
     onTestFinished(() => void silent.close());
     await once(silent, 'listening');
     const url = `etcd3://127.0.0.1:${(silent.address() as AddressInfo).port}`;
-    while (connections === 0) {
-      const words = await shell.wordsAfter(`tenurectl -d ${url} flush demo s\t`);
-      expect(words).toEqual(['-d', url, 'flush', 'demo', 'switchover']);
-    }
+    await expectWords(`-d ${url} flush demo s\t`, ['-d', url, 'flush', 'demo', 'switchover']);
+    expect(connections).toBeGreaterThan(0);
   });
 });
