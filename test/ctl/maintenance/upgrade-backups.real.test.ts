@@ -190,8 +190,9 @@ describe.runIf(NEW > OLD && PGBACKREST)('backups', { timeout: 2 * DEADLINE_MS },
 
   it('of an earlier version are marked when their WAL is corrupt', async () => {
     const archive = join(lab.folder, `repository/archive/demo/${NEW}-2`);
-    const files = readdirSync(archive, { recursive: true }).map(String);
-    for (const file of files.filter((name) => /[\dA-F]{24}-/.test(name)))
+    const files = readdirSync(archive, { recursive: true }).map(String).sort();
+    // pgBackRest gives up if it cannot read the segment size from the first file.
+    for (const file of files.filter((name) => /[\dA-F]{24}-/.test(name)).slice(1))
       writeFileSync(join(archive, file), 'corrupt');
     await ctl('backup', 'verify');
     expect(await listed()).toEqual([`${NEW} no WAL`, `${OLD} ok`, `${OLD} ok`]);
