@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
-import { flushArchiver } from '../../support/lab/archive.ts';
+import { flushArchiver, untilNothingIsKeptAside } from '../../support/lab/archive.ts';
 import { binDir } from '../../support/lab/binaries.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import { type Cluster, Lab, waitFor } from '../../support/lab/index.ts';
@@ -126,6 +126,7 @@ describe.runIf(NEW > OLD && PGBACKREST)('backups', { timeout: 2 * DEADLINE_MS },
     await ctl('backup', 'create');
     await first.switchOver(DEADLINE_MS);
     await cluster.healthy(DEADLINE_MS);
+    await untilNothingIsKeptAside(cluster.nodes);
   }, 2 * DEADLINE_MS);
   afterAll(() => lab.close());
 
