@@ -1,4 +1,5 @@
 /** The fixed options of a LocalPostgres, and the paths derived from them. Reloadable settings are in ServerSettings. */
+import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
@@ -116,17 +117,30 @@ export interface Places {
   readonly wal: string;
 }
 
+export const isDebianConfigDir = (path: string): boolean =>
+  /\/etc\/postgresql\/\d+\/[^/]+\/?$/.test(path);
+
+/**
+ * The name of the generated file in Debian's directory after a major upgrade. Purging the old version's package
+ * drops every cluster that has a postgresql.conf there, with its data.
+ */
+export const UPGRADED_CONF = 'tenure.conf';
+
 export function placesOf(options: LocalPostgresOptions): Places {
   const dataDir = resolve(options.dataDir);
   const configDir = options.configDir ? resolve(options.configDir) : dataDir;
   const word = options.configBaseName ?? 'postgresql';
+  const upgraded = join(configDir, UPGRADED_CONF);
   return {
     dataDir,
     configDir,
     stateDir: options.stateDir
       ? resolve(options.stateDir)
       : join(dirname(dataDir), `${basename(dataDir)}.tenure`),
-    conf: join(configDir, `${word}.conf`),
+    conf:
+      isDebianConfigDir(configDir) && existsSync(upgraded)
+        ? upgraded
+        : join(configDir, `${word}.conf`),
     baseConf: join(configDir, `${word}.base.conf`),
     hba: join(configDir, 'pg_hba.conf'),
     ident: join(configDir, 'pg_ident.conf'),

@@ -71,9 +71,8 @@ async function checkRollback(
   { version }: CheckRequest,
 ): Promise<UpgradeCheck> {
   await findBinDir(parts, version, usualBinDirs(parts, version));
-  // pg_upgrade has linked the source's former data into the new cluster.
   const isUntouched =
-    journal?.former.version === version && !journal.isSource && journal.step !== 'done';
+    journal?.former.version === version && !journal.converted && journal.step !== 'done';
   const isThere =
     isUntouched && (await exists(disabledControl(versionFolder(journal.dataDir, version))));
   return { problems: [], kept: isThere ? journal.former.system : null, server: null };

@@ -73,6 +73,7 @@ export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
     former: { ...former, binDir: oldBinDir },
     target: { version, system: await createCluster(conversion), binDir: newBinDir },
     isSource: true,
+    converted: true,
     layout: await readLayout(parts),
   } as const;
   return { conversion, journal };

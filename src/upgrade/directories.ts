@@ -10,11 +10,16 @@ import {
   fileMode,
   isMissing,
   makePrivateFolder,
+  readIfThere,
   syncFile,
   syncFolder,
 } from '../base/files.ts';
 import { hasExternalDirectories } from '../postgres/provision/swap.ts';
-import { linkedDirectories, removePostgresFiles } from '../postgres/provision/tablespaces.ts';
+import {
+  emptyUnused,
+  linkedDirectories,
+  removePostgresFiles,
+} from '../postgres/provision/tablespaces.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
 
 /** Free space for a clone, as a multiple of the data's size: WAL arrives while it runs. */
@@ -81,7 +86,7 @@ export async function moveIntoPlace(
   await syncFolder(dirname(dataDir));
 }
 
-async function renameIfThere(from: string, to: string): Promise<void> {
+export async function renameIfThere(from: string, to: string): Promise<void> {
   if (!(await exists(from))) return;
   await rename(from, to);
   await syncFolder(dirname(to));
@@ -114,9 +119,11 @@ export async function takeOverWalDirectory(
 export async function discard(dataDir: string, version: number): Promise<void> {
   const folder = versionFolder(dataDir, version);
   const wal = join(folder, 'pg_wal');
+  // Whatever has filled the data directory meanwhile, its own files stay.
   if ((await lstat(wal).catch(() => null))?.isSymbolicLink())
-    await removePostgresFiles([`${wal}/`]);
-  await removeFromTablespaces(folder, version);
+    await emptyUnused([`${wal}/`], dataDir);
+  const inUse = (await readIfThere(join(dataDir, 'PG_VERSION')))?.trim();
+  if (inUse !== String(version)) await removeFromTablespaces(folder, version);
   await rm(folder, { recursive: true, force: true });
 }
 

@@ -22,6 +22,8 @@ const schema = z.object({
   target: release,
   /** This member has the target's data, and is not cloned. */
   isSource: z.boolean(),
+  /** pg_upgrade made them, and has linked the former data into them. */
+  converted: z.boolean().optional(),
   /** The links of the former data directory. */
   layout: z.record(z.string(), z.string()),
 });

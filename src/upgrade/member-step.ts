@@ -9,7 +9,8 @@ export interface MemberFacts {
   readonly journal: Journal | null;
   /** The system identifier of the data directory. Null: it holds no complete cluster. Undefined: unknown. */
   readonly system: string | null | undefined;
-  readonly runs: 'primary' | 'streaming' | null;
+  /** A standby counts once it streams, unless it has the tag `nostream`. */
+  readonly runs: 'primary' | 'standby' | null;
 }
 
 export type MemberStep =
@@ -39,17 +40,21 @@ export function memberStep(facts: MemberFacts): MemberStep | null {
   if (isOwn && upgrade.phase === 'requested')
     return view.leader?.name === name ? 'convert' : 'fail';
   if (upgrade === undefined || !(isOwn || upgrade.standbys.includes(name))) return null;
-  // The record stays in etcd, and must not apply to a cluster that was replaced by hand since.
-  const expected = upgrade.phase === 'stopping' ? upgrade.former : upgrade.target;
   if (!['stopping', 'switched', 'finished'].includes(upgrade.phase)) return null;
-  return systemOf(view) === expected.system ? afterSwitch(facts, upgrade) : null;
+  // The record stays in etcd, and must not apply to a cluster that was replaced by hand since.
+  const expected = [upgrade.target, ...(upgrade.phase === 'stopping' ? [upgrade.former] : [])];
+  return expected.some(({ system }) => system === systemOf(view))
+    ? afterSwitch(facts, upgrade)
+    : null;
 }
 
 function afterSwitch(facts: MemberFacts, upgrade: Upgrade): MemberStep | null {
   const { name, view, journal, system, runs } = facts;
   const { phase, source, keeper } = upgrade;
   const isCurrent = isAbout(journal, upgrade);
-  if (!isCurrent && (system === null || system === upgrade.former.system)) return 'switch';
+  // A member that is rebuilt after the finish has nothing to do with the upgrade.
+  const isEmpty = system === null && !(phase === 'finished' && upgrade.ready.includes(name));
+  if (!isCurrent && (isEmpty || system === upgrade.former.system)) return 'switch';
   if (phase === 'stopping') return isCurrent && source === name ? 'lead' : null;
   const step = isCurrent ? journal?.step : 'done';
   if (runs !== null && system === upgrade.target.system && !upgrade.ready.includes(name))

@@ -70,7 +70,7 @@ export class UpgradeMember {
       name,
       view: cluster.value,
       journal: this.#journal,
-      ...dataFacts(postgres),
+      ...dataFacts(postgres, settings().tags.nostream),
     });
     if (step === null) return null;
     const standsStill =
@@ -328,16 +328,14 @@ export class UpgradeMember {
   }
 }
 
-function dataFacts({
-  dataDirectory,
-  control,
-  interrupted,
-  sql,
-}: PostgresFacts): Pick<MemberFacts, 'system' | 'runs'> {
+function dataFacts(
+  { dataDirectory, control, interrupted, sql }: PostgresFacts,
+  nostream: boolean,
+): Pick<MemberFacts, 'system' | 'runs'> {
   const isEmpty =
     dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted !== null;
   const system = isEmpty ? null : control.known ? control.value.systemIdentifier : undefined;
   if (!sql.known) return { system, runs: null };
-  const streams = sql.value.walReceiver?.status === 'streaming';
-  return { system, runs: sql.value.inRecovery ? (streams ? 'streaming' : null) : 'primary' };
+  const follows = nostream || sql.value.walReceiver?.status === 'streaming';
+  return { system, runs: sql.value.inRecovery ? (follows ? 'standby' : null) : 'primary' };
 }

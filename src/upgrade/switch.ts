@@ -1,8 +1,9 @@
 /** Changes a member from the former version to the target: its data directory, its programs and its state files. */
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { exists, modeIfThere, readIfThere, writeAtomically } from '../base/files.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
+import { isDebianConfigDir, type Places, UPGRADED_CONF } from '../postgres/options.ts';
 import { timeoutsOf } from '../postgres/parts.ts';
 import { readLayout } from '../postgres/provision/layout.ts';
 import { newIncarnation } from '../postgres/provision/markers.ts';
@@ -13,6 +14,7 @@ import {
   disabledControl,
   moveAside,
   moveIntoPlace,
+  renameIfThere,
   takeOverWalDirectory,
   versionFolder,
 } from './directories.ts';
@@ -39,7 +41,7 @@ export async function stopForSwitch(
   const { leader } = await store.read();
   if (leader?.name === name && leader.leaseId !== null)
     await store.dropLeaderKey({ leaseId: leader.leaseId, modRevision: leader.modRevision });
-  const dataDir = before?.dataDir ?? (await realDataDir(parts.places));
+  const dataDir = before?.id === id ? before.dataDir : await realDataDir(parts.places);
   const isSource = upgrade.source === name && upgrade.phase === 'stopping';
   if (isSource && !(await exists(disabledControl(versionFolder(dataDir, target.version)))))
     throw new Error(
@@ -92,25 +94,31 @@ export async function switchData(context: Context, journal: Journal): Promise<vo
       replaces: null,
       layout,
     });
+  await hideFromDebian(parts.places);
   await nodeState.recordSuccessor(null);
   await nodeState.recordTimelineOwner({ owner: null, claim: null, parted: null });
 }
 
 async function install(
   { parts, settings }: Context,
-  { dataDir, former, target, layout }: Journal,
+  { dataDir, former, target, layout, converted }: Journal,
 ): Promise<void> {
-  const isUpgrade = target.version > former.version;
   const [from, to] = [
     versionFolder(dataDir, former.version),
     versionFolder(dataDir, target.version),
   ];
-  if (isUpgrade && layout.pg_wal !== undefined) await takeOverWalDirectory(from, to, layout.pg_wal);
-  await moveIntoPlace(dataDir, target.version, isUpgrade ? 'primary' : 'standby');
+  if (converted && layout.pg_wal !== undefined) await takeOverWalDirectory(from, to, layout.pg_wal);
+  await moveIntoPlace(dataDir, target.version, converted ? 'primary' : 'standby');
   await parts.markers.setIncarnation(newIncarnation());
   const { synchronousMode, synchronousModeStrict } = settings();
-  if (isUpgrade && synchronousMode !== 'off' && !synchronousModeStrict)
+  if (converted && synchronousMode !== 'off' && !synchronousModeStrict)
     await forgetStandbys(parts.places.conf);
+}
+
+/** See {@link UPGRADED_CONF}. */
+async function hideFromDebian({ configDir, conf }: Places): Promise<void> {
+  if (isDebianConfigDir(configDir) && basename(conf) === 'postgresql.conf')
+    await renameIfThere(conf, join(configDir, UPGRADED_CONF));
 }
 
 /** `/sync` was deleted with the switch, and the standbys that the file names have no data yet. */

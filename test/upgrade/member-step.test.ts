@@ -160,7 +160,7 @@ describe("a member's step in an upgrade", () => {
     [
       'a clone reports',
       's',
-      { journal: journal('done'), system: '17', runs: 'streaming' },
+      { journal: journal('done'), system: '17', runs: 'standby' },
       'report-ready',
     ],
     [
@@ -195,6 +195,12 @@ describe("a member's step in an upgrade", () => {
       'p',
       { upgrade: BACK, initialize: '15', journal: journal('done'), system: '17' },
       'switch',
+    ],
+    [
+      'a member that is rebuilt after the finish is left alone',
+      's',
+      { upgrade: { phase: 'finished', ready: ['s'] } },
+      null,
     ],
   ])('%s', (_title, name, scene, step) => expect(stepOf(name, scene)).toBe(step));
 

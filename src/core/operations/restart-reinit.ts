@@ -209,6 +209,9 @@ function reinitialize(situation: Situation): Decision | null {
       'I am the leader, can not reinitialize',
       'this member holds the leader key; switch over first',
     );
+  // The clone would clear the WAL directory and the tablespaces of the data that are kept for a rollback.
+  const { cloneHold } = observation.settings;
+  if (cloneHold !== undefined) return refuse(`${cloneHold}, can not reinitialize`, cloneHold);
   const busy = runningJob(observation);
   if (busy !== null && !request.force)
     return refuse(`${busy.kind} already in progress`, busy.phase);

@@ -12,7 +12,7 @@ import {
   writeAtomically,
   writeIfChanged,
 } from '../../base/files.ts';
-import type { Places } from '../options.ts';
+import { isDebianConfigDir, type Places, UPGRADED_CONF } from '../options.ts';
 import { type ConfFile, confText, HEADER, isGenerated } from './conffile.ts';
 import { readSetting } from './conftext.ts';
 import { preventAutostart } from './start-conf.ts';
@@ -53,7 +53,7 @@ export async function writeFiles(places: Places, files: FilesToWrite): Promise<b
   const main = await writeMain().catch(async (error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOSPC') throw error;
     // A standby with a full disk must still be able to disconnect. This copy is made again below.
-    await removeIfThere(join(places.dataDir, `${basename(places.conf)}.backup`));
+    await removeIfThere(copyOf(places.conf, places));
     return await writeMain();
   });
   const changed = main || others.includes(true);
@@ -176,9 +176,14 @@ export async function awaitedTarget(places: Places): Promise<string | null> {
 /** Keeps copies in the data directory, so that a clone gets the files even if they live elsewhere. */
 async function keepCopies(places: Places): Promise<void> {
   for (const path of [places.conf, places.baseConf, places.hba, places.ident]) {
-    const copy = join(places.dataDir, `${basename(path)}.backup`);
-    if (await exists(path)) await copyFile(path, copy);
+    if (await exists(path)) await copyFile(path, copyOf(path, places));
   }
+}
+
+/** A restore looks for the usual name of the generated file. */
+function copyOf(path: string, { dataDir, configDir }: Places): string {
+  const isRenamed = isDebianConfigDir(configDir) && basename(path) === UPGRADED_CONF;
+  return join(dataDir, `${isRenamed ? 'postgresql.conf' : basename(path)}.backup`);
 }
 
 /**

@@ -5,9 +5,10 @@
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { exists, readIfThere, writeAtomically } from '../../base/files.ts';
+import { isDebianConfigDir } from '../options.ts';
 
 function startConfIn(configDir: string): string | null {
-  return /\/etc\/postgresql\/\d+\/[^/]+\/?$/.test(configDir) ? join(configDir, 'start.conf') : null;
+  return isDebianConfigDir(configDir) ? join(configDir, 'start.conf') : null;
 }
 
 /** For a configuration directory that Tenure fills. An existing start.conf is the operator's. */

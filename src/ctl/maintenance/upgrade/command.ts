@@ -9,7 +9,14 @@ import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
 import { runProcedure } from '../runner.ts';
 import { checkMembers, type Facts, observe } from './facts.ts';
 import { type Goal, isRequested, nextStep, type State, type Write } from './next-step.ts';
-import { planFinish, planRollback, planUpgrade, type UpgradePlan, whyNoRollback } from './plan.ts';
+import {
+  isReversible,
+  planFinish,
+  planRollback,
+  planUpgrade,
+  type UpgradePlan,
+  whyNoRollback,
+} from './plan.ts';
 
 const KIND = 'upgrade';
 
@@ -81,7 +88,7 @@ async function planFor(
   const { upgrade: last } = facts.view;
   if (goal === 'finish') return planFinish(facts);
   const answering = facts.members.filter(({ error }) => error === null);
-  if (version === undefined) {
+  if (version === undefined || (isReversible(last) && last.former.version === version)) {
     const asked = whyNoRollback(last) === null ? answering : [];
     return planRollback(
       facts,

@@ -3,6 +3,7 @@
  * without the command. The command requests it, and checks each result. Pure.
  */
 import {
+  isOpen,
   STATISTICS_REBUILT,
   type Upgrade,
   type UpgradeRecord,
@@ -10,6 +11,7 @@ import {
 import { liveMember, replayedBy, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import type { Facts } from './facts.ts';
+import { isReversible } from './plan.ts';
 
 export type Goal = 'upgrade' | 'rollback' | 'finish';
 
@@ -51,16 +53,8 @@ export function nextStep(
   const { upgrade } = facts.view;
   if (upgrade?.id === state.id && isRequested(goal, upgrade))
     return follow(facts, goal, state, upgrade);
-  const hasEnded =
-    upgrade === undefined || upgrade.phase === 'failed' || upgrade.phase === 'finished';
-  const isUnchanged =
-    goal === 'upgrade' ? hasEnded : upgrade?.id === state.id && upgrade.phase === 'switched';
-  if (
-    planned === null ||
-    !isUnchanged ||
-    (goal === 'finish' && planned.rollback !== upgrade?.rollback)
-  )
-    return abandon('another command has changed the upgrade');
+  if (planned === null || !stillApplies(planned, upgrade))
+    return abandon('another command has changed the upgrade, or the rollback has completed');
   const record =
     goal === 'finish' && upgrade ? ({ ...upgrade, phase: 'finished' } as const) : planned;
   return {
@@ -68,6 +62,15 @@ export function nextStep(
     why: `Requesting the ${goal}`,
     action: { record, modRevision: upgrade?.modRevision ?? 0 },
   };
+}
+
+/** The record may have changed while the operator read the plan. */
+function stillApplies(planned: UpgradeRecord, upgrade: Upgrade | undefined): boolean {
+  if (planned.phase === 'requested') return !isOpen(upgrade);
+  if (upgrade?.id !== planned.id) return false;
+  if (planned.phase === 'finished')
+    return upgrade.phase === 'switched' && upgrade.rollback === planned.rollback;
+  return planned.rollback ? upgrade.phase === 'switched' : isReversible(upgrade);
 }
 
 function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): UpgradeStep {
@@ -98,13 +101,17 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
     );
   }
   if (phase === 'stopping')
-    return wait(`Waiting for the leader to stop, so that ${source} can lead`);
+    return wait(
+      liveMember(facts, source)?.error === null
+        ? `Waiting for the leader to stop, so that ${source} can lead`
+        : `Waiting for ${source}, which does not answer`,
+    );
   if (!upgrade.ready.includes(source))
     return wait(
       `Starting ${source} on PostgreSQL ${target.version}${lastFailure(facts, source)}`,
       replayedBy(facts, source),
     );
-  if (goal === 'finish' && upgrade.keeper !== null)
+  if (goal === 'finish' && liveMember(facts, upgrade.keeper ?? '') !== null)
     return wait(`Deleting the data of PostgreSQL ${former.version} on ${upgrade.keeper}`);
   return (
     serving(facts, target.version) ??

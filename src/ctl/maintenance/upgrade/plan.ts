@@ -219,7 +219,12 @@ function* remarks(
     yield `these extensions have newer versions; run ALTER EXTENSION ... UPDATE afterwards: ${outdatedExtensions.join(', ')}`;
 }
 
-/** @param checks of the members that answer */
+/** A rollback on whose data nothing has run yet can be reversed in the same way, without a loss. */
+export function isReversible(upgrade: Upgrade | undefined): upgrade is Upgrade {
+  return isOpen(upgrade) && upgrade.rollback && upgrade.ready.length === 0;
+}
+
+/** Returns to the data that the keeper has. @param checks of the members that answer */
 export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   const { view, members } = facts;
   const { upgrade } = view;
@@ -233,11 +238,17 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
     ...(checks.get(source)?.kept === former.system
       ? []
       : [
-          `${source} ${checks.has(source) ? 'no longer has the old data' : 'has the old data, but does not answer'}`,
+          checks.has(source)
+            ? `${source} does not have the data of PostgreSQL ${former.version}`
+            : `${source} has the data of PostgreSQL ${former.version}, but does not answer`,
         ]),
   ];
   if (problems.length > 0) return refusal(...problems);
-  const keeper = view.leader?.name ?? view.elected?.name ?? upgrade.source;
+  const last = view.leader?.name ?? view.elected?.name ?? upgrade.source;
+  const hasData = (name: string): boolean => checks.has(name) && upgrade.ready.includes(name);
+  const keeper = upgrade.rollback
+    ? upgrade.source
+    : ([last, ...upgrade.ready].find(hasData) ?? last);
   const everyone = new Set([
     ...upgrade.standbys,
     upgrade.source,
@@ -250,7 +261,7 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   const record = {
     id: upgrade.id,
     phase: 'stopping',
-    rollback: true,
+    rollback: !upgrade.rollback,
     former: target,
     target: former,
     source,
@@ -260,8 +271,10 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
     timeline: upgrade.timeline,
   } as const;
   const lines = [
-    `Every transaction committed since the upgrade (${switchedAt}) will be lost.`,
-    `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data of that time.`,
+    upgrade.rollback
+      ? 'This reverses the rollback, which has not completed.'
+      : `Every transaction committed since the upgrade (${switchedAt}) will be lost.`,
+    `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data that it has kept.`,
     `Then ${standbys.join(', ')} will be cloned from it.${isStrict(facts) ? ' In strict mode, commits wait for the first clone.' : ''}`,
     `${keeper} keeps the data of PostgreSQL ${target.version} until --finish.`,
   ];
@@ -271,7 +284,7 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
 export function whyNoRollback(upgrade: Upgrade | undefined): string | null {
   if (!isOpen(upgrade))
     return 'there is no upgrade to roll back; after --finish, only a backup leads back';
-  if (upgrade.phase !== 'switched')
+  if (upgrade.phase !== 'switched' && !isReversible(upgrade))
     return 'the upgrade has not been committed yet; if it fails, it is undone without a rollback';
   return upgrade.keeper === null ? 'the cluster had no standby that could keep the old data' : null;
 }

@@ -120,7 +120,9 @@ describe('after the switch', () => {
 
   it('refuses a rollback unless the keeper has the old data', async () => {
     const scene = await switched({}, { n2: { kept: '15' } });
-    expect(await upgrade(scene, '--rollback')).toMatch(/^n3 no longer has the old data/);
+    expect(await upgrade(scene, '--rollback')).toMatch(
+      /^n3 does not have the data of PostgreSQL 15/,
+    );
     expect(writes(scene)).toEqual([]);
   });
 

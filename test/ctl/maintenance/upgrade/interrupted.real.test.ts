@@ -116,6 +116,31 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     });
   });
 
+  it('returns to the new version when the keeper is lost as a rollback begins', async () => {
+    const primary = await cluster.healthy(DEADLINE_MS);
+    const keeper = cluster.node((await upgradeOf(primary)).keeper);
+    await primary.query('CREATE TABLE after_upgrade AS SELECT 1 AS id');
+    const control = join(`${keeper.dataDir}.upgrade`, String(OLD), 'global', 'pg_control.old');
+    const command = await Ctl.start(lab, primary, ['upgrade', '--rollback', '--force']);
+    await command.prints(/will be lost/);
+    await keeper.killEverything();
+    await command.killAt(/Waiting|Starting/);
+    await until('the primary to stop', () =>
+      existsSync(join(`${primary.dataDir}.upgrade`, String(NEW), 'global', 'pg_control.old')),
+    );
+    await until('the rollback to be reversed', async (seen) => {
+      const { output } = await tenurectl(lab, primary, ...UPGRADE);
+      seen(output);
+      return output.includes('Success');
+    });
+    await guarantee('lost commit', async () =>
+      expect(await primary.query('TABLE after_upgrade')).toEqual([{ id: 1 }]),
+    );
+    await keeper.start();
+    await cluster.healthy(DEADLINE_MS);
+    expect([await versions(), existsSync(control)]).toEqual([[NEW, NEW, NEW], true]);
+  });
+
   it('does not lead on the old data while the upgraded primary can still accept writes', async () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const keeper = cluster.node((await upgradeOf(primary)).keeper);
@@ -138,6 +163,7 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     expect((await tenurectl(lab, primary, ...rollback)).output).toContain(
       `PostgreSQL ${OLD} runs on n1, n2, n3`,
     );
-    expect(leftovers()).toEqual([primary]);
+    await succeeds(lab, keeper, 'upgrade', '--finish', '--force');
+    expect(leftovers()).toEqual([]);
   });
 });

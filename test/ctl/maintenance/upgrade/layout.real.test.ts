@@ -25,6 +25,7 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
     (node: Node) => string,
     (node: Node) => string,
   ];
+  const configDir = (node: Node) => join(node.folder, 'etc/postgresql', String(OLD), 'main');
   const versionsIn = (node: Node) =>
     readdirSync(space(node)).map((name) => Number(name.split('_')[1]));
   const rows = async (node: Node) => (await node.query('SELECT count(*)::int AS n FROM far'))[0]?.n;
@@ -56,7 +57,7 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
             ? { initdb: [{ encoding: 'UTF8' }, { waldir: wal(node) }], post_bootstrap: script }
             : undefined,
           postgresql: {
-            config_dir: join(node.folder, 'etc'),
+            config_dir: configDir(node),
             basebackup: isFirst
               ? [{ checkpoint: 'fast' }]
               : [{ checkpoint: 'fast' }, { waldir: wal(node) }, mappings[0]],
@@ -129,6 +130,25 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
       "the keeper's slot to be dropped",
       async () => (await primary.query('TABLE pg_replication_slots')).length === 1,
     );
+  });
+
+  it("leaves no postgresql.conf, by which Debian's old package would find the cluster and drop it", () => {
+    expect(
+      cluster.nodes.filter((node) => existsSync(join(configDir(node), 'postgresql.conf'))),
+    ).toEqual([]);
+  });
+
+  it('refuses a reinit that would clear the directories of the kept data', async () => {
+    const { status, text } = await keeper.rest('/reinitialize', {
+      method: 'POST',
+      body: { force: true },
+      deadlineMs: DEADLINE_MS,
+    });
+    expect([status, text, versionsIn(keeper)]).toEqual([
+      503,
+      expect.stringContaining('--finish'),
+      [OLD],
+    ]);
   });
 
   it('clones the keeper with --finish, and can then promote it', async () => {
