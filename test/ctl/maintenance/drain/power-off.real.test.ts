@@ -9,7 +9,7 @@ import { CHECKOUT, Lab, type Node } from '../../../support/lab/index.ts';
 import { Machines } from '../../../support/lab/machines.ts';
 import { hasNamespaces } from '../../../support/lab/network.ts';
 import { run } from '../../../support/lab/run.ts';
-import { DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
+import { Ctl, DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
 
 const LIMIT_MS = 900_000;
 
@@ -63,6 +63,8 @@ describe.runIf(hasNamespaces())('three machines', { timeout: LIMIT_MS }, () => {
     for (const node of [first, ...cluster.others(first.name)]) {
       const other = otherThan(node);
       await cluster.etcd.moveLeader(etcdOn(node));
+      if (node === first)
+        await (await Ctl.start(lab, node, ['drain', node.name, '--force'])).killAt(/^Moving etcd/m);
       await succeeds(other, 'drain', node.name);
       const primary = await cluster.waitForPrimary();
       expect(primary.name).not.toBe(node.name);
