@@ -125,6 +125,7 @@ it('compares the archive with the primary', () => {
     failedFile: null,
   };
   const endingAt = (lastSegment: string): Catalog => ({
+    earlier: [],
     systemIdentifier: 1,
     version: 15,
     backups: [],
