@@ -169,7 +169,7 @@ describe('refusals', () => {
     const world = await worldWith(setup);
     if (world.leader === 'gone') world.scene.reply = () => new Error('no answer');
     const error = await world.run();
-    expect([error.slice(0, cause.length), error]).toEqual([
+    expect([error?.slice(0, cause.length), error]).toEqual([
       cause,
       expect.stringMatching(/Nothing was changed.$/),
     ]);

@@ -74,7 +74,7 @@ export class World {
   }
 
   /** @returns `ok`, or the error */
-  async run(...args: string[]): Promise<string> {
+  async run(...args: string[]): Promise<string | undefined> {
     await this.publish();
     return await drive(this.scene, this.scene.run('restart', '--rolling', '--force', ...args));
   }
