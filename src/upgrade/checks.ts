@@ -109,7 +109,7 @@ async function checkUpgrade(
       ? ['WAL archiving is failing']
       : []),
     ...(context.hasUnarchivedWal
-      ? ['it still holds WAL of an earlier primary that is not archived']
+      ? ['it is still archiving WAL of an earlier primary; try again when that is done']
       : []),
     ...[(await whyNoBackups(version)) ?? []].flat(),
   ];
