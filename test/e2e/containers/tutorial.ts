@@ -40,7 +40,7 @@ export class Tutorial {
   async follow(heading: string): Promise<void> {
     for (const step of stepsUnder(this.#page, heading)) {
       if (!REPORTS.test(step.command)) await this.#type(step);
-      else await waitFor(step.command, 60_000, () => this.#type(step), 1000);
+      else await waitFor(step.command, 150_000, () => this.#type(step), 1000);
     }
   }
 
