@@ -25,7 +25,9 @@ export function readVersions(stateDir: string): Versions | null {
   try {
     const stored: unknown = JSON.parse(readFileSync(fileIn(stateDir), 'utf8'));
     const binDirs = z.record(z.string(), z.string());
-    return z.object({ current: z.int(), binDirs, formerSystems: z.array(z.string()) }).parse(stored);
+    return z
+      .object({ current: z.int(), binDirs, formerSystems: z.array(z.string()) })
+      .parse(stored);
   } catch (error) {
     // A user who may not enter the directory cannot run this member's server either.
     if (isMissing(error) || (error as NodeJS.ErrnoException).code === 'EACCES') return null;
@@ -47,6 +49,7 @@ export function recordedBinDir(
   version: number | null,
 ): string | undefined {
   if (versions === null) return undefined;
-  const applies = configured === '' || Object.values(versions.binDirs).includes(resolve(configured));
+  const applies =
+    configured === '' || Object.values(versions.binDirs).includes(resolve(configured));
   return applies ? versions.binDirs[version ?? versions.current] : undefined;
 }

@@ -80,7 +80,9 @@ describe('the npm package', () => {
     expect(files('*')).toBe(
       'CHANGELOG.md LICENSE README.md bin config.example.yaml deploy dist docs node_modules package.json',
     );
-    expect(files('bin/tenure-*')).toBe('bin/tenure-guard bin/tenure-notify bin/tenure-watchdog');
+    expect(files('bin/tenure-*')).toBe(
+      'bin/tenure-etcd bin/tenure-guard bin/tenure-notify bin/tenure-watchdog',
+    );
     expect(files('node_modules/node-linux-*/include')).toBe('');
     expect(files('dist/*')).toMatch(
       /^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client dist\/dashboard$/,
