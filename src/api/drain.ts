@@ -11,7 +11,10 @@ const DrainedBody = z.object({
   name: z.string('name must be the name of a member').regex(/^[^/]+$/, 'name is no member name'),
   drain: z
     .object(
-      { since: z.iso.datetime('drain.since must be an ISO 8601 time'), etcd: z.array(z.string()) },
+      {
+        since: z.iso.datetime('drain.since must be an ISO 8601 time'),
+        etcd: z.array(z.string()).nullable(),
+      },
       'drain must be an object, or null to end the drain',
     )
     .nullable(),

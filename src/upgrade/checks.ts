@@ -88,8 +88,9 @@ async function checkUpgrade(
       'it runs in a container, whose image sets the version; use the logical method (docs/guide/major-upgrade.md)',
     );
   const inventory = await readCluster(parts);
-  if (version <= inventory.version)
-    throw new Error(`it already runs PostgreSQL ${inventory.version}`);
+  if (version === inventory.version) throw new Error(`it already runs PostgreSQL ${version}`);
+  if (version < inventory.version)
+    throw new Error(`it runs PostgreSQL ${inventory.version}, and pg_upgrade cannot downgrade`);
   if (version > NEWEST_VERSION)
     throw new Error(`Tenure works with PostgreSQL up to ${NEWEST_VERSION}`);
   const dataDir = await realDataDir(parts.places);
@@ -197,13 +198,15 @@ async function readInstalled(
   });
   const [shared = '', libdir = ''] = stdout.split('\n');
   const [missing, outdated] = [new Set<string>(), [] as string[]];
-  for (const { name, extensions } of databases)
+  for (const { name, extensions } of databases) {
+    const older: string[] = [];
     for (const [extension, installed] of Object.entries(extensions)) {
       const control = await readIfThere(join(shared, 'extension', `${extension}.control`));
       if (control === null) missing.add(`the extension ${extension} (database ${name})`);
-      else if (readSetting(control, 'default_version') !== installed)
-        outdated.push(`${name}: ${extension}`);
+      else if (readSetting(control, 'default_version') !== installed) older.push(extension);
     }
+    if (older.length > 0) outdated.push(`${older.join(', ')} in the database "${name}"`);
+  }
   const configured = preloaded.split(',').map((name) => name.trim().replace(/^"(.*)"$/, '$1'));
   for (const library of new Set([
     ...configured,

@@ -26,6 +26,8 @@ export interface Conversion extends Work {
 const PROVIDERS: Readonly<Record<string, string>> = { i: 'icu', b: 'builtin' };
 const MAX_JOBS = 8;
 const MAX_EXPLANATION = 1500;
+/** pg_restore names the object in a line of its own. */
+const LOG_ERROR = /\b(?:ERROR|FATAL|error):|^pg_restore: from TOC entry/;
 
 /**
  * These override ALTER SYSTEM. With an empty archive_command the server keeps its WAL, which a standby or pg_rewind
@@ -175,12 +177,17 @@ async function explain(
     ),
     ...(await readdir(cwd)).map((name) => join(cwd, name)),
   ].filter((path) => /\.(?:txt|log)$/.test(path) && stdout.includes(basename(path)));
-  const details: string[] = [];
+  const [reported, logged]: [string[], string[]] = [[], []];
   for (const path of files) {
     const lines = (await readFile(path, 'utf8')).split('\n').filter((line) => line.trim() !== '');
-    const errors = lines.filter((line) => /\b(?:ERROR|FATAL|error):/.test(line));
-    details.push(...(path.endsWith('.txt') ? lines.slice(0, 20) : errors.slice(-3)));
+    if (path.endsWith('.txt')) reported.push(...lines.slice(0, 20));
+    else logged.push(...lines.filter((line) => LOG_ERROR.test(line)).slice(-3));
   }
-  const words = [...said.filter((line) => !line.includes(output)), ...details].join(' ');
+  // After an error in a log, pg_upgrade itself only gives advice that does not apply, such as to run initdb again.
+  const words = (
+    logged.length > 0
+      ? [...new Set(logged)]
+      : [...said.filter((line) => !line.includes(output)), ...reported]
+  ).join(' ');
   return `pg_upgrade failed: ${words.replace(/\s+/g, ' ').trim().slice(-MAX_EXPLANATION)}`;
 }

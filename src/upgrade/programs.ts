@@ -48,14 +48,17 @@ export async function findBinDir(
   candidates: readonly string[],
   more: readonly ToolName[] = [],
 ): Promise<string> {
+  const others: string[] = [];
   for (const folder of candidates) {
-    if ((await versionIn(parts, folder)) !== version) continue;
+    const found = await versionIn(parts, folder);
+    if (found !== null && found !== version) others.push(`; ${folder} has PostgreSQL ${found}`);
+    if (found !== version) continue;
     const [missing] = toolsIn(parts, folder).missing([...DAEMON_TOOLS, ...more], version);
     if (missing !== undefined) throw new Error(missing.replace(' (postgresql.bin_dir)', ''));
     return resolve(folder);
   }
   throw new Error(
-    `PostgreSQL ${version} is not in ${candidates.join(' or ')}; install it, or name its directory with --bin-dir`,
+    `PostgreSQL ${version} is not in ${candidates.join(' or ')}${others.join('')}; install it, or give --bin-dir the directory that holds the program postgres`,
   );
 }
 

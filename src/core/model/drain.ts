@@ -3,8 +3,8 @@
 export interface Drain {
   /** ISO 8601. */
   readonly since: string;
-  /** The ids of the etcd members on the machine, which cannot be asked once it is off. */
-  readonly etcd: readonly string[];
+  /** The ids of the etcd members on the machine, which cannot be asked once it is off. Null: unknown. */
+  readonly etcd: readonly string[] | null;
 }
 
 /** The key `tenure/drained/<name>`. It has no lease, so it outlasts the member's reboot. */

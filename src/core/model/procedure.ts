@@ -40,6 +40,6 @@ export const HEARTBEAT_TTL_MS = 5000;
 /** One line for `tenurectl list` and the cluster status. */
 export function procedureLine({ title, progress, command, heartbeat }: Procedure): string {
   return heartbeat === null
-    ? `${title}: not finished (${progress}); continue with: ${command}`
+    ? `${title}: not finished (last message: ${progress}); continue with: ${command}`
     : `${title}: ${progress}`;
 }

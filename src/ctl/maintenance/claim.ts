@@ -73,8 +73,16 @@ export class Claim {
   }
 
   async #write(record: ProcedureRecord | null, running: boolean): Promise<void> {
-    const write = { modRevision: this.#modRevision, record, running };
-    const revision = await this.#session.store.writeProcedure(write);
+    const { store } = this.#session;
+    const write = () => store.writeProcedure({ modRevision: this.#modRevision, record, running });
+    let revision = await write();
+    if (revision === null) {
+      // The write may have reached etcd through one member, and been repeated through another.
+      const view = await store.read();
+      if (record === null && view.procedure === undefined) return;
+      this.verify(view);
+      revision = await write();
+    }
     if (revision === null) throw new Superseded();
     this.#modRevision = revision;
   }

@@ -2,6 +2,7 @@
 import type { ClusterView, Member } from '../../core/model/model.ts';
 import { isHeldBack } from '../../core/model/replay-obstacle.ts';
 import { takesWrites } from '../../core/operations/switchover-result.ts';
+import { includesName } from '../../core/sync/quorum.ts';
 import { type State, stateOf } from '../member-status.ts';
 import type { Session } from '../session.ts';
 
@@ -66,9 +67,16 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   if (role !== 'replica') return `the role of ${name} is "${role}"`;
   // It follows the archive, which is always behind.
   if (member.tags.nostream) return null;
-  return member.live.replication_state === 'streaming'
-    ? whyBehind(cluster, member)
-    : `${name} is not streaming`;
+  return isStreaming(cluster, member) ? whyBehind(cluster, member) : `${name} is not streaming`;
+}
+
+/** Patroni before 3.0.4 has no `replication_state`, so the upstream's pg_stat_replication has to tell. */
+export function isStreaming({ members }: LiveCluster, { name, live, tenure }: LiveMember): boolean {
+  if (live.replication_state !== undefined || tenure !== null || live.state !== 'running')
+    return live.replication_state === 'streaming';
+  return members
+    .flatMap((upstream) => upstream.live.replication ?? [])
+    .some((row) => row.state === 'streaming' && includesName([row.application_name ?? ''], name));
 }
 
 function whyBehind({ leader, view }: LiveCluster, member: LiveMember): string | null {

@@ -39,6 +39,16 @@ export async function cancelProcedure(session: Session, kind: string): Promise<b
   return true;
 }
 
+/** Deletes the record of a procedure also while it runs, which ends its command. @returns whether there was one */
+export async function interruptProcedure({ store }: Session, title: string): Promise<boolean> {
+  for (;;) {
+    const { procedure } = await store.read();
+    if (procedure?.title !== title) return false;
+    const write = { modRevision: procedure.modRevision, record: null, running: false };
+    if ((await store.writeProcedure(write)) !== null) return true;
+  }
+}
+
 interface Start<State> {
   readonly startedAt: string;
   readonly state: State;

@@ -20,7 +20,7 @@ export function decodeDrained(keys: Keys, kvs: readonly KeyValue[]): Pick<Cluste
       return {
         name: key.slice(prefix.length),
         since: typeof since === 'string' ? since : null,
-        etcd: Array.isArray(etcd) ? etcd.map(String) : [],
+        etcd: Array.isArray(etcd) ? etcd.map(String) : null,
       };
     });
   return drained.length > 0 ? { drained } : {};

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { undrain } from '../../../src/ctl/maintenance/drain/commands.ts';
 import type {
   ProcedureDefinition,
   ProcedureOptions,
@@ -65,7 +66,7 @@ describe('the runner of procedures', () => {
       'no progress for 10 s: Awaiting b. To continue, run: tenurectl visit',
     );
     expect(await scene.said('list')).toContain(
-      ' Visiting: not finished (no progress for 10 s: Awaiting b); continue with: tenurectl visit',
+      ' Visiting: not finished (last message: no progress for 10 s: Awaiting b); continue with: tenurectl visit',
     );
     expect((await scene.session.store.read()).procedure?.withoutReads).toBeUndefined();
     const again = { visited: [] } as World;
@@ -85,6 +86,38 @@ describe('the runner of procedures', () => {
     expect(await drive(scene, cancelProcedure(scene.session, 'visit'))).toBe(refusal);
     expect(other.visited).toEqual([]);
     expect((await scene.session.store.read()).procedure?.withoutReads).toBe('a');
+  });
+
+  it('goes on when a write takes effect and is then repeated', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [] } as World];
+    const { store } = scene.session;
+    const write = store.writeProcedure.bind(store);
+    const repeated = new Set<string>();
+    store.writeProcedure = async (request) => {
+      const content = JSON.stringify(request.record);
+      if (!repeated.has(content)) await write(request);
+      repeated.add(content);
+      return await write(request);
+    };
+    expect(await drive(scene, runProcedure(scene.session, visits(world), OPTIONS))).toBe('ok');
+    expect([world.visited, await scene.value('tenure/procedure')]).toEqual([
+      ['a', 'b', 'c'],
+      undefined,
+    ]);
+  });
+
+  it('lets undrain --now pass a running procedure, which goes on', async () => {
+    const [scene, world] = [await Scene.of(), { visited: [], stuck: 'a' } as World];
+    await scene.put('tenure/drained/n2', '{}');
+    const first = runProcedure(scene.session, visits(world), { ...OPTIONS, timeout: 100 });
+    await drive(scene, first, () => scene.person.output.includes('Awaiting a'));
+    expect(await drive(scene, undrain(scene.session, 'n2', OPTIONS))).toMatch(
+      /^only one procedure/,
+    );
+    expect(await drive(scene, undrain(scene.session, 'n2', { ...OPTIONS, now: true }))).toBe('ok');
+    expect(await scene.value('tenure/drained/n2')).toBeUndefined();
+    world.stuck = undefined;
+    expect(await drive(scene, first)).toBe('ok');
   });
 
   it('takes no further action once another command has taken over', async () => {

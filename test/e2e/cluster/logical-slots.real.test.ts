@@ -47,6 +47,16 @@ async function send(node: Node, method: string, path: string, body: object): Pro
   expect(answer.status, answer.text).toBe(200);
 }
 
+/** On a busy machine the candidate may answer the leader too late, and the request is then refused. */
+async function switchOver(leader: Node, candidate: Node): Promise<void> {
+  const body = { leader: leader.name, candidate: candidate.name };
+  const answer = await waitFor('the candidate to answer', WAIT_MS, async () => {
+    const sent = await leader.rest('/switchover', { method: 'POST', body, deadlineMs: WAIT_MS });
+    return !/request refused: .* does not answer/.test(sent.text) && sent;
+  });
+  expect(answer.status, answer.text).toBe(200);
+}
+
 /** Undefined: the node has no such slot. */
 async function markOn(node: Node, slot: string): Promise<unknown> {
   const sql = `SELECT pg_read_file('pg_replslot/' || slot_name || '/tenure', 0, 16, true) AS mark
@@ -109,7 +119,7 @@ it.each(['ENABLE', 'DISABLE'])(
     await subscriber.query(`ALTER SUBSCRIPTION sub ${state}`);
     await writer.acknowledges(20, WAIT_MS);
     const { primary, standby } = await settled();
-    await send(primary, 'POST', '/switchover', { leader: primary.name, candidate: standby.name });
+    await switchOver(primary, standby);
     await subscriber.query('ALTER SUBSCRIPTION sub ENABLE');
     await subscriberCatchesUp();
   },
@@ -152,7 +162,7 @@ it(
     await primary.query("SELECT pg_create_logical_replication_slot('manual', 'pgoutput')");
     await send(primary, 'PATCH', '/config', { pause: true, slots: { late: LOGICAL } });
     await expect.poll(() => markOn(primary, 'late'), POLL).toBe('original');
-    await send(primary, 'POST', '/switchover', { leader: primary.name, candidate: standby.name });
+    await switchOver(primary, standby);
     await expect.poll(() => saidBy(standby), POLL).toMatch(/ERROR: logical slot late is missing/);
     expect(await markOn(standby, 'late')).toBeUndefined();
     const [server] = await standby.query('SHOW server_version_num');

@@ -19,7 +19,7 @@ export function addDrain(
     withProcedureOptions(program.command(name), seconds)
       .description(description)
       .usage('[options] [cluster] <member>')
-      .argument('<names...>');
+      .argument('<member...>');
   const onMember = (
     words: readonly string[],
     command: Command,

@@ -7,9 +7,16 @@ import { asksForStandbyCluster, synchronousModeOf } from '../../../core/model/se
 import { staysOutOfRace } from '../../../core/model/tags.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import { includesName } from '../../../core/sync/quorum.ts';
-import { type LiveCluster, type LiveMember, liveMember, whyUnready } from '../members.ts';
+import {
+  isStreaming,
+  type LiveCluster,
+  type LiveMember,
+  liveMember,
+  whyUnready,
+} from '../members.ts';
 import { othersServeReads } from '../reads.ts';
 import { switchoverCandidates } from '../switchover.ts';
+import { upgradeProblem } from '../upgrade/in-progress.ts';
 import { localVoters, quorumProblem } from './etcd.ts';
 import type { DrainFacts } from './facts.ts';
 
@@ -47,6 +54,7 @@ export function drainProblems(facts: DrainFacts): string[] {
   if (!member.tenure?.maintenance) return [`${name} ${CANNOT_DRAIN}`];
   return [
     isPaused(view) ? 'the cluster is paused; run tenurectl resume first' : null,
+    upgradeProblem(view),
     requestProblem(facts),
     leaderProblem(facts) ?? synchronousProblem(facts),
     ...followersOf(facts)
@@ -102,10 +110,10 @@ function synchronousProblem(facts: DrainFacts): string | null {
     : null;
 }
 
-function followersOf({ members, name, leader }: DrainFacts): readonly LiveMember[] {
-  if (leader?.name === name) return [];
-  return members.filter(
-    (one) => one !== leader && one.name !== name && one.tags.replicatefrom === name,
+function followersOf(facts: DrainFacts): readonly LiveMember[] {
+  const others = [facts.name, nextLeader(facts)];
+  return facts.members.filter(
+    ({ name, tags }) => !others.includes(name) && tags.replicatefrom === facts.name,
   );
 }
 
@@ -118,10 +126,10 @@ function nextLeader(facts: DrainFacts): string | undefined {
 function remainingStandbys(facts: DrainFacts): readonly LiveMember[] {
   const gone = [facts.name, nextLeader(facts)];
   return facts.members.filter(
-    ({ name, live, tags }) =>
-      !gone.includes(name) &&
-      !isDrained(facts.view, name) &&
-      (live.replication_state === 'streaming' || (tags.nostream && live.state === 'running')),
+    (one) =>
+      !gone.includes(one.name) &&
+      !isDrained(facts.view, one.name) &&
+      (isStreaming(facts, one) || (one.tags.nostream && one.live.state === 'running')),
   );
 }
 
@@ -141,8 +149,9 @@ export function drainPlan(facts: DrainFacts): string[] {
   const standbys = remainingStandbys(facts);
   const members = facts.members.filter((one) => one.name !== nextLeader(facts));
   const steps = [
+    leads &&
+      `The leader role moves to ${nextLeader(facts)}, with a switchover. Before that, the running transactions on ${name} and the reads on ${nextLeader(facts)} end.`,
     `${name} gets no new reads or backup jobs, and stops being a failover candidate.`,
-    leads && `The leader role moves to ${nextLeader(facts)}, with a switchover.`,
     isSynchronous(name, view) && `${name} stops being a synchronous standby.`,
     followers.length > 0 &&
       `The leader takes over the cascading standbys: ${followers.join(', ')}.`,

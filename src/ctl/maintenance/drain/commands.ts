@@ -6,7 +6,7 @@ import { refusalOf } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';
 import { type LiveCluster, liveMember, observeMembers } from '../members.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
-import { cancelProcedure, runProcedure } from '../runner.ts';
+import { interruptProcedure, runProcedure } from '../runner.ts';
 import { switchOver } from '../switchover.ts';
 import { drainPlan, drainProblems, noSuchMember } from './checks.ts';
 import { type DrainFacts, drainObserver, ETCD_ANSWER_MS } from './facts.ts';
@@ -64,11 +64,19 @@ export async function undrain(
   options: UndrainOptions,
 ): Promise<void> {
   const { store, scope, terminal } = session;
-  const { procedure } = await store.read();
   const title = `Undraining ${name}`;
-  if (procedure?.title === drainTitle(name) && !options.dryRun)
-    if (await cancelProcedure(session, 'drain')) terminal.say(`Cancelled the drain of ${name}`);
-  const replacesAnother = ![undefined, title, drainTitle(name)].includes(procedure?.title);
+  if (!options.dryRun && (await interruptProcedure(session, drainTitle(name))))
+    terminal.say(`Cancelled the drain of ${name}`);
+  const view = await store.read();
+  const replacesAnother = ![undefined, title, drainTitle(name)].includes(view.procedure?.title);
+  // The member may be the only one left to lead or to confirm commits, so no procedure may hold this up.
+  if ((options.now || view.leader === null) && isDrained(view, name) && !options.dryRun) {
+    if (replacesAnother) {
+      await store.writeDrained(name, null);
+      return terminal.say(`Success: ${name} is no longer drained`);
+    }
+    await interruptProcedure(session, title);
+  }
   const definition: ProcedureDefinition<LiveCluster, null, null> = {
     kind: 'undrain',
     title,

@@ -3,7 +3,10 @@ import { upstreamOf } from '../../../core/situation.ts';
 import type { EtcdVoter } from '../../../protocol/etcd-voters.ts';
 import type { DrainFacts } from './facts.ts';
 
-const namesOf = (voters: readonly EtcdVoter[]): string => voters.map(({ name }) => name).join(', ');
+const named = ({ name }: EtcdVoter): string => `the etcd member "${name}"`;
+
+const unknownQuorum = (why: string): string =>
+  `it is unknown whether etcd keeps its quorum (${why}); --skip-etcd-check leaves that to you`;
 
 function votersOf({ etcd }: DrainFacts): readonly EtcdVoter[] {
   return etcd?.known ? etcd.value : [];
@@ -15,7 +18,7 @@ export function localVoters(facts: DrainFacts): readonly EtcdVoter[] {
 
 /** The other drained member on whose machine the voter runs. That machine may be switched off at any time. */
 function drainedWith({ view, name }: DrainFacts, { id }: EtcdVoter): string | undefined {
-  return view.drained?.find((one) => one.name !== name && one.etcd.includes(id))?.name;
+  return view.drained?.find((one) => one.name !== name && one.etcd?.includes(id))?.name;
 }
 
 function remainingVoters(facts: DrainFacts): readonly EtcdVoter[] {
@@ -24,21 +27,24 @@ function remainingVoters(facts: DrainFacts): readonly EtcdVoter[] {
 
 /** Null: etcd keeps its quorum without the machine. */
 export function quorumProblem(facts: DrainFacts): string | null {
-  const { etcd, name } = facts;
+  const { etcd, name, view } = facts;
   if (etcd === null) return null;
-  if (!etcd.known)
-    return `it is unknown whether etcd keeps its quorum (${etcd.why}); --skip-etcd-check leaves that to you`;
+  if (!etcd.known) return unknownQuorum(etcd.why);
   const [local, remaining] = [localVoters(facts), remainingVoters(facts)];
+  if (local.length === 0) return null;
   const needed = Math.floor(etcd.value.length / 2) + 1;
-  if (local.length === 0 || remaining.length >= needed) return null;
+  if (remaining.length >= needed) {
+    const unchecked = view.drained?.find((one) => one.name !== name && one.etcd === null);
+    return unchecked ? unknownQuorum(`${unchecked.name} was drained without that check`) : null;
+  }
   const others = etcd.value
     .filter((one) => !one.local && !remaining.includes(one))
     .map((one) => {
       const drained = drainedWith(facts, one);
-      return drained ? `${one.name} is on the drained ${drained}` : `${one.name} is down`;
+      return `${named(one)} is ${drained ? `on the drained ${drained}` : 'down'}`;
     });
-  const causes = [`the machine of ${name} runs ${namesOf(local)}`, ...others].join('; ');
-  return `etcd would lose its quorum, ${needed} of ${etcd.value.length}: ${causes}`;
+  const causes = [`the machine of ${name} runs ${local.map(named).join(' and ')}`, ...others];
+  return `etcd would lose its quorum, ${needed} of ${etcd.value.length}: ${causes.join('; ')}. If the machine stays on, add --skip-etcd-check`;
 }
 
 /** The voter that is to lead etcd; null if the present leader may stay. */

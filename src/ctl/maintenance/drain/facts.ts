@@ -21,6 +21,8 @@ export interface DrainFacts extends LiveCluster {
   readonly etcd: Known<readonly EtcdVoter[]> | null;
   /** Of the member, or of its successor while it leads. */
   readonly reads: Reads | null;
+  /** The sessions of the member while it leads. */
+  readonly writes: Reads | null;
   /** Whether a backup job runs on the member. Asked only once it is drained. */
   readonly backup: Known<boolean>;
 }
@@ -30,17 +32,19 @@ export function drainObserver(
   name: string,
   { checksEtcd, timeoutMs }: { readonly checksEtcd: boolean; readonly timeoutMs: number },
 ): (view: ClusterView) => Promise<DrainFacts> {
-  const watch = new ReadWatch(session);
+  const [standbyWatch, leaderWatch] = [new ReadWatch(session), new ReadWatch(session)];
   return async (view) => {
     const cluster = await observeMembers(session, view);
     const member = liveMember(cluster, name);
-    const reader = name === view.leader?.name ? switchoverCandidates(cluster)[0] : name;
-    const [etcd, reads, backup] = await Promise.all([
+    const leads = name === view.leader?.name;
+    const reader = leads ? switchoverCandidates(cluster)[0] : name;
+    const [etcd, reads, writes, backup] = await Promise.all([
       checksEtcd ? votersSeenBy(session, member) : null,
-      watch.observe(cluster, reader ?? null),
+      standbyWatch.observe(cluster, reader ?? null),
+      leaderWatch.observe(cluster, leads ? name : null),
       runsBackup(session, isDrained(view, name) ? member : null),
     ]);
-    return { ...cluster, name, timeoutMs, etcd, reads, backup };
+    return { ...cluster, name, timeoutMs, etcd, reads, writes, backup };
   };
 }
 

@@ -1,17 +1,23 @@
 /** The next step of a drain. It follows from the facts alone, so the drain has no state. Pure. */
+import type { Drain } from '../../../core/model/drain.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import { includesName } from '../../../core/sync/quorum.ts';
 import { type LiveMember, liveMember } from '../members.ts';
 import type { Step } from '../procedure.ts';
-import { othersServeReads, readsWait } from '../reads.ts';
+import {
+  othersServeReads,
+  type Reads,
+  type ReadsWait,
+  readsWait,
+  transactionWait,
+} from '../reads.ts';
 import { isSwitchingOver, switchoverCandidates } from '../switchover.ts';
 import { confirmsCommits, drainProblems, synchronousModeIn } from './checks.ts';
 import { etcdSuccessor, localVoters } from './etcd.ts';
 import type { DrainFacts } from './facts.ts';
 
 export type DrainAction =
-  /** `etcd`: the ids of the etcd members on the machine. */
-  | { readonly do: 'mark'; readonly etcd: readonly string[] }
+  | { readonly do: 'mark'; readonly etcd: Drain['etcd'] }
   | { readonly do: 'switchover'; readonly candidate: string }
   | { readonly do: 'moveEtcdLeader'; readonly to: string };
 
@@ -27,8 +33,9 @@ export function nextDrainStep(facts: DrainFacts): DrainStep {
   const member = liveMember(facts, name);
   if (problem !== undefined || member === null) return wait(`Waiting, because ${problem}`);
   return (
-    mark(facts, member) ??
+    // A marked member cannot be elected, so a leader is marked only once its successor serves.
     handOver(facts) ??
+    mark(facts, member) ??
     leaveSync(facts) ??
     endWork(facts, member) ??
     moveEtcdLeader(facts) ?? { kind: 'done', why: summary(facts, member) }
@@ -36,13 +43,15 @@ export function nextDrainStep(facts: DrainFacts): DrainStep {
 }
 
 function mark(facts: DrainFacts, { tags }: LiveMember): DrainStep | null {
-  const { name, view, reads } = facts;
-  const etcd = localVoters(facts).map(({ id }) => id);
+  const { name, view } = facts;
+  const etcd = facts.etcd && localVoters(facts).map(({ id }) => id);
   const drain = view.drained?.find((one) => one.name === name);
   // The key withdraws the reads at once, and some load balancers then close running transactions.
-  const running = drain === undefined && reads?.name === name ? endReads(facts) : null;
+  const running = drain === undefined ? endReads(facts) : null;
   if (running !== null) return running;
-  if (drain === undefined || etcd.some((id) => !drain.etcd.includes(id))) {
+  const recorded = drain?.etcd ?? null;
+  const learned = etcd !== null && (recorded === null || etcd.some((id) => !recorded.includes(id)));
+  if (drain === undefined || learned) {
     const why = `Marking ${name} as drained`;
     return { kind: 'act', why, action: { do: 'mark', etcd }, withoutReads: name };
   }
@@ -50,12 +59,15 @@ function mark(facts: DrainFacts, { tags }: LiveMember): DrainStep | null {
 }
 
 function handOver(facts: DrainFacts): DrainStep | null {
-  const { name, leader } = facts;
+  const { name, leader, writes } = facts;
   const [candidate] = switchoverCandidates(facts);
   if (leader?.name !== name || candidate === undefined) return null;
   // A promotion ends the candidate's read sessions in HAProxy.
   const withdraw = othersServeReads(facts, candidate);
-  const running = endReads(facts, withdraw);
+  // A busy primary always has a transaction, so only those that were already running are waited for.
+  const running =
+    (writes && bounded(facts, writes, transactionWait(writes, writes.watchedMs))) ??
+    endReads(facts, withdraw);
   if (running !== null) return running;
   return {
     kind: 'act',
@@ -92,14 +104,22 @@ function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
   return endReads(facts);
 }
 
+function endReads(facts: DrainFacts, withdraw = true): DrainStep | null {
+  const { reads } = facts;
+  return reads && bounded(facts, reads, readsWait(reads, withdraw));
+}
+
 /** A series of long transactions looks like progress to the runner, so `--timeout` bounds their sum here. */
-function endReads({ reads, timeoutMs }: DrainFacts, withdraw = true): DrainStep | null {
-  const waiting = reads && readsWait(reads, withdraw);
-  if (reads === null || waiting === null) return null;
+function bounded(
+  { timeoutMs }: DrainFacts,
+  { name, watchedMs }: Reads,
+  waiting: ReadsWait | null,
+): DrainStep | null {
+  if (waiting === null) return null;
   const { transaction, ...step } = waiting;
-  return transaction === undefined || reads.watchedMs < timeoutMs
+  return transaction === undefined || watchedMs < timeoutMs
     ? { kind: 'wait', ...step }
-    : { kind: 'stop', why: `a transaction is still running on ${reads.name} (${transaction})` };
+    : { kind: 'stop', why: `a transaction is still running on ${name} (${transaction})` };
 }
 
 /** A member whose PostgreSQL does not start can be drained too. In other states its sessions are unknown. */

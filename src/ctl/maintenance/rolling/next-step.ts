@@ -11,6 +11,7 @@ import {
 import type { Step } from '../procedure.ts';
 import { othersServeReads, type ReadsWait, readsWait, transactionWait } from '../reads.ts';
 import { isSwitchingOver, switchoverCandidates } from '../switchover.ts';
+import { upgradeProblem } from '../upgrade/in-progress.ts';
 import type { Action, Facts, Limits, State, Turn } from './model.ts';
 import {
   dueFor,
@@ -32,7 +33,8 @@ export const PAUSED =
 export function nextStep(facts: Facts, state: State, limits: Limits): Next {
   const { cluster } = facts;
   const { view, leader } = cluster;
-  if (isPaused(view)) return { kind: 'stop', why: PAUSED };
+  const obstacle = isPaused(view) ? PAUSED : upgradeProblem(view);
+  if (obstacle !== null) return { kind: 'stop', why: obstacle };
   if (leader === null || isSwitchingOver(view))
     return wait(cluster, 'Waiting for the change of leader to end');
   if (leader.name !== facts.firstLeader && leader.name !== state.candidate)

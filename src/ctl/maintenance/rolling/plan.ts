@@ -4,6 +4,7 @@ import type { LiveCluster, LiveMember } from '../members.ts';
 import type { Plan } from '../procedure.ts';
 import { othersServeReads } from '../reads.ts';
 import { switchoverCandidates } from '../switchover.ts';
+import { upgradeProblem } from '../upgrade/in-progress.ts';
 import type { State } from './model.ts';
 import { PAUSED, postmastersOf, unsettledMembers, whyUnstartable } from './next-step.ts';
 import {
@@ -47,6 +48,8 @@ export function planOf(
 
 function problemsOf(cluster: LiveCluster): string[] {
   const { view, leader } = cluster;
+  const upgrading = upgradeProblem(view);
+  if (upgrading !== null) return [upgrading];
   if (leader === null) return ['the cluster has no leader'];
   const { failover } = view;
   return [

@@ -170,9 +170,9 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
   }
   const absent = standbys.filter((name) => liveMember(facts, name) === null);
   const waiting = standbys.filter((name) => isWaiting(upgrade, name));
-  const running = [upgrade.source, ...standbys].filter(
-    (name) => whyNotOn(facts, name, target.version) === null,
-  );
+  const running = facts.members
+    .map(({ name }) => name)
+    .filter((name) => whyNotOn(facts, name, target.version) === null);
   const sentences = [
     `PostgreSQL ${target.version} runs on ${running.toSorted().join(', ')}.`,
     ...absent.map((name) => `${name} is absent, and is cloned when it returns.`),

@@ -1,5 +1,6 @@
 /** Plans an upgrade or a rollback from the members' checks, and says what it will mean. Pure. */
 import { isPaused } from '../../../core/model/cluster.ts';
+import { isDrained } from '../../../core/model/drain.ts';
 import { nameKey, slotName } from '../../../core/model/names.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../../../core/model/settings.ts';
 import {
@@ -215,8 +216,8 @@ function* remarks(
   for (const reader of readers)
     if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
       yield `the replication client "${reader}" is not a member, and cannot follow the upgrade`;
-  if (outdatedExtensions.length > 0)
-    yield `these extensions have newer versions; run ALTER EXTENSION ... UPDATE afterwards: ${outdatedExtensions.join(', ')}`;
+  for (const extensions of outdatedExtensions)
+    yield `run ALTER EXTENSION ... UPDATE afterwards for ${extensions}`;
 }
 
 /** A rollback on whose data nothing has run yet can be reversed in the same way, without a loss. */
@@ -234,6 +235,8 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   const problems = [
     // A paused primary is not fenced when it loses the leader key.
     ...(isPaused(view) ? ['the cluster is paused'] : []),
+    // A drained leader could not take the leader key again after a restart.
+    ...(isDrained(view, source) ? [`${source} is drained; run tenurectl undrain --now first`] : []),
     ...memberProblems(checks),
     ...(checks.get(source)?.kept === former.system
       ? []

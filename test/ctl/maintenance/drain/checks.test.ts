@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest';
+import type { Upgrade } from '../../../../src/core/model/upgrade.ts';
 import { drainPlan, drainProblems } from '../../../../src/ctl/maintenance/drain/checks.ts';
 import { hostsOf } from '../../../../src/store/etcd/voters.ts';
+import { SWITCHED } from '../upgrade/records.ts';
 import { factsOf, type Situation } from './facts.ts';
 
 const STRICT = { synchronous_mode_strict: true };
@@ -8,6 +10,19 @@ const OFF = { synchronous_mode: false };
 const FOLLOWS_N2 = { tags: { replicatefrom: 'n2' } };
 const scheduled = (candidate: string): Situation => ({
   view: { failover: { leader: 'n1', candidate, scheduledAt: '2030-01-01T00:00Z', modRevision: 1 } },
+});
+const UNCHECKED = { view: { drained: [{ name: 'n3', since: null, etcd: null }] } };
+const upgrading = (more: Partial<Upgrade>): Situation => ({
+  view: { upgrade: { ...SWITCHED, modRevision: 1, ...more } },
+});
+/** n2 does not report whether it streams. */
+const oldPatroni = (state: string): Situation => ({
+  members: ['n1', 'n2'],
+  keys: { n2: { tenure: undefined } },
+  live: {
+    n1: { replication: [{ application_name: 'n2', state, sync_state: 'quorum' }] },
+    n2: { replication_state: undefined as never },
+  },
 });
 
 it.each<[string, string, Situation]>([
@@ -47,8 +62,26 @@ it.each<[string, string, Situation]>([
     'n3 replicates from n2 and runs Patroni',
     { keys: { n3: { ...FOLLOWS_N2, tenure: undefined } } },
   ],
-  ['n2', 'its quorum, 2 of 3: the machine of n2 runs e2; e3 is down', { etcdDown: ['e3'] }],
-  ['n2', 'the machine of n2 runs e2; e3 is on the drained n3', { drained: ['n3'] }],
+  [
+    'n2',
+    '2 of 3: the machine of n2 runs the etcd member "e2"; the etcd member "e3" is down',
+    { etcdDown: ['e3'] },
+  ],
+  ['n2', 'the etcd member "e3" is on the drained n3', { drained: ['n3'] }],
+  ['n2', 'keeps its quorum (n3 was drained without that check)', UNCHECKED],
+  [
+    'n1',
+    'n3 replicates from n1 and runs Patroni',
+    { keys: { n3: { tags: { replicatefrom: 'n1' }, tenure: undefined } } },
+  ],
+  [
+    'n2',
+    'a major upgrade is in progress; follow it with tenurectl upgrade --to 17',
+    upgrading({ phase: 'requested' }),
+  ],
+  ['n2', 'a major upgrade is in progress', upgrading({ ready: ['n1', 'n2'] })],
+  ['n2', 'a rollback is in progress', upgrading({ phase: 'stopping', rollback: true })],
+  ['n1', 'n2 is not streaming', oldPatroni('catchup')],
   [
     'n2',
     'it is unknown whether etcd keeps its quorum (denied)',
@@ -66,6 +99,14 @@ it.each<[string, string, Situation]>([
     { config: STRICT, keys: { n3: FOLLOWS_N2 } },
   ],
   ['n2', 'whose own etcd member is down', { etcdDown: ['e2'] }],
+  ['n4', 'without etcd, after an unchecked drain', { ...UNCHECKED, members: ['n1', 'n4'] }],
+  ['n2', 'before the finish of an upgrade', upgrading({})],
+  [
+    'n2',
+    'while the keeper waits for the finish',
+    upgrading({ ready: ['n1', 'n2'], keeperWaits: true }),
+  ],
+  ['n1', 'whose successor runs Patroni 3.0.2', oldPatroni('streaming')],
   ['n2', 'again', { drained: ['n2'] }],
   ['n2', 'with --skip-etcd-check', { drained: ['n3'], facts: { etcd: null } }],
   ['n4', 'on a machine without etcd', { members: ['n1', 'n4'], etcdDown: ['e2', 'e3'] }],
@@ -77,9 +118,9 @@ it.each<[string, string, Situation]>([
 
 it('lists the steps that apply, and warns of what the cluster is without', () => {
   const steps = (name: string, situation: Situation) =>
-    drainPlan(factsOf(name, situation)).slice(1);
+    drainPlan(factsOf(name, situation)).filter((line) => !line.includes('gets no new reads'));
   expect(steps('n1', { etcdLeader: 'e1' })).toEqual([
-    'The leader role moves to n2, with a switchover.',
+    expect.stringContaining('The leader role moves to n2, with a switchover.'),
     "etcd's leadership moves to another machine.",
   ]);
   expect(steps('n2', { keys: { n3: FOLLOWS_N2 } })).toEqual([

@@ -1,5 +1,5 @@
 /** `drain` and `undrain` on three nodes that share one machine with etcd. power-off.real.test.ts covers etcd. */
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { ClusterStatus } from '../../../../src/protocol/cluster-status.ts';
 import { type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
 import { Ctl, DEADLINE_MS, Load, startSite, tenurectl, until } from '../site.ts';
@@ -18,8 +18,13 @@ beforeAll(async () => {
 afterEach(() => load?.stop());
 afterAll(() => lab?.close());
 
+/** Also waits until both standbys could take over. */
 async function roles(): Promise<[primary: Node, one: Node, two: Node]> {
   const primary = await cluster.healthy(DEADLINE_MS);
+  await until('both standbys in /sync', async () => {
+    const sync = JSON.parse((await cluster.etcd.get('/service/demo/sync'))?.value ?? '{}');
+    return sync.leader === primary.name && sync.sync_standby?.includes(',');
+  });
   return [primary, ...(cluster.others(primary.name) as [Node, Node])];
 }
 
@@ -37,13 +42,8 @@ const senders = async (node: Node) =>
     (row) => row.application_name,
   );
 
-/** What a drain of the leader prints when each of its long steps begins. */
-const stepsOf = ({ name }: Node): RegExp[] => [
-  /^Marking/m,
-  new RegExp(`^Draining (?!${name})\\w+ of reads`, 'm'),
-  /^Switching over/m,
-  new RegExp(`^Draining ${name} of reads`, 'm'),
-];
+/** What a drain of the leader always prints. Whether it waits after the last one depends on the machine's speed. */
+const LEADER_STEPS = [/^Draining \w+ of reads/m, /^Switching over/m, /^Marking/m];
 
 describe('a drain', { timeout: 600_000 }, () => {
   it('is refused if etcd would stop, and changes nothing in a dry run', async () => {
@@ -52,7 +52,6 @@ describe('a drain', { timeout: 600_000 }, () => {
       code: 1,
       output: expect.stringContaining('etcd would lose its quorum, 1 of 1'),
     });
-    await until('a synchronous standby', async () => (await statusOf(primary)).failoverCandidate);
     expect(await succeeds(...DRAIN, primary.name, '--dry-run')).toContain('The leader role moves');
     expect([await key(`drained/${primary.name}`), await key('procedure')]).toEqual([
       undefined,
@@ -63,9 +62,12 @@ describe('a drain', { timeout: 600_000 }, () => {
   it('continues after its command is killed at each step, and no statement fails', async () => {
     const [primary] = await roles();
     load = await Load.start(lab, cluster);
-    for (const [index, step] of stepsOf(primary).entries()) {
-      const on = cluster.nodes[index % 3] as Node;
-      await (await Ctl.start(lab, on, [...DRAIN, primary.name])).killAt(step);
+    let printed = '';
+    for (const [index, step] of LEADER_STEPS.entries()) {
+      // The last command may have got further before the signal reached it.
+      if (step.test(printed)) continue;
+      const on = cluster.nodes[index] as Node;
+      printed = await (await Ctl.start(lab, on, [...DRAIN, primary.name])).killAt(step);
     }
     expect(await succeeds(...DRAIN, primary.name)).toContain(`${primary.name}: continuing`);
     expect(await cluster.leader()).not.toBe(primary.name);
@@ -75,12 +77,12 @@ describe('a drain', { timeout: 600_000 }, () => {
   });
 
   it("continues after the primary's daemon is killed at each step", async () => {
-    const [first] = await roles();
+    await roles();
     load = await Load.start(lab, cluster);
-    for (const index of stepsOf(first).keys()) {
+    for (const step of LEADER_STEPS) {
       const [primary] = await roles();
       const command = await Ctl.start(lab, primary, [...DRAIN, primary.name]);
-      await command.prints(stepsOf(primary)[index] as RegExp);
+      await command.prints(step);
       const victim = cluster.node((await cluster.leader()) ?? primary.name);
       await victim.kill();
       await victim.start();
@@ -93,10 +95,17 @@ describe('a drain', { timeout: 600_000 }, () => {
     await load.finish();
   });
 
-  it('is cancelled by undrain', async () => {
+  it('waits for a transaction on the leader, which stays electable, and is cancelled by undrain', async () => {
     const [primary] = await roles();
-    await (await Ctl.start(lab, primary, [...DRAIN, primary.name])).killAt(/of reads/);
+    const client = await primary.connect();
+    onTestFinished(() => client.end());
+    await client.query('BEGIN; CREATE TABLE report AS SELECT pg_sleep(1.5)::text');
+    const command = await Ctl.start(lab, primary, [...DRAIN, primary.name]);
+    await command.prints(new RegExp(`^Waiting for a transaction on ${primary.name}`, 'm'));
+    expect(await key(`drained/${primary.name}`)).toBeUndefined();
     expect(await succeeds('undrain', primary.name)).toContain('Cancelled the drain');
+    expect((await command.ended()).output).toContain('cancelled the procedure');
+    await client.query('COMMIT');
     expect(await cluster.leader()).toBe(primary.name);
     expect([await key(`drained/${primary.name}`), await key('procedure')]).toEqual([
       undefined,

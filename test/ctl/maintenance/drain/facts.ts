@@ -64,6 +64,7 @@ export function factsOf(name: string, situation: Situation = {}): DrainFacts {
     leader: members.find((one) => one.name === leader) ?? null,
     etcd: { known: true, value: voters },
     reads: null,
+    writes: null,
     backup: { known: true, value: false },
     ...situation.facts,
   };

@@ -9,12 +9,21 @@ const reads = (name: string, more: Partial<Reads> = {}): Situation['facts'] & ob
   reads: { name, clients: { count: 0, oldest: null }, watchedMs: 0, withdrawnMs: null, ...more },
 });
 const REPORT = { pid: 7, application: 'report', state: 'active', startedAt: 'noon', ageMs: 9e6 };
+const writes = (watchedMs: number, ageMs: number): Situation['facts'] & object => ({
+  writes: {
+    name: 'n1',
+    clients: { count: 1, oldest: { ...REPORT, ageMs } },
+    watchedMs,
+    withdrawnMs: 0,
+  },
+});
 const SWITCHING = { leader: 'n1', candidate: 'n2', scheduledAt: null, modRevision: 1 };
 
 describe('a drain of n1', () => {
   const marked: Situation = { drained: ['n1'] };
   const moved: Situation = { ...marked, leader: 'n2', sync: ['n3'] };
-  const withEtcd = (etcd: string[]): Situation => ({
+  const withEtcd = (etcd: string[] | null): Situation => ({
+    leader: 'n2',
     view: { drained: [{ name: 'n1', since: null, etcd }] },
   });
   const sender = (name: string, state: string): Situation => ({
@@ -23,14 +32,23 @@ describe('a drain of n1', () => {
   });
 
   it.each<[string, Situation, object]>([
-    ['Marking n1 as drained', { facts: reads('n2') }, { action: { do: 'mark', etcd: ['e1'] } }],
+    ['Marking n1 as drained', { leader: 'n2' }, { action: { do: 'mark', etcd: ['e1'] } }],
     ['Marking n1 as drained', withEtcd([]), { action: { do: 'mark', etcd: ['e1'] } }],
+    ['Marking n1 as drained', withEtcd(null), { action: { do: 'mark', etcd: ['e1'] } }],
+    [
+      'Marking n1 as drained',
+      { leader: 'n2', facts: { etcd: null } },
+      { action: { do: 'mark', etcd: null } },
+    ],
     ['Draining n1 of reads', { leader: 'n2', facts: reads('n1') }, { withoutReads: 'n1' }],
     ['Waiting for n1 to apply the drain', withEtcd(['e1']), {}],
-    ['Draining n2 of reads', { ...marked, facts: reads('n2') }, { withoutReads: 'n2' }],
+    ['Draining n2 of reads', { facts: reads('n2') }, { withoutReads: 'n2' }],
+    ['a transaction on n1 to end (pid 7', { facts: writes(0, 5000) }, {}],
+    ['a transaction is still running on n1', { facts: writes(3e5, 9e6) }, { kind: 'stop' }],
+    ['Switching over', { facts: writes(6000, 5000) }, { action: { do: 'switchover' } }],
     [
       'Switching over from n1 to n2',
-      { ...marked, facts: reads('n2', { withdrawnMs: 5000 }) },
+      { facts: reads('n2', { withdrawnMs: 5000 }) },
       { action: { do: 'switchover', candidate: 'n2' }, withoutReads: 'n2' },
     ],
     [

@@ -98,7 +98,7 @@ describe.runIf(hasNamespaces())('three machines', { timeout: LIMIT_MS }, () => {
     const primary = await machines.cluster.waitForPrimary();
     const [one, two] = machines.cluster.others(primary.name) as [Node, Node];
     await succeeds(primary, 'drain', one.name);
-    const cause = `2 of 3: the machine of ${two.name} runs ${etcdOn(two)}; ${etcdOn(one)} is on the drained ${one.name}`;
+    const cause = `runs the etcd member "${etcdOn(two)}"; the etcd member "${etcdOn(one)}" is on the drained ${one.name}`;
     expect(await ctl(primary, 'drain', two.name)).toEqual({
       code: 1,
       output: expect.stringContaining(cause),
@@ -114,7 +114,7 @@ describe.runIf(hasNamespaces())('three machines', { timeout: LIMIT_MS }, () => {
     await cluster.etcd.members.find(({ name }) => name === etcdOn(one))?.kill();
     expect(await ctl(primary, 'drain', two.name)).toEqual({
       code: 1,
-      output: expect.stringContaining(`${etcdOn(one)} is down`),
+      output: expect.stringContaining(`"${etcdOn(one)}" is down`),
     });
   });
 });

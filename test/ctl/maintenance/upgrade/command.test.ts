@@ -4,6 +4,7 @@ import type { UpgradeRecord } from '../../../../src/core/model/upgrade.ts';
 import type { ClusterStore } from '../../../../src/store/cluster.ts';
 import { Scene } from '../../scene.ts';
 import { drive } from '../drive.ts';
+import { SWITCHED } from './records.ts';
 
 const SERVER = {
   version: 15,
@@ -15,19 +16,6 @@ const SERVER = {
   outdatedExtensions: [],
   backups: false,
   poolers: true,
-};
-const SWITCHED: UpgradeRecord = {
-  id: 'u',
-  phase: 'switched',
-  rollback: false,
-  former: { version: 15, system: '15' },
-  target: { version: 17, system: '17' },
-  source: 'n1',
-  keeper: 'n3',
-  standbys: ['n2', 'n3'],
-  ready: ['n1', 'n2', 'n3'],
-  statistics: 'rebuilt',
-  switchedAt: '2030-01-01T00:00:00.000Z',
 };
 
 async function sceneWith(
@@ -124,6 +112,19 @@ describe('after the switch', () => {
       /^n3 does not have the data of PostgreSQL 15/,
     );
     expect(writes(scene)).toEqual([]);
+  });
+
+  it('refuses a rollback to a drained member', async () => {
+    const scene = await switched({}, { n3: { kept: '15' } });
+    await scene.put('tenure/drained/n3', '{}');
+    expect(await upgrade(scene, '--rollback')).toMatch(/^n3 is drained/);
+  });
+
+  it('refuses a rolling restart until the standbys are cloned', async () => {
+    const scene = await switched({ ready: ['n1'] });
+    expect(await drive(scene, scene.run('restart', '--rolling', '--force'))).toMatch(
+      /^a major upgrade is in progress/,
+    );
   });
 
   it('refuses to delete the old data before the new primary has run', async () => {

@@ -54,6 +54,7 @@ describe.runIf(NEW > OLD)('an interrupted upgrade', { timeout: 600_000 }, () => 
     expect(output).toMatch(
       /the cluster runs on PostgreSQL \d+: pg_upgrade failed: .*checkpoints_timed/,
     );
+    expect(output).not.toContain('re-initdb');
     expect(code).toBe(1);
     expect(await load?.finish()).toEqual([]);
     expect(await cluster.healthy(DEADLINE_MS)).toBe(primary);

@@ -30,6 +30,13 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
     readdirSync(space(node)).map((name) => Number(name.split('_')[1]));
   const rows = async (node: Node) => (await node.query('SELECT count(*)::int AS n FROM far'))[0]?.n;
 
+  /** The request is refused until the candidate is a synchronous standby. */
+  async function switchOverTo(candidate: Node): Promise<void> {
+    const args = ['--strict', 'switchover', '--force', '--candidate', candidate.name];
+    await until('a switchover', async () => (await tenurectl(lab, candidate, ...args)).code === 0);
+    expect(await cluster.healthy(DEADLINE_MS)).toBe(candidate);
+  }
+
   beforeAll(async () => {
     lab = Lab.open();
     const archive = lab.path('archive');
@@ -70,29 +77,7 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
       'CREATE EXTENSION amcheck; CREATE TABLE far TABLESPACE far AS SELECT generate_series(1, 5000)',
     );
     // Two changes of the primary leave history files in the archive.
-    for (const [leader, candidate] of [
-      ['n1', 'n2'],
-      ['n2', 'n1'],
-    ] as const) {
-      await until(
-        'a switchover',
-        async () =>
-          (
-            await tenurectl(
-              lab,
-              primary,
-              '--strict',
-              'switchover',
-              '--force',
-              '--leader',
-              leader,
-              '--candidate',
-              candidate,
-            )
-          ).code === 0,
-      );
-      await cluster.healthy(DEADLINE_MS);
-    }
+    for (const name of ['n2', 'n1']) await switchOverTo(cluster.node(name));
   }, 600_000);
   afterAll(async () => {
     await load?.stop();
@@ -159,22 +144,7 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
       versionsIn(keeper),
     ]).toEqual([NEW, wal(keeper), [NEW]]);
     expect(existsSync(`${keeper.dataDir}.upgrade`)).toBe(false);
-    await until(
-      'a switchover',
-      async () =>
-        (
-          await tenurectl(
-            lab,
-            primary,
-            '--strict',
-            'switchover',
-            '--force',
-            '--candidate',
-            keeper.name,
-          )
-        ).code === 0,
-    );
-    expect(await cluster.healthy(DEADLINE_MS)).toBe(keeper);
+    await switchOverTo(keeper);
     await guarantee('lost commit', async () => expect(await rows(keeper)).toBe(5000));
   });
 });

@@ -80,6 +80,15 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
     expect(existsSync(`${primary.dataDir}.upgrade`)).toBe(false);
   });
 
+  it('explains a wrong version or directory', async () => {
+    const refusal = async (...args: string[]) =>
+      (await tenurectl(lab, primary, 'upgrade', '--dry-run', ...args)).output;
+    expect(await refusal('--to', String(OLD - 1))).toContain('pg_upgrade cannot downgrade');
+    expect(await refusal('--to', String(NEW), '--bin-dir', binDir())).toContain(
+      `${binDir()} has PostgreSQL ${OLD}; install it`,
+    );
+  });
+
   it('refuses in a container', async () => {
     const node = await Node.create(lab, {
       scope: 'pod',
