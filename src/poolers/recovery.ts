@@ -97,6 +97,7 @@ export class Recovery {
     const context = this.#context;
     const endpoint = await this.#endpointOf(stored);
     if (endpoint === undefined) return;
+    const expected = this.#isInherited(stored);
     const pooler = new PgBouncer(context.clock, endpoint);
     try {
       // A member that cannot reach the pooler leaves the marker to the others.
@@ -108,7 +109,7 @@ export class Recovery {
         return;
       }
       context.log(
-        'warning',
+        expected ? 'info' : 'warning',
         `resuming pooler ${marker.pooler}, which ${marker.member} left paused`,
       );
       const deadline = new AbortController();

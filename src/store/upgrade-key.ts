@@ -1,13 +1,24 @@
 /** Writes `tenure/upgrade`, alone or together with the cluster's change to another system identifier. */
+import type { TimelineReservations } from '../core/model/cluster.ts';
 import type { HistoryEntry } from '../core/model/history.ts';
 import type { UpgradeRecord } from '../core/model/upgrade.ts';
 import type { Calls } from './calls.ts';
 import { encodeHistory } from './codec/codecs.ts';
+import { encodeReservations } from './codec/tenure-keys.ts';
 import { parseUpgrade } from './codec/upgrade-key.ts';
 import type { Compare, Operation } from './keyvalue.ts';
 import { leadershipCompares } from './lease-renewal.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import type { Leadership } from './store.ts';
+
+interface RollbackElection {
+  readonly leaseId: string;
+  /** The rows that apply to the source's data. */
+  readonly history: readonly HistoryEntry[];
+  /** The timeline to reserve, which is above those in `seen`. */
+  readonly timeline: number;
+  readonly seen: TimelineReservations | null;
+}
 
 /** Each write compares the key's `modRevision` (0 for an absent key), and returns false if it has changed. */
 export class UpgradeKey {
@@ -29,23 +40,29 @@ export class UpgradeKey {
   }
 
   /**
-   * Commits a rollback, and gives the free leader key to its source. The timeline reservations stay (rule S6).
-   * @param history the rows that apply to the source's data
+   * Commits a rollback, and gives the free leader key to its source. Without a reservation of its own (rule S6), the
+   * source would take an election on the abandoned data for a later one, and release the key.
    */
   switchBack(
     record: UpgradeRecord,
     modRevision: number,
-    leaseId: string,
-    history: readonly HistoryEntry[],
+    { leaseId, history, timeline, seen }: RollbackElection,
   ): Promise<boolean> {
     const { keys } = this.#calls;
     return this.#write(
       record,
       modRevision,
-      [{ key: keys.leader, createRevision: 0 }],
+      [
+        { key: keys.leader, createRevision: 0 },
+        { key: keys.timeline, modRevision: seen?.modRevision ?? 0 },
+      ],
       [
         ...this.#switchTo(record),
         { put: keys.leader, value: record.source, leaseId },
+        {
+          put: keys.timeline,
+          value: encodeReservations([...(seen?.claims ?? []), [timeline, record.source]]),
+        },
         { put: keys.history, value: encodeHistory(history) },
         ...[keys.handover, keys.floor, keys.failover].map((key) => ({ delete: key })),
       ],

@@ -1,16 +1,21 @@
-/** Gives the converted cluster what pg_upgrade leaves behind: the timeline, and the member's own files. */
-import { copyFile, link, lstat, mkdir, readdir, readlink, rm, symlink } from 'node:fs/promises';
+/** Gives the new data directory what pg_upgrade or a clone leaves behind: the timeline, and the member's own files. */
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { exists, syncFile, syncFolder } from '../base/files.ts';
+import { exists } from '../base/files.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import {
+  copyDurably,
+  copyEntries,
+  ownFilesIn,
+  saveOwnFiles,
+} from '../postgres/provision/own-files.ts';
 import { historyName } from '../postgres/wal/history.ts';
-import { workFolder } from './directories.ts';
+import { disabledControl, versionFolder, workFolder } from './directories.ts';
+import type { Journal } from './journal.ts';
 import type { Conversion } from './pg-upgrade.ts';
 import { runIn, toolsIn } from './programs.ts';
 
 const INITDB_FILES = ['postgresql.conf', 'postgresql.auto.conf', 'pg_hba.conf', 'pg_ident.conf'];
-const OLD_SERVER_FILE =
-  /^(?:postmaster\..*|.*\.signal|(?:backup_label|tablespace_map|backup_manifest).*|current_logfiles|pg_upgrade_output\.d)$/;
 
 /**
  * pg_upgrade starts the new cluster on timeline 1. An archive that holds the old history files would then mislead its
@@ -43,30 +48,16 @@ export async function continueTimeline(
 /** Configuration files, certificates, logs, and whatever else the operator keeps in the data directory. */
 export async function carryOverFiles(old: string, folder: string): Promise<void> {
   for (const name of INITDB_FILES) await rm(join(folder, name), { force: true });
-  for (const name of await readdir(old)) {
-    const [from, to] = [join(old, name), join(folder, name)];
-    if (OLD_SERVER_FILE.test(name) || (await exists(to))) continue;
-    // The daemon changes some of these files in place, and the old ones are needed if the upgrade is undone.
-    if ((await lstat(from)).isFile()) await copyDurably(from, to);
-    else await linkTree(from, to);
-  }
-  await syncFolder(folder);
+  await copyEntries(old, folder, await ownFilesIn(old));
 }
 
-async function copyDurably(from: string, to: string): Promise<void> {
-  await copyFile(from, to);
-  await syncFile(to);
-}
-
-/** Hard links take no time or space, whatever the size of a log directory. */
-async function linkTree(from: string, to: string): Promise<void> {
-  const entry = await lstat(from);
-  if (entry.isSymbolicLink()) await symlink(await readlink(from), to);
-  // The kernel may forbid a link to another user's file.
-  else if (entry.isFile()) await link(from, to).catch(() => copyDurably(from, to));
-  else if (entry.isDirectory()) {
-    await mkdir(to, { mode: entry.mode });
-    for (const name of await readdir(from)) await linkTree(join(from, name), join(to, name));
-    await syncFolder(to);
-  }
+/** Saves the files of a member that is about to be cloned. */
+export async function saveFilesForClone({ dataDir, former, target }: Journal): Promise<void> {
+  const folder = versionFolder(dataDir, former.version);
+  if (!(await exists(disabledControl(folder)))) return;
+  // An older version may reject the settings of a newer one, and would then not start.
+  const names = (await ownFilesIn(folder)).filter(
+    (name) => target.version > former.version || !name.startsWith('postgresql.'),
+  );
+  await saveOwnFiles(dataDir, folder, names);
 }

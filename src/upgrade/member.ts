@@ -4,6 +4,7 @@ import { WarnOnce } from '../base/warn-once.ts';
 import type { ClusterView, Known, PostgresFacts } from '../core/model/model.ts';
 import { STATISTICS_REBUILT, type Upgrade, type UpgradeRecord } from '../core/model/upgrade.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
+import { discardOwnFiles } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { sizeOf } from '../postgres/rewind/move-aside.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
@@ -128,7 +129,7 @@ export class UpgradeMember {
   }
 
   async #beside(step: MemberStep, upgrade: Upgrade): Promise<void> {
-    const { name, parts, wakeLoop } = this.#context;
+    const { parts, wakeLoop } = this.#context;
     this.#running.add(step);
     try {
       if (step === 'convert') await this.#convert(upgrade);
@@ -137,7 +138,7 @@ export class UpgradeMember {
       else if (step === 'discard') await this.#discard();
       else if (step === 'analyze') await this.#analyze(upgrade);
       else if (step === 'report-discarded') await this.#update(upgrade, () => ({ keeper: null }));
-      else await this.#update(upgrade, ({ ready }) => ({ ready: [...new Set([...ready, name])] }));
+      else await this.#reportReady(upgrade);
     } catch (error) {
       if (!this.#closed.aborted)
         this.#failures.warn(`a step of the major upgrade failed (${step}): ${messageOf(error)}`);
@@ -314,6 +315,12 @@ export class UpgradeMember {
     if (journal === null) return;
     await discardAll(journal.dataDir, null);
     await this.#record({ ...journal, step: 'done' });
+  }
+
+  async #reportReady(upgrade: Upgrade): Promise<void> {
+    const { name, parts } = this.#context;
+    await discardOwnFiles(await realDataDir(parts.places));
+    await this.#update(upgrade, ({ ready }) => ({ ready: [...new Set([...ready, name])] }));
   }
 
   async #analyze(upgrade: Upgrade): Promise<void> {

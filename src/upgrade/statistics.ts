@@ -1,5 +1,6 @@
 /** pg_upgrade leaves the planner without statistics. They are rebuilt in stages, the roughest first. */
 import { join } from 'node:path';
+import { removeIfThere } from '../base/files.ts';
 import { runOrThrow } from '../postgres/exec/run.ts';
 import { databaseOf, toolFor } from '../postgres/parts.ts';
 import { toolLogin } from '../postgres/sql/conninfo.ts';
@@ -20,11 +21,15 @@ export async function rebuildStatistics({ parts, signal }: Work): Promise<void> 
     options.superuser,
     await presentTarget(parts),
   );
-  await runOrThrow({
-    file: await toolFor(parts, 'vacuumdb'),
-    args: ['--all', '--analyze-in-stages', '--jobs=2', `--maintenance-db=${dsn}`],
-    env: { ...env, PGOPTIONS: SETTINGS },
-    clock,
-    signal,
-  });
+  try {
+    await runOrThrow({
+      file: await toolFor(parts, 'vacuumdb'),
+      args: ['--all', '--analyze-in-stages', '--jobs=2', `--maintenance-db=${dsn}`],
+      env: { ...env, PGOPTIONS: SETTINGS },
+      clock,
+      signal,
+    });
+  } finally {
+    for (const file of [pgpass, `${pgpass}.service`]) await removeIfThere(file);
+  }
 }

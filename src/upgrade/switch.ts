@@ -2,12 +2,14 @@
 import { basename, join } from 'node:path';
 import { exists, modeIfThere, readIfThere, writeAtomically } from '../base/files.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
+import { nextTimeline } from '../core/timeline/reservations.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
 import { isDebianConfigDir, type Places, UPGRADED_CONF } from '../postgres/options.ts';
 import { timeoutsOf } from '../postgres/parts.ts';
 import { readLayout } from '../postgres/provision/layout.ts';
 import { newIncarnation } from '../postgres/provision/markers.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
+import { saveFilesForClone } from './carry-over.ts';
 import type { Context } from './context.ts';
 import {
   disable,
@@ -80,6 +82,7 @@ export async function switchData(context: Context, journal: Journal): Promise<vo
   });
   await moveAside(dataDir, former.version);
   await disable(versionFolder(dataDir, former.version));
+  if (!isSource) await saveFilesForClone(journal);
   await parts.markers.end();
   if (isSource) await install(context, journal);
   // The clone gets the member's WAL directory and tablespaces from this marker.
@@ -140,7 +143,8 @@ export async function leadRollback(
   const { parts, store, nodeState, settings } = context;
   while (!signal.aborted) {
     onProgress();
-    const { upgrade, leader, history } = await store.read();
+    const view = await store.read();
+    const { upgrade, leader, history } = view;
     if (upgrade?.phase !== 'stopping') return;
     if (leader === null && !context.hasFailsafePromise()) {
       const { leaseId } = await store.grantLease(Math.ceil(settings().ttlMs / 1000));
@@ -148,7 +152,9 @@ export async function leadRollback(
       const switchedAt = parts.clock.wall().toISOString();
       const rows = (history ?? []).filter(({ timeline }) => timeline < (upgrade.timeline ?? 0));
       const record = { ...upgrade, phase: 'switched', switchedAt } as const;
-      if (await store.upgrade.switchBack(record, upgrade.modRevision, leaseId, rows)) return;
+      const timeline = nextTimeline(view, upgrade.timeline ?? 0);
+      const election = { leaseId, history: rows, timeline, seen: view.timelines };
+      if (await store.upgrade.switchBack(record, upgrade.modRevision, election)) return;
     }
     await parts.clock.wait(POLL_MS, signal);
   }

@@ -25,11 +25,13 @@ import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
 import { applyLayout, type Layout, placementOf, readLayout, refuseLeftoverWal } from './layout.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { pgbackrestPercent, pgbackrestWarning, runMethod } from './methods.ts';
+import { restoreOwnFiles } from './own-files.ts';
 import { refuseOtherSystem } from './repository-guard.ts';
 import {
   emptyInPlace,
   emptyWithoutLinks,
   folderForCopy,
+  realDataDir,
   refuseMounts,
   removeLeftovers,
   swapIn,
@@ -401,6 +403,7 @@ async function makeStandby(
       `clone: the copy has system identifier ${control.systemIdentifier}, ${source === null ? facts.name : 'its source'} ${facts.systemIdentifier}`,
     );
   }
+  await restoreOwnFiles(await realDataDir(parts.places), folder);
   const auto = join(folder, 'postgresql.auto.conf');
   // Keep the source's group read access, which backups may need.
   const mode = await fileMode(folder);

@@ -144,7 +144,7 @@ function* checkMember(
     };
 }
 
-function noCandidate(facts: Facts, { members }: ClusterStatus): Finding {
+function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding {
   const standbys = members.filter(({ promotion }) => promotion !== null);
   const reasons = standbys.map(({ name, promotion }) => `${name}: ${promotion?.reason}`);
   const tagged = standbys.find(({ name, drained }) => !drained && !mayBePrimary(facts, name));
@@ -157,6 +157,8 @@ function noCandidate(facts: Facts, { members }: ClusterStatus): Finding {
           ),
         ]
       : [askWhy(facts)];
+  if (upgrade !== undefined)
+    remedy.unshift(step('After a major upgrade or its rollback, wait until a standby is cloned.'));
   for (const { name, drained } of standbys)
     if (drained) remedy.push(step(`End the drain of ${name}`, tenurectl(facts, 'undrain', [name])));
   if (tagged)

@@ -178,6 +178,7 @@ function steps(
   return [
     `Upgrade from PostgreSQL ${former.version} to ${target.version}; all checks have passed:`,
     ...list.map((text, index) => `  ${index + 1}. ${text}`),
+    'The daemons carry this out, and go on if the command is interrupted.',
   ];
 }
 

@@ -149,7 +149,14 @@ describe('the transactions', () => {
     expect(await store.upgrade.switchAsLeader(SWITCHED, 0, { leaseId, modRevision: 1 })).toBe(
       false,
     );
-    expect(await store.upgrade.switchBack(SWITCHED, 0, leaseId, [])).toBe(false);
+    expect(
+      await store.upgrade.switchBack(SWITCHED, 0, {
+        leaseId,
+        history: [],
+        timeline: 9,
+        seen: null,
+      }),
+    ).toBe(false);
     expect([await scene.value('initialize'), await scene.value('tenure/upgrade')]).toEqual([
       before,
       undefined,

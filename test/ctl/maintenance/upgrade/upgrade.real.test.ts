@@ -1,13 +1,22 @@
 /** One cluster with the sample's settings through a refusal, an upgrade under load, a rollback and a finish. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { binDir, type Cluster, guarantee, Lab, Node } from '../../../support/lab/index.ts';
+import { saidBy } from '../../../e2e/daemon/watching.ts';
+import {
+  binDir,
+  CHECKOUT,
+  type Cluster,
+  guarantee,
+  Lab,
+  Node,
+} from '../../../support/lab/index.ts';
 import { run } from '../../../support/lab/run.ts';
 import { DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
 import {
   amcheck,
   NEW,
+  NEW_BIN_DIR,
   OLD,
   startUpgradable,
   succeeds,
@@ -15,6 +24,13 @@ import {
   upgradeOf,
   versionOf,
 } from './site.ts';
+
+const OWN_FILES = ['notes', 'tls/own.crt'];
+const workMem = ({ name }: Node): string => `${name.slice(1)}MB`;
+
+function expectOwnFiles({ dataDir, name }: Node): void {
+  expect(OWN_FILES.map((file) => readFileSync(join(dataDir, file), 'utf8'))).toEqual([name, name]);
+}
 
 describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
   let lab: Lab;
@@ -41,8 +57,11 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
       CREATE INDEX ON orders (note)`);
     await until('a switchover', () => first.switchOver(DEADLINE_MS).then(() => true));
     primary = await cluster.healthy(DEADLINE_MS);
-    await primary.query("ALTER SYSTEM SET work_mem = '7MB'");
-    writeFileSync(join(primary.dataDir, 'own.crt'), 'a file of the operator');
+    for (const node of cluster.nodes) {
+      await node.query(`ALTER SYSTEM SET work_mem = '${workMem(node)}'`);
+      mkdirSync(join(node.dataDir, 'tls'));
+      for (const file of OWN_FILES) writeFileSync(join(node.dataDir, file), node.name);
+    }
   }, 600_000);
   afterAll(async () => {
     await load?.stop();
@@ -117,18 +136,20 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
       for (const node of cluster.nodes)
         expect([await orders(node), await amcheck(node)]).toEqual([20_000, '']);
     });
-    const [carried] = await primary.query(`SELECT current_setting('work_mem') AS memory,
+    const [carried] = await primary.query(`SELECT
       current_setting('wal_segment_size') AS segment, current_setting('data_checksums') AS checksums,
       (SELECT datcollate FROM pg_database WHERE datname = 'template0') AS locale,
       (SELECT count(*)::int FROM pg_stats WHERE tablename = 'orders') AS statistics`);
     expect(carried).toEqual({
-      memory: '7MB',
       segment: '4MB',
       checksums: 'on',
       locale: 'C.UTF-8',
       statistics: 2,
     });
-    expect(readFileSync(join(primary.dataDir, 'own.crt'), 'utf8')).toBe('a file of the operator');
+    for (const node of cluster.nodes) {
+      expectOwnFiles(node);
+      expect(await node.query('SHOW work_mem')).toEqual([{ work_mem: workMem(node) }]);
+    }
     expect((await primary.rest('/config')).json).toEqual(config);
     expect(cluster.nodes.map(({ configFile }) => readFileSync(configFile, 'utf8'))).toEqual(files);
   });
@@ -161,11 +182,19 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
     await cluster.waitForPrimary({ not: primary.name, deadlineMs: DEADLINE_MS });
     await primary.start();
     primary = await cluster.healthy(DEADLINE_MS);
+    // The rollback is to find another member's election in etcd.
+    await until('a leader other than the keeper', async () => {
+      if (primary === keeper) await primary.switchOver(DEADLINE_MS);
+      primary = await cluster.healthy(DEADLINE_MS);
+      return primary !== keeper;
+    });
     expect(await versions()).toEqual([NEW, NEW, NEW]);
     await guarantee('lost commit', async () => expect(await orders(primary)).toBe(20_001));
   });
 
   it('rolls back to the last commit before the upgrade', async () => {
+    // The old version would not start with this setting.
+    await primary.query('ALTER SYSTEM SET reserved_connections = 1');
     const output = await succeeds(lab, primary, 'upgrade', '--rollback', '--force');
     expect(output).toMatch(/Every transaction committed since the upgrade \(20.*\) will be lost/);
     expect(await cluster.healthy(DEADLINE_MS)).toBe(keeper);
@@ -173,14 +202,28 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
     await guarantee('lost commit', async () =>
       expect(await Promise.all(cluster.nodes.map(orders))).toEqual([20_000, 20_000, 20_000]),
     );
-    expect(existsSync(join(`${primary.dataDir}.upgrade`, String(NEW), 'PG_VERSION'))).toBe(true);
+    expect(saidBy(keeper)).not.toContain('giving up the leader key');
+    expectOwnFiles(primary);
     await until('a switchover', () => keeper.switchOver(DEADLINE_MS).then(() => true));
     await cluster.healthy(DEADLINE_MS);
   });
 
+  it('leaves the lost rows to the commands of the guide', async () => {
+    const guide = readFileSync(join(CHECKOUT, 'docs/guide/major-upgrade.md'), 'utf8');
+    const script = (/```sh\n(cp -aL[^`]+)```/.exec(guide)?.[1] ?? '')
+      .replace('DATA_DIR.upgrade/17', `${primary.dataDir}.upgrade/${NEW}`)
+      .replaceAll('/usr/lib/postgresql/17/bin', NEW_BIN_DIR)
+      .replace(/^psql .*/m, `${NEW_BIN_DIR}/$& -Atc 'SELECT note FROM orders WHERE id = 0'`);
+    const stop = `trap '${NEW_BIN_DIR}/pg_ctl -s -D . stop' EXIT`;
+    const options = { cwd: lab.path('r'), deadlineMs: DEADLINE_MS };
+    expect(await run(['sh', '-ec', `${stop}\n${script}`], options)).toContain('after the upgrade');
+  });
+
   it('deletes the kept data with --finish', async () => {
     await succeeds(lab, primary, 'upgrade', '--finish', '--force');
-    expect(cluster.nodes.filter(({ dataDir }) => existsSync(`${dataDir}.upgrade`))).toEqual([]);
+    const leftovers = ['.upgrade', '.own-files*', '.tenure/upgrade.pgpass'];
+    for (const { dataDir } of cluster.nodes)
+      expect(globSync(leftovers.map((suffix) => `${dataDir}${suffix}`))).toEqual([]);
     expect(await succeeds(lab, primary, 'list')).not.toContain('PostgreSQL');
     expect((await tenurectl(lab, primary, 'upgrade', '--rollback')).output).toContain(
       'no upgrade to roll back',
