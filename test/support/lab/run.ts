@@ -10,7 +10,7 @@ export interface RunOptions {
   readonly input?: string;
 }
 
-/** Its standard output; throws with its standard error when it fails. */
+/** Its standard output; throws with its standard error, or else that output, when it fails. */
 export function run(command: readonly string[], options: RunOptions = {}): Promise<string> {
   const [file, ...args] = command;
   if (file === undefined) throw new Error('no command given');
@@ -27,7 +27,10 @@ export function run(command: readonly string[], options: RunOptions = {}): Promi
       },
       (error, stdout, stderr) => {
         if (error === null) resolve(stdout);
-        else reject(new Error(`${command.join(' ')}: ${stderr.trim() || error.message}`));
+        else
+          reject(
+            new Error(`${command.join(' ')}: ${stderr.trim() || stdout.trim() || error.message}`),
+          );
       },
     );
     // A tool that reads nothing may be gone before this is written; its exit code says how it went.

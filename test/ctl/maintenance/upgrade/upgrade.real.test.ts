@@ -130,6 +130,7 @@ describe.runIf(NEW > OLD)('tenurectl upgrade', { timeout: 600_000 }, () => {
     expect(await succeeds(lab, primary, ...UPGRADE)).toContain(
       `Success: PostgreSQL ${NEW} runs on n1, n2, n3.`,
     );
+    await primary.query('ALTER EXTENSION amcheck UPDATE');
     expect(await load.finish()).toEqual([]);
     expect(await versions()).toEqual([NEW, NEW, NEW]);
     await guarantee('lost commit', async () => {
