@@ -2,6 +2,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exists } from '../base/files.ts';
+import type { Log } from '../base/log/log.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
 import {
   copyDurably,
@@ -52,12 +53,15 @@ export async function carryOverFiles(old: string, folder: string): Promise<void>
 }
 
 /** Saves the files of a member that is about to be cloned. */
-export async function saveFilesForClone({ dataDir, former, target }: Journal): Promise<void> {
+export async function saveFilesForClone(
+  { dataDir, former, target }: Journal,
+  log: Log,
+): Promise<void> {
   const folder = versionFolder(dataDir, former.version);
   if (!(await exists(disabledControl(folder)))) return;
   // An older version may reject the settings of a newer one, and would then not start.
   const names = (await ownFilesIn(folder)).filter(
-    (name) => target.version > former.version || !name.startsWith('postgresql.'),
+    (name) => target.version > former.version || !/^postgresql\.(?:auto\.|base\.)?conf/.test(name),
   );
-  await saveOwnFiles(dataDir, folder, names);
+  await saveOwnFiles(dataDir, folder, names, log);
 }

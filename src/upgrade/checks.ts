@@ -12,6 +12,7 @@ import { runOrThrow } from '../postgres/exec/run.ts';
 import { NEWEST_VERSION } from '../postgres/exec/tools.ts';
 import { ctlTimeout, type Parts } from '../postgres/parts.ts';
 import { isMountPoint, mountBelow } from '../postgres/provision/mounts.ts';
+import { unreadableOwnFile } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
 import {
@@ -72,7 +73,9 @@ async function checkRollback(
 ): Promise<UpgradeCheck> {
   await findBinDir(parts, version, usualBinDirs(parts, version));
   const isUntouched =
-    journal?.former.version === version && !journal.converted && journal.step !== 'done';
+    journal?.former.version === version &&
+    !journal.converted &&
+    ['waiting', 'keeping'].includes(journal.step);
   const isThere =
     isUntouched && (await exists(disabledControl(versionFolder(journal.dataDir, version))));
   return { problems: [], kept: isThere ? journal.former.system : null, server: null };
@@ -171,6 +174,9 @@ async function directoryProblems(
     problems.push(
       `${workFolder(dataDir)} holds data of an earlier upgrade; delete them if they are not needed`,
     );
+  const unreadable = await unreadableOwnFile(dataDir);
+  if (unreadable !== null)
+    problems.push(`the daemon's user cannot read ${unreadable}, so it cannot be carried over`);
   for (const location of tablespaces)
     if (!location.startsWith('/') || location.startsWith(`${dataDir}/`))
       problems.push(`the tablespace ${location} is inside the data directory`);

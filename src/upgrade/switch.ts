@@ -82,7 +82,7 @@ export async function switchData(context: Context, journal: Journal): Promise<vo
   });
   await moveAside(dataDir, former.version);
   await disable(versionFolder(dataDir, former.version));
-  if (!isSource) await saveFilesForClone(journal);
+  if (!isSource) await saveFilesForClone(journal, parts.log);
   await parts.markers.end();
   if (isSource) await install(context, journal);
   // The clone gets the member's WAL directory and tablespaces from this marker.

@@ -1,4 +1,5 @@
 import {
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -6,6 +7,7 @@ import {
   readFileSync,
   readlinkSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -14,6 +16,13 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { postgresqlInForce } from '../../src/config/bin-dir.ts';
 import { readVersions, writeVersions } from '../../src/postgres/exec/versions.ts';
+import {
+  copyEntries,
+  ownFilesIn,
+  restoreOwnFiles,
+  saveOwnFiles,
+  unreadableOwnFile,
+} from '../../src/postgres/provision/own-files.ts';
 import { carryOverFiles } from '../../src/upgrade/carry-over.ts';
 import {
   discardAll,
@@ -76,6 +85,38 @@ describe('the directories of an upgrade', () => {
       existsSync(at('wal/notes')),
     ]).toEqual([['PG_17_2'], ['17'], true]);
   });
+
+  it("give a clone the member's files, which it does not share with the kept data", async () => {
+    write('kept/conf.d/a.conf', 'kept/server.key', 'kept/locked', 'kept/pg_xact/0000');
+    write('clone/conf.d/primary.conf', 'clone/server.key');
+    const names = [...(await ownFilesIn(at('kept'))), 'vanished'];
+    const warnings: string[] = [];
+    await saveOwnFiles(at('data'), at('kept'), names, (_level, text) => warnings.push(text));
+    await restoreOwnFiles(at('data'), at('clone'));
+    writeFileSync(at('clone/conf.d/a.conf'), 'edited');
+    expect(readdirSync(at('clone'), { recursive: true }).sort()).toEqual([
+      'conf.d',
+      'conf.d/a.conf',
+      'locked',
+      'server.key',
+    ]);
+    expect(
+      ['clone/server.key', 'kept/conf.d/a.conf'].map((path) => readFileSync(at(path), 'utf8')),
+    ).toEqual(['kept/server.key', 'kept/conf.d/a.conf']);
+    expect(warnings).toEqual([expect.stringContaining("this member's vanished")]);
+  });
+
+  it.skipIf(process.getuid?.() === 0)(
+    "name an unreadable file, and make root's files private",
+    async () => {
+      write('data/tls/server.key');
+      expect(await unreadableOwnFile(at('data'))).toBeNull();
+      chmodSync(at('data/tls/server.key'), 0);
+      expect(await unreadableOwnFile(at('data'))).toBe(at('data/tls/server.key'));
+      await copyEntries('/etc', at('data'), ['passwd']);
+      expect(statSync(at('data/passwd')).mode & 0o777).toBe(0o600);
+    },
+  );
 
   it("carry over the operator's files and none of the old server's", async () => {
     write(

@@ -50,6 +50,8 @@ export interface ProcedureDefinition<Facts, State, Action> {
   observe(view: ClusterView): Promise<Facts>;
   /** Checks a new run. It must leave nothing changed, because a dry run calls it too. */
   plan(facts: Facts): Plan<State> | Promise<Plan<State>>;
+  /** For a run that continues, which shows no plan although the cluster may have changed. */
+  warnings?(facts: Facts): readonly string[];
   /** Pure. */
   next(facts: Facts, state: State): Step<State, Action>;
   /** A failure stops the procedure. */

@@ -7,6 +7,8 @@ import { type LiveCluster, type LiveMember, liveMember } from './members.ts';
 
 /** A younger transaction is ordinary traffic, which a persistent connection never stops sending. */
 const LONG_MS = 1000;
+/** A member's statistics may be this old. */
+const SAMPLE_MS = 1000;
 /** The supplied HAProxy configurations notice a failed check within about a second. */
 const NOTICE_MS = 2000;
 /** While clients are still connected. It covers HAProxy's usual `inter 3s fall 3`. */
@@ -30,6 +32,8 @@ export class ReadWatch {
   #watched: { readonly name: string; readonly since: number; withdrawnAt: number | null } | null =
     null;
 
+  #oldest: { readonly id: string; readonly beganAt: number } | null = null;
+
   constructor(session: Session) {
     this.#session = session;
   }
@@ -52,7 +56,23 @@ export class ReadWatch {
     const now = clock.now();
     watched.withdrawnAt = status === 200 ? null : (watched.withdrawnAt ?? now);
     const withdrawnMs = watched.withdrawnAt === null ? null : now - watched.withdrawnAt;
-    return { name: member.name, clients, watchedMs: now - watched.since, withdrawnMs };
+    const watchedMs = now - watched.since;
+    return {
+      name: member.name,
+      clients: this.#withSteadyAge(clients, now),
+      watchedMs,
+      withdrawnMs,
+    };
+  }
+
+  /** The reported age is that of the member's last sample, so a comparison with it would change back and forth. */
+  #withSteadyAge(clients: Reads['clients'], now: number): Reads['clients'] {
+    if (clients === 'unsupported' || 'unknown' in clients || clients.oldest === null)
+      return clients;
+    const { pid, startedAt, ageMs } = clients.oldest;
+    const id = `${pid} ${startedAt}`;
+    if (this.#oldest?.id !== id) this.#oldest = { id, beganAt: now - ageMs };
+    return { ...clients, oldest: { ...clients.oldest, ageMs: now - this.#oldest.beganAt } };
   }
 }
 
@@ -98,7 +118,8 @@ export function transactionWait({ name, clients }: Reads, recentMs: number): Rea
   if (clients === 'unsupported') return null;
   if ('unknown' in clients)
     return { why: `Waiting for the sessions of ${name}: ${clients.unknown}` };
-  if (clients.oldest === null || clients.oldest.ageMs < recentMs + LONG_MS) return null;
+  const leastMs = Math.max(LONG_MS, recentMs - SAMPLE_MS);
+  if (clients.oldest === null || clients.oldest.ageMs < leastMs) return null;
   const { pid, application, startedAt } = clients.oldest;
   const transaction = `pid ${pid}, application ${JSON.stringify(application)}, since ${startedAt}`;
   return { why: `Waiting for a transaction on ${name} to end (${transaction})`, transaction };

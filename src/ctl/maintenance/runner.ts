@@ -17,6 +17,9 @@ export async function runProcedure<Facts, State, Action>(
   const { terminal, clock } = session;
   const view = await readWhenIdle(session);
   const recorded = recordedRun(view, definition);
+  if (recorded !== null && definition.warnings !== undefined)
+    for (const line of await definition.observe(view).then(definition.warnings, () => []))
+      terminal.say(line);
   if (recorded !== null && options.dryRun) {
     const step = definition.next(await definition.observe(view), recorded.state);
     terminal.say(`Dry run, nothing was changed. ${definition.title} continues with: ${step.why}`);

@@ -28,16 +28,25 @@ export function isSwitchingOver({ failover }: ClusterView): boolean {
   return failover !== null && failover.scheduledAt === null;
 }
 
+export type SwitchOver = (leader: string, candidate: string) => Promise<void>;
+
+/** For one run of a procedure. Each switchover is an outage, so one that has had no lasting effect is not repeated. */
+export function switchOverOnce(session: Session): SwitchOver {
+  const asked = new Set<string>();
+  return async (leader, candidate) => {
+    if (asked.has(leader))
+      throw new CtlError(`${leader} leads although a switchover was requested; see its log`);
+    asked.add(leader);
+    await switchOver(session, leader, candidate);
+  };
+}
+
 /**
- * Asks `leader` to hand over, and waits for its answer. The request names the leader, so repeating it never causes a
- * second switchover. It returns also when the outcome is unknown; the next observation shows it.
+ * Asks `leader` to hand over, and waits for its answer. It returns also when the outcome is unknown; the next
+ * observation shows it.
  * @throws CtlError the switchover was refused or failed, and `leader` still leads
  */
-export async function switchOver(
-  session: Session,
-  leader: string,
-  candidate: string,
-): Promise<void> {
+async function switchOver(session: Session, leader: string, candidate: string): Promise<void> {
   const member = (await session.store.read()).members.find(({ name }) => name === leader);
   if (member === undefined) return;
   const body = { leader, candidate };
@@ -49,6 +58,6 @@ export async function switchOver(
   if (view.leader?.name !== leader || isSwitchingOver(view)) return;
   const reason = answer.why === '' ? '' : ` (${answer.why})`;
   throw new CtlError(
-    `the switchover to ${candidate} failed: ${refusalOf(leader, answer).trim()}${reason}`,
+    `the switchover to ${candidate} failed, and ${leader} still leads: ${refusalOf(leader, answer).trim()}${reason}`,
   );
 }

@@ -2,7 +2,10 @@
  * The member's own files in its data directory: configuration, certificates and logs. A major upgrade sets them aside,
  * so that the member's clone does not replace them with the primary's.
  */
+import { constants } from 'node:fs';
 import {
+  access,
+  chmod,
   copyFile,
   link,
   lstat,
@@ -14,7 +17,9 @@ import {
   symlink,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
 import { exists, syncFile, syncFolder } from '../../base/files.ts';
+import type { Log } from '../../base/log/log.ts';
 import { isNonClusterEntry } from './swap.ts';
 
 /** Up to NEWEST_VERSION. */
@@ -22,6 +27,8 @@ const CLUSTER_ENTRY =
   /^(?:base|global|PG_VERSION|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact))$/;
 const SERVER_FILE =
   /^(?:postmaster\..*|.*\.signal|(?:backup_label|tablespace_map|backup_manifest).*|current_logfiles|pg_upgrade_output\.d)$/;
+
+const LARGEST_COPY_BYTES = 1024 ** 2;
 
 const savedFolder = (dataDir: string): string => `${dataDir}.own-files`;
 
@@ -31,18 +38,48 @@ export async function ownFilesIn(folder: string): Promise<string[]> {
   );
 }
 
-/** Files that are still saved stay as they are, because the member has not run with them since. */
+/** The first of the member's own files that this user may not read, or null. */
+export async function unreadableOwnFile(folder: string, names?: string[]): Promise<string | null> {
+  for (const name of names ?? (await ownFilesIn(folder))) {
+    const path = join(folder, name);
+    // A log file may have been deleted meanwhile.
+    const entry = await lstat(path).catch(() => null);
+    if (entry === null || entry.isSymbolicLink()) continue;
+    if (
+      await access(path, constants.R_OK).then(
+        () => false,
+        () => true,
+      )
+    )
+      return path;
+    const below = entry.isDirectory() ? await unreadableOwnFile(path, await readdir(path)) : null;
+    if (below !== null) return below;
+  }
+  return null;
+}
+
+/**
+ * Files that are still saved stay as they are, because the member has not run with them since. An entry that cannot be
+ * copied is left out, because the upgrade is committed by now and a rollback may need this member.
+ */
 export async function saveOwnFiles(
   dataDir: string,
   from: string,
   names: readonly string[],
+  log: Log,
 ): Promise<void> {
   const saved = savedFolder(dataDir);
   if (await exists(saved)) return;
   const partial = `${saved}.tmp`;
   await rm(partial, { recursive: true, force: true });
   await mkdir(partial, { mode: 0o700 });
-  await copyEntries(from, partial, names);
+  for (const name of names)
+    try {
+      await copyEntries(from, partial, [name]);
+    } catch (error) {
+      await rm(join(partial, name), { recursive: true, force: true });
+      log('warning', `the clone will not have this member's ${name}: ${messageOf(error)}`);
+    }
   await rename(partial, saved);
   await syncFolder(dirname(saved));
 }
@@ -58,6 +95,7 @@ export async function discardOwnFiles(dataDir: string): Promise<void> {
   const saved = savedFolder(dataDir);
   const partial = `${saved}.tmp`;
   if (await exists(saved)) await rename(saved, partial);
+  await syncFolder(dirname(saved));
   await rm(partial, { recursive: true, force: true });
 }
 
@@ -68,11 +106,8 @@ export async function copyEntries(
   names: readonly string[],
 ): Promise<void> {
   for (const name of names) {
-    const [source, target] = [join(from, name), join(to, name)];
-    await rm(target, { recursive: true, force: true });
-    // The daemon changes some of these files in place, and the originals are needed if the upgrade is undone.
-    if ((await lstat(source)).isFile()) await copyDurably(source, target);
-    else await linkTree(source, target);
+    await rm(join(to, name), { recursive: true, force: true });
+    await copyTree(join(from, name), join(to, name));
   }
   await syncFolder(to);
 }
@@ -82,15 +117,33 @@ export async function copyDurably(from: string, to: string): Promise<void> {
   await syncFile(to);
 }
 
-/** Hard links take no time or space, whatever the size of a log directory. */
-async function linkTree(from: string, to: string): Promise<void> {
+async function copyTree(from: string, to: string): Promise<void> {
   const entry = await lstat(from);
   if (entry.isSymbolicLink()) await symlink(await readlink(from), to);
-  // The kernel may forbid a link to another user's file.
-  else if (entry.isFile()) await link(from, to).catch(() => copyDurably(from, to));
   else if (entry.isDirectory()) {
-    await mkdir(to, { mode: entry.mode });
-    for (const name of await readdir(from)) await linkTree(join(from, name), join(to, name));
+    await mkdir(to, { mode: entry.mode | 0o700 });
+    for (const name of await readdir(from)) await copyTree(join(from, name), join(to, name));
     await syncFolder(to);
+  } else if (entry.isFile()) {
+    // The kernel may forbid a link to another user's file.
+    if (
+      isLinked(from, entry.size) &&
+      (await link(from, to).then(
+        () => true,
+        () => false,
+      ))
+    )
+      return;
+    await copyDurably(from, to);
+    // PostgreSQL accepts group access to a key only if root owns it.
+    if (entry.uid !== process.getuid?.()) await chmod(to, 0o600);
   }
+}
+
+/**
+ * A hard link takes no time or space, whatever the size of a log directory. Other files are copied, because an edit
+ * must not reach the data that are kept for a rollback.
+ */
+function isLinked(path: string, bytes: number): boolean {
+  return bytes > LARGEST_COPY_BYTES || /\.(?:log|csv)$/.test(path);
 }

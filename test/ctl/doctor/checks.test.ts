@@ -78,6 +78,23 @@ const TABLE: Record<string, readonly Row[]> = {
       'undrain demo n2',
     ],
     [
+      'an unfinished drain',
+      {
+        status: {
+          procedure: {
+            kind: 'drain',
+            title: 'Draining n2',
+            progress: 'Marking',
+            command: 'tenurectl drain demo n2',
+            startedAt: '',
+            running: false,
+          },
+        },
+      },
+      'warning failover.unfinished-maintenance',
+      'tenurectl drain demo n2',
+    ],
+    [
       'no candidate but a drained one',
       { status: { failoverCandidate: null }, standby: { ...nofailover, drained: { since: null } } },
       'error failover.no-candidate, warning failover.drained n2',

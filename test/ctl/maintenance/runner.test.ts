@@ -70,7 +70,9 @@ describe('the runner of procedures', () => {
     );
     expect((await scene.session.store.read()).procedure?.withoutReads).toBeUndefined();
     const again = { visited: [] } as World;
-    expect(await drive(scene, runProcedure(scene.session, visits(again), OPTIONS))).toBe('ok');
+    const warned = { ...visits(again), warnings: () => ['Warning: b is slow.'] };
+    expect(await drive(scene, runProcedure(scene.session, warned, OPTIONS))).toBe('ok');
+    expect(scene.person.output).toContain('Warning: b is slow.\nVisiting: continuing');
     expect(again.visited).toEqual(['b', 'c']);
   });
 

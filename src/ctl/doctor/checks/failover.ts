@@ -56,6 +56,7 @@ export function* checkFailover(facts: Facts): Results {
     if (isUnreported(member)) yield { member: member.name, reason: NO_REPORT_YET };
     else yield* checkMember(facts, member);
   }
+  if (status.procedure?.running === false) yield unfinished(status.procedure);
   yield* checkZones(facts, status.members);
   for (const { name } of status.members)
     if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
@@ -94,6 +95,21 @@ export function* checkFailover(facts: Facts): Results {
 /** No check of it has failed, so it may well be a healthy candidate. */
 function isUnreported({ stale }: MemberStatus): boolean {
   return stale === NO_REPORT_YET;
+}
+
+function unfinished({
+  title,
+  progress,
+  command,
+}: NonNullable<ClusterStatus['procedure']>): Finding {
+  return {
+    id: 'failover.unfinished-maintenance',
+    severity: 'warning',
+    member: null,
+    problem: `${title}: not finished (last message: ${progress}).`,
+    impact: 'The members stay as its last step has left them.',
+    remedy: [step(`Continue it with: ${command}`)],
+  };
 }
 
 function leftDrained(facts: Facts, { name, drained }: MemberStatus): Finding {

@@ -140,14 +140,12 @@ function confirmers(facts: DrainFacts): readonly LiveMember[] {
   return standbys.filter((one) => !one.tags.nosync && !one.tags.nostream && !cascades(one));
 }
 
-/** What the drain will do, and what the cluster is without meanwhile. */
+/** What the drain will do. */
 export function drainPlan(facts: DrainFacts): string[] {
   const { name, view, leader } = facts;
   const leads = leader?.name === name;
   const followers = followersOf(facts).map((one) => one.name);
   const local = localVoters(facts);
-  const standbys = remainingStandbys(facts);
-  const members = facts.members.filter((one) => one.name !== nextLeader(facts));
   const steps = [
     leads &&
       `The leader role moves to ${nextLeader(facts)}, with a switchover. Before that, the running transactions on ${name} and the reads on ${nextLeader(facts)} end.`,
@@ -157,6 +155,14 @@ export function drainPlan(facts: DrainFacts): string[] {
       `The leader takes over the cascading standbys: ${followers.join(', ')}.`,
     local.some((one) => one.leader) && "etcd's leadership moves to another machine.",
   ];
+  return [...steps.filter((line) => line !== false), ...drainWarnings(facts)];
+}
+
+/** What the cluster is without while the member is drained. */
+export function drainWarnings(facts: DrainFacts): string[] {
+  const { name, view } = facts;
+  const standbys = remainingStandbys(facts);
+  const members = facts.members.filter((one) => one.name !== nextLeader(facts));
   const warnings = [
     standbys.every(({ tags }) => staysOutOfRace(tags)) && 'no standby is left for a failover',
     synchronousModeIn(view) === 'on' &&
@@ -164,8 +170,5 @@ export function drainPlan(facts: DrainFacts): string[] {
       'no standby is left to confirm commits, so replication becomes asynchronous',
     !othersServeReads({ ...facts, members }, name) && 'no standby is left to serve reads',
   ];
-  return [
-    ...steps.filter((line) => line !== false),
-    ...warnings.filter((line) => line !== false).map((line) => `Warning: ${line}.`),
-  ];
+  return warnings.filter((line) => line !== false).map((line) => `Warning: ${line}.`);
 }

@@ -7,8 +7,8 @@ import { CtlError, type Session } from '../../session.ts';
 import { type LiveCluster, liveMember, observeMembers } from '../members.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
 import { interruptProcedure, runProcedure } from '../runner.ts';
-import { switchOver } from '../switchover.ts';
-import { drainPlan, drainProblems, noSuchMember } from './checks.ts';
+import { switchOverOnce } from '../switchover.ts';
+import { drainPlan, drainProblems, drainWarnings, noSuchMember } from './checks.ts';
 import { type DrainFacts, drainObserver, ETCD_ANSWER_MS } from './facts.ts';
 import { type DrainAction, nextDrainStep } from './next-step.ts';
 import { nextUndrainStep } from './undrain-step.ts';
@@ -25,6 +25,7 @@ const drainTitle = (name: string): string => `Draining ${name}`;
 
 export async function drain(session: Session, name: string, options: DrainOptions): Promise<void> {
   const flags = options.skipEtcdCheck ? ['--skip-etcd-check'] : [];
+  const switchOver = switchOverOnce(session);
   const definition: ProcedureDefinition<DrainFacts, null, DrainAction> = {
     kind: 'drain',
     title: drainTitle(name),
@@ -37,16 +38,23 @@ export async function drain(session: Session, name: string, options: DrainOption
     }),
     plan: (facts) => ({ state: null, problems: drainProblems(facts), lines: drainPlan(facts) }),
     next: nextDrainStep,
-    act: (action) => carryOut(session, name, action),
+    warnings: (facts) => (drainProblems(facts).length === 0 ? drainWarnings(facts) : []),
+    act: (action) =>
+      action.do === 'switchover'
+        ? switchOver(name, action.candidate)
+        : carryOut(session, name, action),
   };
   await runProcedure(session, definition, options);
   if (options.dryRun) return;
   session.terminal.say(`Afterwards, run: ${shell('tenurectl', 'undrain', session.scope, name)}`);
 }
 
-async function carryOut(session: Session, name: string, action: DrainAction): Promise<void> {
+async function carryOut(
+  session: Session,
+  name: string,
+  action: Exclude<DrainAction, { do: 'switchover' }>,
+): Promise<void> {
   const { store, clock, members } = session;
-  if (action.do === 'switchover') return await switchOver(session, name, action.candidate);
   if (action.do === 'mark')
     return await store.writeDrained(name, { since: clock.wall().toISOString(), etcd: action.etcd });
   const member = (await store.read()).members.find((one) => one.name === name);

@@ -7,7 +7,7 @@ import { refusalOf } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
 import { cancelProcedure, runProcedure } from '../runner.ts';
-import { SILENCE_MS, switchOver } from '../switchover.ts';
+import { SILENCE_MS, type SwitchOver, switchOverOnce } from '../switchover.ts';
 import { type Action, type Facts, type State, stateSchema } from './model.ts';
 import { nextStep } from './next-step.ts';
 import { Observer } from './observe.ts';
@@ -39,12 +39,14 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
   readonly #session: Session;
   readonly #options: RollingOptions;
   readonly #observer: Observer;
+  readonly #switchOver: SwitchOver;
   #lastRefusal = '';
 
   constructor(session: Session, options: RollingOptions) {
     this.#session = session;
     this.#options = options;
     this.#observer = new Observer(session);
+    this.#switchOver = switchOverOnce(session);
     this.command = shell('tenurectl', 'restart', '--rolling', session.scope);
     this.question = `Are you sure you want to restart cluster ${session.scope} in this order?`;
   }
@@ -66,7 +68,7 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
 
   act(action: Action): Promise<void> {
     return action.do === 'switchover'
-      ? switchOver(this.#session, action.leader, action.candidate)
+      ? this.#switchOver(action.leader, action.candidate)
       : this.#restart(action.name, action.role);
   }
 

@@ -45,7 +45,7 @@ describe('a drain of n1', () => {
     ['Draining n2 of reads', { facts: reads('n2') }, { withoutReads: 'n2' }],
     ['a transaction on n1 to end (pid 7', { facts: writes(0, 5000) }, {}],
     ['a transaction is still running on n1', { facts: writes(3e5, 9e6) }, { kind: 'stop' }],
-    ['Switching over', { facts: writes(6000, 5000) }, { action: { do: 'switchover' } }],
+    ['Switching over', { facts: writes(7000, 5000) }, { action: { do: 'switchover' } }],
     [
       'Switching over from n1 to n2',
       { facts: reads('n2', { withdrawnMs: 5000 }) },

@@ -227,6 +227,15 @@ describe('surprises', () => {
     expect(await world.scene.value('tenure/procedure')).toBeUndefined();
   });
 
+  it('stop the procedure when the leader is elected again, instead of a second switchover', async () => {
+    const world = await worldWith();
+    const { reply } = world.scene;
+    world.scene.reply = (name, request) =>
+      request === 'POST switchover' ? {} : reply(name, request);
+    expect(await world.run()).toMatch(/^n1 leads although a switchover was requested/);
+    expect(world.scene.requests.filter((one) => one.includes('POST switchover'))).toHaveLength(1);
+  });
+
   it('report what is still pending instead of restarting again and again', async () => {
     const world = await worldWith(want({ shared_buffers: 8 }));
     world.server('n3').stubborn = true;
@@ -267,6 +276,13 @@ describe('clients', () => {
     expect(world.actions.join(', ')).toBe(USUAL);
   });
 
+  it('keep a transaction whose reported age is that of an older sample', async () => {
+    const world = await worldWith();
+    const oldest = { pid: 7, application: '', state: 'active', startedAt: '', ageMs: 1500 };
+    world.server('n1').clients = () => ({ count: 1, oldest });
+    expect(await world.run('--timeout', '30')).toMatch(/^a transaction is still running on n1/);
+  });
+
   it('stop after --timeout although one long query follows another', async () => {
     const world = await worldWith();
     let pid = 0;
@@ -277,10 +293,14 @@ describe('clients', () => {
 
   it('with idle connections or short transactions do not hold it up', async () => {
     const world = await worldWith();
-    const oldest = { pid: 7, application: '', state: 'active', startedAt: '', ageMs: 20 };
+    let pid = 0;
+    const another = (ageMs: number) => () => ({
+      count: 9,
+      oldest: { pid: pid++, application: '', state: 'active', startedAt: '', ageMs },
+    });
     world.server('n2').clients = () => ({ count: 9, oldest: null });
-    world.server('n3').clients = () => ({ count: 9, oldest });
-    world.server('n1').clients = () => ({ count: 9, oldest: { ...oldest, ageMs: 1200 } });
+    world.server('n3').clients = another(20);
+    world.server('n1').clients = another(1200);
     expect(await world.run('--timeout', '5')).toBe('ok');
   });
 

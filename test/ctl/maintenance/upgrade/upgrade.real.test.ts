@@ -25,7 +25,7 @@ import {
   versionOf,
 } from './site.ts';
 
-const OWN_FILES = ['notes', 'tls/own.crt'];
+const OWN_FILES = ['postgresql.key', 'tls/own.crt'];
 const workMem = ({ name }: Node): string => `${name.slice(1)}MB`;
 
 function expectOwnFiles({ dataDir, name }: Node): void {
