@@ -39,6 +39,7 @@ export class SimLooker {
   /** Postmaster with which a session is kept; 0: with none. */
   #session = 0;
   #knockedAt = Number.NEGATIVE_INFINITY;
+  #knocking: Promise<Silent> | null = null;
   /** The server was seen to take writes, at least once. */
   sawPrimary = false;
   /** Since when a look at the data directory has been without an end. */
@@ -131,7 +132,6 @@ export class SimLooker {
   async #listen(): Promise<Silent> {
     const { server } = this.#machine;
     const { generation } = server;
-    const knocks = this.#clock.now() - this.#knockedAt >= KNOCK_EVERY_MS;
     const kept = this.#session === generation;
     if (server.hung || !kept) {
       const mute = (): boolean => server.hung || (server.postmasterStopped && !kept);
@@ -140,7 +140,16 @@ export class SimLooker {
       this.#session = 0;
       return 'it answers nothing';
     }
-    if (!knocks || !server.deaf) return null;
+    // As in the real probe, concurrent observations share one ping.
+    this.#knocking ??= this.#knock(generation).finally(() => {
+      this.#knocking = null;
+    });
+    return this.#knocking;
+  }
+
+  async #knock(generation: number): Promise<Silent> {
+    const { server } = this.#machine;
+    if (this.#clock.now() - this.#knockedAt < KNOCK_EVERY_MS || !server.deaf) return null;
     this.#knockedAt = this.#clock.now();
     if (!(await this.#while(generation, () => server.deaf, KNOCK_MS))) return null;
     this.#knockedAt = Number.NEGATIVE_INFINITY;
