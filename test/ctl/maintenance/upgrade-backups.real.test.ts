@@ -1,5 +1,5 @@
 /** Backups through a major upgrade and its rollback. Each test continues where the previous one ended. */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
@@ -191,10 +191,10 @@ describe.runIf(NEW > OLD && PGBACKREST)('backups', { timeout: 2 * DEADLINE_MS },
 
   it('of an earlier version are marked when their WAL is corrupt', async () => {
     const archive = join(lab.folder, `repository/archive/demo/${NEW}-2`);
-    const files = readdirSync(archive, { recursive: true }).map(String).sort();
-    // pgBackRest gives up if it cannot read the segment size from the first file.
-    for (const file of files.filter((name) => /[\dA-F]{24}-/.test(name)).slice(1))
-      writeFileSync(join(archive, file), 'corrupt');
+    const files = readdirSync(archive, { recursive: true }).map(String);
+    // Only the checksums are made wrong, because pgBackRest gives up if it cannot read the first segment's header.
+    for (const file of files.filter((name) => /[\dA-F]{24}-/.test(name)))
+      renameSync(join(archive, file), join(archive, file.replace(/[\da-f]{40}/, '0'.repeat(40))));
     await ctl('backup', 'verify');
     expect(await listed()).toEqual([`${NEW} no WAL`, `${OLD} ok`, `${OLD} ok`]);
   });
