@@ -15,6 +15,7 @@ import type { UnplannedStop } from '../core/model/memory.ts';
 import type { Decision, Observation, Step } from '../core/model/model.ts';
 import { promotionMarginMs } from '../core/model/timing.ts';
 import { syncNameWarnings } from '../core/sync/standbys.ts';
+import type { ServerEnd } from '../postgres/postgres.ts';
 
 /** An ordinary election, restart or switchover ends within these times and is not reported as an outage. */
 const LEADERLESS_MS = 5000;
@@ -23,8 +24,8 @@ const OUTAGE_REPEAT_MS = 10_000;
 const WAIT_MS = 15_000;
 const WAIT_REPEAT_MS = 60_000;
 
-/** Marks the hints that explain why PostgreSQL is down, and `server-late`, which does not mean that it is. */
-export type HintCode = 'postmaster-exit' | 'fenced' | 'server-late';
+/** Marks the hints that PostgreSQL is down. */
+export type HintCode = ServerEnd | 'fenced';
 
 /** A condition that is reported once it has lasted, and again at intervals. */
 class LastingCondition {

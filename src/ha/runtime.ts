@@ -36,7 +36,6 @@ import { type FailoverHistory, failoverHistory } from './failovers/list.ts';
 import { FailoverRecorder, type FailoverStorage } from './failovers/recorder.ts';
 import { Failsafe } from './failsafe/failsafe.ts';
 import { Fencing } from './fencing.ts';
-import type { HintCode } from './incidents.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
 import { type Exit, Loop, type LoopOptions } from './loop.ts';
@@ -184,8 +183,8 @@ export class Runtime {
     const loop = this.#assemble();
     this.#loop = loop;
     void this.#recorder?.load();
-    postgres.onHint((why, code?: HintCode) => {
-      if (code !== 'server-late') this.status.serverGone(why);
+    postgres.onHint((why, code) => {
+      if (code !== undefined) this.status.serverGone(why);
       loop.hint(why, code);
     });
     const watch = store.watch((why) => {

@@ -111,7 +111,7 @@ export class LocalPostgres implements Postgres {
     const configuration = new Configuration(options, places, listen, tools);
     const session = localSession(
       { options, places, listen, clock, configuration, postmaster },
-      () => hint('the session with PostgreSQL ended'),
+      () => hint('the session with PostgreSQL ended', 'session-end'),
     );
     const markers = new Markers(places.stateDir);
     this.#parts = {
@@ -143,7 +143,7 @@ export class LocalPostgres implements Postgres {
         database: databaseOf(options),
       }),
     };
-    this.#probe = new ServerProbe(this.#parts, (why) => hint(why, 'server-late'));
+    this.#probe = new ServerProbe(this.#parts, hint);
     this.#logical = new LogicalSlotsWorker(this.#parts, hint);
     this.#bypass = new RestoreBypass(this.#parts);
     this.#nextTimeline = new NextTimeline(this.#parts);

@@ -380,5 +380,8 @@ export class StillStarting extends PostgresError {
   override readonly name = 'StillStarting';
 }
 
-/** With 'postmaster-exit', `why` gives the postmaster's exit status. With 'server-late', the server may be well. */
-export type HintListener = (why: string, code?: 'postmaster-exit' | 'server-late') => void;
+/** A sign that the server has stopped or crashed. With 'postmaster-exit', the hint gives the exit status. */
+export type ServerEnd = 'postmaster-exit' | 'session-end';
+
+/** A hint without a code only wakes the HA loop. With one, health checks fail until the next observation. */
+export type HintListener = (why: string, code?: ServerEnd) => void;

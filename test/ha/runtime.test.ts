@@ -1,7 +1,7 @@
 /** What the running daemon does when its configuration changes. */
 import { expect, it } from 'vitest';
 import { check } from '../../src/api/health.ts';
-import type { Postgres } from '../../src/postgres/postgres.ts';
+import type { HintListener, Postgres } from '../../src/postgres/postgres.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
 import * as given from '../core/observations.ts';
 import { ManualClock } from '../store/manual-clock.ts';
@@ -24,6 +24,7 @@ async function scene({ away = false, failures = 1, sql = given.primarySql() } = 
   const initialize = { put: '/service/demo/initialize', value: given.SYSTEM };
   await client.transact([], [initialize, leader], [], { timeoutMs });
   const stops: string[] = [];
+  const listeners: HintListener[] = [];
   let configured = 0;
   let facts = given.running(sql);
   let starting: AbortSignal | undefined;
@@ -37,7 +38,7 @@ async function scene({ away = false, failures = 1, sql = given.primarySql() } = 
       starting = signal;
       return new Promise(() => undefined);
     },
-    onHint: () => undefined,
+    onHint: (listener: HintListener) => listeners.push(listener),
     configure: async () => {
       configured += 1;
       if (configured > 1 && configured <= 1 + failures) throw new Error('the disk is full');
@@ -81,7 +82,7 @@ async function scene({ away = false, failures = 1, sql = given.primarySql() } = 
   await runtime.observeAtStartup();
   runtime.run().catch(() => undefined); // the test never stops it
   const counts = { configured: () => configured, starting: () => starting };
-  return { clock, client, runtime, policy, pass, stops, warnings, crash, ...counts };
+  return { clock, client, runtime, policy, pass, stops, warnings, crash, listeners, ...counts };
 }
 
 it('at the end of a pause, one failed query for the lease does not stop the primary', async () => {
@@ -112,6 +113,19 @@ it('a start as primary is cancelled when the lease expires meanwhile', async () 
   client.fault = () => 'refused connection';
   await pass(30_000);
   expect(starting()?.aborted).toBe(true);
+});
+
+it.each([
+  [undefined, 'running', 200],
+  ['session-end', 'crashed', 503],
+  ['postmaster-exit', 'crashed', 503],
+] as const)('after a hint with the code %s, the member is %s', async (code, state, status) => {
+  const { runtime, pass, listeners } = await scene();
+  await pass(1000);
+  for (const listener of listeners) listener('an event', code);
+  const snapshot = runtime.status.snapshot();
+  expect(snapshot.state).toBe(state);
+  expect(check('/primary', new URLSearchParams(), snapshot)).toBe(status);
 });
 
 it('a reload that could not be applied is applied by the next HA cycle', async () => {

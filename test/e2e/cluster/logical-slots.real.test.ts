@@ -47,14 +47,22 @@ async function send(node: Node, method: string, path: string, body: object): Pro
   expect(answer.status, answer.text).toBe(200);
 }
 
-/** On a busy machine the candidate may answer the leader too late, and the request is then refused. */
-async function switchOver(leader: Node, candidate: Node): Promise<void> {
-  const body = { leader: leader.name, candidate: candidate.name };
-  const answer = await waitFor('the candidate to answer', WAIT_MS, async () => {
-    const sent = await leader.rest('/switchover', { method: 'POST', body, deadlineMs: WAIT_MS });
-    return !/request refused: .* does not answer/.test(sent.text) && sent;
+function switchOver(leader: Node, candidate: Node): Promise<void> {
+  return send(leader, 'POST', '/switchover', { leader: leader.name, candidate: candidate.name });
+}
+
+/** The states that the node reports while `work` runs. A wrong one may last only a few milliseconds. */
+async function statesDuring(node: Node, work: () => Promise<unknown>): Promise<string[]> {
+  const states = new Set<string>();
+  let done = false;
+  const working = work().finally(() => {
+    done = true;
   });
-  expect(answer.status, answer.text).toBe(200);
+  const asking = async () => {
+    while (!done) states.add(JSON.parse((await node.rest('/health')).text).state);
+  };
+  await Promise.all([working, asking()]);
+  return [...states];
 }
 
 /** Undefined: the node has no such slot. */
@@ -97,7 +105,11 @@ it(
     expect(await markOn(primary, 'bare')).toBeNull();
     await send(primary, 'PATCH', '/config', { slots: { bare: null } });
     await expect.poll(() => markOn(primary, 'bare'), POLL).toBeUndefined();
-    await blocker.end();
+    const states = await statesDuring(primary, async () => {
+      await blocker.end();
+      await expect.poll(() => markOn(primary, 'sub'), POLL).toBe('original');
+    });
+    expect(states).not.toContain('crashed');
     await settled();
     for (const node of cluster.others(primary.name))
       expect(saidBy(node).match(/restarting the standby to copy/g)).toHaveLength(1);
@@ -160,8 +172,11 @@ it(
     await expect.poll(() => saidBy(standby), POLL).toMatch(/WARNING: .*check hot_standby_feedback/);
     await writeFile(join(standby.dataDir, 'pg_replslot/sub/tenure'), 'unverified');
     await primary.query("SELECT pg_create_logical_replication_slot('manual', 'pgoutput')");
-    await send(primary, 'PATCH', '/config', { pause: true, slots: { late: LOGICAL } });
-    await expect.poll(() => markOn(primary, 'late'), POLL).toBe('original');
+    const states = await statesDuring(standby, async () => {
+      await send(primary, 'PATCH', '/config', { pause: true, slots: { late: LOGICAL } });
+      await expect.poll(() => markOn(primary, 'late'), POLL).toBe('original');
+    });
+    expect(states).not.toContain('crashed');
     await switchOver(primary, standby);
     await expect.poll(() => saidBy(standby), POLL).toMatch(/ERROR: logical slot late is missing/);
     expect(await markOn(standby, 'late')).toBeUndefined();

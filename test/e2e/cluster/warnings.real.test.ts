@@ -80,6 +80,9 @@ it('each crash of a primary, and a switchover at the third unless the cause is s
     await crashCheckpointer(replica);
   }
   await successorLogs(new RegExp(`ERROR: .*${primary.name} kept crashing too`));
+  await guarantee('no recovery', () =>
+    waitFor('the end of crash recovery', DEADLINE_MS, () => replica.query('SELECT')),
+  );
   await replicates(replica, primary);
   expect(await cluster.healthy()).toBe(replica);
 }, 180_000);

@@ -145,8 +145,10 @@ test('a new daemon adopts the running server, and gets a hint of its death witho
   expect(facts.postmaster).toMatchObject({ kind: 'alive', pid: postmasterPid(), adopted: true });
   expect(facts.sql.known).toBe(true);
   expect(fresh.hints).toEqual([]);
+  const codes: unknown[] = [];
+  fresh.postgres.onHint((_why, code) => codes.push(code));
   process.kill(postmasterPid(), 'SIGKILL');
-  await until('the end of the session is hinted', () => fresh.hints.length > 0, 5000);
+  await until('the end of the session is hinted', () => codes.includes('session-end'), 5000);
   await until('it is seen', async () => (await look(fresh)).postmaster.kind === 'none');
   await start(node);
 });

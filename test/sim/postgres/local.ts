@@ -9,6 +9,7 @@ import type { PostgresFacts, Upstream, UpstreamFacts } from '../../../src/core/m
 import { CHANGE_MS, SerialQueue } from '../../../src/postgres/conf/queue.ts';
 import {
   type BootstrapOutcome,
+  type HintListener,
   type Postgres,
   PostgresError,
   type Progress,
@@ -38,7 +39,7 @@ export class SimPostgres implements Postgres {
   readonly #clock: Clock;
   readonly #chance: Random;
   readonly #looker: SimLooker;
-  readonly #listeners: ((why: string) => void)[] = [];
+  readonly #listeners: HintListener[] = [];
   readonly #queue: SerialQueue;
   #working = false;
   #tidied = false;
@@ -64,7 +65,7 @@ export class SimPostgres implements Postgres {
     machine.server.onEnd = (why) => {
       world.scheduler.after(this.#chance.between(1, 5), () =>
         process.deliver(() => {
-          for (const listener of this.#listeners) listener(why);
+          for (const listener of this.#listeners) listener(why, 'session-end');
         }),
       );
     };
@@ -104,7 +105,7 @@ export class SimPostgres implements Postgres {
       .catch(() => null);
   }
 
-  onHint(listener: (why: string) => void): void {
+  onHint(listener: HintListener): void {
     this.#listeners.push(listener);
   }
 
