@@ -44,6 +44,7 @@ export const ROTATED_FILES: readonly string[] = [
   'test/ctl/maintenance/upgrade/interrupted.real.test.ts',
   'test/ctl/maintenance/upgrade/upgrade.real.test.ts',
   'test/ctl/maintenance/upgrade/layout.real.test.ts',
+  'test/ctl/maintenance/drain/backups.real.test.ts',
 ];
 
 /**
