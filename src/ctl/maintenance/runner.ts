@@ -31,7 +31,19 @@ export async function runProcedure<Facts, State, Action>(
     state: await approve(session, definition, options, view),
   };
   if (options.dryRun) return;
-  await new Run(session, definition, options, new Claim(session, view), start).run();
+  // The signal still ends the process at once, because a procedure survives that at any step.
+  const interrupted = (): void => {
+    terminal.warn(`Interrupted. To continue, run: ${definition.command}`);
+    process.kill(process.pid, 'SIGINT');
+    // Process 1 of a container ignores the signal.
+    process.exit(130);
+  };
+  process.once('SIGINT', interrupted);
+  try {
+    await new Run(session, definition, options, new Claim(session, view), start).run();
+  } finally {
+    process.off('SIGINT', interrupted);
+  }
 }
 
 /** Deletes the record of an unfinished procedure. @returns whether there was one of this kind */

@@ -283,7 +283,7 @@ async function release(
   const holder = await firstHolder(options, end, stopped, waiting);
   if (holder === null && options.candidates.length > 0) {
     throw new PostgresError(
-      `no candidate of ${options.candidates.map((candidate) => candidate.name).join(', ')} received the shutdown checkpoint (${formatLsn(end.lsn)}): each is down or has stopped receiving WAL; keeping the lease`,
+      `no switchover candidate (${options.candidates.map((candidate) => candidate.name).join(', ')}) received the shutdown checkpoint at ${formatLsn(end.lsn)}: each is down or has stopped receiving WAL; keeping the lease`,
     );
   }
   const { slots, ...retained } = options.kept;

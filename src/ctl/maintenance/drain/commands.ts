@@ -73,8 +73,8 @@ export async function undrain(
 ): Promise<void> {
   const { store, scope, terminal } = session;
   const title = `Undraining ${name}`;
-  if (!options.dryRun && (await interruptProcedure(session, drainTitle(name))))
-    terminal.say(`Cancelled the drain of ${name}`);
+  const cancelled = !options.dryRun && (await interruptProcedure(session, drainTitle(name)));
+  if (cancelled) terminal.say(`Cancelled the drain of ${name}`);
   const view = await store.read();
   const replacesAnother = ![undefined, title, drainTitle(name)].includes(view.procedure?.title);
   // The member may be the only one left to lead or to confirm commits, so no procedure may hold this up.
@@ -95,10 +95,11 @@ export async function undrain(
     plan: (cluster) => {
       const drained = isDrained(cluster.view, name);
       const when = options.now ? 'at once' : 'once it streams and has caught up (--now: at once)';
+      const otherwise = cancelled ? [] : [`${name} is not drained.`];
       return {
         state: null,
         problems: drained || liveMember(cluster, name) ? [] : [noSuchMember(cluster, name)],
-        lines: [drained ? `${name} returns to service ${when}.` : `${name} is not drained.`],
+        lines: drained ? [`${name} returns to service ${when}.`] : otherwise,
       };
     },
     next: (cluster) => nextUndrainStep(cluster, name, options.now === true),

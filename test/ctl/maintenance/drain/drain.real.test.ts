@@ -100,10 +100,20 @@ describe('a drain', { timeout: 600_000 }, () => {
     const client = await primary.connect();
     onTestFinished(() => client.end());
     await client.query('BEGIN; CREATE TABLE report AS SELECT pg_sleep(1.5)::text');
+    const waiting = new RegExp(`^Waiting for a transaction on ${primary.name}`, 'm');
+    const interrupted = await Ctl.start(lab, primary, [...DRAIN, primary.name]);
+    await interrupted.prints(waiting);
+    interrupted.process.signal('SIGINT');
+    expect(await interrupted.ended()).toEqual({
+      code: null,
+      output: expect.stringContaining(`To continue, run: tenurectl drain demo ${primary.name}`),
+    });
     const command = await Ctl.start(lab, primary, [...DRAIN, primary.name]);
-    await command.prints(new RegExp(`^Waiting for a transaction on ${primary.name}`, 'm'));
+    await command.prints(waiting);
     expect(await key(`drained/${primary.name}`)).toBeUndefined();
-    expect(await succeeds('undrain', primary.name)).toContain('Cancelled the drain');
+    const undrained = await succeeds('undrain', primary.name);
+    expect(undrained).toContain('Cancelled the drain');
+    expect(undrained).not.toContain('is not drained');
     expect((await command.ended()).output).toContain('cancelled the procedure');
     await client.query('COMMIT');
     expect(await cluster.leader()).toBe(primary.name);
