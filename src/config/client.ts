@@ -59,6 +59,7 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     store,
     /** Of a member's own file, unchecked: it says where PostgreSQL is installed. */
     postgresql: () => postgresqlInForce(tree),
+    hasBackupSection: isObject(tree.tenure) && isObject(tree.tenure.backup),
     apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),
     token: config.ctl.token,

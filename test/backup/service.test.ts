@@ -7,7 +7,7 @@ import { type BackupMark, endJob, type State, submit } from '../../src/backup/st
 import { StateKey } from '../../src/backup/state-key.ts';
 import { backupSchema } from '../../src/config/schema/backup.ts';
 import type { ClusterView } from '../../src/core/model/model.ts';
-import { cancelJob } from '../../src/ctl/backup/request.ts';
+import { awaitSetup, cancelJob } from '../../src/ctl/backup/request.ts';
 import { keysOf } from '../../src/store/codec/keys.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 import { MemoryStore } from '../store/memory.ts';
@@ -154,6 +154,22 @@ it('reports an unusable repository, and starts when it is repaired', async () =>
   scene.problem = null;
   await scene.pass(20);
   expect(scene.events).toEqual(['n2 starts']);
+});
+
+it.each([
+  ['until the primary has set up backups', NAMES, 20],
+  ['a minute if no member sets them up', [], 60],
+])('a request waits %s', async (_, names, seconds) => {
+  const scene = new Scene();
+  const { clock, key } = scene;
+  const start = clock.now();
+  const task = { clock, signal: new AbortController().signal, progress: () => undefined };
+  const waited = awaitSetup(task, key).then(() => (clock.now() - start) / 1000);
+  await scene.pass(20);
+  await scene.begin(names);
+  await scene.pass(40);
+  expect(await waited).toBeGreaterThanOrEqual(seconds);
+  expect(await waited).toBeLessThan(seconds + 5);
 });
 
 it('cancels a job', async () => {

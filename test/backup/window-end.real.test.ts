@@ -2,7 +2,6 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { flushArchiver } from '../support/lab/archive.ts';
 import { Etcd } from '../support/lab/etcd.ts';
 import { guarantee } from '../support/lab/failures.ts';
@@ -50,10 +49,6 @@ afterAll(() => lab.close());
 it('restores everything before a gap, and names that target when --end fails', async () => {
   const source = await newMember('main');
   await start(source);
-  await waitFor('the backup service', DEADLINE_MS, async () => {
-    const { json } = await source.rest('/api/db/status', { deadlineMs: DEADLINE_MS });
-    return (json as ClusterStatus).backup;
-  });
   await source.query('CREATE TABLE t (n int)');
   await backup(source, 'create');
   const files: string[] = [];

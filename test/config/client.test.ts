@@ -21,6 +21,11 @@ describe('the configuration of a client', () => {
     });
   });
 
+  it('says whether the member takes part in backups', () => {
+    expect(load(MINIMAL).hasBackupSection).toBe(false);
+    expect(load(`${MINIMAL}\ntenure: {backup: {repository: /b}}\n`).hasBackupSection).toBe(true);
+  });
+
   it('may have scope, etcd3 and ctl alone', () => {
     const text = `
 scope: main

@@ -25,7 +25,7 @@ import type { Format } from '../formats.ts';
 import { NoClusterName, type Terminal } from '../session.ts';
 import type { BackupCommands, JobOptions, RestoreOptions } from './arguments.ts';
 import { printBackups } from './listing.ts';
-import { cancelJob, requestJob } from './request.ts';
+import { awaitSetup, cancelJob, requestJob } from './request.ts';
 
 const ETCD_MS = 10_000;
 const GLANCE_MS = 2000;
@@ -59,7 +59,9 @@ export class Commands implements BackupCommands {
 
   async request(cluster: string | undefined, options: JobOptions): Promise<void> {
     checkName('backup label', options.backup);
-    this.#terminal.say(await requestJob(this.#task, new StateKey(...this.#etcd(cluster)), options));
+    const key = new StateKey(...this.#etcd(cluster));
+    if (loadClient(this.#options, this.#env).hasBackupSection) await awaitSetup(this.#task, key);
+    this.#terminal.say(await requestJob(this.#task, key, options));
   }
 
   async cancel(cluster: string | undefined): Promise<void> {

@@ -17,12 +17,22 @@ import type { JobOptions } from './arguments.ts';
 const POLL_MS = 300;
 /** Covers a failover, and the reassignment of a dead member's job. */
 const STUCK_MS = 3 * SILENCE_MS;
+const SETUP_MS = 60_000;
 
 function required(state: State | null): State {
   if (state !== null) return state;
   throw new Error(
     'backups are not set up in this cluster: it needs a running primary with a tenure.backup section',
   );
+}
+
+/** A primary writes the key only after it has inspected the repository, some seconds after its first start. */
+export async function awaitSetup({ clock, progress }: Task, key: StateKey): Promise<void> {
+  const deadline = clock.now() + SETUP_MS;
+  while ((await key.read()) === null && clock.now() < deadline) {
+    progress('waiting for the primary to set up backups');
+    await clock.wait(POLL_MS);
+  }
 }
 
 /** Returns the line that reports the success. */
