@@ -41,6 +41,17 @@ export async function startSite(lab: Lab, options: ClusterOptions = {}): Promise
   return cluster;
 }
 
+/** Waits until `/sync` lists both standbys, so that either could take over. @returns the primary first */
+export async function rolesIn(cluster: Cluster): Promise<[primary: Node, one: Node, two: Node]> {
+  const primary = await cluster.healthy(DEADLINE_MS);
+  await until('both standbys in /sync', async () => {
+    const key = await cluster.etcd.get(`/service/${cluster.scope}/sync`);
+    const sync = JSON.parse(key?.value ?? '{}');
+    return sync.leader === primary.name && sync.sync_standby?.includes(',');
+  });
+  return [primary, ...(cluster.others(primary.name) as [Node, Node])];
+}
+
 let commands = 0;
 
 /** A running `tenurectl`. Its standard output and error go to one log. */

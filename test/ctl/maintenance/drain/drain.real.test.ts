@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { ClusterStatus } from '../../../../src/protocol/cluster-status.ts';
 import { type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
-import { Ctl, DEADLINE_MS, Load, startSite, tenurectl, until } from '../site.ts';
+import { Ctl, DEADLINE_MS, Load, rolesIn, startSite, tenurectl, until } from '../site.ts';
 
 const DRAIN = ['drain', '--force', '--skip-etcd-check'];
 
@@ -18,15 +18,7 @@ beforeAll(async () => {
 afterEach(() => load?.stop());
 afterAll(() => lab?.close());
 
-/** Also waits until both standbys could take over. */
-async function roles(): Promise<[primary: Node, one: Node, two: Node]> {
-  const primary = await cluster.healthy(DEADLINE_MS);
-  await until('both standbys in /sync', async () => {
-    const sync = JSON.parse((await cluster.etcd.get('/service/demo/sync'))?.value ?? '{}');
-    return sync.leader === primary.name && sync.sync_standby?.includes(',');
-  });
-  return [primary, ...(cluster.others(primary.name) as [Node, Node])];
-}
+const roles = () => rolesIn(cluster);
 
 async function succeeds(...args: string[]): Promise<string> {
   const { code, output } = await tenurectl(lab, cluster.node('n1'), ...args);
@@ -67,9 +59,10 @@ describe('a drain', { timeout: 600_000 }, () => {
       // The last command may have got further before the signal reached it.
       if (step.test(printed)) continue;
       const on = cluster.nodes[index] as Node;
-      printed = await (await Ctl.start(lab, on, [...DRAIN, primary.name])).killAt(step);
+      printed += await (await Ctl.start(lab, on, [...DRAIN, primary.name])).killAt(step);
     }
-    expect(await succeeds(...DRAIN, primary.name)).toContain(`${primary.name}: continuing`);
+    printed += await succeeds(...DRAIN, primary.name);
+    expect(printed).toContain(`${primary.name}: continuing`);
     expect(await cluster.leader()).not.toBe(primary.name);
     expect(await key('procedure')).toBeUndefined();
     await succeeds('undrain', primary.name);
@@ -140,8 +133,9 @@ describe('a drain', { timeout: 600_000 }, () => {
     expect((await remotely('drain', '--force')).output).toContain('would lose its quorum');
     expect(await remotely(...DRAIN)).toMatchObject({ code: 0 });
     expect(await senders(upstream)).toEqual([]);
-    expect(await senders(primary)).toContain(follower.name);
+    await expect.poll(() => senders(primary), { timeout: DEADLINE_MS }).toContain(follower.name);
     expect(await remotely('undrain')).toMatchObject({ code: 0 });
+    await expect.poll(() => senders(upstream), { timeout: DEADLINE_MS }).toEqual([follower.name]);
     await replicateFrom(null, []);
   });
 

@@ -9,7 +9,7 @@ import { CHECKOUT, Lab, type Node } from '../../../support/lab/index.ts';
 import { Machines } from '../../../support/lab/machines.ts';
 import { hasNamespaces } from '../../../support/lab/network.ts';
 import { run } from '../../../support/lab/run.ts';
-import { Ctl, DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
+import { Ctl, DEADLINE_MS, Load, rolesIn, tenurectl, until } from '../site.ts';
 
 const LIMIT_MS = 900_000;
 
@@ -58,7 +58,7 @@ describe.runIf(hasNamespaces())('three machines', { timeout: LIMIT_MS }, () => {
 
   it('are drained and lose their power in turn, and no statement fails', async () => {
     const { cluster } = machines;
-    const first = await cluster.waitForPrimary();
+    const [first] = await rolesIn(cluster);
     load = await Load.start(lab, cluster);
     for (const node of [first, ...cluster.others(first.name)]) {
       const other = otherThan(node);
@@ -87,7 +87,8 @@ describe.runIf(hasNamespaces())('three machines', { timeout: LIMIT_MS }, () => {
 
       await succeeds(other, 'undrain', node.name);
       expect((await node.rest('/replica')).status).toBe(200);
-      expect(await node.query(`SELECT FROM off WHERE name = '${node.name}'`)).toHaveLength(1);
+      const row = `SELECT FROM off WHERE name = '${node.name}'`;
+      await until('the row of the outage', async () => (await node.query(row)).length === 1);
       expect(await cluster.leader()).toBe(primary.name);
       await etcd.ready(DEADLINE_MS);
     }

@@ -2,8 +2,8 @@
 import { copyFileSync, cpSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { binDir, type Cluster, connect, Lab, type Node } from '../../../support/lab/index.ts';
-import { Ctl, DEADLINE_MS, Load, startSite, tenurectl, until } from '../site.ts';
+import { binDir, type Cluster, connect, Lab } from '../../../support/lab/index.ts';
+import { Ctl, DEADLINE_MS, Load, rolesIn, startSite, tenurectl, until } from '../site.ts';
 
 const ROLLING = ['restart', '--rolling', '--pending', '--force'];
 const TEST_MS = 400_000;
@@ -42,10 +42,7 @@ async function startLoad(): Promise<Load> {
   return load;
 }
 
-async function roles(): Promise<[Node, Node, Node]> {
-  const primary = await cluster.healthy(DEADLINE_MS);
-  return [primary, ...cluster.others(primary.name)] as [Node, Node, Node];
-}
+const roles = () => rolesIn(cluster);
 
 it(
   'raises a limit, and lets a report on a drained standby finish',
@@ -95,7 +92,11 @@ it(
     await configure('max_connections=80');
     const { code, output } = await ctl(...ROLLING);
     expect([code, output]).toEqual([0, expect.stringContaining('Success')]);
-    expect(actions(output)).toEqual([primary, ...standbys].map(({ name }) => `Restarting ${name}`));
+    // A standby that has left /sync during the primary's restart goes before the other.
+    const [first, ...later] = actions(output);
+    expect([first, ...later.sort()]).toEqual(
+      [primary, ...standbys].map(({ name }) => `Restarting ${name}`),
+    );
     expect(await onAll('SHOW max_connections')).toEqual(['80', '80', '80']);
     expect(await load.finish()).toEqual([]);
   },
