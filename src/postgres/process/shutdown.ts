@@ -41,24 +41,22 @@ export async function filesShowStandby(parts: Parts): Promise<boolean> {
 }
 
 /** Returns whether the shutdown LSN could be read. */
-export type ReportShutdownLsn = (glance: ControlHeader, timeoutMs: number) => Promise<boolean>;
+export type ReportShutdownLsn = (timeoutMs: number) => Promise<boolean>;
 
-/** Returns a function that reports the shutdown LSN. Call it once pg_control says "shut down". It never rejects. */
+/** Returns a function that reports the shutdown LSN if pg_control says "shut down". It never rejects. */
 export function shutdownLsnReporter(
   parts: Parts,
   onShutDown: (end: WalPoint) => void,
 ): ReportShutdownLsn {
-  return async (glance, timeoutMs) => {
+  return async (timeoutMs) => {
     try {
       const control = await readControl(
         parts,
         parts.places.dataDir,
         Math.max(CONTROL_MS, timeoutMs),
       );
-      if (control.state !== glance.state)
-        throw new PostgresError(
-          `the state in pg_control changed from "${glance.state}" to "${control.state}" between two reads`,
-        );
+      if (control.state !== 'shut down')
+        throw new PostgresError(`the state in pg_control is "${control.state}"`);
       const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
       onShutDown({ timeline: control.timeline, lsn });
       return true;

@@ -226,7 +226,7 @@ async function watchShutdown(
   const readState = async (): Promise<void> => {
     glance = await readControlState(parts);
     if (glance?.state !== 'shut down') return;
-    lsnReported = (await reportLsn?.(glance, watch.patienceMs)) ?? true;
+    lsnReported = (await reportLsn?.(watch.patienceMs)) ?? true;
     watch.resetStallTimer();
   };
   while (isAlive(postmaster)) {
@@ -239,8 +239,8 @@ async function watchShutdown(
     watch.check();
     await clock.wait(POLL_MS);
   }
-  // The postmaster may have exited between two checks, or pg_control could not be read.
-  if (!lsnReported) await readState();
+  // The postmaster may have exited between two checks. This read waits, because a switchover fails without the LSN.
+  if (!lsnReported) await reportLsn?.(watch.patienceMs);
   await blockers.archiving?.logBacklog();
 }
 

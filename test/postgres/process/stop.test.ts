@@ -29,12 +29,17 @@ vi.mock('../../../src/postgres/conf/files.ts', () => ({
   writeStandbySignal: async () => await disk.write(),
 }));
 
-const pgControl = vi.hoisted(() => ({ read: async (): Promise<void> => undefined }));
+const pgControl = vi.hoisted(() => ({ state: '', read: async (): Promise<void> => undefined }));
 vi.mock('../../../src/postgres/wal/controlbytes.ts', async (original) => ({
   ...(await original<object>()),
   readControlBytes: async () => {
     await pgControl.read();
-    return { state: 'shut down', timeline: 1, checkpointLsn: 0x2000028, walSegmentSize: 2 ** 24 };
+    return {
+      state: pgControl.state,
+      timeline: 1,
+      checkpointLsn: 0x2000028,
+      walSegmentSize: 2 ** 24,
+    };
   },
 }));
 
@@ -59,6 +64,7 @@ beforeEach(() => {
   dataDir = mkdtempSync(join(tmpdir(), 'tenure-stop.'));
   children = [];
   disk.write = async () => undefined;
+  pgControl.state = 'shut down';
 });
 afterEach(() => {
   for (const child of children) child.kill('SIGKILL');
@@ -313,4 +319,16 @@ test.each([
   const onShutDown = () => whileAlive.push(isAlive(postmaster));
   await stop({ look: alive(postmaster), killed: [] }, { onShutDown });
   expect(whileAlive).toEqual([first !== readOnly]);
+});
+
+test.each([
+  ['shut down', [{ timeline: 1, lsn: 0x20000a0 }]],
+  ['in production', []],
+])('after the exit, a slow pg_control with the state %s decides', async (state, expected) => {
+  // Without the file, every quick read of the state fails as if it had timed out.
+  Object.assign(pgControl, { state, read: () => clock.wait(4000) });
+  const reported: unknown[] = [];
+  const onShutDown = (end: unknown) => reported.push(end);
+  await stop({ look: alive(await stubborn('')), killed: [] }, { onShutDown });
+  expect(reported).toEqual(expected);
 });
