@@ -31,6 +31,7 @@ import { run } from '../support/lab/run.ts';
 import { pathWithOldSetpriv } from './fixtures.ts';
 
 const DEADLINE_MS = 180_000;
+const POLL = { timeout: DEADLINE_MS, interval: 250 };
 vi.setConfig({ testTimeout: 2 * DEADLINE_MS });
 
 let lab: Lab;
@@ -157,7 +158,7 @@ it("joins a team's repository, and keeps their backups and WAL", async () => {
   });
   theirs = await labels();
   expect(said).toContain('until you set tenure.backup.retention');
-  expect(await ctl('doctor')).toContain('backup.retention-not-set');
+  await expect.poll(() => ctl('doctor'), POLL).toContain('backup.retention-not-set');
   // A warning of pgBackRest itself.
   for (const text of [said, logOf(n1)]) expect(text).toContain('cannot alter compress-type');
 });
@@ -182,7 +183,7 @@ it('does not replace an unmounted repository, even after losing its state in etc
     '/service/demo/tenure/backup',
   ]);
   await until('a new state', async () => (await statusOf(n1))?.last === null);
-  expect(await ctl('doctor')).toContain('stanza shop is missing');
+  await expect.poll(() => ctl('doctor'), POLL).toContain('stanza shop is missing');
   const [{ segment } = {}] = await n1.query(
     "SELECT pg_walfile_name(pg_create_restore_point('unmounted')) AS segment, pg_switch_wal()",
   );
@@ -208,7 +209,7 @@ it("quotes pgBackRest's error when the repository takes no WAL", async () => {
   try {
     const cause = /n1 cannot archive \w{24}: .*Permission denied/;
     expect(await ctl('backup', 'create')).toMatch(cause);
-    expect(await ctl('doctor', '-f', 'json')).toMatch(cause);
+    await expect.poll(() => ctl('doctor', '-f', 'json'), POLL).toMatch(cause);
   } finally {
     chmodSync(folder, 0o700);
   }

@@ -178,7 +178,7 @@ it('shows the window from the oldest backup to the end of the archive', async ()
   const from = Date.parse(older.Finished) + 1000;
   const text = `Restore window: ${new Date(from).toISOString().replace('.000', '')} to `;
   expect(await ctl('backup', 'list')).toContain(text);
-  expect(await ctl('doctor')).toContain(text);
+  await expect.poll(() => ctl('doctor'), POLL).toContain(text);
   expect(await metrics()).toContain(
     `tenure_backup_window_start_timestamp_seconds{} ${from / 1000}`,
   );
@@ -204,7 +204,9 @@ it('finds missing and corrupt files that the newest backup does not need, until 
     windows: [{ fromLsn: newer['End LSN'] }],
     restorable: true,
   });
-  expect(await ctl('doctor')).toMatch(/WARNING backup.wal-gap.*Check the repository's storage/s);
+  await expect
+    .poll(() => ctl('doctor'), POLL)
+    .toMatch(/WARNING backup.wal-gap.*Check the repository's storage/s);
 
   writeFileSync(path, contents);
   for (const repair of undo) repair();
@@ -220,7 +222,7 @@ it('names an archive_command that succeeds without reaching the repository', asy
   expect(await failedVerification()).toContain(cause);
   expect(await ctl('backup', 'create')).toContain(cause);
   await expect.poll(metrics, POLL).toContain('tenure_backup_restorable{} 0');
-  expect(await ctl('doctor')).toContain('ERROR backup.repository-mismatch');
+  await expect.poll(() => ctl('doctor'), POLL).toContain('ERROR backup.repository-mismatch');
   expect(await ctl('backup', 'list')).toContain(cause);
 
   await setArchiveCommand(null);
@@ -268,7 +270,7 @@ it('names the member and the file of a backup with invalid checksums', async () 
   await expect
     .poll(metrics, POLL)
     .toContain(`tenure_backup_damaged_file{backup="${label}",member="n1",file="${file}"} 1`);
-  expect(await ctl('doctor')).toContain(text);
+  await expect.poll(() => ctl('doctor'), POLL).toContain(text);
 });
 
 it('finds an invalid checksum that pgBackRest was told to ignore', async () => {

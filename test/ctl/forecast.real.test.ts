@@ -90,12 +90,14 @@ describe('why', () => {
     expect((await tenurectl('-d', cluster.etcd.hosts, 'why', 'shop')).stdout).toMatch(
       /n3 +\| primary/,
     );
-    expect((await ctl('why', 'shop', 'n9')).stderr).toBe(
-      'Error: n9 is not a member of cluster shop',
-    );
-    expect((await ctl('why', 'n9')).stderr).toContain(
-      'n9 is not a member of cluster shop, and etcd has no',
-    );
+    // If etcd takes over a second, the error also says that.
+    const error = async (...args: string[]) => (await ctl('why', ...args)).stderr;
+    await expect
+      .poll(() => error('shop', 'n9'), EVENTUALLY)
+      .toBe('Error: n9 is not a member of cluster shop');
+    await expect
+      .poll(() => error('n9'), EVENTUALLY)
+      .toContain('n9 is not a member of cluster shop, and etcd has no');
   });
 
   it('shows every member while etcd is frozen', async () => {

@@ -56,12 +56,12 @@ describe('a cluster that init and join set up', () => {
     expect(await db2.join(db1, token)).toContain('one voter (db1) and a learner (db2)');
     expect(await db3.join(db2, token)).toContain('etcd: 3 voters (db1, db2, db3).');
     expect((await db3.etcdRoles()).db1).toBe('voter');
-    const report = JSON.parse((await db3.ctl('doctor', '-f', 'json')).text);
-    // A busy test machine makes etcd slow.
-    const ids = report.findings.map(({ id }: { id: string }) => id);
-    expect(ids.filter((id: string) => !id.startsWith('etcd.slow'))).toEqual([
-      'backup.not-configured',
-    ]);
+    // On a busy test machine etcd is slow, and a check may time out.
+    const findings = async () =>
+      JSON.parse((await db3.ctl('doctor', '-f', 'json')).text)
+        .findings.map(({ id }: { id: string }) => id)
+        .filter((id: string) => !id.startsWith('etcd.slow'));
+    await expect.poll(findings, { timeout: 90_000 }).toEqual(['backup.not-configured']);
   });
 
   it("refuses a used-up, wrong or expired token, and another cluster's", async () => {

@@ -63,7 +63,8 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
   it('sets up PgBouncer and the zone', async () => {
     expect(await db2.values('SELECT pg_is_in_recovery()', PORTS.pgbouncer)).toEqual([false]);
     expect((await db2.ctl('list', '-e')).text).toContain('zone: a');
-    expect((await db2.ctl('doctor')).text).not.toMatch(/poolers\./);
+    const report = async () => (await db2.ctl('doctor')).text;
+    await expect.poll(report, { timeout: 90_000 }).not.toMatch(/poolers\./);
   });
 
   it('renews every certificate without a restart of PostgreSQL', async () => {

@@ -390,12 +390,16 @@ it('has doctor report a paused database that SHOW DATABASES omits, and a changed
   await untilUnlisted(pooler, 'postgres');
   const problem = async (wanted: string) =>
     (await doctor()).find(({ id }) => id === wanted)?.problem;
-  expect(await problem('poolers.paused')).toContain('paused: postgres.');
+  await expect
+    .poll(() => problem('poolers.paused'), { timeout: DEADLINE_MS })
+    .toContain('paused: postgres.');
   await session(pooler, 'template1', 'BEGIN');
   await requestSwitchover();
   onTestFinished(async () => void (await cancelSwitchover()));
   await until('the pause', async () => (await pooler.paused()).includes('template1'));
-  expect(await problem('poolers.setting-changed')).toContain('min_pool_size is 0 instead of 1');
+  await expect
+    .poll(() => problem('poolers.setting-changed'), { timeout: DEADLINE_MS })
+    .toContain('min_pool_size is 0 instead of 1');
   await cancelSwitchover();
   await noMarkers();
   expect(await problem('poolers.setting-changed')).toBeUndefined();

@@ -144,10 +144,12 @@ describe('with a standby cluster', { timeout: LONG }, () => {
     await expect
       .poll(() => run('why'), EVENTUALLY)
       .toMatch(/standby.leader.*Failover candidate: b2/is);
-    const { stdout } = await ctl(b, ['doctor', '-f', 'json']);
-    expect(JSON.parse(stdout).findings).not.toContainEqual(
-      expect.objectContaining({ severity: 'error' }),
-    );
+    await expect
+      .poll(
+        async () => JSON.parse((await ctl(b, ['doctor', '-f', 'json'])).stdout).findings,
+        EVENTUALLY,
+      )
+      .not.toContainEqual(expect.objectContaining({ severity: 'error' }));
     expect(await run('switchover --force')).toContain('Successfully switched over to "b2"');
     await reaches(b[0], { role: 'replica', replication_state: 'streaming' });
     expect(await run('restart shop -r standby-leader --force')).toContain(

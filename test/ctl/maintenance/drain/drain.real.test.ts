@@ -183,8 +183,11 @@ describe('a drain', { timeout: 600_000 }, () => {
       return quiet && server === null && typeof shown?.since === 'string';
     });
     expect(await succeeds('list')).toMatch(new RegExp(`Drained: ${drained.name} \\(since 20`));
-    const { output } = await tenurectl(lab, primary, 'doctor', '-f', 'json');
-    expect(output.match(/(?<="id": ")failover\.[\w-]+/g)).toEqual(['failover.drained']);
+    const findings = async () =>
+      (await tenurectl(lab, primary, 'doctor', '-f', 'json')).output.match(
+        /(?<="id": ")failover\.[\w-]+/g,
+      );
+    await expect.poll(findings, { timeout: DEADLINE_MS }).toEqual(['failover.drained']);
 
     load = await Load.start(lab, cluster);
     await primary.killEverything();

@@ -121,7 +121,9 @@ it(
     const script = `#!/bin/sh\necho "postgres (PostgreSQL) ${major}.99"\n`;
     install((path) => writeFileSync(path, script, { mode: 0o755 }));
     await listed(/PostgreSQL [\d.]+ runs, \d+\.99 is installed/g);
-    expect((await ctl('doctor')).output).toContain('settings.outdated-binaries');
+    await expect
+      .poll(async () => (await ctl('doctor')).output, { timeout: DEADLINE_MS })
+      .toContain('settings.outdated-binaries');
     install((path) => copyFileSync(join(binDir(), 'postgres'), path));
     await listed(/replaced since PostgreSQL started: postgres/g);
 

@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { untilNothingIsKeptAside } from '../../../support/lab/archive.ts';
 import { binDir, type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
 import { DEADLINE_MS, Load, tenurectl, until } from '../site.ts';
 import {
@@ -78,6 +79,7 @@ describe.runIf(NEW > OLD)('an upgrade with external directories', { timeout: 600
     );
     // Two changes of the primary leave history files in the archive.
     for (const name of ['n2', 'n1']) await switchOverTo(cluster.node(name));
+    await untilNothingIsKeptAside(cluster.nodes);
   }, 600_000);
   afterAll(async () => {
     await load?.stop();
