@@ -6,6 +6,7 @@ import { LongestFirst } from './test/support/order.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 import { Retries } from './test/support/retries.ts';
 import { filesLeftOut } from './test/support/rotation.ts';
+import { Skips } from './test/support/skips.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -94,10 +95,11 @@ export default defineConfig({
           'json',
           new OutsideErrors(`${report}.errors`),
           new Retries(`${report}.harmless`),
+          new Skips(`${report}.skips`),
         ]
       : ['default'],
     slowTestThreshold: 60_000,
-    ...(report ? { outputFile: { json: report } } : {}),
+    ...(report ? { outputFile: { json: report }, includeTaskLocation: true } : {}),
     projects: [unit, simulation, integration, ...prepared].map((test) => ({ extends: true, test })),
   },
 });

@@ -37,4 +37,7 @@ check() {
   echo "$name $result" >> "$checks"
 }
 
+# skipped WHAT REASON
+skipped() { echo "SKIPPED $1: $2" >> "$checks"; }
+
 cause() { (grep -m 3 '^VIOLATION' "$1" || tail -n 5 "$1") | tr '\n' ' '; }

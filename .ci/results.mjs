@@ -1,8 +1,10 @@
 /**
  * results.mjs again REPORT: the failed files, if they are few and all of them may be retried; otherwise nothing.
  * results.mjs sum STATUS CONTAINERS REPORT...: what every part of `.ci/run` has found, and the last line, `N passed, N failed`.
+ * It names every file with skipped tests, and a skip without a reason fails.
  */
 import { readFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 
 /** More than this is no coincidence. */
 const MOST_AGAIN = 3;
@@ -60,10 +62,45 @@ function failuresIn(file) {
   });
 }
 
+/** Written by test/support/skips.ts. Without that file, the report's skipped tests have no reason. */
+function skipsOf(name) {
+  const unexplained = (file) =>
+    file.assertionResults
+      .filter(({ status }) => status !== 'passed' && status !== 'failed')
+      .map(({ fullName }) => ({ file: pathOf(file), test: fullName, reason: null }));
+  return reportOf(`${name}.skips`) ?? (reportOf(name)?.testResults ?? []).flatMap(unexplained);
+}
+
+/** For a file that ran twice, the second try counts. */
+function finalSkipsOf(name) {
+  const repeated = (reportOf(`${name}.again`)?.testResults ?? []).map(pathOf);
+  const once = skipsOf(name).filter(({ file }) => !repeated.includes(file));
+  return [...once, ...skipsOf(`${name}.again`)].map((one) => ({ ...one, suite: basename(name) }));
+}
+
+/** Prints one line for each file and reason. @returns the failures */
+function reportSkips(skips) {
+  const groups = new Map();
+  for (const skip of skips.filter(({ reason }) => reason)) {
+    const key = JSON.stringify([skip.suite, skip.file, skip.reason]);
+    groups.set(key, [...(groups.get(key) ?? []), skip]);
+  }
+  for (const [{ suite, file, test, reason }, ...others] of groups.values()) {
+    const what = others.length > 0 ? `${others.length + 1} tests` : test;
+    console.log(`SKIPPED ${file} (${suite ? `${suite}: ` : ''}${what}): ${reason}`);
+  }
+  return skips
+    .filter(({ reason }) => !reason)
+    .map(({ file, test }) => `${file}: skipped without a declared reason: ${test}`);
+}
+
 function sum(status, containers, ...reports) {
   let passed = 0;
   const failures = [];
+  // Written by scripts/ci/absent.ts.
+  const skips = skipsOf(join(dirname(containers), 'absent'));
   const count = (name) => {
+    skips.push(...finalSkipsOf(name));
     const second = reportOf(`${name}.again`);
     const report = reportOf(name);
     for (const error of [...errorsOutside(name), ...errorsOutside(`${name}.again`)])
@@ -89,7 +126,8 @@ function sum(status, containers, ...reports) {
     return report;
   };
   for (const line of reports.flatMap((name) => linesOf(`${name}.checks`))) {
-    if (!line.endsWith(' passed')) failures.push(line);
+    if (line.startsWith('SKIPPED ')) console.log(line);
+    else if (!line.endsWith(' passed')) failures.push(line);
     else passed += 1;
     if (/ at the second try, .* passed$/.test(line)) console.log(`PASSED ONLY ${line}`);
   }
@@ -103,8 +141,8 @@ function sum(status, containers, ...reports) {
     console.log(
       `container tests: ${ran} passed, ${skipped} skipped; with PostgreSQL 17: ${with17} passed`,
     );
-    if (skipped > 0) failures.push(`${skipped} container tests were skipped`);
   }
+  failures.push(...reportSkips(skips));
   if (status !== '0' && failures.length === 0) failures.push(`a part ended with status ${status}`);
   // Named below everything else: the end of a long output is what is read first, or kept at all.
   for (const failure of failures) console.log(`FAILED ${failure}`);

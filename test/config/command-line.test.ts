@@ -13,6 +13,7 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { loadConfig } from '../../src/config/index.ts';
 import { folderWarnings } from '../../src/preflight/preflight.ts';
+import { needs } from '../support/needs.ts';
 import { file, folder, MINIMAL } from './files.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -142,13 +143,17 @@ it('says who cannot be asked for a configuration', () => {
   expect(error).toMatch(/^tenure: cannot query PostgreSQL: .*ECONNREFUSED/);
 });
 
-it.runIf(process.geteuid?.() === 0)('serves nobody as root, and leaves nothing behind', () => {
-  const inside = folder();
-  const path = file(MINIMAL.replaceAll('/srv/n1', inside));
-  expect(tenure(path)).toMatchObject({
-    code: 1,
-    out: '',
-    error: expect.stringContaining('cannot run as root') as string,
-  });
-  expect(readdirSync(inside)).toEqual([]);
-});
+it(
+  'serves nobody as root, and leaves nothing behind',
+  needs(process.geteuid?.() === 0, 'root'),
+  () => {
+    const inside = folder();
+    const path = file(MINIMAL.replaceAll('/srv/n1', inside));
+    expect(tenure(path)).toMatchObject({
+      code: 1,
+      out: '',
+      error: expect.stringContaining('cannot run as root') as string,
+    });
+    expect(readdirSync(inside)).toEqual([]);
+  },
+);

@@ -15,6 +15,7 @@ import {
   TENURE,
   waitFor,
 } from '../support/lab/index.ts';
+import { needs } from '../support/needs.ts';
 
 const DEADLINE_MS = 45_000;
 const CTL = join(CHECKOUT, 'bin', 'tenurectl');
@@ -107,7 +108,7 @@ describe('looking', () => {
     ).toBe(wanted);
   });
 
-  it.runIf(patroniIsInstalled())('shows the same as patronictl', async () => {
+  it('shows the same as patronictl', needs(patroniIsInstalled(), 'Patroni'), async () => {
     // Cluster, member, host and role: the state and the positions may change in between.
     const shown = (text: string): string[] =>
       text.split('\n').map((line) => line.split('\t').slice(0, 4).join());

@@ -24,7 +24,8 @@ async function search(definitions: readonly string[], optimization = '-O0'): Pro
 }
 
 describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
-  it.each(FULLY_SEARCHED)('loses no acknowledged commit with QUORUM_MODE=%i', async (mode) => {
+  it.for([0, 1])('loses no acknowledged commit with QUORUM_MODE=%i', async (mode, { skip }) => {
+    skip(!FULLY_SEARCHED.includes(mode), 'another share has this search');
     const report = await search([`QUORUM_MODE=${mode}`], '-O1');
     expect(report).toContain('errors: 0');
     expect(report).not.toMatch(/Search not completed|depth too small|out of memory/);

@@ -7,10 +7,10 @@ import { filesLeftOut, ROTATED_FILES } from '../support/rotation.ts';
 
 const SHARES = ['1/6', '2/6', '3/6', '4/6', '5/6', '6/6'];
 
-it.each(ROTATED_FILES)('%s exists, and runs in two of the six shares', (file) => {
+it.each(ROTATED_FILES)('%s exists, and runs in one of the six shares', (file) => {
   expect(existsSync(join(ROOT, file))).toBe(true);
   expect(MAIN_PATHS).not.toContain(file);
-  expect(SHARES.filter((share) => !filesLeftOut(share).includes(file))).toHaveLength(2);
+  expect(SHARES.filter((share) => !filesLeftOut(share).includes(file))).toHaveLength(1);
 });
 
 it.each([undefined, '1/1'])('the share %s leaves no file out', (share) => {

@@ -6,13 +6,14 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { loadConfig } from '../../src/config/index.ts';
+import { needs } from '../support/needs.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const deployed = (name: string): string => readFileSync(join(root, 'deploy', name), 'utf8');
 const systemd = spawnSync('systemd-analyze', ['--version']).status === 0;
 
 describe('deploy/systemd', () => {
-  it.runIf(systemd)('has a unit and a drop-in without a fault', () => {
+  it('has a unit and a drop-in without a fault', needs(systemd, 'systemd-analyze'), () => {
     const folder = mkdtempSync(join(tmpdir(), 'unit-'));
     try {
       // A drop-in is not looked for beside a file that is named: its sections are appended.

@@ -1,7 +1,7 @@
-/** CI runs a third of the slowest real-server files for each commit, because all of them take too long. */
+/** CI runs a sixth of the slowest real-server files for each commit, because all of them take too long. */
 import { shareOf } from '../mutants/share.ts';
 
-/** Every third file belongs to the same part. The order makes the parts take about equally long. */
+/** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
 export const ROTATED_FILES: readonly string[] = [
   'test/postgres/rewind/rewind-standby.real.test.ts',
   'test/postgres/rewind/rejoin.real.test.ts',
@@ -61,6 +61,10 @@ export function partOf<T>(
 }
 
 export function filesLeftOut(share: string | undefined): readonly string[] {
-  const taken = partOf(ROTATED_FILES, 3, share);
+  const taken = partOf(ROTATED_FILES, 6, share);
   return ROTATED_FILES.filter((file) => !taken.includes(file));
+}
+
+export function hasTutorial(share: string): boolean {
+  return share === '1/1' || Number.parseInt(share, 10) % 3 === 0;
 }

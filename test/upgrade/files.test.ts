@@ -31,6 +31,7 @@ import {
   takeOverWalDirectory,
 } from '../../src/upgrade/directories.ts';
 import { initdbOptions } from '../../src/upgrade/pg-upgrade.ts';
+import { needs } from '../support/needs.ts';
 
 const SEGMENT = '000000010000000000000001';
 let root: string;
@@ -106,8 +107,9 @@ describe('the directories of an upgrade', () => {
     expect(warnings).toEqual([expect.stringContaining("this member's vanished")]);
   });
 
-  it.skipIf(process.getuid?.() === 0)(
+  it(
     "name an unreadable file, and make root's files private",
+    needs(process.getuid?.() !== 0, 'an unprivileged user'),
     async () => {
       write('data/tls/server.key');
       expect(await unreadableOwnFile(at('data'))).toBeNull();

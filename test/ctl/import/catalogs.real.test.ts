@@ -9,6 +9,7 @@ import type { ImportRequest } from '../../../src/importer/request.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import { ACCOUNTS, binDir, Lab, PostgresServer, query, waitFor } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
+import { needs } from '../../support/needs.ts';
 
 const NEWER_BIN_DIR = process.env.TENURE_LAB_NEWER_BIN_DIR;
 const WAIT_MS = 90_000;
@@ -145,8 +146,9 @@ describe('the logical method', () => {
     );
   });
 
-  it.runIf(NEWER_BIN_DIR)(
+  it(
     'applies changes under FORCE ROW LEVEL SECURITY on a newer version',
+    needs(NEWER_BIN_DIR, 'a newer PostgreSQL in TENURE_LAB_NEWER_BIN_DIR'),
     async () => {
       const [bin, data, port] = [String(NEWER_BIN_DIR), lab.path('newer'), await lab.port()];
       await run([

@@ -10,6 +10,7 @@ import {
   TENURE,
   waitFor,
 } from '../../support/lab/index.ts';
+import { needs } from '../../support/needs.ts';
 import { PATRONI, patronictl, patroniIsInstalled } from './patroni.ts';
 import { everyRow } from './rows.ts';
 
@@ -67,7 +68,7 @@ async function switchOver(from: Node, to: Node): Promise<void> {
   await untilItStreams(from, to);
 }
 
-describe.skipIf(!patroniIsInstalled())('a cluster of Patroni', () => {
+describe('a cluster of Patroni', needs(patroniIsInstalled(), 'Patroni'), () => {
   beforeAll(async () => {
     lab = Lab.open();
     cluster = await Cluster.create(lab, {

@@ -16,6 +16,7 @@ import {
   waitFor,
   within,
 } from '../../support/lab/index.ts';
+import { needs } from '../../support/needs.ts';
 import { replicates, tellOnFailure } from '../daemon/watching.ts';
 
 const DEADLINE_MS = 90_000;
@@ -77,8 +78,9 @@ const guard = (): number | undefined =>
 const postmaster = (): number | undefined =>
   child(({ command, pid }) => command === 'postgres' && !/^postgres: /.test(processTitle(pid)));
 
-it.skipIf(!allowed)(
+it(
   'D63: it loses its guard and its server, gets orphans, and goes on',
+  needs(allowed, 'PID and mount namespaces'),
   async () => {
     const former = await waitFor('the guard', 10_000, guard);
     process.kill(former, 'SIGKILL');
@@ -112,9 +114,9 @@ function fill(folder: string): void {
 const rows = (what: string, count: number): string =>
   `SELECT ${what} FROM generate_series(1, ${count}) i`;
 
-it.skipIf(!allowed)(
+it(
   'D67: its disk fills up: another member leads, and it follows once there is room',
-  { timeout: 3 * DEADLINE_MS },
+  needs(allowed, 'PID and mount namespaces', { timeout: 3 * DEADLINE_MS }),
   async () => {
     await guarantee('two writers', async () =>
       expect(await cluster.primaries()).toEqual([contained.name]),
@@ -139,8 +141,12 @@ it.skipIf(!allowed)(
   },
 );
 
-it.skipIf(!allowed)('it ends at SIGTERM, with everything in there', async () => {
-  process.kill(daemonPid(), 'SIGTERM');
-  const { exited } = contained.daemon as NonNullable<Node['daemon']>;
-  expect(await within(20_000, exited)).toEqual({ code: 0, signal: null });
-});
+it(
+  'it ends at SIGTERM, with everything in there',
+  needs(allowed, 'PID and mount namespaces'),
+  async () => {
+    process.kill(daemonPid(), 'SIGTERM');
+    const { exited } = contained.daemon as NonNullable<Node['daemon']>;
+    expect(await within(20_000, exited)).toEqual({ code: 0, signal: null });
+  },
+);

@@ -1,6 +1,7 @@
 /** Synchronous mode with a Patroni among the members: one `/sync` for both (appendix B 10, 13). */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, Lab, Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { needs } from '../../support/needs.ts';
 import { PATRONI, patroniIsInstalled } from './patroni.ts';
 import { everyRow } from './rows.ts';
 
@@ -23,7 +24,7 @@ function untilSync(leader: string, named: string): Promise<unknown> {
   });
 }
 
-describe.skipIf(!patroniIsInstalled())('a Patroni in a synchronous cluster', () => {
+describe('a Patroni in a synchronous cluster', needs(patroniIsInstalled(), 'Patroni'), () => {
   beforeAll(async () => {
     lab = Lab.open();
     cluster = await Cluster.start(lab, {

@@ -22,6 +22,7 @@ import {
   processesIn,
   waitFor,
 } from '../../support/lab/index.ts';
+import { needs } from '../../support/needs.ts';
 import {
   expectNoServer,
   expectRefusal,
@@ -173,7 +174,7 @@ describe('the data directory', () => {
   });
 
   const rootsOwn = ['/media', '/srv', '/mnt', '/opt'].find(isEmptyOfRoot);
-  test.skipIf(rootsOwn === undefined)('of another owner', async () => {
+  test('of another owner', needs(rootsOwn, "an empty directory of root's"), async () => {
     const node = await newcomer('n6', { postgresql: { data_dir: rootsOwn } });
     node.configure({ tenure: { state_dir: join(node.folder, 'state') } });
     await expectRefusal(node, [`${rootsOwn}`, /is owned by uid 0/, /the daemon runs as uid \d+/]);

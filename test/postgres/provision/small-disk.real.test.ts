@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { needs } from '../../support/needs.ts';
 import { Lab, type Node, primary } from '../lab.ts';
 
 const run = promisify(execFile);
@@ -20,9 +21,9 @@ beforeAll(async () => {
 });
 afterAll(async () => await lab.close());
 
-test.skipIf(!allowed)(
+test(
   'a disk for one copy, a full disk, a promotion without room, a mount point',
-  { timeout: 120_000 },
+  needs(allowed, 'mount namespaces', { timeout: 120_000 }),
   async () => {
     const script = new URL('./small-disk-agent.ts', import.meta.url).pathname;
     const args = [...OWN_MOUNTS, process.execPath, script, JSON.stringify(a.upstream)];

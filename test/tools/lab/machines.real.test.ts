@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { CHECKOUT } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
+import { needs } from '../../support/needs.ts';
 
 function inNamespaces(...command: readonly string[]): Promise<string> {
   const enter = join(CHECKOUT, 'scripts/chaos/enter.sh');
@@ -11,7 +12,7 @@ function inNamespaces(...command: readonly string[]): Promise<string> {
 
 const network = await inNamespaces('printenv', 'TENURE_CHAOS_NETWORK');
 
-describe.runIf(network.trim() === 'namespaces')('three machines', () => {
+describe('three machines', needs(network.trim() === 'namespaces', 'network namespaces'), () => {
   it('lose power without closing or refusing a connection, and start again', async () => {
     const output = await inNamespaces(process.execPath, 'test/tools/lab/power-loss.ts');
     expect(JSON.parse(output)).toEqual({

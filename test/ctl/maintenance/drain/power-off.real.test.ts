@@ -9,9 +9,11 @@ import { CHECKOUT, Lab, type Node } from '../../../support/lab/index.ts';
 import { Machines } from '../../../support/lab/machines.ts';
 import { hasNamespaces } from '../../../support/lab/network.ts';
 import { run } from '../../../support/lab/run.ts';
+import { needs } from '../../../support/needs.ts';
 import { Ctl, DEADLINE_MS, Load, rolesIn, tenurectl, until } from '../site.ts';
 
 const LIMIT_MS = 900_000;
+const INSIDE = "network namespaces, in which this file's first test runs it";
 
 function inNamespaces(script: string): Promise<string> {
   const command = ['sh', join(CHECKOUT, 'scripts/chaos/enter.sh'), 'sh', '-c', script];
@@ -22,16 +24,20 @@ function inNamespaces(script: string): Promise<string> {
 const canEnter =
   !hasNamespaces() && (await inNamespaces('echo $TENURE_CHAOS_NETWORK')).trim() === 'namespaces';
 
-it.runIf(canEnter)('passes in network namespaces', { timeout: LIMIT_MS }, async () => {
-  const output = await inNamespaces(
-    'node_modules/.bin/vitest run --configLoader native "$0" 2>&1; echo "exit code $?"',
-  );
-  const [, violated] = /SafetyViolation: ([a-z ]+):/.exec(output) ?? [];
-  if (violated) throw new SafetyViolation(violated as ViolationKind, output);
-  if (!/Tests +3 passed[\s\S]*exit code 0\n$/.test(output)) expect.fail(output);
-});
+it(
+  'passes in network namespaces',
+  needs(canEnter, 'network namespaces', { timeout: LIMIT_MS }),
+  async () => {
+    const output = await inNamespaces(
+      'node_modules/.bin/vitest run --configLoader native "$0" 2>&1; echo "exit code $?"',
+    );
+    const [, violated] = /SafetyViolation: ([a-z ]+):/.exec(output) ?? [];
+    if (violated) throw new SafetyViolation(violated as ViolationKind, output);
+    if (!/Tests +3 passed[\s\S]*exit code 0\n$/.test(output)) expect.fail(output);
+  },
+);
 
-describe.runIf(hasNamespaces())('three machines', { timeout: LIMIT_MS }, () => {
+describe('three machines', needs(hasNamespaces(), INSIDE, { timeout: LIMIT_MS }), () => {
   let lab: Lab;
   let machines: Machines;
   let load: Load | undefined;

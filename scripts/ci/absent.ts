@@ -1,0 +1,41 @@
+/** absent.ts FOLDER SHARE: prints, as a list of `Skip`, the test files that none of the reports in FOLDER has. */
+import { globSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { filesLeftOut, hasTutorial } from '../../test/support/rotation.ts';
+import type { Skip } from '../../test/support/skips.ts';
+
+const [folder = '', share = ''] = process.argv.slice(2);
+
+function read(name: string): string {
+  try {
+    return readFileSync(join(folder, name), 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+/** The folder also holds logs. The tests may have run in a copy of the checkout. */
+function filesIn(report: string): string[] {
+  try {
+    const { testResults } = JSON.parse(read(report)) as { testResults: { name: string }[] };
+    return testResults.map(({ name }) => name.slice(name.lastIndexOf('/test/') + 1));
+  } catch {
+    return [];
+  }
+}
+
+function reasonFor(file: string): string | null {
+  const obstacle = read('containers.unavailable').trim();
+  if (file.endsWith('.kubernetes.test.ts')) return 'only npm run test:kubernetes runs it';
+  if (file.endsWith('.container.test.ts') && obstacle) return `Docker cannot run here: ${obstacle}`;
+  const isTutorial = file.startsWith('test/e2e/containers/tutorial.');
+  const rotated = filesLeftOut(share).includes(file) || (isTutorial && !hasTutorial(share));
+  return rotated ? `not in share ${share}` : null;
+}
+
+const ran = new Set(readdirSync(folder).flatMap(filesIn));
+const absent: Skip[] = globSync('test/**/*.{test,spec}.*', { exclude: ['**/node_modules'] })
+  .filter((file) => !ran.has(file))
+  .sort()
+  .map((file) => ({ file, test: 'the whole file', reason: reasonFor(file) }));
+process.stdout.write(JSON.stringify(absent));
