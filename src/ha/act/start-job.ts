@@ -417,12 +417,18 @@ export class JobStarter {
         }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         reportStage(progress, 'stopping');
+        let sendUntil: number | undefined;
         // Write standby.signal, so that any later start yields a standby if this daemon dies now (S8).
         await postgres.stop('fast', {
           becomeStandby: true,
           ...this.#fastStopLimits(observation),
           onProgress: () => reportStage(progress, 'stopping'),
           awaitArchiver: () => whileStopped !== undefined,
+          // A major upgrade fails unless the standby that keeps the old data has the shutdown checkpoint.
+          holdSenders: () => {
+            sendUntil ??= clock.now() + Math.min(CANDIDATE_STALL_MS, this.#stallMs / 2);
+            return whileStopped !== undefined && clock.now() < sendUntil;
+          },
         });
         if (whileStopped) await whileStopped();
         if (signal.aborted) throw new PostgresError('the restart was cancelled');

@@ -31,7 +31,7 @@ const POLL_MS = 10;
 const MEASURE_MS = 300;
 /** Time after "shut down" for walsenders to send the last record and get it confirmed, ms. */
 const SENDER_GRACE_MS = 300;
-/** After SIGTERM, before SIGQUIT, ms. */
+/** Between two SIGTERMs to a walsender, ms. After the first it may block in sending its error message. */
 const SENDER_TERM_MS = 100;
 /** Further time for a shut-down postmaster to exit before it gets SIGQUIT, ms. */
 const POSTMASTER_GRACE_MS = 3000;
@@ -250,9 +250,9 @@ function isShutDown(glance: ControlHeader | null): boolean {
 
 /**
  * Terminates whatever keeps a shut-down server from exiting. Walsenders come first, because a frozen standby holds its
- * walsender until wal_sender_timeout, 60 s (F4). They get SIGTERM before SIGQUIT, which is logged as a crash, and only
- * after the caller confirms that the shutdown checkpoint was delivered. The postmaster comes last; it may be waiting
- * for a stuck archive_command, for example.
+ * walsender until wal_sender_timeout, 60 s (F4). They get SIGTERM once the caller confirms that the shutdown checkpoint
+ * was delivered. They never get SIGQUIT: the postmaster would take that for a crash, and kill the archiver. The
+ * postmaster comes last; it may be waiting for a stuck archive_command, for example.
  */
 class ExitBlockers {
   /** Null if there is no archiving to wait for. */
@@ -266,8 +266,8 @@ class ExitBlockers {
   #archiverStoppedAt: number | null = null;
   #releasedAt: number | null = null;
   #terminatedSenders: readonly ProcessEntry[] | null = null;
+  #terminateAt = Number.NEGATIVE_INFINITY;
   #commandWrote = false;
-  #sendersQuit = false;
   #postmasterQuit = false;
 
   constructor(parts: Parts, postmaster: ProcessIdentity, request: StopRequest, deadline: number) {
@@ -306,11 +306,10 @@ class ExitBlockers {
       if (this.#request.holdSenders?.()) return false;
       this.#releasedAt = now;
     }
-    const quitAt = this.#releasedAt + SENDER_GRACE_MS + SENDER_TERM_MS;
-    if (now >= this.#releasedAt + SENDER_GRACE_MS) this.#terminateSenders();
-    if (now >= quitAt) this.#quitSenders();
+    const graceEnd = this.#releasedAt + SENDER_GRACE_MS;
+    if (now >= graceEnd) this.#terminateSenders(now);
     if (this.#postmasterQuit) return false;
-    if (now < Math.max(quitAt, this.#archiverStoppedAt ?? quitAt) + POSTMASTER_GRACE_MS)
+    if (now < Math.max(graceEnd, this.#archiverStoppedAt ?? graceEnd) + POSTMASTER_GRACE_MS)
       return true;
     if (this.#archiverStoppedAt === null && (await this.archiving?.isProgressing())) return true;
     if (this.#commandAdvances(now)) return true;
@@ -330,22 +329,16 @@ class ExitBlockers {
     return this.#commandWrote && this.#command.expired() === null;
   }
 
-  #terminateSenders(): void {
-    if (this.#terminatedSenders !== null) return;
-    this.#terminatedSenders = this.#parts.instance.walSenders(this.#postmaster);
-    for (const sender of this.#terminatedSenders) signalProcess(sender, 'SIGTERM');
-    if (this.#terminatedSenders.length > 0) {
-      this.#parts.log(
-        'info',
-        `terminating ${this.#terminatedSenders.length} walsenders that delay the shutdown`,
-      );
+  #terminateSenders(now: number): void {
+    if (now < this.#terminateAt) return;
+    this.#terminateAt = now + SENDER_TERM_MS;
+    if (this.#terminatedSenders === null) {
+      this.#terminatedSenders = this.#parts.instance.walSenders(this.#postmaster);
+      const { length } = this.#terminatedSenders;
+      if (length > 0)
+        this.#parts.log('info', `terminating ${length} walsenders that delay the shutdown`);
     }
-  }
-
-  #quitSenders(): void {
-    if (this.#sendersQuit) return;
-    this.#sendersQuit = true;
-    for (const sender of this.#terminatedSenders ?? []) signalProcess(sender, 'SIGQUIT');
+    for (const sender of this.#terminatedSenders) signalProcess(sender, 'SIGTERM');
   }
 
   /** This loses nothing, because pg_control is read again to confirm the shutdown checkpoint. */

@@ -238,6 +238,39 @@ test('a primary that becomes a standby brings what it has to its archive first',
   expect(node.said.some((line) => line.includes('not in the archive'))).toBe(false);
 });
 
+test('a walsender that is blocked after the shutdown checkpoint is ended without a crash, so the archiver finishes', async () => {
+  const node = await primary(lab, 'blocked');
+  const archive = join(lab.folder, 'blocked-archive');
+  mkdirSync(archive);
+  const parameters = { archive_mode: 'on', archive_command: `cp %p ${archive}/%f` };
+  await node.postgres.configure(settings({ parameters }));
+  await shutDown(node);
+  await node.postgres.start('primary', null, 20_000, noProgress, never);
+  const receiver = await walReceiver(await standby(lab, 'frozen', node));
+  await lab.ask(node, 'SELECT pg_switch_wal()');
+  await lab.ask(node, 'CREATE TABLE last ()');
+  const [sender] = await lab.ask(node, 'SELECT pid FROM pg_stat_replication');
+  await until('the standby has caught up', async () => {
+    const caughtUp = 'SELECT FROM pg_stat_replication WHERE flush_lsn = pg_current_wal_lsn()';
+    return (await lab.ask(node, caughtUp)).length === 1;
+  });
+  // The archiver is busy for as long as the walsender lives, and a little longer.
+  const slow = `while test -d /proc/${sender?.pid}; do sleep 0.1; done; sleep 0.5; ${parameters.archive_command}`;
+  await lab.ask(node, `ALTER SYSTEM SET archive_command = '${slow}'`);
+  await lab.ask(node, 'SELECT pg_reload_conf()');
+  // The shutdown switches to a new WAL segment, and the rest of the old one overfills the socket.
+  process.kill(receiver, 'SIGSTOP');
+  try {
+    await shutDown(node, true);
+  } finally {
+    process.kill(receiver, 'SIGCONT');
+  }
+  const states = readdirSync(join(node.dataDir, 'pg_wal', 'archive_status'));
+  expect(states.filter((name) => name.endsWith('.ready'))).toEqual([]);
+  expect(node.said.join()).toContain('terminating 1 walsenders');
+  expect(node.said.join()).not.toContain('SIGQUIT');
+});
+
 async function walReceiver(node: Node): Promise<number> {
   const [row] = await lab.ask(node, 'SELECT pid FROM pg_stat_wal_receiver');
   return row?.pid as number;
