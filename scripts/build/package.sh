@@ -42,6 +42,9 @@ ln -s examples/config.example.yaml "$doc/"
   cat "$runtime/LICENSE"
 } > "$doc/copyright"
 
+install -D -m 644 deploy/debian/apt.conf "$root/etc/apt/apt.conf.d/02autoremove-tenure"
+install -D -m 644 deploy/debian/needrestart.conf "$root/etc/needrestart/conf.d/tenure.conf"
+(cd "$root" && find etc -type f -printf '/%p\n' > DEBIAN/conffiles)
 install deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm "$root/DEBIAN/"
 {
   cat deploy/debian/control
