@@ -1,4 +1,7 @@
 /** The commands that set up and remove machines. */
+
+import { become, isRoot, serviceAccount } from '../base/users/account.ts';
+import { controllerOf } from '../base/users/path-control.ts';
 import type { MachineCommands, RootOption } from '../ctl/machine-commands.ts';
 import type { Terminal } from '../ctl/session.ts';
 import type { Cluster } from './cluster.ts';
@@ -9,11 +12,15 @@ import { listMachines, removeMachine } from './commands/members.ts';
 import { withCluster } from './commands/readiness.ts';
 import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
 import { MAX_MACHINES } from './registry.ts';
+import { serveRootTasks } from './root/worker.ts';
 import { serveMachine } from './service/service.ts';
 
 export function machineCommands(terminal: Terminal): MachineCommands {
-  const on = (options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> =>
-    withCluster(layoutFrom(options), work);
+  const on = (options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> => {
+    const layout = layoutFrom(options);
+    if (isRoot()) become(controllerOf([layout.machine]) ?? serviceAccount());
+    return withCluster(layout, work);
+  };
   return {
     init: (options) => init(options, terminal),
     join: (host, options) => join(host, options, terminal),
@@ -27,9 +34,10 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     listMachines: (options) => on(options, (one) => listMachines(terminal, one, options.format)),
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),
+    serveRoot: (options) => serveRootTasks(layoutFrom(options)),
     serve: async (options) => {
       // It rewrites files that the other services must still be able to read.
-      if (process.getuid?.() === 0) throw new Error('run tenure-machine as postgres, not as root');
+      if (isRoot()) throw new Error('run tenure-machine as postgres, not as root');
       await serveMachine(layoutFrom(options), (line) => terminal.say(line));
     },
   };

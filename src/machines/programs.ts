@@ -1,8 +1,8 @@
-/** Finds and runs the system's programs, and switches between root and the user of the services. */
+/** Finds and runs the system's programs, and finds the user of the services. */
 import { accessSync, constants } from 'node:fs';
-import { userInfo } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { RealClock } from '../base/clock.ts';
+import { type Account, currentAccount, findAccount, isRoot } from '../base/users/account.ts';
 import { runOrThrow } from '../postgres/exec/run.ts';
 
 export const clock = new RealClock();
@@ -30,33 +30,9 @@ export async function output(file: string, ...args: readonly string[]): Promise<
   return (await runOrThrow({ file, args, clock, timeoutMs: TIMEOUT_MS, cwd: '/' })).stdout;
 }
 
-export interface Owner {
-  readonly name: string;
-  readonly uid: number;
-  readonly gid: number;
-}
-
 /** The user of the services: postgres if root runs the command, and otherwise the caller. */
-export async function findOwner(): Promise<Owner> {
-  const { username, uid, gid } = userInfo();
-  if (uid !== 0) return { name: username, uid, gid };
-  const id = async (flag: string): Promise<number> => Number(await output('id', flag, 'postgres'));
-  try {
-    return { name: 'postgres', uid: await id('-u'), gid: await id('-g') };
-  } catch (cause) {
-    throw new Error('the user postgres does not exist: apt install postgresql-common', { cause });
-  }
-}
-
-/** Root never writes into the owner's directories as itself, where a link could lead anywhere. */
-export async function asOwner<T>({ uid, gid }: Owner, work: () => Promise<T>): Promise<T> {
-  if (process.geteuid?.() !== 0) return await work();
-  process.setegid?.(gid);
-  process.seteuid?.(uid);
-  try {
-    return await work();
-  } finally {
-    process.seteuid?.(0);
-    process.setegid?.(0);
-  }
+export function findOwner(): Account {
+  const owner = isRoot() ? findAccount('postgres') : currentAccount();
+  if (owner !== null) return owner;
+  throw new Error('the user postgres does not exist: apt install postgresql-common');
 }

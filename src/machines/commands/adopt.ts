@@ -12,7 +12,7 @@ import { formatConninfo, parseConninfo } from '../../postgres/sql/conninfo.ts';
 import { REWIND_FUNCTIONS } from '../../postgres/sql/roles.ts';
 import type { Adopted } from '../files/tenure-config.ts';
 import { DEFAULT_PORTS, type Layout } from '../layout.ts';
-import { asOwner, clock } from '../programs.ts';
+import { clock } from '../programs.ts';
 import { type Machine, readDocument, readPasswords } from '../settings.ts';
 import { ensureRole, identifier, isStandby, localSql, socketSql } from '../sql.ts';
 import { invalid } from './arguments.ts';
@@ -46,16 +46,10 @@ export async function inspectServer(
     throw invalid('--dsn', others.join(' ') || host, "'host=DIRECTORY port=PORT'");
   const sql = socketSql(host, Number(port), owner.name);
   const target = formatConninfo(Object.entries({ host, port, user: owner.name }));
-  const [server, standby, password] = await asOwner(
-    owner,
-    async () =>
-      [
-        await takeInventory(clock, target),
-        await isStandby(sql),
-        await sql(
-          'SELECT 1 FROM pg_authid WHERE rolname = current_user AND rolpassword IS NOT NULL',
-        ),
-      ] as const,
+  const server = await takeInventory(clock, target);
+  const standby = await isStandby(sql);
+  const password = await sql(
+    'SELECT 1 FROM pg_authid WHERE rolname = current_user AND rolpassword IS NOT NULL',
   );
   const managed = await exists(join(server.dataDir, 'patroni.dynamic.json'));
   return {
@@ -129,10 +123,10 @@ export function prepareStep(host: Host, machine: Machine): Step {
     title: `Create the roles ${roles.replication} and ${roles.rewind} in the running server`,
     run: async () => {
       if (await exists(markerOf(machine))) return;
-      await asOwner(host.owner, () => keepRules(host.layout));
-      await asOwner(host.owner, createRoles);
+      await keepRules(host.layout);
+      await createRoles();
       for (const cluster of await debianClusters(host.layout, machine.ports.postgres))
-        await releaseDebianCluster(cluster, host.owner, host.systemd);
+        await releaseDebianCluster(cluster, host);
     },
   };
 }
@@ -142,7 +136,7 @@ function markerOf({ layout }: Machine): string {
   return join(layout.lib, 'adopted');
 }
 
-export function restartStep({ owner }: Host, machine: Machine): Step {
+export function restartStep(machine: Machine): Step {
   return {
     title: 'Restart PostgreSQL once, to apply the settings for replication',
     run: async () => {
@@ -158,7 +152,7 @@ export function restartStep({ owner }: Host, machine: Machine): Step {
         {},
       );
       if (answer.status !== 200) throw new Error(`PostgreSQL was not restarted: ${answer.text}`);
-      await asOwner(owner, () => writeFile(markerOf(machine), ''));
+      await writeFile(markerOf(machine), '');
     },
   };
 }

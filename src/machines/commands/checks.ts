@@ -7,7 +7,7 @@ import { NEWEST_VERSION, OLDEST_VERSION, parseVersion, Tools } from '../../postg
 import { dataDirOf } from '../files/tenure-config.ts';
 import { hostPort, localAddress } from '../layout.ts';
 import { occupy } from '../network.ts';
-import { asOwner, findProgram, output } from '../programs.ts';
+import { findProgram, output } from '../programs.ts';
 import type { Machine } from '../settings.ts';
 import type { DebianCluster } from './debian.ts';
 import type { Host } from './install.ts';
@@ -86,7 +86,10 @@ async function hasEntries(path: string): Promise<boolean> {
 }
 
 /** Nothing that exists is ever overwritten or reused, apart from the keys of an interrupted attempt. */
-export async function fileProblems(machine: Machine, { owner, systemd }: Host): Promise<string[]> {
+export async function fileProblems(
+  machine: Machine,
+  { owner, systemd, asRoot }: Host,
+): Promise<string[]> {
   const { layout, cluster, witness } = machine;
   const adopts = machine.first && cluster.adopted !== undefined;
   const paths = [layout.tenure, layout.etcd, layout.haproxy, layout.pgbouncer, layout.etcdData];
@@ -97,11 +100,11 @@ export async function fileProblems(machine: Machine, { owner, systemd }: Host): 
     if (await hasEntries(path)) problems.push(`${path} already exists; move it away`);
   const repository = witness ? undefined : cluster.backup_repository;
   const isWritable = (path: string): Promise<unknown> =>
-    asOwner(owner, () => output('test', '-d', path, '-a', '-w', path)).catch(() => false);
+    output('test', '-d', path, '-a', '-w', path).catch(() => false);
   if (repository !== undefined && (await isWritable(repository)) === false)
     problems.push(`${repository} is not a directory that ${owner.name} can write to`);
   if (systemd && !witness)
-    await output('systemctl', 'cat', 'tenure@.service').catch(() =>
+    await asRoot('findDaemonUnit').catch(() =>
       problems.push('the unit tenure@.service is missing; install the .deb, or copy the unit'),
     );
   return problems;

@@ -1,9 +1,10 @@
 /** Debian's own PostgreSQL clusters, which must not start on the port of the one that Tenure manages. */
-import { mkdir, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readIfThere } from '../../base/files.ts';
 import type { Layout } from '../layout.ts';
-import { asOwner, findProgram, type Owner, output } from '../programs.ts';
+import { findProgram, output } from '../programs.ts';
+import type { AsRoot } from '../root/worker.ts';
 
 export interface DebianCluster {
   readonly version: string;
@@ -28,27 +29,24 @@ export async function debianClusters(layout: Layout, port: number): Promise<Debi
   return found;
 }
 
-function keepFromStarting(cluster: DebianCluster, owner: Owner): Promise<void> {
-  return asOwner(owner, () => writeFile(startConf(cluster), 'manual\n'));
+interface System {
+  readonly systemd: boolean;
+  readonly asRoot: AsRoot;
 }
 
-export async function stopDebianCluster(cluster: DebianCluster, owner: Owner): Promise<void> {
-  await keepFromStarting(cluster, owner);
-  if (cluster.online) await output('pg_ctlcluster', cluster.version, cluster.name, 'stop');
+export async function stopDebianCluster(cluster: DebianCluster, system: System): Promise<void> {
+  const { version, name, online } = cluster;
+  await writeFile(startConf(cluster), 'manual\n');
+  if (!online) return;
+  if (system.systemd) await system.asRoot('stopDebianUnit', `${version}-${name}`);
+  // A server that was started without its unit still runs.
+  const [, , , status] = (await output('pg_lsclusters', '--no-header', version, name)).split(/\s+/);
+  if (status?.startsWith('online')) await output('pg_ctlcluster', version, name, 'stop');
 }
 
-/**
- * Leaves the server running. When Tenure restarts it, Debian's unit sees its process exit, and its ExecStop would stop
- * the new one.
- */
-export async function releaseDebianCluster(
-  cluster: DebianCluster,
-  owner: Owner,
-  systemd: boolean,
-): Promise<void> {
-  await keepFromStarting(cluster, owner);
-  if (!systemd) return;
-  const folder = `/run/systemd/system/postgresql@${cluster.version}-${cluster.name}.service.d`;
-  await mkdir(folder, { recursive: true });
-  await writeFile(join(folder, 'tenure.conf'), '[Service]\nExecStop=\n');
+/** Leaves the server running. */
+export async function releaseDebianCluster(cluster: DebianCluster, system: System): Promise<void> {
+  await writeFile(startConf(cluster), 'manual\n');
+  if (system.systemd)
+    await system.asRoot('releaseDebianUnit', `${cluster.version}-${cluster.name}`);
 }

@@ -1,6 +1,7 @@
 /** The options of `init` for an etcd that Tenure does not set up. */
 import { readFile } from 'node:fs/promises';
 import { messageOf } from '../../base/errors.ts';
+import { readable } from '../../base/users/kept-files.ts';
 import type { InitOptions } from '../../ctl/machine-commands.ts';
 import { keysOf } from '../../store/codec/keys.ts';
 import { EtcdAdmin } from '../../store/etcd/admin.ts';
@@ -17,8 +18,9 @@ export interface ExternalEtcd {
 
 /** Null without `--etcd`. */
 export async function externalEtcdFrom(options: InitOptions): Promise<ExternalEtcd | null> {
-  const { etcd, etcdCacert: cacert, etcdCert: cert, etcdKey: key } = options;
-  const { etcdUser: username, etcdPasswordFile: passwordFile } = options;
+  const { etcd, etcdUser: username } = options;
+  const named = [options.etcdCacert, options.etcdCert, options.etcdKey, options.etcdPasswordFile];
+  const [cacert, cert, key, passwordFile] = named.map((path) => path && readable(path));
   if (etcd === undefined) {
     if ((cacert ?? cert ?? key ?? username ?? passwordFile) === undefined) return null;
     throw new Error('the options --etcd-… need --etcd');

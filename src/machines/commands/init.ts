@@ -6,7 +6,6 @@ import type { Terminal } from '../../ctl/session.ts';
 import { createAuthority, ensureRequest, issue } from '../certificates.ts';
 import { LOOKUP_SQL, PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { hostPort, portsOf } from '../layout.ts';
-import { asOwner } from '../programs.ts';
 import { MAX_MACHINES } from '../registry.ts';
 import {
   type ClusterSettings,
@@ -54,13 +53,18 @@ interface Beginning {
   readonly adoption: Adoption | undefined;
 }
 
-export async function init(options: InitOptions, terminal: Terminal): Promise<void> {
+export async function init(given: InitOptions, terminal: Terminal): Promise<void> {
+  const { backupRepository: repository } = given;
+  // The working directory may change with the user.
+  const options =
+    repository === undefined ? given : { ...given, backupRepository: resolve(repository) };
   const token = {
     uses: wholeFrom('--token-uses', options.tokenUses, 1, MAX_MACHINES),
     ttlMs: durationFrom('--token-ttl', options.tokenTtl, 1),
   };
   if (options.dsn !== undefined && !options.adopt) throw new Error('--dsn needs --adopt');
-  const host = await hostFrom(options, terminal);
+  const files = [options.etcdCacert, options.etcdCert, options.etcdKey, options.etcdPasswordFile];
+  const host = await hostFrom(options, terminal, files);
   const existing = await findMachine(host.layout);
   const { machine, steps, adoption } = existing
     ? await resume(host, existing, options)
@@ -72,8 +76,8 @@ export async function init(options: InitOptions, terminal: Terminal): Promise<vo
     ...(adopts ? [prepareStep(host, machine)] : []),
     startStep(host, machine),
     ready.waitStep(host, 'Wait for etcd and PostgreSQL', ready.postgresRuns),
-    ...(adopts ? [restartStep(host, machine)] : []),
-    ...(machine.cluster.pgbouncer ? [poolerStep(host, machine)] : []),
+    ...(adopts ? [restartStep(machine)] : []),
+    ...(machine.cluster.pgbouncer ? [poolerStep(machine)] : []),
     ready.waitStep(
       host,
       `Connect through port ${machine.ports.primary}`,
@@ -123,7 +127,7 @@ function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): Clu
     own_etcd: options.etcd === undefined,
     pgbouncer: options.pgbouncer === true,
     stop_postgresql: options.stopPostgresql ?? options.adopt,
-    backup_repository: repository === undefined ? undefined : resolve(repository),
+    backup_repository: repository,
     roles: {
       superuser: host.owner.name,
       replication: `${prefix}replicator`,
@@ -192,21 +196,20 @@ function secretsStep(
     details: [layout.tls, layout.passwords, layout.machine],
     run: async () => {
       await createDirectories(host);
-      await asOwner(host.owner, create);
+      await create();
     },
   };
 }
 
-function poolerStep({ owner }: Host, machine: Machine): Step {
+function poolerStep(machine: Machine): Step {
   return {
     title: `Create the role ${PGBOUNCER_ROLE}, which looks up passwords for PgBouncer`,
-    run: () =>
-      asOwner(owner, async () => {
-        const sql = await localSql(machine);
-        if (await isStandby(sql)) return;
-        await ensureRole(sql, PGBOUNCER_ROLE, (await readPasswords(machine.layout)).pgbouncer);
-        for (const [database] of await sql('SELECT datname FROM pg_database WHERE datallowconn'))
-          await sql(LOOKUP_SQL, String(database));
-      }),
+    run: async () => {
+      const sql = await localSql(machine);
+      if (await isStandby(sql)) return;
+      await ensureRole(sql, PGBOUNCER_ROLE, (await readPasswords(machine.layout)).pgbouncer);
+      for (const [database] of await sql('SELECT datname FROM pg_database WHERE datallowconn'))
+        await sql(LOOKUP_SQL, String(database));
+    },
   };
 }

@@ -1,7 +1,9 @@
 /** The steps that `init` and `join` share: directories, files and services. */
-import { chmod, lchown, mkdir, readFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { chmod, mkdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { exists, writeAtomically } from '../../base/files.ts';
+import { type Account, become, isRoot } from '../../base/users/account.ts';
+import { keepFiles } from '../../base/users/kept-files.ts';
 import type { SetupOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { etcdConfig } from '../files/etcd-config.ts';
@@ -10,8 +12,9 @@ import { PGBOUNCER_ROLE, pgbouncerConfig } from '../files/pgbouncer-config.ts';
 import { servicesOf, shipped } from '../files/services.ts';
 import { type Adopted, tenureConfig } from '../files/tenure-config.ts';
 import type { Layout } from '../layout.ts';
-import { asOwner, findOwner, type Owner, output } from '../programs.ts';
+import { findOwner } from '../programs.ts';
 import type { EtcdFiles } from '../protocol.ts';
+import { type AsRoot, startRootWorker } from '../root/worker.ts';
 import { processesOf } from '../service/processes.ts';
 import { type Machine, readMachine, readPasswords, type Settings } from '../settings.ts';
 import { layoutFrom } from './arguments.ts';
@@ -21,20 +24,36 @@ import type { Step } from './steps.ts';
 export interface Host {
   readonly terminal: Terminal;
   readonly layout: Layout;
-  readonly owner: Owner;
+  readonly owner: Account;
   readonly systemd: boolean;
+  /** Does nothing if an ordinary user runs the command, with `--root`. */
+  readonly asRoot: AsRoot;
 }
 
-export async function hostFrom(options: SetupOptions, terminal: Terminal): Promise<Host> {
+/**
+ * Makes this process the owner for good, before it reads anything that the owner controls.
+ * @param files named on the command line, and perhaps readable only for root
+ */
+export async function hostFrom(
+  options: SetupOptions,
+  terminal: Terminal,
+  files: readonly (string | undefined)[],
+): Promise<Host> {
   const layout = layoutFrom(options);
-  if (layout.root === '/' && process.getuid?.() !== 0)
+  if (layout.root === '/' && !isRoot())
     throw new Error('run this as root, or name a directory of your own with --root');
+  const owner = findOwner();
+  const asRoot: AsRoot = isRoot() ? startRootWorker(layout) : async () => undefined;
+  if (isRoot()) {
+    keepFiles(files, owner);
+    become(owner);
+  }
   if (await exists(layout.removed))
     throw new Error(
       `this machine was removed from its cluster; move ${layout.etc}, ${layout.lib} and its directories in ${layout.databases} away first`,
     );
   const systemd = layout.root === '/' && (await exists('/run/systemd/system'));
-  return { terminal, layout, systemd, owner: await findOwner() };
+  return { terminal, layout, systemd, owner, asRoot };
 }
 
 /** @throws Error an option contradicts what an earlier run has set up */
@@ -56,19 +75,16 @@ export function refuseOtherOptions(
 export function stopDebianSteps(host: Host, clusters: readonly DebianCluster[]): Step[] {
   return clusters.map((cluster) => ({
     title: `Stop Debian's PostgreSQL cluster ${cluster.version}/${cluster.name}, and keep its data`,
-    run: () => stopDebianCluster(cluster, host.owner),
+    run: () => stopDebianCluster(cluster, host),
   }));
 }
 
-export async function createDirectories({ layout, owner }: Host): Promise<void> {
-  const ours = [layout.etc, layout.tls, layout.lib];
+export async function createDirectories({ layout, asRoot }: Host): Promise<void> {
+  await asRoot('createDirectories');
   process.umask(0o022);
-  for (const path of [...ours, layout.databases, layout.sockets]) {
-    const created = (await mkdir(path, { recursive: true })) !== undefined;
-    // The owner could have replaced a directory inside its own with a link, which lchown does not follow.
-    if (created || ours.includes(path)) await lchown(path, owner.uid, owner.gid);
-  }
-  await asOwner(owner, () => chmod(layout.lib, 0o700));
+  for (const path of [layout.tls, layout.lib, layout.databases, layout.sockets])
+    await mkdir(path, { recursive: true });
+  await chmod(layout.lib, 0o700);
 }
 
 /** The `etcd3` section: this machine's own certificate, or copies of the files for an external etcd. */
@@ -127,31 +143,26 @@ export function writeFilesStep(host: Host, planned: Machine, adopted?: Adopted):
   return {
     title: `Write the configuration to ${host.layout.etc}`,
     details: files.map(([path]) => path),
-    run: () =>
-      asOwner(host.owner, async () => {
-        const machine = await readMachine(host.layout);
-        for (const [path, render] of files)
-          if (!(await exists(path))) await writeAtomically(path, await render(machine), 0o600);
-      }),
+    run: async () => {
+      const machine = await readMachine(host.layout);
+      for (const [path, render] of files)
+        if (!(await exists(path))) await writeAtomically(path, await render(machine), 0o600);
+    },
   };
 }
 
-export function startStep({ layout, owner, systemd, terminal }: Host, machine: Machine): Step {
+export function startStep(
+  { layout, owner, systemd, terminal, asRoot }: Host,
+  machine: Machine,
+): Step {
+  const { witness, cluster } = machine;
   const services = servicesOf(machine);
   const units = services.map(({ unit }) => unit);
   if (systemd)
     return {
       title: `Start ${units.join(', ')}`,
       details: services.map(({ file }) => join(layout.units, file[0])),
-      run: async () => {
-        for (const { file } of services) {
-          const path = join(layout.units, file[0]);
-          await mkdir(dirname(path), { recursive: true });
-          if (!(await exists(path))) await writeAtomically(path, file[1], 0o644);
-        }
-        await output('systemctl', 'daemon-reload');
-        await output('systemctl', 'enable', '--now', ...units);
-      },
+      run: () => asRoot('startServices', { witness, cluster }),
     };
   const quoted = (word: string): string =>
     /^[\w./@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;

@@ -3,13 +3,14 @@ import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import type * as z from 'zod';
 import { readIfThere, writeAtomically } from '../../base/files.ts';
+import { readable } from '../../base/users/kept-files.ts';
 import { type Address, parseAddress } from '../../config/schema/address.ts';
 import type { JoinOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { ensureRequest, fingerprintOf } from '../certificates.ts';
 import { DEFAULT_PORTS, hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
-import { asOwner, clock } from '../programs.ts';
+import { clock } from '../programs.ts';
 import {
   type Application,
   admissionSchema,
@@ -58,10 +59,11 @@ export async function join(
 ): Promise<void> {
   const address = parseAddress(isIPv6(target) ? `[${target}]` : target, DEFAULT_PORTS.machine);
   if (address === undefined) throw invalid('host', target, 'host or host:port');
-  const text = options.tokenFile ? await readFile(options.tokenFile, 'utf8') : options.token;
+  const { tokenFile } = options;
+  const host = await hostFrom(options, terminal, [tokenFile]);
+  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : options.token;
   if (text === undefined) throw new Error('--token or --token-file is required');
   const token = parseToken(text);
-  const host = await hostFrom(options, terminal);
   const existing = await findMachine(host.layout);
   const { machine, steps } = existing
     ? await resume(existing, token, options)
@@ -210,7 +212,7 @@ function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
     details: [layout.tls, ...(witness ? [] : [layout.passwords]), layout.machine],
     run: async () => {
       await createDirectories(host);
-      await asOwner(host.owner, apply);
+      await apply();
     },
   };
 }

@@ -46,8 +46,18 @@ WantedBy=multi-user.target
   return { unit, command, file: [`${unit}.service`, text] };
 }
 
+/** Root writes the units, so no text from machine.yml may reach them. */
+export interface ServiceChoice {
+  readonly witness: boolean;
+  readonly cluster: { readonly own_etcd: boolean; readonly pgbouncer: boolean };
+}
+
 /** In the order in which they start. */
-export function servicesOf({ layout, cluster, witness }: Machine): Service[] {
+export function servicesOf({
+  layout,
+  cluster,
+  witness,
+}: ServiceChoice & Pick<Machine, 'layout'>): Service[] {
   const unlessRemoved = `ConditionPathExists=!${layout.removed}`;
   const program = (name: string): string => findProgram(name) ?? name;
   const root = layout.root === '/' ? [] : ['--root', layout.root];

@@ -3,6 +3,8 @@
  * (field D62) and so that it can be killed with its children. Time limits and cancellation hold whatever the tool or
  * its children do.
  */
+
+import { type ChildProcess, fork } from 'node:child_process';
 import { execa } from 'execa';
 import { type Clock, TimeoutError } from '../../base/clock.ts';
 import { Redactor, secretsAmong } from '../../base/log/redact.ts';
@@ -177,6 +179,14 @@ export async function run(request: RunRequest): Promise<RunResult> {
     stderr: redactor.text(stderr.text()),
     notStarted,
   };
+}
+
+/** Starts this program a second time, with a channel for messages. */
+export function forkSelf(args: readonly string[]): ChildProcess {
+  return fork(process.argv[1] ?? '', args, {
+    cwd: '/',
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+  });
 }
 
 type Ending = 'ended' | 'timeout' | 'stalled' | 'cancelled';
