@@ -34,7 +34,7 @@ export interface Detached {
 const AUTO_CONF = 'postgresql.auto.conf';
 const INCLUDE = /^\s*include(_dir|_if_exists)?\b.*/im;
 const SET_BY_THE_DAEMON =
-  /^(listen_addresses|port|cluster_name|hba_file|ident_file|data_directory|restart_after_crash|synchronous_standby_names|synchronized_standby_slots)$/;
+  /^(listen_addresses|port|cluster_name|hba_file|ident_file|data_directory|restart_after_crash|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots)$/;
 
 /** Includes go too: they may lead to the source's files. */
 export function withoutSourceSettings(text: string): string {

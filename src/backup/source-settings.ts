@@ -9,7 +9,7 @@ import { isRecoverySetting } from '../postgres/conf/conftext.ts';
 export type Path = readonly string[];
 
 const SOURCE_PARAMETER =
-  /^(archive_(mode|command|library)|basic_archive\..*|data_directory|(hba|ident|external_pid)_file|stats_temp_directory|synchronous_standby_names|synchronized_standby_slots|cron\.host|pg_failover_slots\..*)$/;
+  /^(archive_(mode|command|library)|basic_archive\..*|data_directory|(hba|ident|external_pid)_file|stats_temp_directory|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|cron\.host|pg_failover_slots\..*)$/;
 
 /** Whether a PostgreSQL parameter names the source's archive, files or servers. */
 export function isSourceParameter(name: string): boolean {

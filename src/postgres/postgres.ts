@@ -32,6 +32,8 @@ export interface ServerSettings {
   readonly useSlots: boolean;
   /** Logical slots to copy from the primary when a standby starts without them. */
   readonly copiedSlots?: readonly LogicalSlot[];
+  /** What maintains this member's copies of failover slots. Absent: it keeps none. */
+  readonly failoverCopies?: 'postgres' | 'daemon';
   /** If true, only {@link Postgres.setSynchronousNames} sets synchronous_standby_names; `parameters` cannot. */
   readonly synchronous: boolean;
   /** Settings that apply only to a primary or only to a standby. */
@@ -238,6 +240,16 @@ export interface Postgres {
 
   /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
   prepareStop?(how: StopPreparation): Promise<void>;
+
+  /**
+   * Waits until a candidate has a usable copy of every failover slot, and returns the candidates that do.
+   * @param onWait may throw to end the wait
+   * @throws NotBegun none has in time
+   */
+  awaitSlotCopies?(
+    candidates: readonly Upstream[],
+    onWait: () => void,
+  ): Promise<readonly Upstream[]>;
 
   /** Returns the state of the running server's archiver, or null if it is unknown. Never rejects. */
   archiver?(): Promise<ArchiverFacts | null>;

@@ -450,6 +450,7 @@ export class Status implements StatusSource {
       ...(now.settings.takeover && { takeover: true }),
       fastForward: true,
       maintenance: true,
+      failoverSlots: true,
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
       ...(this.#awaited && { awaited: this.#awaited }),

@@ -85,6 +85,8 @@ export interface TenureRecord {
   readonly fastForward?: true;
   /** The member follows `tenure/drained/` and the `withoutReads` of a procedure. */
   readonly maintenance?: true;
+  /** The member sets up the synchronization of failover slots. */
+  readonly failoverSlots?: true;
   /** Absent: replay runs freely, or its version does not report this. */
   readonly replay?: ReplayObstacle;
   /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */
@@ -130,11 +132,24 @@ export interface FailoverRequest {
   readonly modRevision: number;
 }
 
+/** `/status.logical`: what the next primary must know about logical consumers. */
+export interface LogicalStatus {
+  readonly primary: string;
+  readonly failoverSlots: readonly string[];
+  /** Their consumers wait for every standby in synchronous_standby_names. */
+  readonly synchronous: boolean;
+  /** In asynchronous mode: the members' slots that they wait for, each with the LSN from which they have done so. */
+  readonly standbySlots: Readonly<Record<string, number>>;
+  /** `SlotFacts.forkLsn` by slot name. */
+  readonly forks: Readonly<Record<string, number>>;
+}
+
 /** `status`: the leader's last published LSN and slot positions. */
 export interface StatusKey {
   readonly optime: number | null;
   readonly slots: Readonly<Record<string, number>>;
   readonly retainSlots: readonly string[];
+  readonly logical?: LogicalStatus;
   /** Absent if the key does not exist. */
   readonly modRevision?: number;
 }

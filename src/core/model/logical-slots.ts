@@ -6,6 +6,16 @@ export interface LogicalSlotsTask {
   /** `none`: a standby that keeps no copies. */
   readonly role: 'primary' | 'copies' | 'none';
   readonly slots: readonly LogicalSlot[];
+  /** Slots to look after whether or not they are configured: failover slots, and those with a fork. */
+  readonly watched?: readonly string[];
+  /** Every member can synchronize failover slots. */
+  readonly createsFailover?: true;
+  /** This standby has `replicatefrom`, so the daemon advances its copies of failover slots. */
+  readonly mayCascade?: true;
+  /** It streams from another standby, where PostgreSQL synchronizes no slot. */
+  readonly cascades?: true;
+  /** On the primary: the other members that run. */
+  readonly others?: readonly Upstream[];
   /** LSNs that the leader published. A slot that is named here has existed. */
   readonly published: Readonly<Record<string, number>>;
   /** `published` comes from the leader itself, in failsafe mode, and names only slots that it has. */
@@ -23,7 +33,24 @@ export interface LogicalSlotsTask {
   readonly mayDrop: boolean;
 }
 
+/** A member's settings while the cluster has failover slots. */
+export interface FailoverSettings {
+  /** sync_replication_slots and hot_standby_feedback, whenever the member is a standby. */
+  readonly synchronize: boolean;
+  readonly feedback: boolean;
+  /** synchronized_standby_slots, besides the slots of synchronous standbys. */
+  readonly standbySlots: readonly string[];
+  /** Member names, since a shortened application_name does not give the slot's name. */
+  readonly members: readonly string[];
+}
+
 export interface LogicalSlotsChange {
+  /** Null removes the settings; absent keeps them. */
+  readonly failover?: FailoverSettings | null;
+  /** Before a promotion: new values of `SlotFacts.forkLsn`. */
+  readonly forks?: Readonly<Record<string, number | null>>;
+  /** Before a promotion: the failover slots of which this member has no usable copy. */
+  readonly lost?: readonly string[];
   /** Runs in the background. */
   readonly logical?: LogicalSlotsTask;
   /** Copies to drop before a promotion, each with the reason. */

@@ -98,6 +98,12 @@ export interface SlotFacts {
   readonly lost?: true;
   /** Absent: not a logical slot that the daemon manages. */
   readonly mark?: SlotMark;
+  readonly failover?: true;
+  /** On a standby, PostgreSQL's worker maintains the slot. The flag stays after a promotion. */
+  readonly synced?: true;
+  readonly temporary?: true;
+  /** Set after a failover that the consumer may have been ahead of. It is safe if it resumes at or below this LSN. */
+  readonly forkLsn?: number;
 }
 
 /** The results of one round of queries to a running PostgreSQL. */
@@ -131,6 +137,8 @@ export interface SqlFacts {
   readonly hasRestoreCommand?: true;
   /** synchronous_standby_names as the server has it now. */
   readonly synchronousStandbyNames: string;
+  /** synchronized_standby_slots; absent: empty. */
+  readonly standbySlots?: readonly string[];
   /** Some commit waits for standbys. */
   readonly commitsWait: boolean;
   /** Identifiers of up to 500 waiting commits. An identifier is never reused. */
@@ -181,6 +189,8 @@ export interface PostgresFacts {
   readonly walEnd: Known<WalPoint>;
   /** Absent: archiving is off and no file is kept aside. */
   readonly archive?: ArchiveReport;
+  /** postgresql.conf has the daemon's settings for failover slots. */
+  readonly failoverSettings?: true;
   /** Logical slots that a restart of this standby would copy from the primary, and since when. */
   readonly copyableSlots?: { readonly names: readonly string[]; readonly since: number };
 }

@@ -35,6 +35,7 @@ import { wantedGuarantee } from './voters.ts';
 
 /** Interval between HA cycles in synchronous mode. PostgreSQL has no event for a lost standby (F1). */
 export const WATCH_MS = 250;
+const CONSUMERS_MS = 1000;
 /** Shorter intervals while commits may be waiting: after the leader's own step, and while a standby catches up. */
 const SOON_MS = 10;
 const WAITING_MS = 50;
@@ -141,7 +142,11 @@ export function waitsFor(situation: Situation): string | null {
 /** The longest time until the leader's next HA cycle. `waiting` is the result of {@link waitsFor}. */
 export function watchMs(situation: Situation, waiting: string | null = null): number {
   const { synchronousMode, loopWaitMs } = situation.observation.settings;
-  if (synchronousMode === 'off') return loopWaitMs;
+  // The consumers of failover slots wait for standbys in asynchronous mode too.
+  if (synchronousMode === 'off')
+    return situation.observation.postgres.failoverSettings
+      ? Math.min(loopWaitMs, CONSUMERS_MS)
+      : loopWaitMs;
   return Math.min(loopWaitMs, waiting !== null && endsSoon(situation) ? WAITING_MS : WATCH_MS);
 }
 

@@ -78,10 +78,15 @@ export interface SwitchoverOptions {
  * Returns a description of the outcome. The server is left stopped, with standby.signal written.
  * @throws PostgresError no candidate caught up in time, and the leader key was kept; or the stop was not begun
  */
-export async function switchOver(options: SwitchoverOptions, progress: Progress): Promise<string> {
+export async function switchOver(given: SwitchoverOptions, progress: Progress): Promise<string> {
   const asking = new AbortController();
   try {
     reportStage(progress, 'before-stop');
+    const ready =
+      given.canWait && given.postgres.awaitSlotCopies
+        ? await given.postgres.awaitSlotCopies(given.candidates, () => refuseIfCancelled(given))
+        : given.candidates;
+    const options = { ...given, candidates: ready };
     const { stopArchiver } = await prepare(options, asking.signal);
     return await stopAndRelease(options, stopArchiver, progress, () => asking.abort());
   } finally {

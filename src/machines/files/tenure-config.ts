@@ -50,6 +50,8 @@ export function hbaRules(
     `local all ${roles.superuser} peer`,
     ...own,
     `hostssl postgres ${[roles.rewind, ...remote]} all scram-sha-256`,
+    // For the synchronization of failover slots.
+    `hostssl postgres ${roles.replication} all scram-sha-256`,
     ...(pgbouncer ? [`hostssl all ${PGBOUNCER_ROLE} all scram-sha-256`] : []),
     ...adopted.hba,
   ];

@@ -4,6 +4,7 @@
  */
 
 import { isObject } from '../../base/objects.ts';
+import type { LogicalStatus } from '../../core/model/cluster.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
 import { MAX_DEPTH, parseJson } from '../../core/model/input-limits.ts';
 import type {
@@ -51,6 +52,7 @@ export interface StatusContent {
   readonly retainSlots: readonly string[];
   /** Those of `retainSlots` that are permanent. Patroni's field omits them, but elections wait for their members too. */
   readonly permanentSlots?: readonly string[];
+  readonly logical?: LogicalStatus;
 }
 
 /** Empty parts are left out. */
@@ -61,6 +63,13 @@ export function encodeStatus(status: StatusContent): string {
     slots: Object.keys(status.slots).length > 0 ? status.slots : undefined,
     retain_slots: retained.length > 0 ? retained : undefined,
     permanent_member_slots: status.permanentSlots,
+    logical: status.logical && {
+      primary: status.logical.primary,
+      failover_slots: status.logical.failoverSlots,
+      synchronous: status.logical.synchronous,
+      standby_slots: status.logical.standbySlots,
+      forks: status.logical.forks,
+    },
   });
 }
 
@@ -91,6 +100,17 @@ export function decodeStatus(
     retainSlots: [parsed.retain_slots, parsed.permanent_member_slots].flatMap((names) =>
       decodeNames(unwrapped(names), report),
     ),
+    ...(isObject(parsed.logical) && { logical: decodeLogical(parsed.logical, report) }),
+  };
+}
+
+function decodeLogical(fields: Readonly<Record<string, unknown>>, report: Report): LogicalStatus {
+  return {
+    primary: typeof fields.primary === 'string' ? fields.primary : '',
+    failoverSlots: decodeNames(fields.failover_slots, report, 'failover_slots'),
+    synchronous: fields.synchronous === true,
+    standbySlots: decodeSlots(fields.standby_slots, report),
+    forks: decodeSlots(fields.forks, report),
   };
 }
 
@@ -113,10 +133,10 @@ function decodeSlots(value: unknown, report: Report): Readonly<Record<string, nu
   return Object.fromEntries(slots);
 }
 
-function decodeNames(value: unknown, report: Report): readonly string[] {
+function decodeNames(value: unknown, report: Report, field = 'retain_slots'): readonly string[] {
   if (value === undefined || value === null) return [];
   if (Array.isArray(value) && value.every((name) => typeof name === 'string')) return value;
-  report(described(value), 'retain_slots: a list of names');
+  report(described(value), `${field}: a list of names`);
   return [];
 }
 
