@@ -112,6 +112,18 @@ const pooler = () =>
         z.object({ name: z.enum(['min_pool_size', 'server_login_retry']), original: z.number() }),
       )
       .optional(),
+    /** PgBouncer could support prepared statements in transaction mode, but `max_prepared_statements` is 0. */
+    preparedStatementsOff: z.boolean().optional(),
+    /** Whether PgBouncer finds its clients' passwords. Only the primary checks that. */
+    lookup: z
+      .object({
+        failed: z.array(z.object({ database: z.string(), why: z.string() })),
+        /** Databases for which there was no answer in time. */
+        unchecked: names(),
+        /** Roles that tenure-machine should have copied to `auth_file`. */
+        missingRoles: names(),
+      })
+      .optional(),
     /** Names of databases. Null: only the primary can tell which are the cluster's. */
     databases: z
       .object({
@@ -175,6 +187,10 @@ export function diagnosticsSchema() {
         mismatches: z.array(mismatch).nullable(),
       }),
     ),
+    /** Those whose recorded version is not the primary's. Earlier releases do not report them. */
+    namedCollations: known(
+      z.array(mismatch.extend({ name: z.string(), indexes: names() })),
+    ).optional(),
     archive: known(
       z.object({
         mode: z.string(),
@@ -206,6 +222,7 @@ export type HbaRule = HbaFacts['rules'][number];
 export type LoginAttempt = Parsed<typeof login>;
 export type RewindFacts = ValueOf<Diagnostics['rewind']>;
 export type CollationFacts = ValueOf<Diagnostics['collations']>;
+export type NamedCollationFacts = ValueOf<NonNullable<Diagnostics['namedCollations']>>;
 export type ArchiveFacts = ValueOf<Diagnostics['archive']>;
 export type EtcdEndpointFacts = Parsed<typeof endpoint>;
 export type PoolerDiagnostics = Parsed<typeof pooler>;

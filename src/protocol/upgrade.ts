@@ -9,6 +9,20 @@ export const checkRequestSchema = () =>
     rollback: z.boolean().optional(),
   });
 
+const collation = () =>
+  z.object({
+    database: z.string(),
+    /** Null: the database's default. */
+    name: z.string().nullable(),
+    recorded: z.string(),
+    target: z.string(),
+    indexes: z.array(z.string()),
+    /** The size of those indexes. */
+    bytes: z.number(),
+    /** The partition bounds and constraints that compare with it. */
+    conditions: z.array(z.string()),
+  });
+
 export const upgradeCheckSchema = () =>
   z.object({
     problems: z.array(z.string()),
@@ -28,6 +42,8 @@ export const upgradeCheckSchema = () =>
         readers: z.array(z.string()),
         /** `database: extension`, where the new version has another default version. */
         outdatedExtensions: z.array(z.string()),
+        /** On the primary, the collations whose version changes. Earlier releases do not check them. */
+        collations: z.array(collation()).optional(),
         backups: z.boolean(),
         poolers: z.boolean(),
       })
@@ -36,3 +52,4 @@ export const upgradeCheckSchema = () =>
 
 export type CheckRequest = z.infer<ReturnType<typeof checkRequestSchema>>;
 export type UpgradeCheck = z.infer<ReturnType<typeof upgradeCheckSchema>>;
+export type PlannedCollation = z.infer<ReturnType<typeof collation>>;

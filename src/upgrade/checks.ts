@@ -1,4 +1,5 @@
 /** A member's checks before an upgrade or a rollback. They leave nothing changed. */
+
 import { constants } from 'node:fs';
 import { access, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,7 +15,8 @@ import { ctlTimeout, type Parts } from '../postgres/parts.ts';
 import { isMountPoint, mountBelow } from '../postgres/provision/mounts.ts';
 import { unreadableOwnFile } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
-import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
+import type { CheckRequest, PlannedCollation, UpgradeCheck } from '../protocol/upgrade.ts';
+import { type CollationChange, findCollationChanges } from './collations.ts';
 import {
   disabledControl,
   freeBytes,
@@ -45,6 +47,8 @@ import {
 
 /** Free space besides that for the catalogs: the new cluster's templates and first WAL. */
 const RESERVE_BYTES = 256 * 1024 ** 2;
+/** For each collation in the plan. */
+const MAX_NAMES = 50;
 const CONTAINER_INITS = ['tini', 'docker-init', 'dumb-init', 'catatonit'];
 
 export interface CheckContext extends Work {
@@ -117,6 +121,7 @@ async function checkUpgrade(
       : []),
     ...[(await whyNoBackups(version)) ?? []].flat(),
   ];
+  let collations: CollationChange[] = [];
   if (inventory.isPrimary && problems.length === 0) {
     const folder = scratchFolder(dataDir);
     const oldBinDir = presentBinDir(parts, inventory.version);
@@ -124,6 +129,7 @@ async function checkUpgrade(
     try {
       await createCluster(conversion);
       await checkBesideServer(conversion);
+      collations = await findCollationChanges(conversion);
     } catch (error) {
       problems.push(messageOf(error));
     } finally {
@@ -140,10 +146,34 @@ async function checkUpgrade(
     subscriptions: [...subscriptions],
     readers: [...readers],
     outdatedExtensions: installed.outdated,
+    collations: collations.map(summaryOf),
     backups: context.backups,
     poolers: context.poolers,
   };
   return { problems, kept: null, server };
+}
+
+function summaryOf({
+  database,
+  name,
+  recorded,
+  target,
+  indexes,
+  conditions,
+}: CollationChange): PlannedCollation {
+  const shortened = (all: readonly string[]): string[] =>
+    all.length > MAX_NAMES
+      ? [...all.slice(0, MAX_NAMES), `${all.length - MAX_NAMES} more`]
+      : [...all];
+  return {
+    database,
+    name,
+    recorded,
+    target,
+    indexes: shortened(indexes.map((index) => index.name)),
+    bytes: indexes.reduce((sum, { bytes }) => sum + bytes, 0),
+    conditions: shortened(conditions),
+  };
 }
 
 /** The daemon is a container's main process. A container with systemd is managed like a machine. */

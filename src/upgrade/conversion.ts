@@ -2,7 +2,8 @@
  * The primary's part in an upgrade. It keeps the leader key while it runs pg_upgrade, and the standbys keep their
  * data. One transaction in etcd then commits the upgrade; until that, any failure returns to the old version.
  */
-import { rename, rm } from 'node:fs/promises';
+
+import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeIfThere } from '../base/files.ts';
 import { ProgressWatch } from '../base/progress.ts';
@@ -12,6 +13,11 @@ import { readLayout } from '../postgres/provision/layout.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import type { ControlData } from '../postgres/wal/controlfile.ts';
 import { carryOverFiles, continueTimeline } from './carry-over.ts';
+import {
+  type CollationChange,
+  carryOverCollationVersions,
+  findCollationChanges,
+} from './collations.ts';
 import type { Context } from './context.ts';
 import {
   discard,
@@ -22,11 +28,13 @@ import {
   moveIntoPlace,
   removeFromTablespaces,
   scratchFolder,
+  slotsFolder,
   versionFolder,
   workFolder,
 } from './directories.ts';
 import { type ClusterInventory, readCluster } from './inventory.ts';
 import type { Journal } from './journal.ts';
+import { moveSlotsAside, restoreSlots } from './logical-slots.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
 import {
   findBinDir,
@@ -44,6 +52,7 @@ const POLL_MS = 50;
 export interface Prepared {
   readonly conversion: Conversion;
   readonly journal: Journal;
+  readonly collations: readonly CollationChange[];
 }
 
 /** Creates the empty new cluster while the server still runs. */
@@ -76,7 +85,7 @@ export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
     converted: true,
     layout: await readLayout(parts),
   } as const;
-  return { conversion, journal };
+  return { conversion, journal, collations: await findCollationChanges(conversion) };
 }
 
 /** @returns pg_control of the stopped primary @throws Error a rollback or an old backup would lack commits */
@@ -110,7 +119,11 @@ export async function verifyShutdown(
 }
 
 /** The data directory is moved first, so that neither the daemon nor an operator finds pg_upgrade's server in it. */
-export async function convertData(prepared: Conversion, timeline: number): Promise<void> {
+export async function convertData(
+  prepared: Conversion,
+  timeline: number,
+  collations: readonly CollationChange[],
+): Promise<void> {
   const { dataDir, version, inventory } = prepared;
   const folder = versionFolder(dataDir, version);
   const conversion = { ...prepared, folder };
@@ -118,10 +131,9 @@ export async function convertData(prepared: Conversion, timeline: number): Promi
   const old = versionFolder(dataDir, inventory.version);
   await moveAside(dataDir, inventory.version);
   await removeIfThere(join(old, 'standby.signal'));
-  // From version 17 on, pg_upgrade would copy these slots, and the change of the timeline would remove their WAL.
-  for (const slot of inventory.version >= 17 ? inventory.logicalSlots : [])
-    await rm(join(old, 'pg_replslot', slot), { recursive: true, force: true });
+  if (inventory.version >= 17) await moveSlotsAside(old, slotsFolder(dataDir));
   await convert(conversion, old);
+  await carryOverCollationVersions(conversion, collations);
   await continueTimeline(conversion, old, timeline);
   await carryOverFiles(old, folder);
 }
@@ -134,6 +146,7 @@ export async function undoConversion(
   await killProcessesIn(parts, workFolder(dataDir));
   await removeFromTablespaces(versionFolder(dataDir, former.version), target.version);
   await discard(dataDir, target.version);
+  await restoreSlots(versionFolder(dataDir, former.version), slotsFolder(dataDir));
   await moveIntoPlace(dataDir, former.version, 'standby');
   await discardAll(dataDir, null);
 }

@@ -34,6 +34,9 @@ export const versionFolder = (dataDir: string, version: number): string =>
 /** For a new cluster that holds nothing yet. */
 export const scratchFolder = (dataDir: string): string => join(workFolder(dataDir), 'scratch');
 
+/** For the logical slots of the old cluster, while pg_upgrade runs. */
+export const slotsFolder = (dataDir: string): string => join(workFolder(dataDir), 'slots');
+
 export async function removeScratch(dataDir: string): Promise<void> {
   await rm(scratchFolder(dataDir), { recursive: true, force: true });
   await rmdir(workFolder(dataDir)).catch(() => undefined);

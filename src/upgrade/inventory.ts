@@ -1,5 +1,7 @@
 /** Reads from the running server what a new major version has to match or provide. */
+
 import type { Parts } from '../postgres/parts.ts';
+import { collationsQuery, type UsedCollation } from '../postgres/sql/collations.ts';
 import { localSession } from '../postgres/sql/local-session.ts';
 
 const QUERY_MS = 120_000;
@@ -79,7 +81,7 @@ const DATABASE = `SELECT current_database() AS name,
   (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
     WHERE relnamespace = 11 AND relkind = 'r' AND relname <> 'pg_largeobject') AS "catalogBytes"`;
 
-async function select<Row>(parts: Parts, sql: string, database?: string): Promise<Row> {
+export async function select<Row>(parts: Parts, sql: string, database?: string): Promise<Row> {
   const session = localSession(parts, () => undefined, SETTINGS, database);
   try {
     const [row] = await session.query(`SELECT to_json(q)::text AS json FROM (${sql}) q`, QUERY_MS);
@@ -100,4 +102,14 @@ export async function readDatabases(
   const found: DatabaseInventory[] = [];
   for (const name of databases) found.push(await select(parts, DATABASE, name));
   return found;
+}
+
+export async function readCollations(
+  parts: Parts,
+  { version }: ClusterInventory,
+  database: string,
+  which: 'all' | 'mismatched',
+): Promise<UsedCollation[]> {
+  const sql = collationsQuery(version, which);
+  return (await select<{ collations: UsedCollation[] }>(parts, sql, database)).collations;
 }

@@ -1,4 +1,5 @@
 /** Carries out this member's steps of an upgrade or a rollback. They continue without the command that began them. */
+
 import { messageOf } from '../base/errors.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { ClusterView, Known, PostgresFacts } from '../core/model/model.ts';
@@ -21,6 +22,7 @@ import { discardAll, obstacleToKeeping, removeScratch, versionFolder } from './d
 import { type Journal, readJournal, writeJournal } from './journal.ts';
 import { cloneHold, type MemberFacts, type MemberStep, memberStep } from './member-step.ts';
 import type { Work } from './programs.ts';
+import { rebuildIndexes } from './reindex.ts';
 import { rebuildStatistics } from './statistics.ts';
 import { leadRollback, stopForSwitch, switchData } from './switch.ts';
 
@@ -220,7 +222,7 @@ export class UpgradeMember {
 
   /** Returns once the commit may have taken effect. @throws Error the old data are in place again */
   async #convertStopped(
-    { conversion, journal }: Prepared,
+    { conversion, journal, collations }: Prepared,
     upgrade: Upgrade,
     onProgress: () => void,
   ): Promise<void> {
@@ -232,7 +234,7 @@ export class UpgradeMember {
     await this.#record(journal);
     let mayBeCommitted = false;
     try {
-      await convertData({ ...conversion, onProgress }, timeline);
+      await convertData({ ...conversion, onProgress }, timeline, collations);
       const { leader, upgrade: now } = await store.read();
       if (
         leader?.name !== name ||
@@ -328,10 +330,11 @@ export class UpgradeMember {
       () => STATISTICS_REBUILT,
       messageOf,
     );
+    const reindexing = await rebuildIndexes(this.#work());
     // After a change of the leader, the next one begins again.
     const { leader } = await this.#context.store.read();
     if (leader?.name === this.#context.name && !this.#closed.aborted)
-      await this.#update(upgrade, () => ({ statistics }));
+      await this.#update(upgrade, () => ({ statistics, reindexing }));
   }
 }
 

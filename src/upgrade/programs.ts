@@ -128,7 +128,7 @@ export interface Work {
 export async function runIn(
   { parts, signal, onProgress }: Work,
   cwd: string,
-  request: Pick<RunRequest, 'file' | 'args' | 'env' | 'locale'>,
+  request: Pick<RunRequest, 'file' | 'args' | 'env' | 'locale' | 'stdin'>,
   explain: (result: RunResult) => Promise<string | null> = async () => null,
 ): Promise<RunResult> {
   const result = await run({

@@ -24,6 +24,16 @@ export interface Release {
   readonly system: string;
 }
 
+/** What was done for the collations whose version has changed. */
+export interface Reindexing {
+  /** The number of indexes. */
+  readonly rebuilt: number;
+  /** What the operator has to run. */
+  readonly left: readonly string[];
+  /** The partition bounds and constraints that compare with such a collation. */
+  readonly unverified: readonly string[];
+}
+
 export interface UpgradeRecord {
   readonly id: string;
   readonly phase: (typeof UPGRADE_PHASES)[number];
@@ -49,6 +59,8 @@ export interface UpgradeRecord {
   readonly switchedAt?: string | undefined;
   /** `rebuilt`, or why the statistics were not. Absent: not finished. */
   readonly statistics?: string | undefined;
+  /** Set together with `statistics`, except by earlier releases. */
+  readonly reindexing?: Reindexing | undefined;
   /** Why the upgrade failed. */
   readonly error?: string | undefined;
 }
@@ -61,6 +73,12 @@ export const STATISTICS_REBUILT = 'rebuilt';
 
 export function isOpen(upgrade: UpgradeRecord | undefined): upgrade is UpgradeRecord {
   return upgrade !== undefined && upgrade.phase !== 'failed' && upgrade.phase !== 'finished';
+}
+
+/** Why the member has no data directory until the upgrade is finished. Null: that is not so. */
+export function whyEmpty(upgrade: UpgradeRecord | undefined, name: string): string | null {
+  if (upgrade?.phase !== 'switched' || upgrade.keeper !== name || !upgrade.keeperWaits) return null;
+  return `${name} keeps the data of PostgreSQL ${upgrade.former.version}, and is cloned after tenurectl upgrade --finish`;
 }
 
 /** One line for `tenurectl list` and the cluster status. Null: there is nothing to show. */

@@ -10,8 +10,11 @@ const SETTINGS =
 /** Returns the single row of a query, with JSON's types. */
 export type Select = <T>(sql: string) => Promise<T>;
 
-export function diagnosticsSession(parts: Parts): { readonly select: Select; close(): void } {
-  const session = localSession(parts, () => undefined, SETTINGS);
+export function diagnosticsSession(
+  parts: Parts,
+  database?: string,
+): { readonly select: Select; close(): void } {
+  const session = localSession(parts, () => undefined, SETTINGS, database);
   return {
     select: async (sql) => {
       const [row] = await session.query(

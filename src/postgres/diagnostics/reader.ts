@@ -1,4 +1,5 @@
 /** Collects the PostgreSQL part of a member's diagnostics. Each part can fail alone. */
+
 import { attempt } from '../../base/attempt.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
@@ -7,6 +8,7 @@ import type { Parts } from '../parts.ts';
 import type { Row } from '../sql/session.ts';
 import { readHba } from './hba-rules.ts';
 import { tryLogin } from './logins.ts';
+import { readNamedCollations } from './named-collations.ts';
 import { diagnosticsSession } from './query.ts';
 import {
   readArchive,
@@ -20,9 +22,22 @@ const LIMIT_MS = 4500;
 const BACKENDS = `SELECT json_agg(a) AS backends
   FROM (SELECT pid::text, usename, datname FROM pg_stat_activity WHERE client_port IS NOT NULL) a`;
 
+const LOGINS = `SELECT
+  ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit NOT IN (0, -2)) AS databases,
+  ARRAY(SELECT usename FROM pg_shadow WHERE passwd IS NOT NULL AND (valuntil IS NULL OR valuntil > now())) AS roles`;
+
+export type Logins = Readonly<Record<'databases' | 'roles', readonly string[]>>;
+
 type ServerDiagnostics = Pick<
   Diagnostics,
-  'settings' | 'hba' | 'rewind' | 'collations' | 'archive' | 'postgresCertificates' | 'logins'
+  | 'settings'
+  | 'hba'
+  | 'rewind'
+  | 'collations'
+  | 'namedCollations'
+  | 'archive'
+  | 'postgresCertificates'
+  | 'logins'
 >;
 
 export class DiagnosticsReader {
@@ -39,31 +54,55 @@ export class DiagnosticsReader {
   async read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
     const parts = this.#parts;
     const { select, close } = diagnosticsSession(parts);
-    const [settings, hba, rewind, collations, archive, postgresCertificates, logins] =
-      await Promise.all([
-        this.#part('settings', () => readSettings(parts, select)),
-        this.#part('pg_hba', () => readHba(parts, select)),
-        this.#part('rewind privileges', () => readRewind(parts, select)),
-        this.#part('collations', () => readCollations(select)),
-        this.#part('archive', () => readArchive(parts, select, this.#archive)),
-        this.#part('certificates', () => readCertificates(parts, select)),
-        this.#part('logins', () =>
-          Promise.all(
-            others.flatMap((other) => [
-              tryLogin(parts.options, other, 'replication'),
-              tryLogin(parts.options, other, 'rewind'),
-            ]),
-          ),
+    const [
+      settings,
+      hba,
+      rewind,
+      collations,
+      namedCollations,
+      archive,
+      postgresCertificates,
+      logins,
+    ] = await Promise.all([
+      this.#part('settings', () => readSettings(parts, select)),
+      this.#part('pg_hba', () => readHba(parts, select)),
+      this.#part('rewind privileges', () => readRewind(parts, select)),
+      this.#part('collations', () => readCollations(select)),
+      this.#part('named collations', () => readNamedCollations(parts, select)),
+      this.#part('archive', () => readArchive(parts, select, this.#archive)),
+      this.#part('certificates', () => readCertificates(parts, select)),
+      this.#part('logins', () =>
+        Promise.all(
+          others.flatMap((other) => [
+            tryLogin(parts.options, other, 'replication'),
+            tryLogin(parts.options, other, 'rewind'),
+          ]),
         ),
-      ]);
+      ),
+    ]);
     close();
-    return { settings, hba, rewind, collations, archive, postgresCertificates, logins };
+    return {
+      settings,
+      hba,
+      rewind,
+      collations,
+      namedCollations,
+      archive,
+      postgresCertificates,
+      logins,
+    };
   }
 
   /** `pid`, `usename` and `datname` of each client session. @throws as Session.query */
   async backends(): Promise<readonly Row[]> {
     const { select, close } = diagnosticsSession(this.#parts);
     return (await select<{ backends: Row[] }>(BACKENDS).finally(close)).backends;
+  }
+
+  /** The databases and the roles that a pooler's clients may use. @throws as Session.query */
+  logins(): Promise<Logins> {
+    const { select, close } = diagnosticsSession(this.#parts);
+    return select<Logins>(LOGINS).finally(close);
   }
 
   /** A part that hangs is not begun again: on a hung disk, each try would block another thread of libuv's pool. */

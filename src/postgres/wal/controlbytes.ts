@@ -75,7 +75,7 @@ function wordOf(bytes: Buffer, at: number): number {
 }
 
 /** CRC-32C (Castagnoli), which none of the dependencies provides. */
-function crc32c(bytes: Uint8Array): number {
+export function crc32c(bytes: Uint8Array): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {
     crc ^= byte;

@@ -24,6 +24,9 @@ export function parseUpgrade(value: unknown): UpgradeRecord | null {
     timeline: z.int().optional(),
     switchedAt: z.string().optional(),
     statistics: z.string().optional(),
+    reindexing: z
+      .object({ rebuilt: z.int(), left: z.array(z.string()), unverified: z.array(z.string()) })
+      .optional(),
     error: z.string().optional(),
   });
   return schema.safeParse(value).data ?? null;

@@ -1,5 +1,5 @@
 /** Whether all members sort text as the indexes were built. */
-import type { CollationFacts } from '../../../protocol/diagnostics.ts';
+import type { CollationFacts, NamedCollationFacts } from '../../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, leaderOf, need, type Results, type Step, step } from '../facts.ts';
 import { identifier, psql, tenurectl } from '../remedies.ts';
 
@@ -7,9 +7,11 @@ const IMPACT = 'If the sort order differs, indexes on text miss rows and admit d
 
 export function* checkCollations(facts: Facts): Results {
   let reference: (CollationFacts & { readonly name: string }) | undefined;
-  for (const { name, collations } of yield* diagnosed(facts)) {
+  for (const { name, collations, namedCollations } of yield* diagnosed(facts)) {
     const own = yield* need(name, collations);
     if (own === null) continue;
+    if (namedCollations !== undefined && name === leaderOf(facts))
+      yield* checkNamed(facts, name, (yield* need(name, namedCollations)) ?? []);
     reference ??= { name, ...own };
     const install = (what: string): Step =>
       step(
@@ -58,5 +60,27 @@ export function* checkCollations(facts: Facts): Results {
         ],
       };
     }
+  }
+}
+
+function* checkNamed(facts: Facts, leader: string, mismatches: NamedCollationFacts): Results {
+  for (const { database, name, recorded, actual, indexes } of mismatches) {
+    const rebuild = [
+      ...indexes.map((index) => `REINDEX INDEX ${index}`),
+      `ALTER COLLATION ${name} REFRESH VERSION`,
+    ];
+    yield {
+      id: 'collation.version-mismatch',
+      severity: indexes.length > 0 ? 'error' : 'warning',
+      member: leader,
+      problem: `The collation ${name} in database ${database} records version ${recorded}, but ${leader} provides ${actual}.`,
+      impact: IMPACT,
+      remedy: [
+        step(
+          'Rebuild its indexes, which blocks queries on each table in turn',
+          psql(facts, leader, rebuild, database),
+        ),
+      ],
+    };
   }
 }

@@ -7,6 +7,7 @@ import {
   STATISTICS_REBUILT,
   type Upgrade,
   type UpgradeRecord,
+  whyEmpty,
 } from '../../../core/model/upgrade.ts';
 import { liveMember, replayedBy, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
@@ -140,8 +141,7 @@ function whyNotOn(facts: Facts, name: string, version: number): string | null {
   );
 }
 
-const isWaiting = ({ keeper, keeperWaits, phase }: Upgrade, name: string): boolean =>
-  name === keeper && keeperWaits === true && phase !== 'finished';
+const isWaiting = (upgrade: Upgrade, name: string): boolean => whyEmpty(upgrade, name) !== null;
 
 function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
   for (const name of upgrade.standbys) {
@@ -160,7 +160,10 @@ function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
 function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): UpgradeStep {
   const { rollback, statistics, switchedAt = '', keeper, former, target, standbys } = upgrade;
   if (!rollback && statistics === undefined)
-    return wait('Rebuilding the statistics', facts.view.revision);
+    return wait(
+      'Rebuilding the statistics, and the indexes of changed collations',
+      facts.view.revision,
+    );
   const backup = facts.status?.backup;
   const needsBackup = goal !== 'finish' && (state.backups || backup !== undefined);
   // pgBackRest records whole seconds.
@@ -179,12 +182,31 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
     ...waiting.map((name) => `${name} is cloned after --finish.`),
     ...(rollback || statistics === STATISTICS_REBUILT
       ? []
-      : [`The statistics are incomplete; run vacuumdb --all --analyze-only (${statistics}).`]),
+      : [`The statistics are incomplete; run ANALYZE in each database (${statistics}).`]),
+    ...reindexingLines(upgrade),
     ...(needsBackup ? [`The full backup is ${backup?.last?.label}.`] : []),
     ...(goal === 'finish' || keeper === null
       ? []
       : [`${keeper} keeps the data of PostgreSQL ${former.version}.`]),
     ...(goal === 'finish' ? [] : [`When you are satisfied, run: tenurectl upgrade --finish`]),
   ];
+  if (goal === 'upgrade' && upgrade.reindexing?.left.length)
+    return abandon(
+      ['the cluster is upgraded, but not every index was rebuilt.', ...sentences].join('\n'),
+    );
   return { kind: 'done', why: sentences.join('\n') };
+}
+
+function* reindexingLines({ rollback, reindexing }: Upgrade): Generator<string> {
+  if (rollback) return;
+  if (reindexing === undefined) {
+    yield 'An older Tenure has recorded nothing about collations; check them with tenurectl doctor.';
+    return;
+  }
+  const { rebuilt, left, unverified } = reindexing;
+  if (rebuilt > 0) yield `Indexes rebuilt for changed collations: ${rebuilt}.`;
+  if (left.length > 0)
+    yield 'An index that was not rebuilt may miss rows. Unless you have done so, remove the cause and run:';
+  for (const line of left) yield `  ${line}`;
+  if (unverified.length > 0) yield `Check that the rows still meet ${unverified.join(', ')}.`;
 }

@@ -135,6 +135,7 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   } as const;
   const lines = [
     ...steps(record, primary, cloned),
+    ...collationLines(primary),
     ...consequences(facts, record, primary, cloned, obstacle),
   ];
   return {
@@ -173,6 +174,11 @@ function steps(
         ]
       : []),
     'Rebuild the statistics in stages.',
+    ...(primary.collations?.some(({ indexes }) => indexes.length > 0)
+      ? [
+          'Rebuild the indexes named below, concurrently. Until then, they may miss rows and admit duplicates.',
+        ]
+      : []),
     ...(primary.backups ? ['Upgrade the stanza, and take a full backup.'] : []),
   ];
   return [
@@ -182,7 +188,20 @@ function steps(
   ];
 }
 
-const megabytes = ({ bytes }: Server): number => Math.ceil(bytes / 1024 ** 2);
+const megabytes = ({ bytes }: Pick<Server, 'bytes'>): number => Math.ceil(bytes / 1024 ** 2);
+
+function* collationLines({ collations }: Server): Generator<string> {
+  if (collations === undefined)
+    yield 'Warning: the primary runs an older Tenure, which does not check whether collations change.';
+  for (const change of collations ?? []) {
+    const { database, name, recorded, target, indexes, conditions } = change;
+    const what = name === null ? 'the default collation' : `the collation ${name}`;
+    yield `In the database ${database}, ${what} changes from version ${recorded} to ${target}.`;
+    if (indexes.length > 0) yield `  Indexes (${megabytes(change)} MB): ${indexes.join(', ')}`;
+    if (conditions.length > 0)
+      yield `  Check afterwards that the rows still meet ${conditions.join(', ')}`;
+  }
+}
 
 function* consequences(
   facts: Facts,
@@ -278,6 +297,9 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
     upgrade.rollback
       ? 'This reverses the rollback, which has not completed.'
       : `Every transaction committed since the upgrade (${switchedAt}) will be lost.`,
+    ...(upgrade.rollback
+      ? []
+      : ['Unlogged tables will be empty, because a standby has none of their rows.']),
     `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data that it has kept.`,
     `Then ${standbys.join(', ')} will be cloned from it.${isStrict(facts) ? ' In strict mode, commits wait for the first clone.' : ''}`,
     `${keeper} keeps the data of PostgreSQL ${target.version} until --finish.`,

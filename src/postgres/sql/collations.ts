@@ -1,0 +1,98 @@
+/** Finds the versioned collations that a database uses, and what depends on their sort order. */
+
+export interface UsedCollation {
+  /** Quoted and qualified. Null: the database's default. */
+  readonly name: string | null;
+  readonly provider: string;
+  readonly locale: string;
+  /** The version with which the indexes were built. */
+  readonly recorded: string;
+  /** The version that the running server provides. Null: the collation has none, or it is unknown. */
+  readonly actual: string | null;
+  /** initdb creates the record of its version, and pg_upgrade does not carry it over. */
+  readonly isPredefined: boolean;
+  /** The statement that records the present version. */
+  readonly refresh: string;
+  readonly indexes: readonly DependentIndex[];
+  /** Descriptions of the partition bounds and constraints that compare with it. */
+  readonly conditions: readonly string[];
+}
+
+export interface DependentIndex {
+  /** Quoted and qualified. */
+  readonly name: string;
+  readonly tableOid: number;
+  readonly bytes: number;
+  readonly isExclusion: boolean;
+}
+
+const DEFAULT_OID = 100;
+/** Objects below this OID have no rows in pg_depend. */
+const FIRST_UNPINNED_OID = 12_000;
+const FIRST_USER_OID = 16_384;
+
+/** Types that compare text inside, for which an index records no collation. */
+const TYPES = `containers (inside, outside) AS MATERIALIZED (
+    SELECT greatest(typelem, typbasetype), oid FROM pg_type
+    UNION SELECT rngsubtype, rngtypid FROM pg_range
+    UNION SELECT rngtypid, rngmultitypid FROM pg_range
+    UNION SELECT atttypid, reltype FROM pg_attribute JOIN pg_class c ON c.oid = attrelid WHERE attnum > 0 AND reltype <> 0
+  ), types (type, id) AS (
+    SELECT 'jsonb'::regtype::oid, ${DEFAULT_OID}::oid
+    UNION SELECT rngtypid, rngcollation FROM pg_range WHERE rngcollation <> 0
+    UNION SELECT reltype, attcollation FROM pg_attribute JOIN pg_class c ON c.oid = attrelid WHERE attcollation <> 0 AND reltype <> 0
+    UNION SELECT outside, id FROM types JOIN containers ON inside = type)`;
+
+const collationsIn = (tree: string): string =>
+  `SELECT m[1]::oid FROM regexp_matches(${tree}, ':[A-Za-z]*coll[A-Za-z]* ([0-9]+)', 'g') m`;
+
+/** GIN compares the keys of jsonb bytewise. The body of a user's function may compare any text. */
+const INDEXES = `indexes (indexrelid, id) AS (
+    SELECT indexrelid, id FROM pg_index,
+      LATERAL (SELECT unnest(indcollation::oid[]) UNION ${collationsIn('concat(indexprs, indpred)')}) found (id)
+    UNION SELECT indexrelid, id FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am m ON m.oid = relam
+      JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey) JOIN types ON type = atttypid
+      WHERE amname <> 'gin' OR type <> 'jsonb'::regtype
+    UNION SELECT attrelid, id FROM pg_attribute JOIN types ON type = atttypid
+    UNION SELECT objid, ${DEFAULT_OID} FROM pg_depend
+      WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_proc'::regclass AND refobjid >= ${FIRST_USER_OID})`;
+
+const CONDITIONS = `conditions (description, id) AS (
+    SELECT 'the partition bounds of ' || partrelid::regclass, unnest(partcollation::oid[])
+      FROM pg_partitioned_table WHERE partstrat = 'r'
+    UNION SELECT format('the constraint %I of %s', conname, CASE conrelid WHEN 0 THEN contypid::regtype::text ELSE conrelid::regclass::text END), id
+      FROM pg_constraint, regexp_matches(conbin::text, ':opno ([0-9]+) [^{]*:inputcollid ([0-9]+)', 'g') m,
+        LATERAL (SELECT m[2]::oid) found (id)
+      WHERE conislocal AND (SELECT oprname FROM pg_operator WHERE oid = m[1]::oid) IN ('<', '<=', '>', '>='))`;
+
+/** The columns for the locale differ between versions, and databases have no recorded version before 15. */
+const candidates = (version: number): string => `candidates AS (
+    SELECT ${DEFAULT_OID}::oid AS id, NULL AS name, coalesce(j->>'datlocprovider', 'c') AS provider,
+      coalesce(j->>'datlocale', j->>'daticulocale', j->>'datcollate') AS locale, j->>'datcollversion' AS recorded,
+      ${version < 15 ? 'NULL' : 'pg_database_collation_actual_version(oid)'} AS actual
+    FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()
+    UNION ALL SELECT oid, oid::regcollation::text, collprovider::text,
+      coalesce(j->>'colllocale', j->>'colliculocale', j->>'collcollate'), collversion, pg_collation_actual_version(oid)
+    FROM pg_collation c, to_jsonb(c) j WHERE collversion IS NOT NULL AND (oid >= ${FIRST_USER_OID}
+      OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)
+      OR oid < ${FIRST_UNPINNED_OID}))`;
+
+/**
+ * One row, whose column `collations` lists {@link UsedCollation}s. It takes no lock on a user's table.
+ * The session's search_path must be pg_catalog, so that names are qualified.
+ */
+export function collationsQuery(version: number, which: 'all' | 'mismatched'): string {
+  return `WITH RECURSIVE ${TYPES}, ${INDEXES}, ${CONDITIONS}, ${candidates(version)}, used AS MATERIALIZED (
+    SELECT k.*, name IS NOT NULL AND id < ${FIRST_USER_OID} AS "isPredefined",
+      coalesce('ALTER COLLATION ' || name || ' REFRESH VERSION',
+        format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())) AS refresh,
+      ARRAY(SELECT json_build_object('name', indexrelid::regclass, 'tableOid', indrelid::int8,
+          'bytes', relpages * current_setting('block_size')::int8, 'isExclusion', indisexclusion)
+        FROM indexes i JOIN pg_index USING (indexrelid) JOIN pg_class c ON c.oid = indexrelid
+        WHERE i.id = k.id AND c.oid >= ${FIRST_USER_OID} AND relkind = 'i' AND relpersistence <> 't' AND indisvalid
+        ORDER BY indisunique DESC, relname) AS indexes,
+      ARRAY(SELECT description FROM conditions c WHERE c.id = k.id ORDER BY 1) AS conditions
+    FROM candidates k WHERE ${which === 'all' ? 'recorded IS NOT NULL' : 'recorded <> actual'})
+  SELECT ARRAY(SELECT to_json(u) FROM used u WHERE name IS NULL OR id >= ${FIRST_UNPINNED_OID}
+    OR cardinality(indexes) + cardinality(conditions) > 0 ORDER BY name NULLS FIRST) AS collations`;
+}

@@ -1,0 +1,97 @@
+/**
+ * The new programs may use another ICU or C library, which may sort text differently. The catalogs of the new cluster
+ * keep the old versions until the indexes are rebuilt, so that any later primary can see what is left to do.
+ */
+import { open, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { UsedCollation } from '../postgres/sql/collations.ts';
+import { workFolder } from './directories.ts';
+import { readCollations } from './inventory.ts';
+import type { Conversion } from './pg-upgrade.ts';
+import { runIn, toolsIn } from './programs.ts';
+
+export interface CollationChange extends UsedCollation {
+  readonly database: string;
+  /** The version that the new programs provide. */
+  readonly target: string;
+}
+
+/** An expression without quotes or line breaks, which would end a statement in single-user mode. */
+const textOf = (value: string): string =>
+  `convert_from(decode('${Buffer.from(value).toString('hex')}', 'hex'), 'UTF8')`;
+
+/** Compares the running server with the empty new cluster. */
+export async function findCollationChanges(conversion: Conversion): Promise<CollationChange[]> {
+  const { parts, inventory } = conversion;
+  const targets = new Map<string, string>();
+  const changes: CollationChange[] = [];
+  for (const database of inventory.databases)
+    for (const used of await readCollations(parts, inventory, database, 'all')) {
+      const key = `${used.provider} ${used.locale}`;
+      const target = targets.get(key) ?? (await providedVersion(conversion, used));
+      targets.set(key, target);
+      if (target !== '' && target !== used.recorded) changes.push({ ...used, database, target });
+    }
+  return changes;
+}
+
+/** Uses a row that is rolled back. CREATE COLLATION would refuse a locale that does not suit the template's encoding. */
+async function providedVersion(
+  conversion: Conversion,
+  { provider, locale }: UsedCollation,
+): Promise<string> {
+  const row = { oid: 1, collname: 'tenure', collprovider: provider };
+  const locales = { collcollate: locale, colliculocale: locale, colllocale: locale };
+  const fields = `${textOf(JSON.stringify({ ...row, ...locales }))}::json`;
+  const output = await runSingleUser(conversion, 'template1', [
+    'BEGIN',
+    `INSERT INTO pg_collation SELECT r.* FROM pg_collation c, json_populate_record(c, ${fields}) r WHERE c.collname = 'C'`,
+    "SELECT coalesce(pg_collation_actual_version(1), '') AS provided",
+    'ROLLBACK',
+  ]);
+  const version = /provided = "([^"]*)"/.exec(output)?.[1];
+  if (version !== undefined) return version;
+  throw new Error(`PostgreSQL ${conversion.version} reports no version for the locale ${locale}`);
+}
+
+/** pg_upgrade carries over the versions of databases and of users' collations, but not those of predefined ones. */
+export async function carryOverCollationVersions(
+  conversion: Conversion,
+  changes: readonly CollationChange[],
+): Promise<void> {
+  const predefined = changes.filter(({ isPredefined }) => isPredefined);
+  for (const [database, collations] of Map.groupBy(predefined, (one) => one.database)) {
+    const statements = collations.map(
+      ({ name, recorded }) =>
+        `UPDATE pg_collation SET collversion = ${textOf(recorded)} WHERE oid = to_regcollation(${textOf(name ?? '')})`,
+    );
+    await runSingleUser(conversion, database, statements);
+  }
+}
+
+async function runSingleUser(
+  conversion: Conversion,
+  database: string,
+  statements: readonly string[],
+): Promise<string> {
+  const { parts, dataDir, folder, version, newBinDir } = conversion;
+  const script = join(workFolder(dataDir), 'statements.sql');
+  const settings = [
+    '--shared_preload_libraries=',
+    '--exit_on_error=on',
+    '--search_path=pg_catalog',
+  ];
+  await writeFile(script, `${statements.join('\n')}\n`);
+  const input = await open(script);
+  try {
+    await rm(script);
+    const { stdout } = await runIn(conversion, workFolder(dataDir), {
+      file: toolsIn(parts, newBinDir).find('postgres', version),
+      args: ['--single', '-D', folder, ...settings, '--', database],
+      stdin: input.fd,
+    });
+    return stdout;
+  } finally {
+    await input.close();
+  }
+}

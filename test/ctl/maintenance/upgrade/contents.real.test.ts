@@ -1,0 +1,110 @@
+/** What an upgrade does for collations and statistics. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Lab, type Node, query } from '../../../support/lab/index.ts';
+import { needs } from '../../../support/needs.ts';
+import { tenurectl } from '../site.ts';
+import { NEW, OLD, startUpgradable, UPGRADE } from './site.ts';
+
+const ICU = `-it's "icu"`;
+const WORDS = `CREATE TYPE pair AS (word text);
+  CREATE TABLE words (id int PRIMARY KEY, word text CHECK (word >= '0'), doc jsonb, pairs pair[]);
+  INSERT INTO words SELECT n, md5(n::text) FROM generate_series(1, 100) n;
+  CREATE INDEX plain ON words (word);
+  CREATE INDEX bytewise ON words (word COLLATE "C");`;
+const IN_ICU = `${WORDS}
+  CREATE INDEX expression ON words ((word < 'c'));
+  CREATE INDEX partial ON words (id) WHERE word < 'c';
+  CREATE INDEX of_json ON words (doc);
+  CREATE INDEX of_rows ON words (pairs);
+  ALTER TABLE words ADD CONSTRAINT exclusion EXCLUDE (word WITH =);
+  CREATE TABLE ranged (word text PRIMARY KEY) PARTITION BY RANGE (word);
+  CREATE TABLE part PARTITION OF ranged DEFAULT;
+  INSERT INTO ranged SELECT word FROM words;
+  CREATE TABLE parent (id int);
+  CREATE TABLE child () INHERITS (parent);
+  INSERT INTO child SELECT id FROM words;`;
+/** The index `duplicated` cannot be rebuilt, as if two keys had become equal. */
+const IN_PLAIN = `${WORDS}
+  CREATE COLLATION own (provider = icu, locale = 'sv');
+  CREATE INDEX predefined ON words (word COLLATE "de-x-icu");
+  CREATE INDEX named ON words (id) WHERE word COLLATE own < 'c';
+  CREATE FUNCTION key(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+  CREATE UNIQUE INDEX duplicated ON words (key(word) COLLATE "fr-x-icu");
+  CREATE OR REPLACE FUNCTION key(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';`;
+/** Both versions of PostgreSQL may use one ICU library, so the catalogs are made to name an older one. */
+const AGED = `UPDATE pg_collation SET collversion = '1.0' WHERE collprovider = 'i';
+  UPDATE pg_database SET datcollversion = '1.0' WHERE datlocprovider = 'i'`;
+const FILES = `SELECT relname || ' ' || relfilenode FROM pg_class
+  WHERE relkind = 'i' AND relnamespace = 'public'::regnamespace ORDER BY relname`;
+
+describe(
+  'an upgrade that changes the versions of collations',
+  needs(NEW > OLD, 'a newer PostgreSQL in TENURE_LAB_NEWER_BIN_DIR', { timeout: 600_000 }),
+  () => {
+    let lab: Lab;
+    let node: Node;
+    let outcome: Awaited<ReturnType<typeof tenurectl>>;
+    const before = new Map<string, string[]>();
+    const run = (database: string, sql: string) =>
+      query({ host: node.address, port: node.postgresPort, database }, sql);
+    const values = async (database: string, sql: string): Promise<string[]> =>
+      (await run(database, sql)).flatMap(Object.values);
+    const rebuilt = async (database: string) =>
+      (await values(database, FILES))
+        .filter((file) => !before.get(database)?.includes(file))
+        .map((file) => file.split(' ')[0])
+        .join(' ');
+
+    beforeAll(async () => {
+      lab = Lab.open();
+      node = (await startUpgradable(lab, { nodes: 1, pgbouncer: false })).node('n1');
+      const options = "TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'";
+      await node.query(
+        `CREATE DATABASE "-it's ""icu""" ${options} LOCALE_PROVIDER icu ICU_LOCALE 'en'`,
+      );
+      await node.query(`CREATE DATABASE plain ${options}`);
+      for (const [database, sql] of Object.entries({ [ICU]: IN_ICU, plain: IN_PLAIN })) {
+        await run(database, `${sql} ${AGED}`);
+        before.set(database, await values(database, FILES));
+      }
+      outcome = await tenurectl(lab, node, ...UPGRADE);
+    }, 600_000);
+    afterAll(() => lab?.close());
+
+    it('names the databases, collations and indexes in its plan', () => {
+      const [plan] = outcome.output.split('Requesting the upgrade');
+      expect(plan).toMatch(
+        /database plain, the collation "de-x-icu" changes from version 1\.0 to \d/,
+      );
+      expect(plan).toContain(`database ${ICU}, the default collation changes`);
+      expect(plan).toContain('public.partial');
+      expect(plan).toContain('the partition bounds of public.ranged');
+      expect(plan).toContain('the constraint words_word_check of public.words');
+    });
+
+    it('rebuilds the indexes that depend on them, and no others', async () => {
+      expect(await rebuilt(ICU)).toBe(
+        'exclusion expression of_json of_rows part_pkey partial plain',
+      );
+      expect(await rebuilt('plain')).toBe('named predefined');
+      expect(await values(ICU, "SELECT 1 FROM pg_database WHERE datcollversion = '1.0'")).toEqual(
+        [],
+      );
+    });
+
+    it('fails with the statements for an index that it could not rebuild, and doctor repeats them', async () => {
+      const statements =
+        /REINDEX INDEX public\.duplicated.*ALTER COLLATION "fr-x-icu" REFRESH VERSION/s;
+      expect([outcome.code, outcome.output]).toEqual([1, expect.stringMatching(statements)]);
+      expect(outcome.output).toContain('could not create unique index');
+      expect(outcome.output).not.toContain('Success');
+      const report = async () => (await tenurectl(lab, node, 'doctor')).output;
+      await expect.poll(report, { timeout: 60_000 }).toMatch(statements);
+    });
+
+    it('gives statistics to partitioned tables and inheritance parents', async () => {
+      const sql = 'SELECT tablename FROM pg_stats WHERE inherited ORDER BY 1';
+      expect(await values(ICU, sql)).toEqual(['parent', 'ranged']);
+    });
+  },
+);
