@@ -44,16 +44,16 @@ function pgbackrest(config: Config): readonly string[] {
 
 /**
  * A promotion waits for several runs, so after one timeout the command fails at once for a minute.
- * Every failure becomes exit code 1: one above 125, as for a missing program, would stop the standby.
+ * pgBackRest exits with 1 for a missing file. Its errors get a status above 125, so that they are not read as that.
  */
 function restoreCommand(config: Config): string {
   const marker = walCommand([join(backupFolder(config), 'timed-out')]);
   const seconds = (config.tenure.backup?.fetch_timeout ?? FETCH_TIMEOUT_MS) / 1000;
   return [
-    `test -e ${marker} && test -n "$(find ${marker} -mmin -1)" && exit 1`,
+    `test -e ${marker} && test -n "$(find ${marker} -mmin -1)" && exit 200`,
     `timeout --foreground -v -s KILL ${seconds} ${walCommand(pgbackrest(config))} archive-get %f "%p"`,
-    `case $? in 0) exit 0;; 124|137) touch ${marker};; esac`,
-    'exit 1',
+    `case $? in 0) exit 0;; 1) exit 1;; 124|137) touch ${marker};; esac`,
+    'exit 200',
   ].join('; ');
 }
 

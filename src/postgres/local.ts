@@ -1,5 +1,4 @@
 /** Implements the `Postgres` interface for a real server by wiring together the parts of this folder. */
-import { join } from 'node:path';
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
@@ -9,8 +8,8 @@ import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model
 import { archiverFacts } from './archive/at-shutdown.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
-import { NextTimeline } from './archive/next-timeline.ts';
 import { RestoreBypass } from './archive/restore-bypass.ts';
+import { RestoreProbe } from './archive/restore-probe.ts';
 import { openGate } from './conf/client-gate.ts';
 import { Configuration } from './conf/configuration.ts';
 import { applySettings, followUpstream, resetStandbyNames } from './conf/reconfigure.ts';
@@ -76,7 +75,7 @@ export class LocalPostgres implements Postgres {
   readonly #probe: ServerProbe;
   readonly #logical: LogicalSlotsWorker;
   readonly #bypass: RestoreBypass;
-  readonly #nextTimeline: NextTimeline;
+  readonly #restoreProbe: RestoreProbe;
   readonly #listeners: HintListener[] = [];
   #cleanup: Promise<void> | null = null;
   #markerSearch: Promise<WorkMarker | null> | null = null;
@@ -146,10 +145,10 @@ export class LocalPostgres implements Postgres {
     this.#probe = new ServerProbe(this.#parts, hint);
     this.#logical = new LogicalSlotsWorker(this.#parts, hint);
     this.#bypass = new RestoreBypass(this.#parts);
-    this.#nextTimeline = new NextTimeline(this.#parts);
+    this.#restoreProbe = new RestoreProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
     this.diagnostics = new DiagnosticsReader(this.#parts, this.archive);
-    this.statistics = new StatisticsReader(this.#parts);
+    this.statistics = new StatisticsReader(this.#parts, () => this.#restoreProbe.problems);
   }
 
   /** For a major upgrade, which works on the data directory outside the HA loop. */
@@ -172,7 +171,11 @@ export class LocalPostgres implements Postgres {
     const facts = await this.#probe.observe(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);
     const receiver = facts.sql.known ? facts.sql.value.walReceiver : null;
-    if (receiver?.status === 'streaming') this.#whileStreaming(receiver.timeline);
+    const streams = receiver?.status === 'streaming';
+    if (streams) this.#whileStreaming();
+    else if (facts.standbySignal && !this.#working) this.#bypass.doesNotStream();
+    if (facts.sql.known && !this.#working)
+      this.#restoreProbe.check(streams ? receiver.timeline : null);
     const copyableSlots = this.#logical.copier.copyable;
     return {
       ...facts,
@@ -248,12 +251,8 @@ export class LocalPostgres implements Postgres {
     if (upstream?.remote === 'leader') await this.archive.afterDemotion();
     if (as === 'standby') await this.archive.beforeStandbyStart();
     if (as === 'standby') await this.#logical.copier.beforeStandbyStart(upstream, signal);
-    // A clone or a rewound server may find its first checkpoint only in the archive.
-    const fromBackup = await exists(join(this.#parts.places.dataDir, 'backup_label'));
-    if (as === 'standby' && !fromBackup) this.#bypass.whileConnecting();
-    else await this.#bypass.end();
     const request = { as, upstream, timeoutMs, progress, signal, behindGate, whileAdvancing };
-    await startServer(this.#parts, request);
+    await this.#bypass.starting(as, () => startServer(this.#parts, request));
   }
 
   async openClientGate(): Promise<void> {
@@ -277,15 +276,11 @@ export class LocalPostgres implements Postgres {
   }
 
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {
-    const [claim, , , , { archiveWaitMs } = {}] = how;
-    const mayBypass = archiveWaitMs !== undefined && !this.#nextTimeline.isArchived(claim);
-    if (!mayBypass || archiveWaitMs > 0) await this.#bypass.end();
-    if (mayBypass) this.#bypass.whilePromoting(archiveWaitMs);
-    const timeline = await promoteServer(
-      this.#parts,
-      async (replayed) => await this.#probe.timeline(replayed),
-      ...how,
-    ).finally(() => void this.#bypass.end());
+    const [claim, stallMs, , , { archiveWaitMs } = {}] = how;
+    const histories = this.#restoreProbe.historiesFrom(claim ?? 0);
+    const timeline = await this.#bypass.promoting({ archiveWaitMs, stallMs, histories }, () =>
+      promoteServer(this.#parts, (replayed) => this.#probe.timeline(replayed), ...how),
+    );
     const running = this.#parts.postmaster.current();
     if (running !== null) signalProcess(running, 'SIGHUP');
     await this.archive.promoted(timeline);
@@ -402,9 +397,8 @@ export class LocalPostgres implements Postgres {
   }
 
   /** Prepares for a promotion ahead of time, while no client is waiting. */
-  #whileStreaming(timeline: number | null): void {
+  #whileStreaming(): void {
     this.#bypass.streams();
-    if (timeline !== null) this.#nextTimeline.check(timeline);
     this.#resetStandbyNames();
   }
 

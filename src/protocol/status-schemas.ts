@@ -74,6 +74,12 @@ export const statistics = () =>
     lsn: lsnBytes(),
     receiveLsn: lsnBytes(),
     replayPaused: z.boolean(),
+    /** Replay waits for a query. Older daemons omit this and the next two fields. */
+    replayBlocked: z.boolean().optional(),
+    /** The age of the oldest statement whose commit waits for a standby. Null: none waits. */
+    commitWaitMs: number().optional(),
+    /** The recovery commands that fail or hang, each as a sentence. */
+    archiveProblems: z.array(z.string()).optional(),
     /** Null: no WAL receiver is streaming. */
     receiver: z.object({ host: text(), port: number() }).nullable(),
     connections: connections(),

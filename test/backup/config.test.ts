@@ -51,15 +51,15 @@ function fetchWith(script: string, state_dir: string, fetch_timeout = 60) {
   return spawnSync('sh', ['-c', String(command)], { env, timeout: 60_000 }).status;
 }
 
-it('hides exit codes that would stop a standby', () => {
+it('tells an error from a missing file', () => {
   const state = folder();
-  expect([127, 1, 0].map((code) => fetchWith(`exit ${code}`, state))).toEqual([1, 1, 0]);
+  expect([103, 1, 0].map((code) => fetchWith(`exit ${code}`, state))).toEqual([200, 1, 0]);
 });
 
 it('skips the repository for a minute after it hung', () => {
   const state = folder();
-  expect(fetchWith('exec sleep 5', state, 0.1)).toBe(1);
-  expect(fetchWith('exit 0', state)).toBe(1);
+  expect(fetchWith('exec sleep 5', state, 0.1)).toBe(200);
+  expect(fetchWith('exit 0', state)).toBe(200);
   const earlier = new Date(Date.now() - 65_000);
   utimesSync(`${state}/backup/timed-out`, earlier, earlier);
   expect(fetchWith('exit 0', state)).toBe(0);

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { exists, isMissing, readIfThere, syncFile } from '../../base/files.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
 import type { Upstream } from '../../core/model/model.ts';
-import { restoreFiles, withWrappedRestore } from '../archive/restore-wrapper.ts';
+import { HOOK_COMMANDS, withWrappedCommands } from '../archive/restore-wrapper.ts';
 import type { Tools } from '../exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
 import type { RoleSettings, ServerSettings } from '../postgres.ts';
@@ -41,6 +41,7 @@ import {
   withFilePlaces,
   writeFiles,
 } from './files.ts';
+import { readWithIncludes } from './included.ts';
 import { CHANGE_MS, SerialQueue } from './queue.ts';
 import { SettingsValidator } from './validate.ts';
 
@@ -110,6 +111,8 @@ export class Configuration {
   #needsSync = false;
   /** See {@link suspendArchive}. */
   #archiveResumesAt = Number.NEGATIVE_INFINITY;
+  /** The recovery commands of postgresql.base.conf or `custom_conf`, as of the last write for a standby. */
+  #inherited: Values = {};
   readonly #names = new SynchronousNames();
 
   constructor(options: LocalPostgresOptions, places: Places, listen: Listen, tools: Tools) {
@@ -276,12 +279,12 @@ export class Configuration {
   }
 
   async #archiveDefaults(
-    { archiveDefaults, parameters, skippableRestore }: ServerSettings,
+    { archiveDefaults, parameters }: ServerSettings,
     before: string,
   ): Promise<Values> {
     const wanted = archiveDefaults ?? (await this.#formerArchiveCommand(before));
     if (wanted === null) return {};
-    const defaults = this.#wrapped(this.#inForce({ recoveryConf: wanted }), skippableRestore);
+    const defaults = this.#wrapped(this.#inForce({ recoveryConf: wanted }));
     const { baseConf, configDir, dataDir } = this.#places;
     const libraryIn = async (path: string): Promise<string | null> =>
       readSetting((await readIfThere(path)) ?? '', 'archive_library');
@@ -365,15 +368,28 @@ export class Configuration {
     return this.#inForce(this.#settings);
   }
 
-  /** The configured restore_command without its wrapper, or null if there is none that the daemon may bypass. */
-  get skippableRestoreCommand(): string | null {
-    const { skippableRestore, recoveryConf, archiveDefaults } = this.#settings;
-    const command = recoveryConf.restore_command ?? archiveDefaults?.restore_command;
-    return skippableRestore && command ? command : null;
+  /** The recovery commands without their wrappers, among other settings. */
+  get recoveryCommands(): Values {
+    const { recoveryConf, archiveDefaults } = this.#settings;
+    return { ...archiveDefaults, ...this.#inherited, ...recoveryConf };
   }
 
-  #wrapped(values: Values, skippable: true | undefined): Values {
-    return skippable ? withWrappedRestore(values, restoreFiles(this.#places.stateDir)) : values;
+  async #readInherited(): Promise<Values> {
+    const { configDir, conf, baseConf } = this.#places;
+    // The first write renames the operator's postgresql.conf to the base file.
+    const isRenamed = (await exists(baseConf)) || isGenerated((await readIfThere(conf)) ?? '');
+    const file = this.#options.customConf ?? (isRenamed ? baseConf : conf);
+    const text = await readWithIncludes(resolve(configDir, file));
+    return Object.fromEntries(
+      ['restore_command', ...HOOK_COMMANDS].flatMap((name) => {
+        const value = readSetting(text, name);
+        return value === null ? [] : [[name, value]];
+      }),
+    );
+  }
+
+  #wrapped(values: Values): Values {
+    return withWrappedCommands(values, this.#places.stateDir);
   }
 
   #asStandbyLeader(upstream: Upstream | null): ServerSettings['standbyLeader'] {
@@ -453,8 +469,9 @@ export class Configuration {
     // Also before an election, or a restarted standby leader would replay all that it has held back.
     const delay = remote && this.#standby?.standbyLeader?.applyDelay;
     const settings = (remote && this.#standby) ?? this.#settings;
+    this.#inherited = await this.#readInherited();
     const more = {
-      ...this.#wrapped(this.#inForce(settings), settings.skippableRestore),
+      ...this.#wrapped({ ...this.#inherited, ...this.#inForce(settings) }),
       ...(delay && { recovery_min_apply_delay: delay }),
       ...(upstream?.fastForward && { recovery_min_apply_delay: '0' }),
     };

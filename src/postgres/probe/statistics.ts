@@ -6,6 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Statistics, StatisticsResult } from '../../protocol/statistics.ts';
 import type { Parts } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
+import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { localSession } from '../sql/local-session.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
 import { readiness } from '../sql/session.ts';
@@ -22,9 +23,19 @@ const DISK_MS = 200;
 const iso = (time: string): string =>
   `to_char(${time} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`;
 
+/**
+ * pg_stat_archiver counts neither a command that hangs nor one that ends the archiver, as a signal or a status above
+ * 125 does. pg_stat_activity lists the archiver from version 14 on.
+ */
+const ARCHIVER_STUCK = `clock_timestamp() - greatest(last_archived_time, pg_postmaster_start_time(),
+    coalesce((pg_stat_file('pg_wal/archive_status/' || oldest, true)).modification, clock_timestamp()))
+  > CASE WHEN current_setting('server_version_num')::int < 140000
+    OR EXISTS (SELECT FROM activity WHERE backend_type = 'archiver') THEN interval '2 min' ELSE '12 s' END`;
+
 const STATISTICS_SQL = `WITH
   activity AS MATERIALIZED (
-    SELECT pid, state, backend_type, backend_start, xact_start, application_name FROM ${ACTIVITY}),
+    SELECT pid, state, backend_type, backend_start, xact_start, application_name, wait_event, query_start
+    FROM ${ACTIVITY}),
   clients AS (SELECT * FROM activity
     WHERE backend_type = 'client backend' AND application_name <> 'Tenure'),
   server AS MATERIALIZED (SELECT recovery,
@@ -33,15 +44,18 @@ const STATISTICS_SQL = `WITH
     CASE current_setting('archive_mode') WHEN 'always' THEN true WHEN 'on' THEN NOT recovery
       ELSE false END AS archives
     FROM pg_is_in_recovery() recovery),
-  backlog AS MATERIALIZED (SELECT CASE WHEN archives THEN
-    (SELECT count(*) FROM pg_ls_dir('pg_wal/archive_status') f WHERE f LIKE '%.ready') END AS files
-    FROM server)
+  backlog AS MATERIALIZED (SELECT CASE WHEN (SELECT archives FROM server) THEN count(*) END AS files,
+    min(f) AS oldest FROM pg_ls_dir('pg_wal/archive_status') f
+    WHERE (SELECT archives FROM server) AND f LIKE '%.ready')
 SELECT json_build_object(
   'inRecovery', recovery,
   'time', ${iso('clock_timestamp()')},
   'lsn', lsn - '0/0'::pg_lsn,
   'receiveLsn', CASE WHEN received IS NOT NULL THEN greatest(received, lsn) - '0/0'::pg_lsn END,
   'replayPaused', CASE WHEN recovery THEN pg_is_wal_replay_paused() ELSE false END,
+  'replayBlocked', recovery AND ${REPLAY_BLOCKED},
+  'commitWaitMs', (SELECT round(1000 * extract(epoch FROM clock_timestamp() - min(query_start)))
+    FROM activity WHERE wait_event = 'SyncRep'),
   'receiver', (SELECT json_build_object('host', sender_host, 'port', sender_port)
     FROM pg_stat_wal_receiver WHERE status = 'streaming'),
   'connections', (SELECT json_build_object('used', sum(n),
@@ -64,6 +78,7 @@ SELECT json_build_object(
       'lost', coalesce(wal_status = 'lost', false)) ORDER BY slot_name), '[]') FROM ${SLOTS}),
   'archive', (SELECT json_build_object('state', CASE WHEN NOT archives THEN 'off'
         WHEN files > 0 AND last_failed_time > coalesce(last_archived_time, '-infinity') THEN 'failing'
+        WHEN files > 0 AND ${ARCHIVER_STUCK} THEN 'failing'
         ELSE 'ok' END,
       'pendingFiles', files, 'lastArchivedWal', last_archived_wal,
       'lastArchivedAt', ${iso('last_archived_time')}, 'lastFailedWal', last_failed_wal)
@@ -74,10 +89,12 @@ FROM server, backlog`.replace(/\s+/g, ' ');
 export class StatisticsReader {
   readonly #parts: Parts;
   readonly #pool: SessionPool;
+  readonly #archiveProblems: () => string[];
   #disk: Promise<Statistics['walDisk']> | null = null;
   #closed = false;
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, archiveProblems: () => string[]) {
+    this.#archiveProblems = archiveProblems;
     this.#parts = parts;
     this.#pool = new SessionPool(parts.clock);
   }
@@ -96,7 +113,11 @@ export class StatisticsReader {
         ),
         this.#walDisk(),
       ]);
-      const value: Statistics = { ...JSON.parse(row?.tenure_statistics ?? ''), walDisk };
+      const value: Statistics = {
+        ...JSON.parse(row?.tenure_statistics ?? ''),
+        walDisk,
+        archiveProblems: this.#archiveProblems(),
+      };
       const { used, max } = value.connections;
       // A promotion, pg_rewind and the DBA need the reserved connections.
       if (used > max - Number(row?.reserved)) this.#pool.close();

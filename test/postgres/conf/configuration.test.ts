@@ -334,7 +334,7 @@ it('an invalid setting name does not invalidate the whole file', async () => {
   const text = readFileSync(places.conf, 'utf8');
   for (const name of Object.keys(wrong)) expect(text).not.toContain(name);
   expect(['log_min_messages', 'pgaudit.log', 'restore_command'].map(conf)).toEqual([
-    ...['info', 'ddl', 'true'],
+    ...['info', 'ddl', expect.stringContaining("'true'")],
   ]);
 });
 

@@ -157,11 +157,16 @@ test('a new restore_command is in force or, on PostgreSQL 13, pending a restart'
   const all = await observeUntil(b, async ({ sql }) => {
     const { rows } = await client.query('SHOW restore_command');
     return (
-      sql.known && (rows[0].restore_command === 'false' || sql.value.pendingRestart.length > 0)
+      sql.known &&
+      (rows[0].restore_command.includes("'false'") || sql.value.pendingRestart.length > 0)
     );
   });
   const sql = all.at(-1)?.sql;
-  const pending = { name: 'restore_command', oldValue: '', newValue: 'false' };
+  const pending = {
+    name: 'restore_command',
+    oldValue: '',
+    newValue: expect.stringContaining("'false'"),
+  };
   const pendingRestart = sql?.known && sql.value.serverVersion < 140_000 ? [pending] : [];
   expect(sql).toMatchObject({ value: { pendingRestart } });
 });
