@@ -52,6 +52,7 @@ export interface MachineCommands {
   listMachines(options: ListingOptions): Promise<void>;
   removeMachine(name: string, options: RemoveOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
+  prepareEtcd(options: RootOption): Promise<void>;
   serveRoot(options: RootOption): Promise<void>;
 }
 
@@ -92,6 +93,10 @@ export function addMachineCommands(program: Command, load: Load): void {
   local(program, 'serve-machine', 'run the service tenure-machine').action(
     async (options: RootOption) => (await load()).serve(options),
   );
+  program
+    .command('__prepare-etcd', { hidden: true })
+    .option('--root <directory>')
+    .action(async (options: RootOption) => (await load()).prepareEtcd(options));
   program
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')

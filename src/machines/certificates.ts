@@ -25,10 +25,33 @@ export function fingerprintOf(certificate: string | Buffer): string {
   return new X509Certificate(certificate).fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
-/** A certificate is renewed halfway through its life, which leaves the other half for retries. */
+/**
+ * A certificate is renewed halfway through its life, which leaves the other half for retries. One that was issued under
+ * a clock in the future is not valid yet, and is renewed at once.
+ */
 export function isRenewalDue(certificate: string, lifetimeSeconds: number, now: Date): boolean {
-  const leftMs = new X509Certificate(certificate).validToDate.getTime() - now.getTime();
-  return leftMs < (lifetimeSeconds * 1000) / 2;
+  const { validFromDate, validToDate } = new X509Certificate(certificate);
+  const leftMs = validToDate.getTime() - now.getTime();
+  return validFromDate > now || leftMs < (lifetimeSeconds * 1000) / 2;
+}
+
+/** The witness to which this CA issued `certificate` for the key of `request`, whatever its dates. Null: there is none. */
+export async function witnessOf(
+  layout: Layout,
+  certificate: string,
+  request: string,
+  addresses: readonly string[],
+): Promise<Subject | null> {
+  const former = new X509Certificate(certificate);
+  const authority = new X509Certificate(await readFile(layout.caCert));
+  const name = /^OU=witness\nCN=(.+)$/.exec(former.subject)?.[1];
+  const address = addresses.find((one) => former.checkIP(one));
+  if (!former.verify(authority.publicKey) || name === undefined || address === undefined)
+    return null;
+  const subject = { name, address, witness: true, request };
+  // Node.js cannot parse a request, but it can parse a certificate that is made from it.
+  const { publicKey } = new X509Certificate(await issue(layout, subject, 1));
+  return publicKey.equals(former.publicKey) ? subject : null;
 }
 
 async function createKey(path: string): Promise<void> {

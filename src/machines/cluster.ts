@@ -1,4 +1,6 @@
 /** A machine's view of its cluster, through etcd and the other machines' services. */
+import { createHash } from 'node:crypto';
+import { messageOf } from '../base/errors.ts';
 import { loadClient } from '../config/client.ts';
 import { isDrained } from '../core/model/drain.ts';
 import { parseJson } from '../core/model/input-limits.ts';
@@ -7,13 +9,14 @@ import { drainedKey } from '../store/codec/drained-keys.ts';
 import { type Keys, keysOf } from '../store/codec/keys.ts';
 import { machinesKey, removedKey } from '../store/codec/machine-keys.ts';
 import { decodeView } from '../store/codec/view.ts';
-import { EtcdAdmin, type EtcdMember } from '../store/etcd/admin.ts';
+import { EtcdAdmin, type EtcdMember, type EtcdReading } from '../store/etcd/admin.ts';
+import { describeFault, REBUILD_ADVICE } from './etcd/data-directory.ts';
 import type { EtcdState } from './etcd-plan.ts';
-import { hostPort, httpsUrl } from './layout.ts';
+import { hostOf, hostPort, httpsUrl } from './layout.ts';
 import { clock } from './programs.ts';
 import { statusOf } from './protocol.ts';
 import { EMPTY_REGISTRY, type Registry, registrySchema, vacated } from './registry.ts';
-import type { Machine } from './settings.ts';
+import { knownVoters, type Machine } from './settings.ts';
 
 export const NAMESPACE = '/service';
 const UPDATE_ATTEMPTS = 10;
@@ -34,6 +37,7 @@ export class Cluster {
   readonly machine: Machine;
   readonly etcd: EtcdAdmin;
   readonly #keys: Keys;
+  #voters: readonly string[];
 
   /** Reads the certificates once, so a renewal needs a new instance. */
   constructor(machine: Machine) {
@@ -42,9 +46,19 @@ export class Cluster {
     this.machine = machine;
     this.etcd = new EtcdAdmin(store, clock);
     this.#keys = keysOf(NAMESPACE, machine.scope);
+    this.#voters = knownVoters(machine);
     // Any machine may have become a voter while this one was down.
     if (machine.cluster.own_etcd)
       this.etcd.useUrls([...store.urls, ...this.#urlsOf([machine.address, ...machine.peers])]);
+  }
+
+  get prefix(): string {
+    return this.#keys.prefix;
+  }
+
+  /** Makes the next read try etcd on these machines. */
+  useAddresses(addresses: readonly string[]): void {
+    this.etcd.useUrls(this.#urlsOf([...this.#voters, ...addresses]));
   }
 
   etcdUrl(address: string): string {
@@ -61,7 +75,11 @@ export class Cluster {
 
   async read(): Promise<Snapshot> {
     const { own_etcd: own } = this.machine.cluster;
-    const { kvs, revision, members: listed } = await this.etcd.read(this.#keys.prefix, own);
+    const {
+      kvs,
+      revision,
+      members: listed,
+    } = own ? await this.#readOwnEtcd() : await this.etcd.read(this.prefix, false);
     const stored = kvs.find(({ key }) => key === machinesKey(this.#keys));
     const registry = stored
       ? registrySchema.safeParse(parseJson(stored.value)).data
@@ -69,11 +87,12 @@ export class Cluster {
     if (registry === undefined) throw new Error(`the key ${machinesKey(this.#keys)} is invalid`);
     const members = listed.map((member) => ({
       ...member,
-      address: URL.parse(member.peerUrl)?.hostname.replace(/^\[|\]$/g, '') ?? '',
+      address: hostOf(member.peerUrl),
     }));
     const voters = members.flatMap(({ learner, address }) => (learner ? [] : [address])).sort();
     const addresses = registry.machines.map(({ address }) => address);
-    if (own) this.etcd.useUrls(this.#urlsOf([...voters, ...addresses]));
+    this.#voters = voters;
+    if (own) this.useAddresses(addresses);
     const servers = registry.machines.map(({ slot, name, address }) => [slot, name, address]);
     return {
       view: decodeView(this.#keys, revision, kvs),
@@ -136,6 +155,36 @@ export class Cluster {
 
   close(): void {
     this.etcd.close();
+  }
+
+  async #readOwnEtcd(): Promise<EtcdReading> {
+    try {
+      return await this.etcd.read(this.prefix, true, (found) => this.#refuseSecondCluster(found));
+    } catch (cause) {
+      const fault = await describeFault(this.machine.layout).catch(() => null);
+      if (fault === null) throw cause;
+      const quorum = `no quorum of other members is reachable (${messageOf(cause)})`;
+      throw new Error(`${fault}, and ${quorum}. ${REBUILD_ADVICE}`, { cause });
+    }
+  }
+
+  /**
+   * A machine of an earlier release founds etcd again when it loses its data. No machine may leave a cluster of several
+   * voters for that one. It is recognized by its member's id, which etcd derives from that release's fixed token.
+   */
+  #refuseSecondCluster({ kvs, members }: EtcdReading): void {
+    const { scope, address } = this.machine;
+    const [only, another] = members.filter(({ learner }) => !learner);
+    if (only === undefined || another !== undefined || this.#voters.length < 2) return;
+    const id = createHash('sha1')
+      .update(`${only.peerUrl}tenure-${scope}`)
+      .digest()
+      .readBigUInt64BE();
+    const stored = kvs.find(({ key }) => key === machinesKey(this.#keys))?.value ?? '';
+    const { machines, removed } =
+      registrySchema.safeParse(parseJson(stored)).data ?? EMPTY_REGISTRY;
+    if (String(id) === only.id && ![...machines, ...removed].some((one) => one.address === address))
+      throw new Error(`${hostOf(only.peerUrl)} has founded a second etcd cluster`);
   }
 
   #urlsOf(addresses: readonly string[]): string[] {

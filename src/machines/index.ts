@@ -11,6 +11,7 @@ import { join } from './commands/join.ts';
 import { listMachines, removeMachine } from './commands/members.ts';
 import { withCluster } from './commands/readiness.ts';
 import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
+import { prepareEtcd } from './etcd/prepare.ts';
 import { MAX_MACHINES } from './registry.ts';
 import { serveRootTasks } from './root/worker.ts';
 import { serveMachine } from './service/service.ts';
@@ -35,6 +36,12 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),
     serveRoot: (options) => serveRootTasks(layoutFrom(options)),
+    prepareEtcd: async (options) => {
+      if (isRoot()) throw new Error('run tenure-etcd as postgres, not as root');
+      const ready = await prepareEtcd(layoutFrom(options), (line) => terminal.warn(line));
+      // bin/tenure-etcd reads this.
+      terminal.say(ready ? 'start' : 'again');
+    },
     serve: async (options) => {
       // It rewrites files that the other services must still be able to read.
       if (isRoot()) throw new Error('run tenure-machine as postgres, not as root');

@@ -24,12 +24,18 @@ export function layoutOf(root: string) {
     baseConf: join(etc, 'postgresql.base.conf'),
     /** Exists on a machine that was removed from its cluster, and keeps the services from starting. */
     removed: join(etc, 'removed'),
+    /** Asks the next start of tenure-etcd to found a cluster. It is deleted before that cluster serves. */
+    foundEtcd: join(etc, 'found-etcd'),
     caCert: join(tls, 'ca.crt'),
     caKey: join(tls, 'ca.key'),
     cert: join(tls, 'machine.crt'),
     key: join(tls, 'machine.key'),
     request: join(tls, 'machine.csr'),
     etcdData: join(lib, 'etcd'),
+    etcdCheck: join(lib, 'etcd-check'),
+    /** Written by bin/tenure-etcd. */
+    etcdPanic: join(lib, 'etcd-panic'),
+    etcdPosition: join(lib, 'etcd-position.json'),
     haproxySocket: join(lib, 'haproxy.sock'),
     databases: join(root, 'var/lib/postgresql'),
     sockets: join(root, 'var/run/postgresql'),
@@ -77,6 +83,11 @@ export function hostPort(host: string, port: number): string {
 
 export function httpsUrl(host: string, port: number): string {
   return `https://${hostPort(host, port)}`;
+}
+
+/** Empty if `url` is none. */
+export function hostOf(url: string): string {
+  return URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
 }
 
 /** The address for local ports. Machines on loopback addresses share a host, so each keeps to its own. */

@@ -10,7 +10,7 @@ import { bodyOf } from '../base/net/http.ts';
 import type { Address } from '../config/schema/address.ts';
 import { DATABASE_UNIT, fingerprintOf } from './certificates.ts';
 import { hostPort } from './layout.ts';
-import { applicantSchema, Refusal } from './registry.ts';
+import { applicantSchema, MAX_MACHINES, Refusal } from './registry.ts';
 import {
   addressSchema,
   clusterSchema,
@@ -57,6 +57,14 @@ export const admissionSchema = z.object({
   passwords: passwordsSchema.optional(),
 });
 
+/** The present certificate identifies the machine while etcd, and so the registry, is down. */
+export const renewalRequestSchema = z.object({
+  request: z.string(),
+  certificate: z.string().optional(),
+});
+
+export const introductionSchema = z.object({ addresses: z.array(addressSchema).max(MAX_MACHINES) });
+
 export const renewalSchema = z.object({ certificate: z.string() });
 
 export const statusSchema = z.object({
@@ -65,12 +73,15 @@ export const statusSchema = z.object({
   /** The membership that its files and HAProxy reflect; see `Snapshot.membership`. */
   applied: z.string().nullable(),
   problems: z.array(z.string()),
+  /** Why its etcd member is kept from starting. */
+  etcdFault: z.string().nullish(),
 });
 
 export type Application = z.infer<typeof applicationSchema>;
 export type Offer = z.infer<typeof offerSchema>;
 export type Admission = z.infer<typeof admissionSchema>;
 export type EtcdFiles = z.infer<typeof etcdFilesSchema>;
+export type RenewalRequest = z.infer<typeof renewalRequestSchema>;
 export type Status = z.infer<typeof statusSchema>;
 
 /**
@@ -123,15 +134,30 @@ export async function askDatabaseMachine<T>(
 }
 
 /** Null: the machine's service does not answer. */
-export async function statusOf(
+export async function statusOf(machine: Machine, address: string): Promise<Status | null> {
+  return statusSchema.nullable().parse(await askPeer(machine, address, '/status', {}));
+}
+
+/** Tells the machine at `address` where etcd has a quorum. @returns whether its service took note */
+export async function introduce(
+  machine: Machine,
+  address: string,
+  addresses: readonly string[],
+): Promise<boolean> {
+  return (await askPeer(machine, address, '/introduce', { addresses })) !== null;
+}
+
+async function askPeer(
   { layout, ports }: Machine,
   address: string,
-): Promise<Status | null> {
+  path: '/status' | '/introduce',
+  body: object,
+): Promise<unknown> {
   const [ca, cert, key] = await Promise.all(
     [layout.caCert, layout.cert, layout.key].map((path) => readFile(path)),
   );
-  const options = { host: address, port: ports.machine, path: '/status', ca, cert, key };
-  return await post(options, {}, STATUS_MS).then(statusSchema.parse, () => null);
+  const options = { host: address, port: ports.machine, path, ca, cert, key };
+  return await post(options, body, STATUS_MS).catch(() => null);
 }
 
 /** @throws Refusal the machine denied the request */

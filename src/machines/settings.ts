@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { Document, parseDocument } from 'yaml';
 import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
-import { type Layout, type Ports, portsOf } from './layout.ts';
+import { hostOf, type Layout, type Ports, portsOf } from './layout.ts';
 
 /** Valid in a certificate, a DNS name, etcd's member list and a file name. */
 export const NAME = /^[A-Za-z][\w-]{0,62}$/;
@@ -68,6 +68,11 @@ export interface Machine extends Settings {
 
 export function machineOf(layout: Layout, settings: Settings): Machine {
   return { ...settings, layout, ports: portsOf(settings.cluster) };
+}
+
+/** The addresses of etcd's voters, as tenure-machine last saw them. */
+export function knownVoters({ etcd3 }: Settings): string[] {
+  return etcd3.hosts.map((host) => hostOf(`https://${host}`));
 }
 
 /** Null: neither `init` nor `join` has set up this machine. */

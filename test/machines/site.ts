@@ -32,7 +32,8 @@ export class TestMachine {
   readonly #lab: Lab;
   #commands: readonly string[][] = [];
   #services: LabProcess[] = [];
-  #on = false;
+  /** The process of each service that should run. */
+  readonly #wanted = new Map<readonly string[], LabProcess>();
   #runs = 0;
 
   constructor(lab: Lab, name: string, address: string) {
@@ -104,8 +105,30 @@ export class TestMachine {
   }
 
   async powerOn(): Promise<void> {
-    this.#on = true;
     for (const command of this.#commands) await this.#start(command);
+  }
+
+  /** Starts the services that have one of `words` in their command. */
+  async start(...words: readonly string[]): Promise<void> {
+    for (const word of words) await this.#start(this.#commandWith(word));
+  }
+
+  async stop(...words: readonly string[]): Promise<void> {
+    for (const command of words.map((word) => this.#commandWith(word))) {
+      const running = this.#wanted.get(command);
+      this.#wanted.delete(command);
+      await running?.end('SIGTERM', 60_000);
+    }
+  }
+
+  /** The output of tenure-etcd and tenure-machine. */
+  logs(): string {
+    const files = ['tenure-etcd.log', 'tenurectl.log'].map((name) => join(this.layout.root, name));
+    return files.map((file) => readFileSync(file, 'utf8')).join('');
+  }
+
+  #commandWith(word: string): readonly string[] {
+    return this.#commands.find((command) => command.some((one) => one.endsWith(word))) ?? [];
   }
 
   async stopped(): Promise<void> {
@@ -117,7 +140,7 @@ export class TestMachine {
   }
 
   async powerOff(): Promise<void> {
-    this.#on = false;
+    this.#wanted.clear();
     await killAllIn(this.layout.root);
   }
 
@@ -126,9 +149,14 @@ export class TestMachine {
     const name = command[0]?.split('/').at(-1) ?? '';
     const running = await this.#lab.spawn(command, { name, cwd: this.layout.root });
     this.#services.push(running);
+    this.#wanted.set(command, running);
     void running.exited
       .then(async () => {
-        if (name === 'tenure-etcd' && this.#on && !existsSync(this.layout.removed))
+        if (
+          name === 'tenure-etcd' &&
+          this.#wanted.get(command) === running &&
+          !existsSync(this.layout.removed)
+        )
           await this.#start(command);
       })
       // The lab refuses to start anything while it closes.

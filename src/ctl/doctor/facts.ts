@@ -17,6 +17,26 @@ export interface Facts {
   readonly members: readonly MemberFacts[];
   /** As measured by tenurectl itself. */
   readonly etcd: readonly EtcdEndpointFacts[];
+  readonly ownEtcd?: Known<OwnEtcdFacts | null> | undefined;
+}
+
+/** The etcd that `init` set up, as one of its machines sees it. */
+export interface OwnEtcdFacts {
+  readonly quorum: boolean;
+  readonly machines: readonly {
+    readonly name: string;
+    readonly voter: boolean;
+    readonly learner: boolean;
+    /** Its etcd member answers. */
+    readonly answers: boolean;
+    /** Why that member is kept from starting. */
+    readonly fault: string | null;
+    readonly differs: boolean;
+    /** The member's version, if that can revoke live leases. */
+    readonly unsafeVersion: string | null;
+    /** What its tenure-machine fails to do. */
+    readonly problems: readonly string[];
+  }[];
 }
 
 export interface MemberFacts {

@@ -4,6 +4,7 @@ import type { Server } from 'node:net';
 import { dirname } from 'node:path';
 import { exists, isMissing } from '../../base/files.ts';
 import { NEWEST_VERSION, OLDEST_VERSION, parseVersion, Tools } from '../../postgres/exec/tools.ts';
+import { joinProblem, versionWarnings } from '../etcd/versions.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
 import { hostPort, localAddress } from '../layout.ts';
 import { occupy } from '../network.ts';
@@ -30,7 +31,7 @@ const POSTGRES_TOOLS = [
 
 const minorOf = (text: string): string => /\d+\.\d+/.exec(text)?.[0] ?? 'of an unknown version';
 
-/** @param etcdVersion that of the cluster's members */
+/** @param etcdVersion the oldest among the cluster's members */
 export async function programProblems(
   { cluster, witness }: Machine,
   etcdVersion: string | null,
@@ -51,11 +52,18 @@ export async function programProblems(
     const [major = 0, minor = 0] = version.split('.').map(Number);
     if (!(major > least[0] || (major === least[0] && minor >= least[1])))
       return `${path} is ${name} ${version}, but ${least.join('.')} or later is needed`;
-    if (name === 'etcd' && etcdVersion !== null && version !== minorOf(etcdVersion))
-      return `${path} is etcd ${version}, but the cluster runs ${minorOf(etcdVersion)}`;
-    return null;
+    const mismatch = name === 'etcd' && etcdVersion !== null && joinProblem(version, etcdVersion);
+    return mismatch ? `${path} is ${mismatch}` : null;
   });
   return (await Promise.all(checks)).filter((problem) => problem !== null);
+}
+
+/** These are no problems, because Debian ships such versions. */
+export async function warnAboutEtcd({ cluster }: Machine, { terminal }: Host): Promise<void> {
+  const path = cluster.own_etcd ? findProgram('etcd') : null;
+  if (path === null) return;
+  const version = /\d+\.\d+\.\d+/.exec(await output(path, '--version'))?.[0] ?? '';
+  for (const warning of versionWarnings(version)) terminal.warn(`Warning: ${warning}.`);
 }
 
 /** @param wanted the cluster's major version; null for the newest that is installed */

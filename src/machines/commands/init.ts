@@ -1,6 +1,6 @@
 /** `tenurectl init`: makes this machine the first of a new cluster. */
 import { resolve } from 'node:path';
-import { exists, writeAtomically } from '../../base/files.ts';
+import { createEmpty, exists, writeAtomically } from '../../base/files.ts';
 import type { InitOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { createAuthority, ensureRequest, issue } from '../certificates.ts';
@@ -26,6 +26,7 @@ import {
   findPostgres,
   occupyPorts,
   programProblems,
+  warnAboutEtcd,
 } from './checks.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, externalEtcdProblems } from './external-etcd.ts';
@@ -169,6 +170,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ...(await fileProblems(machine, host)),
     ...(external ? await externalEtcdProblems(external, scope) : []),
   ]);
+  await warnAboutEtcd(machine, host);
   const steps = [...stopDebianSteps(host, debian), secretsStep(host, machine, external, adoption)];
   return { machine, steps, adoption };
 }
@@ -188,6 +190,7 @@ function secretsStep(
     const passwords = { ...newPasswords(), ...(adoption?.hasPassword && { superuser: undefined }) };
     await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
     const etcd3 = await installEtcdFiles(machine, machine.etcd3, external?.files ?? {});
+    if (cluster.own_etcd) await createEmpty(layout.foundEtcd, 0o600);
     // Written last: with this file, a later run continues after this step.
     await writeAtomically(layout.machine, settingsText({ ...machine, etcd3 }), 0o600);
   };

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import type * as z from 'zod';
-import { readIfThere, writeAtomically } from '../../base/files.ts';
+import { readIfThere, removeIfThere, writeAtomically } from '../../base/files.ts';
 import { readable } from '../../base/users/kept-files.ts';
 import { type Address, parseAddress } from '../../config/schema/address.ts';
 import type { JoinOptions } from '../../ctl/machine-commands.ts';
@@ -28,6 +28,7 @@ import {
   findPostgres,
   occupyPorts,
   programProblems,
+  warnAboutEtcd,
 } from './checks.ts';
 import { debianClusters } from './debian.ts';
 import {
@@ -168,6 +169,7 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
     ...clocks,
     ...(await networkProblems(tested, address.host, machine.address)),
   ]);
+  await warnAboutEtcd(machine, host);
   const steps = [...stopDebianSteps(host, debian), admissionStep(host, machine, contact)];
   return { machine, steps };
 }
@@ -204,6 +206,8 @@ function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
     if (caKey) await writeAtomically(layout.caKey, caKey, 0o600);
     if (passwords) await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
     const etcd3 = await installEtcdFiles(machine, admission.etcd3, admission.etcdFiles);
+    // An interrupted init may have left this file.
+    await removeIfThere(layout.foundEtcd);
     // Written last: with this file, a later run continues after this step.
     await writeAtomically(layout.machine, settingsText({ ...machine, etcd3, peers }), 0o600);
   };

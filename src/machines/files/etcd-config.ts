@@ -3,7 +3,17 @@ import { join } from 'node:path';
 import { httpsUrl } from '../layout.ts';
 import { commented, type Machine } from '../settings.ts';
 
-export function etcdConfig({ name, address, scope, first, layout, ports }: Machine): string {
+/**
+ * etcd rejects a peer whose packets come from an address that its certificate does not name, as with NAT or a second
+ * address. The certificate of the cluster's CA is proof enough. etcd 3.4 and most of 3.5 have the option only under
+ * the name of its Go field; every version ignores the key that it does not know.
+ */
+export const ANY_SOURCE_ADDRESS = {
+  top: { PeerTLSInfo: { SkipClientSANVerify: true } },
+  peer: 'skip-client-san-verification',
+} as const;
+
+export function etcdConfig({ name, address, first, layout, ports }: Machine): string {
   const client = httpsUrl(address, ports.etcdClient);
   const peer = httpsUrl(address, ports.etcdPeer);
   const security = {
@@ -19,7 +29,8 @@ export function etcdConfig({ name, address, scope, first, layout, ports }: Machi
     'listen-peer-urls': peer,
     'initial-advertise-peer-urls': peer,
     'client-transport-security': security,
-    'peer-transport-security': security,
+    'peer-transport-security': { ...security, [ANY_SOURCE_ADDRESS.peer]: true },
+    ...ANY_SOURCE_ADDRESS.top,
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'pre-vote': true,
@@ -29,8 +40,7 @@ export function etcdConfig({ name, address, scope, first, layout, ports }: Machi
     'snapshot-count': 10_000,
     logger: 'zap',
     'log-level': 'warn',
-    'initial-cluster-token': `tenure-${scope}`,
-    'initial-cluster-state': first ? 'new' : 'existing',
+    'initial-cluster-state': 'existing',
     ...(first && {
       'data-dir': join(layout.etcdData, 'first'),
       'initial-cluster': `${name}=${peer}`,
@@ -39,6 +49,7 @@ export function etcdConfig({ name, address, scope, first, layout, ports }: Machi
   return commented(tree, {
     '': "This machine's etcd member. After a change, run: systemctl restart tenure-etcd",
     'client-transport-security': "Clients and peers need a certificate of the cluster's CA.",
+    PeerTLSInfo: 'A peer with such a certificate may connect from any address.',
     'heartbeat-interval':
       'For a LAN, in ms. Between distant zones, raise both on all machines: the first to the\nround-trip time, the second to ten times that.',
     'auto-compaction-mode': 'Keeps one hour of old revisions.',

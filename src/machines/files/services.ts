@@ -69,6 +69,8 @@ export function servicesOf({
       'RestartPreventExitStatus=3',
       'SuccessExitStatus=3',
       'OOMScoreAdjust=-900',
+      'StateDirectory=tenure',
+      'StateDirectoryMode=0700',
     ],
   });
   const machine = service('tenure-machine', [shipped('bin/tenurectl'), 'serve-machine', ...root], {

@@ -1,14 +1,19 @@
 /** How a database machine answers a machine that wants to join, or to renew its certificate. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { within } from '../../base/clock.ts';
 import { parseAddress } from '../../config/schema/address.ts';
-import { issue } from '../certificates.ts';
+import { issue, type Subject, witnessOf } from '../certificates.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
+import { oldestVersion } from '../etcd/versions.ts';
 import { isReachable } from '../network.ts';
 import { clock } from '../programs.ts';
-import type { Admission, Application, EtcdFiles, Offer } from '../protocol.ts';
+import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
-import { readDocument, readPasswords } from '../settings.ts';
+import { readDocument, readMachine, readPasswords } from '../settings.ts';
+
+/** Well below the time for which a witness waits for its certificate. */
+const REGISTRY_MS = 8000;
 
 /** @throws Refusal */
 function admitted(cluster: Cluster, snapshot: Snapshot, application: Application): Registry {
@@ -34,9 +39,10 @@ export async function inspect(cluster: Cluster, application: Application): Promi
   const reached = await Promise.all(ours.map((port) => isReachable(applicant.address, port)));
   const dataDir = (await readDocument(layout.tenure))?.getIn(['postgresql', 'data_dir']);
   const postgresVersion = Number(await readFile(join(String(dataDir), 'PG_VERSION'), 'utf8'));
-  const etcdVersion = await Promise.any(
-    snapshot.voters.map(async (one) => (await cluster.etcd.status(cluster.etcdUrl(one))).version),
-  ).catch(() => null);
+  const statuses = await Promise.all(
+    snapshot.voters.map((one) => cluster.etcd.status(cluster.etcdUrl(one)).catch(() => null)),
+  );
+  const etcdVersion = oldestVersion(statuses.flatMap((one) => one?.version ?? []));
   return {
     scope: machine.scope,
     cluster: machine.cluster,
@@ -107,9 +113,27 @@ export async function readEtcdFiles(
  * Issues a new certificate for the key with which a machine joined. It is of no use without that key, so the request
  * needs no login, and a witness whose certificate expired while it was off can still return.
  */
-export async function renew(cluster: Cluster, request: string): Promise<{ certificate: string }> {
+export async function renew(
+  cluster: Cluster,
+  renewal: RenewalRequest,
+): Promise<{ certificate: string }> {
   const { layout, cluster: settings } = cluster.machine;
-  const entry = (await cluster.read()).registry.machines.find((one) => one.request === request);
-  if (entry === undefined) throw new Refusal('this machine does not belong to the cluster');
-  return { certificate: await issue(layout, entry, settings.certificate_seconds) };
+  const subject = await subjectOf(cluster, renewal);
+  if (subject === null) throw new Refusal('this machine does not belong to the cluster');
+  return { certificate: await issue(layout, subject, settings.certificate_seconds) };
+}
+
+/** etcd may need the witness for its quorum. Then `peers` in machine.yml stands in for the registry. */
+async function subjectOf(
+  cluster: Cluster,
+  { request, certificate }: RenewalRequest,
+): Promise<Subject | null> {
+  try {
+    const { registry } = await within(clock, REGISTRY_MS, 'etcd', cluster.read());
+    return registry.machines.find((one) => one.request === request) ?? null;
+  } catch (error) {
+    if (certificate === undefined) throw error;
+    const { layout, peers } = await readMachine(cluster.machine.layout);
+    return await witnessOf(layout, certificate, request, peers);
+  }
 }

@@ -1,13 +1,12 @@
 /** Brings this machine's files and its HAProxy in line with the cluster's membership. */
-import { readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { writeIfChanged } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { serverCommands, withServers } from '../files/haproxy-config.ts';
 import { poolerUrls } from '../files/pgbouncer-config.ts';
-import { editYaml, type Machine, readDocument } from '../settings.ts';
+import { editYaml, type Machine } from '../settings.ts';
 import { processesOf } from './processes.ts';
 
 const HAPROXY_MS = 5000;
@@ -40,27 +39,4 @@ export async function updateHaproxy(machine: Machine, { registry }: Snapshot): P
   socket.write(`${serverCommands(registry.machines).join(';')}\n`);
   const refused = (await text(socket)).split('\n').find((line) => !ACCEPTED.test(line));
   if (refused !== undefined) throw new Error(`HAProxy answered: ${refused}`);
-}
-
-/**
- * Lets etcd start when a member has been added for this machine, and keeps it from starting when there is none. Each
- * member gets a new data directory, because etcd does not take back the data of a removed one.
- */
-export async function updateEtcdFile(machine: Machine, snapshot: Snapshot): Promise<void> {
-  const { layout } = machine;
-  const own = snapshot.members.find(({ address }) => address === machine.address);
-  if (own === undefined) await editYaml(layout.etcd, { 'initial-cluster': undefined });
-  if (own?.name !== '') return;
-  const peers = snapshot.members.map(
-    (one) => `${one === own ? machine.name : one.name || one.id}=${one.peerUrl}`,
-  );
-  const former = (await readDocument(layout.etcd))?.get('data-dir');
-  const dataDir = join(layout.etcdData, BigInt(own.id).toString(16));
-  await editYaml(layout.etcd, {
-    'initial-cluster-state': 'existing',
-    'data-dir': dataDir,
-    'initial-cluster': peers.join(','),
-  });
-  if (typeof former === 'string' && former !== dataDir && dirname(former) === layout.etcdData)
-    await rm(former, { recursive: true, force: true });
 }

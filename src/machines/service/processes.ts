@@ -5,12 +5,14 @@ import { readIfThere } from '../../base/files.ts';
 import { isObject } from '../../base/objects.ts';
 import {
   allProcesses,
+  isAlive,
   type ProcessEntry,
   processArguments,
   signalProcess,
 } from '../../base/proc.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
 import { readDocument } from '../settings.ts';
 
 /** What must appear among the arguments besides the file, so that an editor is not mistaken for the service. */
@@ -21,6 +23,9 @@ const PROGRAMS = {
   pgbouncer: /(^|\/)pgbouncer$/,
 } as const;
 
+const KILL_MS = 10_000;
+const POLL_MS = 10;
+
 export type Program = keyof typeof PROGRAMS;
 
 export function processesOf(layout: Layout, program: Program): ProcessEntry[] {
@@ -28,6 +33,16 @@ export function processesOf(layout: Layout, program: Program): ProcessEntry[] {
     const words = processArguments(pid);
     return words.includes(layout[program]) && words.some((word) => PROGRAMS[program].test(word));
   });
+}
+
+/** Kills the etcd that runs with `configFile`, but not its launcher. With SIGTERM it would go on serving for a while. */
+export async function killEtcd(configFile: string): Promise<void> {
+  const found = allProcesses().filter(
+    ({ pid, command }) => command.startsWith('etcd') && processArguments(pid).includes(configFile),
+  );
+  for (const one of found) signalProcess(one, 'SIGKILL');
+  for (const end = clock.now() + KILL_MS; found.some(isAlive); await clock.wait(POLL_MS))
+    if (clock.now() > end) throw new Error('etcd does not exit after SIGKILL; its disk may hang');
 }
 
 /**

@@ -4,13 +4,18 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import * as z from 'zod';
+import type * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf } from '../../base/net/http.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
-import { applicationSchema, type Status } from '../protocol.ts';
+import {
+  applicationSchema,
+  introductionSchema,
+  renewalRequestSchema,
+  type Status,
+} from '../protocol.ts';
 import { Refusal } from '../registry.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 
@@ -20,7 +25,8 @@ const CLIENT_MS = 5000;
 
 export interface Backend {
   readonly cluster: Cluster;
-  status(): Status;
+  status(): Promise<Status>;
+  introduce(addresses: readonly string[]): void;
   log(line: string): void;
 }
 
@@ -36,7 +42,7 @@ export async function listen(backend: Backend): Promise<Server> {
   const { address, layout, ports } = backend.cluster.machine;
   const options = {
     ...(await secureContext(layout)),
-    // Only /status needs a certificate. A joining machine has none yet.
+    // Only /status and /introduce need a certificate. A joining machine has none yet.
     requestCert: true,
     rejectUnauthorized: false,
     handshakeTimeout: CLIENT_MS,
@@ -69,14 +75,16 @@ async function answer(backend: Backend, request: IncomingMessage): Promise<objec
     if (data === undefined) throw new Refusal('the request is invalid');
     return data;
   };
-  if (request.url === '/status') {
-    if ((request.socket as TLSSocket).authorized) return backend.status();
-    throw new Refusal("this request needs a certificate of the cluster's CA");
+  if (request.url === '/status' || request.url === '/introduce') {
+    if (!(request.socket as TLSSocket).authorized)
+      throw new Refusal("this request needs a certificate of the cluster's CA");
+    if (request.url === '/status') return await backend.status();
+    backend.introduce((await body(introductionSchema)).addresses);
+    return {};
   }
   if (cluster.machine.witness) throw new Refusal('a witness admits no machines');
   if (request.url === '/inspect') return await inspect(cluster, await body(applicationSchema));
-  if (request.url === '/renew')
-    return await renew(cluster, (await body(z.object({ request: z.string() }))).request);
+  if (request.url === '/renew') return await renew(cluster, await body(renewalRequestSchema));
   if (request.url !== '/join') throw new Refusal('there is no such request');
   const application = await body(applicationSchema);
   const admission = await admitMachine(cluster, application);

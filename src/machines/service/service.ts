@@ -9,17 +9,24 @@ import { exists, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { isRenewalDue, issue } from '../certificates.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
+import { describeFault } from '../etcd/data-directory.ts';
+import { EtcdMonitor } from '../etcd/monitor.ts';
+import { removeFaultyMember, updateEtcdFile } from '../etcd/own-member.ts';
+import { repairEtcdFile } from '../etcd/repair.ts';
 import { describeChange, type EtcdChange, nextEtcdChange } from '../etcd-plan.ts';
 import { httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import { askDatabaseMachine, renewalSchema, type Status } from '../protocol.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
-import { updateEtcdFile, updateHaproxy, updateHosts } from './local-files.ts';
+import { updateHaproxy, updateHosts } from './local-files.ts';
 import { processesOf, reload } from './processes.ts';
 import { type Backend, listen, secureContext } from './server.ts';
 
 const ROUND_MS = 500;
+const MONITOR_MS = 1000;
+/** Bounds the renewals of a witness whose clock is wrong, to which every certificate looks due. */
+const RENEWAL_PAUSE_MS = 5000;
 /** How long requests may still use the connections of the previous certificate. */
 const RETIRE_MS = 30_000;
 
@@ -43,6 +50,9 @@ class MachineService implements Backend {
   #reloadDue = true;
   #pending: { readonly text: string; readonly since: number } | null = null;
   readonly #stopping = new Set<number>();
+  readonly #monitor: EtcdMonitor;
+  #offered = false;
+  #renewedAt = Number.NEGATIVE_INFINITY;
   #finished = false;
 
   constructor(machine: Machine, request: string, log: (line: string) => void) {
@@ -50,10 +60,16 @@ class MachineService implements Backend {
     this.#request = request;
     this.log = log;
     this.cluster = new Cluster(machine);
+    this.#monitor = new EtcdMonitor(log);
   }
 
-  status(): Status {
+  introduce(addresses: readonly string[]): void {
+    this.#monitor.introduced = addresses;
+  }
+
+  async status(): Promise<Status> {
     return {
+      etcdFault: await describeFault(this.#machine.layout).catch(() => null),
       ready: processesOf(this.#machine.layout, 'etcd').length > 0,
       applied: this.#reloadDue ? null : this.#applied,
       problems: [...this.#problems.values()],
@@ -63,14 +79,41 @@ class MachineService implements Backend {
   async run(): Promise<void> {
     const server = await listen(this);
     this.log(`listening on port ${this.#machine.ports.machine}`);
+    const { layout, cluster } = this.#machine;
+    const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
     while (!this.#finished) {
+      if (cluster.own_etcd)
+        await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
       await this.#attempt('renew the certificate', () => this.#renew(server));
-      await this.#attempt('read the cluster', async () => this.#follow(await this.cluster.read()));
+      await this.#attempt('read the cluster', async () => this.#follow(await this.#read()));
       await this.#attempt('reload', () => this.#reload());
       await clock.wait(ROUND_MS);
     }
+    await monitoring;
     server.close();
     this.cluster.close();
+  }
+
+  /** A loop of its own, because it waits for machines that are down. */
+  async #monitorEtcd(): Promise<void> {
+    while (!this.#finished) {
+      await this.#attempt("compare etcd's members", () => this.#monitor.compare(this.cluster));
+      await this.#attempt("record etcd's position", () =>
+        this.#monitor.recordPosition(this.cluster),
+      );
+      await clock.wait(MONITOR_MS);
+    }
+  }
+
+  async #read(): Promise<Snapshot> {
+    try {
+      return await this.cluster.read();
+    } catch (error) {
+      const { address, peers, cluster } = await readMachine(this.#machine.layout);
+      if (cluster.own_etcd)
+        this.cluster.useAddresses([address, ...peers, ...this.#monitor.introduced]);
+      throw error;
+    }
   }
 
   /** A failure is logged once, and does not keep the other duties from being done. */
@@ -95,11 +138,24 @@ class MachineService implements Backend {
       return;
     }
     if (machine.cluster.own_etcd) {
-      await this.#attempt('update etcd.yml', () => updateEtcdFile(machine, snapshot));
+      await this.#attempt('update etcd.yml', () => updateEtcdFile(machine, snapshot, this.log));
+      await this.#attempt("replace this machine's etcd member", () =>
+        removeFaultyMember(this.cluster, snapshot, this.log),
+      );
+      await this.#attempt('offer this machine to etcd', () => this.#offer());
       await this.#attempt("change etcd's members", () => this.#leadEtcd(snapshot));
     }
     if (removed) await this.#attempt('leave the cluster', () => this.#leave(snapshot));
     else await this.#attempt("update this machine's files", () => this.#apply(snapshot));
+  }
+
+  /** A machine whose learner did not start gets one more attempt for each start of this service. */
+  async #offer(): Promise<void> {
+    if (this.#offered) return;
+    await this.cluster.update(({ registry }) =>
+      withEtcdFailed(registry, this.#machine.address, false),
+    );
+    this.#offered = true;
   }
 
   async #apply(snapshot: Snapshot): Promise<void> {
@@ -150,6 +206,7 @@ class MachineService implements Backend {
   async #renew(server: Server): Promise<void> {
     const { layout, cluster } = this.#machine;
     const seconds = cluster.certificate_seconds;
+    if (clock.now() - this.#renewedAt < RENEWAL_PAUSE_MS) return;
     if (!isRenewalDue(await readFile(layout.cert, 'utf8'), seconds, clock.wall())) return;
     const machine = await readMachine(layout);
     const certificate = machine.witness
@@ -161,12 +218,13 @@ class MachineService implements Backend {
     const former = this.cluster;
     this.cluster = new Cluster(machine);
     clock.after(RETIRE_MS, () => former.close());
+    this.#renewedAt = clock.now();
     this.log('renewed the certificate');
   }
 
   async #requestRenewal({ layout, peers, ports }: Machine): Promise<string> {
     const ca = await readFile(layout.caCert, 'utf8');
-    const body = { request: this.#request };
+    const body = { request: this.#request, certificate: await readFile(layout.cert, 'utf8') };
     const asked = peers.map((host) =>
       askDatabaseMachine({ host, port: ports.machine }, ca, '/renew', body, renewalSchema),
     );

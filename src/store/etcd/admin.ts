@@ -2,6 +2,7 @@
 import { CompareResult, CompareTarget, type Etcd3 } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { KeyValue } from '../keyvalue.ts';
+import { readDigests } from './contents.ts';
 import { Endpoint } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
 import { keyValueOf, rangeEnd } from './etcd.ts';
@@ -31,6 +32,20 @@ export interface EtcdStatus {
   readonly version: string;
 }
 
+export interface EtcdProgress {
+  readonly clusterId: string;
+  readonly learner: boolean;
+  readonly revision: number;
+  /** The last entry of the Raft log that it knows to be committed. */
+  readonly index: number;
+}
+
+export interface EtcdReading {
+  readonly kvs: KeyValue[];
+  readonly revision: number;
+  readonly members: EtcdMember[];
+}
+
 type Request<T> = (client: Etcd3, deadline: { readonly deadline: Date }) => Promise<T>;
 
 export class EtcdAdmin {
@@ -54,11 +69,13 @@ export class EtcdAdmin {
   /**
    * Reads the keys, and then the member list from the same member. Before etcd 3.5 that list is a local one, and only
    * the linearizable read ensures that it is current.
+   * @param verify throws to reject an answer, so that the next URL is asked
    */
   async read(
     prefix: string,
     withMembers: boolean,
-  ): Promise<{ kvs: KeyValue[]; revision: number; members: EtcdMember[] }> {
+    verify?: (found: EtcdReading) => void,
+  ): Promise<EtcdReading> {
     const failures: string[] = [];
     for (const url of this.#urls) {
       try {
@@ -74,6 +91,7 @@ export class EtcdAdmin {
           }));
           return { kvs: kvs.map(keyValueOf), revision: Number(header.revision), members };
         });
+        verify?.(found);
         this.#urls = [...new Set([url, ...this.#urls])];
         return found;
       } catch (error) {
@@ -106,11 +124,32 @@ export class EtcdAdmin {
     return answer.succeeded;
   }
 
-  async status(url: string): Promise<EtcdStatus> {
-    const { header, leader, version } = await this.#send(url, (client, deadline) =>
-      client.maintenance.status(deadline),
+  async status(url: string): Promise<EtcdStatus & EtcdProgress> {
+    const { header, leader, version, isLearner, raftIndex } = await this.#send(
+      url,
+      (client, deadline) => client.maintenance.status(deadline),
     );
-    return { id: header.member_id, leaderId: leader === '0' ? null : leader, version };
+    return {
+      id: header.member_id,
+      leaderId: leader === '0' ? null : leader,
+      version,
+      clusterId: header.cluster_id,
+      learner: isLearner,
+      revision: Number(header.revision),
+      index: Number(raftIndex),
+    };
+  }
+
+  /** The revision of a linearizable read, which needs a quorum. */
+  async revision(url: string): Promise<number> {
+    const { header } = await this.#send(url, (client, deadline) =>
+      client.kv.range({ key: Buffer.from('/'), count_only: true }, deadline),
+    );
+    return Number(header.revision);
+  }
+
+  digests(url: string, wanted: Parameters<typeof readDigests>[2]): Promise<Record<string, string>> {
+    return this.#send(url, (client, deadline) => readDigests(client, deadline, wanted));
   }
 
   /** Before etcd 3.5 this is the member's own list, which may be behind. */

@@ -2,8 +2,9 @@
 
 import { renewalTimeoutMs } from '../../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../../protocol/diagnostics.ts';
-import { diagnosed, type Facts, megabytes, type Results, type Step, step } from '../facts.ts';
+import { diagnosed, type Facts, megabytes, need, type Results, type Step, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
+import { checkOwnEtcd } from './own-etcd.ts';
 
 const SLOW_READ_MS = 250;
 /** etcd's default heartbeat interval. */
@@ -17,6 +18,8 @@ const etcdctl = (url: string, ...words: string[]): string =>
 
 export function* checkEtcd(facts: Facts): Results {
   const members = yield* diagnosed(facts);
+  const own = facts.ownEtcd && (yield* need(null, facts.ownEtcd));
+  if (own) yield* checkOwnEtcd(own);
   for (const member of members) yield* checkReach(facts, member.etcd, member);
   // The route from this machine matters only where no daemon reports its own.
   if (members.length === 0) yield* checkReach(facts, facts.etcd, null);

@@ -1,0 +1,92 @@
+/** Whether the etcd that `init` set up has all its members, with the same data. */
+import { type OwnEtcdFacts, type Results, step } from '../facts.ts';
+
+const VOTERS = 3;
+const LOGS = 'journalctl -u tenure-etcd -u tenure-machine';
+const RESTART = 'systemctl restart tenure-etcd tenure-machine';
+const REBUILD = step(
+  'If a majority of the voters is lost for good, follow "If etcd has lost its quorum for good" in docs/guide/machines.md.',
+);
+
+type Machines = OwnEtcdFacts['machines'];
+
+const names = (machines: Machines): string => machines.map(({ name }) => name).join(', ');
+
+export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
+  const voters = machines.filter(({ voter }) => voter);
+  if (quorum) yield* checkMembership(machines);
+  else
+    yield {
+      id: 'etcd.no-quorum',
+      severity: 'error',
+      member: null,
+      problem: `This machine reaches no quorum of etcd's voters (${names(voters)}).`,
+      impact: 'Without a quorum there is no failover, and no etcd member can be replaced.',
+      remedy: [step('Start or reconnect those machines, and read their logs', LOGS), REBUILD],
+    };
+  for (const { name, fault } of machines)
+    if (fault !== null)
+      yield {
+        id: 'etcd.data-lost',
+        severity: 'error',
+        member: null,
+        problem: `On ${name}, ${fault}.`,
+        impact: 'That etcd member does not start until it is replaced.',
+        remedy: [
+          step(`tenure-machine on ${name} replaces it once the others have a quorum; see`, LOGS),
+          REBUILD,
+        ],
+      };
+  const differing = machines.filter(({ differs }) => differs);
+  if (differing.length > 0)
+    yield {
+      id: 'etcd.members-differ',
+      severity: 'error',
+      member: null,
+      problem: `etcd's data on ${names(differing)} differ from another member's.`,
+      impact: 'Daemons can read different leader keys, so two primaries can accept writes.',
+      remedy: [
+        step(
+          'tenure-machine replaces a member that the majority contradicts. On every machine, run',
+          'systemctl restart tenure-machine',
+        ),
+        step('If the difference stays, stop tenure@main on all machines but the primary.'),
+        REBUILD,
+      ],
+    };
+  const unsafe = machines.filter(({ unsafeVersion }) => unsafeVersion !== null);
+  if (unsafe.length > 0)
+    yield {
+      id: 'etcd.version',
+      severity: 'warning',
+      member: null,
+      problem: `etcd ${unsafe[0]?.unsafeVersion} on ${names(unsafe)} can revoke live leases after a member was frozen.`,
+      impact: 'A second primary can be elected if the first does not answer over REST.',
+      remedy: [step('Upgrade to etcd 3.4.29, 3.5.11 or later, on one machine at a time.')],
+    };
+}
+
+function* checkMembership(machines: Machines): Results {
+  const voters = machines.filter(({ voter }) => voter);
+  const wanted = machines.length >= VOTERS ? VOTERS : 1;
+  if (voters.length < wanted || voters.length === 2) {
+    const causes = machines.flatMap(({ name, problems }) =>
+      problems.map((problem) => ` tenure-machine on ${name}: ${problem}.`),
+    );
+    yield {
+      id: 'etcd.voters',
+      severity: 'error',
+      member: null,
+      problem: `etcd should have ${wanted === 1 ? 'one voter' : `${wanted} voters`}, but has ${voters.length} (${names(voters)}).${causes.join('')}`,
+      impact: "The loss of a voter's machine stops etcd, and then the primary.",
+      remedy: [
+        step('Unless a member is being added just now, look for the cause on each machine', LOGS),
+        step('After removing it, let the machines without a voter try again', RESTART),
+      ],
+    };
+  }
+  // etcd.unreachable reports the voters.
+  for (const { name, learner, answers } of machines)
+    if (learner && !answers)
+      yield { member: null, reason: `the etcd learner on ${name} does not answer` };
+}

@@ -1,0 +1,115 @@
+/** The data directory of this machine's etcd member: whether it may be used, and setting it aside. */
+import { readdir, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import * as z from 'zod';
+import {
+  isMissing,
+  readIfThere,
+  syncFolder,
+  writeAtomically,
+  writeIfChanged,
+} from '../../base/files.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { readDocument } from '../settings.ts';
+
+const ASIDE = '.aside-';
+const KEPT_ASIDE = 5;
+
+export const REBUILD_ADVICE =
+  'If a majority of the voters is lost for good, follow "If etcd has lost its quorum for good" in docs/guide/machines.md';
+
+export type Log = (line: string) => void;
+
+export interface EtcdFile {
+  readonly settings: Readonly<Record<string, unknown>>;
+  /** The machine has a member, so etcd should run. */
+  readonly hasMember: boolean;
+  readonly dataDir: string;
+  readonly walDir: string;
+}
+
+const faultSchema = z.object({
+  /** Only `unreadable` is examined again at the next start, because another version of etcd may read the data. */
+  kind: z.enum(['missing', 'unreadable', 'wrong']),
+  /** Completes "etcd's data …". */
+  reason: z.string(),
+});
+export type Fault = z.infer<typeof faultSchema>;
+
+const positionSchema = z.object({ id: z.string(), index: z.number() });
+export type Position = z.infer<typeof positionSchema>;
+
+export async function readEtcdFile(layout: Layout): Promise<EtcdFile> {
+  const settings: Record<string, unknown> | undefined = (await readDocument(layout.etcd))?.toJS();
+  if (!settings) throw new Error(`${layout.etcd} is missing or empty`);
+  const dataDir = resolve(String(settings['data-dir'] || join(layout.etcdData, 'first')));
+  const walDir = resolve(String(settings['wal-dir'] || join(dataDir, 'member/wal')));
+  return { settings, hasMember: 'initial-cluster' in settings, dataDir, walDir };
+}
+
+/** The mark lies among the data, so that it moves with them and does not apply to their replacement. */
+const markOf = ({ dataDir }: EtcdFile): string => join(dataDir, 'member/tenure-fault.json');
+
+function unlessMissing(error: unknown): null {
+  if (isMissing(error)) return null;
+  throw error;
+}
+
+/** Null: no fault is known. @throws Error the directory cannot be read, which says nothing about the data */
+export async function faultOf(file: EtcdFile): Promise<Fault | null> {
+  const wal = (await readdir(file.walDir).catch(unlessMissing))?.some((one) =>
+    one.endsWith('.wal'),
+  );
+  const db = (await stat(join(file.dataDir, 'member/snap/db')).catch(unlessMissing))?.size;
+  if (!wal && !db) return { kind: 'missing', reason: 'are missing' };
+  if (!wal || !db) return { kind: 'missing', reason: `lack the ${wal ? 'database' : 'WAL'}` };
+  return faultSchema.safeParse(parseJson((await readIfThere(markOf(file))) ?? '')).data ?? null;
+}
+
+export async function markFault(file: EtcdFile, fault: Fault | null): Promise<void> {
+  if (fault === null) await rm(markOf(file), { force: true });
+  else await writeAtomically(markOf(file), JSON.stringify(fault), 0o600);
+}
+
+export const faultText = ({ dataDir }: EtcdFile, { reason }: Fault): string =>
+  `etcd's data in ${dataDir} ${reason}`;
+
+/** Null: the machine has no member yet, or no fault is known. */
+export async function describeFault(layout: Layout): Promise<string | null> {
+  const file = await readEtcdFile(layout);
+  const founding = (await readIfThere(layout.foundEtcd)) !== null;
+  const fault = file.hasMember && !founding ? await faultOf(file) : null;
+  return fault && faultText(file, fault);
+}
+
+export async function readPosition(layout: Layout): Promise<Position | undefined> {
+  return positionSchema.safeParse(parseJson((await readIfThere(layout.etcdPosition)) ?? '')).data;
+}
+
+export async function writePosition(layout: Layout, { id, index }: Position): Promise<void> {
+  await writeIfChanged(layout.etcdPosition, JSON.stringify({ id, index }), 0o600);
+}
+
+export async function setAside({ dataDir, walDir }: EtcdFile, log: Log): Promise<void> {
+  const suffix = `${ASIDE}${clock.wall().toISOString().replace(/[-:.]/g, '')}`;
+  const move = async (path: string): Promise<void> => {
+    if ((await rename(path, `${path}${suffix}`).catch(unlessMissing)) === null) return;
+    await syncFolder(dirname(path));
+    log(`set ${path} aside as ${path}${suffix}`);
+  };
+  // An operator's data-dir may be a mount point, or lie in a directory of root.
+  await move(dataDir).catch(() => move(join(dataDir, 'member')));
+  await move(walDir);
+}
+
+/** Deletes all but the newest directories that were set aside. Only for a machine whose member is current. */
+export async function pruneAside({ etcdData }: Layout, log: Log): Promise<void> {
+  const timeOf = (name: string): string => name.split(ASIDE)[1] ?? '';
+  const names = ((await readdir(etcdData).catch(unlessMissing)) ?? []).filter(timeOf);
+  for (const name of names.sort((a, b) => timeOf(b).localeCompare(timeOf(a))).slice(KEPT_ASIDE)) {
+    await rm(join(etcdData, name), { recursive: true });
+    log(`deleted ${join(etcdData, name)}, because ${KEPT_ASIDE} newer directories are set aside`);
+  }
+}

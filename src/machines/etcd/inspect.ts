@@ -1,0 +1,65 @@
+/** Collects the facts of `tenurectl doctor` about an etcd that `init` set up. */
+import { dirname, resolve } from 'node:path';
+import type { OwnEtcdFacts } from '../../ctl/doctor/facts.ts';
+import { Cluster } from '../cluster.ts';
+import { layoutOf } from '../layout.ts';
+import { statusOf } from '../protocol.ts';
+import { findMachine, knownVoters } from '../settings.ts';
+import { differ, majorityAgainst } from './comparison.ts';
+import { describeFault } from './data-directory.ts';
+import { sampleMembers } from './samples.ts';
+import { revokesLiveLeases } from './versions.ts';
+
+/** Null: `configFile` is not that of a machine with its own etcd. */
+export async function inspectOwnEtcd(configFile: string): Promise<OwnEtcdFacts | null> {
+  const folder = dirname(resolve(configFile));
+  const layout = layoutOf(resolve(folder, '../..'));
+  const ours = [layout.tenure, layout.machine].includes(resolve(configFile));
+  const machine = ours ? await findMachine(layout) : null;
+  if (!machine?.cluster.own_etcd) return null;
+  const cluster = new Cluster(machine);
+  return await inspect(cluster).finally(() => cluster.close());
+}
+
+async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
+  const { machine } = cluster;
+  const snapshot = await cluster.read().catch(() => null);
+  const entries = snapshot?.registry.machines ?? [];
+  const addresses = [
+    ...new Set([machine.address, ...machine.peers, ...entries.map(({ address }) => address)]),
+  ];
+  const differing = confirmedDifferences(cluster, addresses);
+  const machines = addresses.map(async (address) => {
+    const [service, etcd] = await Promise.all([
+      statusOf(machine, address),
+      cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null),
+    ]);
+    const local = address === machine.address;
+    return {
+      name: [machine, ...entries].find((one) => one.address === address)?.name ?? address,
+      voter: (snapshot?.voters ?? knownVoters(machine)).includes(address),
+      learner: snapshot?.members.some((one) => one.address === address && one.learner) ?? false,
+      answers: etcd !== null,
+      fault: local ? await describeFault(machine.layout) : (service?.etcdFault ?? null),
+      differs: (await differing).includes(address),
+      unsafeVersion: etcd && revokesLiveLeases(etcd.version) ? etcd.version : null,
+      problems: service?.problems ?? ['it does not answer'],
+    };
+  });
+  return { quorum: snapshot !== null, machines: await Promise.all(machines) };
+}
+
+/** The members that a majority contradicts or, without a majority, all that differ from another. */
+async function confirmedDifferences(
+  cluster: Cluster,
+  addresses: readonly string[],
+): Promise<string[]> {
+  const compare = async (): Promise<string[]> => {
+    const all = await sampleMembers(cluster, addresses);
+    const wrong = all.filter((one) => majorityAgainst(one, all).length > 0);
+    const found = wrong.length > 0 ? wrong : all.filter((a) => all.some((b) => differ(a, b)));
+    return found.map(({ address }) => address);
+  };
+  const first = await compare();
+  return first.length === 0 ? [] : (await compare()).filter((one) => first.includes(one));
+}

@@ -1,0 +1,185 @@
+/**
+ * Runs etcd for a moment on private Unix sockets and without certificates, so that neither clients nor peers can talk
+ * to it. To Raft, that is a start during a network partition.
+ */
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { open, rm, writeFile } from 'node:fs/promises';
+import { request } from 'node:http';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import * as z from 'zod';
+import { makePrivateFolder } from '../../base/files.ts';
+import { bodyOf } from '../../base/net/http.ts';
+import { isObject } from '../../base/objects.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import { historyName } from '../../store/etcd/contents.ts';
+import { hostOf, httpsUrl } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { killEtcd } from '../service/processes.ts';
+import type { Machine } from '../settings.ts';
+import type { Sample } from './comparison.ts';
+import type { EtcdFile } from './data-directory.ts';
+
+const LIMIT_MS = 60_000;
+const POLL_MS = 25;
+/** The member, its election and its attributes. */
+const FOUNDING_ENTRIES = 3;
+/** The end of the Raft log is in no API of a member that has no quorum. */
+const RAFT_STATE = /newRaft (\w+) \[.*commit: (\d+), applied: (\d+), lastindex: (\d+)/;
+/** The operator's settings that decide where the log is, and how it is applied. */
+const INHERITED = /^(name|wal-dir|advertise-client-urls|quota-backend-bytes|.*max-learners)$/;
+
+const membersSchema = z.array(
+  z.object({ id: z.number(), peerURLs: z.array(z.string()), isLearner: z.boolean().optional() }),
+);
+const hashSchema = z.object({
+  header: z.object({ revision: z.number() }),
+  hash: z.number().default(0),
+  compact_revision: z.number().default(0),
+});
+
+/** etcd exited by itself. The message is its own. */
+export class EtcdExit extends Error {}
+
+/** Replays the log, and returns what the data hold. The sample's address is that of the member whose data they are. */
+export function openData(machine: Machine, file: EtcdFile): Promise<Sample> {
+  // The longest timeout that etcd accepts, so that an only voter does not elect itself and append to the log.
+  const timing = { 'heartbeat-interval': 10_000, 'election-timeout': 50_000 };
+  return runIsolated(machine, file, { ...timing, 'initial-cluster-state': 'existing' }, 0);
+}
+
+/** Creates the data of a new cluster, whose id no earlier cluster had, with this machine as its only voter. */
+export async function createData(machine: Machine, file: EtcdFile): Promise<void> {
+  const settings = {
+    'heartbeat-interval': 10,
+    'election-timeout': 100,
+    'initial-cluster-state': 'new',
+    'initial-cluster-token': randomUUID(),
+  };
+  await runIsolated(machine, file, settings, FOUNDING_ENTRIES);
+}
+
+async function runIsolated(
+  { layout, address, ports }: Machine,
+  file: EtcdFile,
+  settings: object,
+  leastApplied: number,
+): Promise<Sample> {
+  const folder = layout.etcdCheck;
+  const configFile = join(folder, 'etcd.json');
+  const peer = httpsUrl(address, ports.etcdPeer);
+  const config = {
+    ...Object.fromEntries(Object.entries(file.settings).filter(([key]) => INHERITED.test(key))),
+    'data-dir': file.dataDir,
+    'listen-client-urls': 'unix://client:0',
+    'listen-peer-urls': 'unix://peer:0',
+    'listen-metrics-urls': 'unix://metrics:0',
+    'initial-advertise-peer-urls': peer,
+    'initial-cluster': `${file.settings.name}=${peer}`,
+    'initial-election-tick-advance': false,
+    'pre-vote': true,
+    logger: 'zap',
+    'log-outputs': ['stderr'],
+    ...settings,
+  };
+  // The etcd of an interrupted run would hold the lock on the data.
+  await killEtcd(configFile);
+  await rm(folder, { recursive: true, force: true });
+  await makePrivateFolder(folder);
+  await writeFile(configFile, JSON.stringify(config));
+  const handle = await open(folder);
+  try {
+    // The path of a socket is limited to 107 bytes.
+    return await awaitReplay(start(configFile, folder), `/proc/self/fd/${handle.fd}`, leastApplied);
+  } finally {
+    await killEtcd(configFile);
+    await handle.close();
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+interface Progress {
+  raft: RegExpExecArray | null;
+  ended: Error | null;
+}
+
+function start(configFile: string, cwd: string): Progress {
+  const progress: Progress = { raft: null, ended: null };
+  const child = spawn('etcd', ['--config-file', configFile], {
+    cwd,
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  let cause: string | null = null;
+  createInterface({ input: child.stderr }).on('line', (line) => {
+    progress.raft ??= RAFT_STATE.exec(line);
+    cause ??= causeIn(line);
+  });
+  child.on('error', (error) => {
+    progress.ended = error;
+  });
+  child.on('close', (code, signal) => {
+    const status = new Error(`etcd ended with ${signal ?? `status ${code}`}`);
+    progress.ended ??= cause === null ? status : new EtcdExit(cause);
+  });
+  return progress;
+}
+
+function causeIn(line: string): string | null {
+  const entry = parseJson(line);
+  if (!isObject(entry)) return /^(panic|fatal error): | C \| /.test(line) ? line : null;
+  if (entry.level !== 'fatal' && entry.level !== 'panic') return null;
+  // etcd calls most failures of its start "discovery failed".
+  return [entry.msg, entry.error].filter((one) => one && one !== 'discovery failed').join(': ');
+}
+
+async function awaitReplay(progress: Progress, sockets: string, least: number): Promise<Sample> {
+  let failure: unknown = new Error(`etcd has not replayed its log after ${LIMIT_MS / 1000} s`);
+  for (const end = clock.now() + LIMIT_MS; clock.now() < end; await clock.wait(POLL_MS)) {
+    if (progress.ended) throw progress.ended;
+    if (progress.raft === null) continue;
+    const [, id, committed, restored, last] = progress.raft;
+    try {
+      const { text } = await get(`${sockets}/metrics:0`, '/metrics');
+      const applied = Number(/^etcd_server_proposals_applied_total (\S+)/m.exec(text)?.[1]);
+      if (Math.max(applied, Number(restored)) >= Math.max(least, Number(committed)))
+        return await readSample(`${sockets}/peer:0`, BigInt(`0x${id}`), Number(last));
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+async function readSample(socket: string, id: bigint, index: number): Promise<Sample> {
+  const { text, clusterId } = await get(socket, '/members');
+  const members = membersSchema.parse(JSON.parse(text));
+  const own = members.find((one) => one.id === Number(id));
+  // The first releases of etcd 3.4 lack this route.
+  const { data } = hashSchema.safeParse(parseJson((await get(socket, '/members/hashkv')).text));
+  const revision = data?.header.revision ?? 1;
+  return {
+    address: hostOf(own?.peerURLs[0] ?? ''),
+    id: String(id),
+    clusterId: String(BigInt(`0x${clusterId}`)),
+    learner: own?.isLearner === true,
+    voters: members.flatMap((one) => (one.isLearner ? [] : hostOf(one.peerURLs[0] ?? ''))),
+    index,
+    revision,
+    laterRevision: null,
+    digests: data ? { [historyName(data.compact_revision, revision)]: String(data.hash) } : {},
+  };
+}
+
+function get(socketPath: string, path: string): Promise<{ text: string; clusterId: string }> {
+  return new Promise((resolve, reject) => {
+    const signal = AbortSignal.timeout(LIMIT_MS);
+    const options = { socketPath, path, signal, agent: false, headers: { 'content-length': 2 } };
+    request(options, (response) => {
+      const clusterId = String(response.headers['x-etcd-cluster-id']);
+      bodyOf(response).then((text) => resolve({ text, clusterId }), reject);
+    })
+      .on('error', reject)
+      .end('{}');
+  });
+}

@@ -1,0 +1,95 @@
+/** The part of tenure-machine that compares the running etcd members, and stops one whose data differ. */
+import type { Cluster } from '../cluster.ts';
+import { clock } from '../programs.ts';
+import { introduce } from '../protocol.ts';
+import { killEtcd } from '../service/processes.ts';
+import { editYaml, readMachine } from '../settings.ts';
+import { differenceFrom, majorityAgainst, type Sample } from './comparison.ts';
+import {
+  faultText,
+  type Log,
+  markFault,
+  type Position,
+  pruneAside,
+  readEtcdFile,
+  writePosition,
+} from './data-directory.ts';
+import { sampleMembers } from './samples.ts';
+
+const COMPARE_MS = 5000;
+
+export class EtcdMonitor {
+  /** Machines that another one has named. A machine with an etcd of its own may have forgotten all others. */
+  introduced: readonly string[] = [];
+  readonly #log: Log;
+  #position: Position | null = null;
+  #comparedAt = Number.NEGATIVE_INFINITY;
+  /** The ids of the members that differed in the previous comparison. */
+  #suspects: readonly string[] = [];
+
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  /** Records the previous call's position, because etcd reports an entry shortly before it is on disk. */
+  async recordPosition(cluster: Cluster): Promise<void> {
+    const { layout, address } = cluster.machine;
+    const previous = this.#position;
+    this.#position = await cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null);
+    if (previous && previous.id === this.#position?.id) await writePosition(layout, previous);
+  }
+
+  /** Acts on a difference only when two comparisons in a row show it, since one can overlap a change of membership. */
+  async compare(cluster: Cluster): Promise<void> {
+    if (this.#suspects.length === 0 && clock.now() - this.#comparedAt < COMPARE_MS) return;
+    this.#comparedAt = clock.now();
+    const { layout, address, peers } = await readMachine(cluster.machine.layout);
+    const samples = await sampleMembers(cluster, [address, ...peers, ...this.introduced]);
+    const own = samples.find((one) => one.address === address);
+    const wrong = samples.filter((one) => majorityAgainst(one, samples).length > 0);
+    const confirmed = wrong.filter(({ id }) => this.#suspects.includes(id));
+    this.#suspects = confirmed.length > 0 ? [] : wrong.map(({ id }) => id);
+    for (const suspect of confirmed) {
+      const majority = majorityAgainst(suspect, samples);
+      if (suspect === own) await this.#stopOwn(cluster, peers, majority);
+      else if (own && majority.includes(own))
+        await this.#stopOther(cluster, own, suspect, majority);
+    }
+    if (own === undefined || wrong.length > 0) return;
+    if (own.laterRevision !== null) {
+      const down = own.voters.filter((voter) => !samples.some((one) => one.address === voter));
+      await Promise.all(down.map((voter) => introduce(cluster.machine, voter, own.voters)));
+    }
+    if (own.learner || own.laterRevision !== null) await pruneAside(layout, this.#log);
+  }
+
+  async #stopOwn(
+    cluster: Cluster,
+    peers: readonly string[],
+    majority: readonly Sample[],
+  ): Promise<void> {
+    const { layout } = cluster.machine;
+    const file = await readEtcdFile(layout);
+    const fault = { kind: 'wrong', reason: differenceFrom(majority) } as const;
+    await markFault(file, fault).finally(() => killEtcd(layout.etcd));
+    this.#log(`stopped etcd: ${faultText(file, fault)}`);
+    const all = [...new Set([...peers, ...majority.map(({ address }) => address)])];
+    await editYaml(layout.machine, { peers: all });
+  }
+
+  /** The member's own machine stops it if it can. Otherwise the removal does. */
+  async #stopOther(
+    cluster: Cluster,
+    own: Sample,
+    suspect: Sample,
+    majority: readonly Sample[],
+  ): Promise<void> {
+    const addresses = majority.map(({ address }) => address);
+    if (await introduce(cluster.machine, suspect.address, addresses)) return;
+    if (!own.voters.includes(suspect.address)) return;
+    await cluster.etcd.remove(cluster.etcdUrl(own.address), suspect.id);
+    this.#log(
+      `removed the etcd member on ${suspect.address}: its data ${differenceFrom(majority)}`,
+    );
+  }
+}

@@ -1,0 +1,69 @@
+/** Keeps this machine's etcd in line with the member list, and gives up a member whose data cannot be used. */
+import { join } from 'node:path';
+import { removeIfThere } from '../../base/files.ts';
+import type { Cluster, Snapshot } from '../cluster.ts';
+import { killEtcd } from '../service/processes.ts';
+import { editYaml, type Machine } from '../settings.ts';
+import {
+  faultOf,
+  faultText,
+  type Log,
+  REBUILD_ADVICE,
+  readEtcdFile,
+  setAside,
+} from './data-directory.ts';
+
+/**
+ * Lets etcd start when a member has been added for this machine, and keeps it from running when there is none. Each
+ * member gets a new data directory, because etcd does not take back the data of a removed one.
+ */
+export async function updateEtcdFile(
+  machine: Machine,
+  { members }: Snapshot,
+  log: Log,
+): Promise<void> {
+  const { layout } = machine;
+  // A request that stayed would found a second cluster at some later start.
+  if (await removeIfThere(layout.foundEtcd))
+    log(`deleted ${layout.foundEtcd}, because etcd has a quorum`);
+  const file = await readEtcdFile(layout);
+  const own = members.find(({ address }) => address === machine.address);
+  const stop = async (): Promise<void> => {
+    await editYaml(layout.etcd, { 'initial-cluster': undefined });
+    await killEtcd(layout.etcd);
+  };
+  if (own === undefined) return file.hasMember ? await stop() : undefined;
+  const isNew = own.name === '';
+  if (!isNew && file.hasMember) return;
+  const fresh = join(layout.etcdData, BigInt(own.id).toString(16));
+  const dataDir = isNew || !file.settings['data-dir'] ? fresh : file.dataDir;
+  if (dataDir !== file.dataDir) {
+    await stop();
+    await setAside(file, log);
+  }
+  const peers = members.map(
+    (one) => `${one === own ? file.settings.name : one.name || one.id}=${one.peerUrl}`,
+  );
+  await editYaml(layout.etcd, { 'data-dir': dataDir, 'initial-cluster': peers.join(',') });
+}
+
+/** After the removal, the machine of etcd's leader adds a learner, as for a machine that has just joined. */
+export async function removeFaultyMember(
+  cluster: Cluster,
+  { members, voters }: Snapshot,
+  log: Log,
+): Promise<void> {
+  const { layout, address } = cluster.machine;
+  const own = members.find((one) => one.address === address);
+  const file = await readEtcdFile(layout);
+  const fault = own && file.hasMember ? await faultOf(file) : null;
+  if (own === undefined || fault === null) return;
+  // A new member has no data until it starts.
+  if (own.name === '' && fault.kind === 'missing') return;
+  const [other] = voters.filter((one) => one !== address);
+  if (other === undefined)
+    throw new Error(`${faultText(file, fault)}, and it is the only voter. ${REBUILD_ADVICE}`);
+  // etcd refuses this if the remaining voters would have no quorum.
+  await cluster.etcd.remove(cluster.etcdUrl(other), own.id);
+  log(`removed this machine's etcd member in order to replace it: ${faultText(file, fault)}`);
+}

@@ -1,0 +1,157 @@
+/**
+ * Runs before every start of etcd, with or without tenure-machine. It is the only place that founds a cluster, and it
+ * holds back a member whose data are missing, damaged or not current.
+ */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import { exists, makePrivateFolder, readIfThere, removeIfThere } from '../../base/files.ts';
+import type { EtcdMember } from '../../store/etcd/admin.ts';
+import { Cluster } from '../cluster.ts';
+import { hostPort, httpsUrl, type Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { editYaml, knownVoters, type Machine, readMachine } from '../settings.ts';
+import type { Sample } from './comparison.ts';
+import {
+  type EtcdFile,
+  type Fault,
+  faultOf,
+  faultText,
+  type Log,
+  markFault,
+  REBUILD_ADVICE,
+  readEtcdFile,
+  readPosition,
+  setAside,
+} from './data-directory.ts';
+import { createData, EtcdExit, openData } from './isolated-run.ts';
+import { repairEtcdFile } from './repair.ts';
+import { sampleMembers } from './samples.ts';
+import { whyWrong } from './start-rules.ts';
+
+const POLL_MS = 500;
+/** Failures with intact data: those of the system, and those of another version of etcd. */
+const NOT_THE_DATA =
+  /permission denied|not permitted|no space|quota exceeded|file too large|read-only|locked|cannot allocate|out of memory|too many|downgrad|v2store|storage version|schema/i;
+/** Panics that show only once the member hears from its leader, or writes. */
+const DATA_PANIC = /tocommit|with committed entry|\bpage\b|freelist|bolt/;
+
+/** @returns whether etcd may start. False: something has changed, and the launcher begins again. */
+export async function prepareEtcd(layout: Layout, log: Log): Promise<boolean> {
+  const machine = await readMachine(layout);
+  await repairEtcdFile(layout, log);
+  await makePrivateFolder(layout.lib).catch((error: unknown) => {
+    throw new Error(`${messageOf(error)}; run install -d -o postgres -m 700 ${layout.lib}`);
+  });
+  const file = await readEtcdFile(layout);
+  if (await exists(layout.foundEtcd)) return await found(machine, file, log);
+  if (!file.hasMember) return false;
+  let fault = await faultOf(file);
+  if (fault === null || fault.kind === 'unreadable') {
+    fault = await examine(machine, file);
+    await markFault(file, fault);
+  }
+  await rm(layout.etcdPanic, { force: true });
+  return fault === null || (await holdBack(machine, file, fault, log));
+}
+
+/** Connects anew each time, because tenure-machine may renew the certificate or learn of other machines. */
+async function ask<T>({ layout }: Machine, work: (cluster: Cluster) => Promise<T>): Promise<T> {
+  const cluster = new Cluster(await readMachine(layout));
+  return await work(cluster).finally(() => cluster.close());
+}
+
+function sampleOthers(machine: Machine, revisions: readonly number[] = []): Promise<Sample[]> {
+  return ask(machine, (cluster) => sampleMembers(cluster, machine.peers, revisions));
+}
+
+/** Nothing is served while the request exists, so a crash at any point lets the next run begin again. */
+async function found(machine: Machine, file: EtcdFile, log: Log): Promise<boolean> {
+  const { layout, address, ports } = machine;
+  const working = (await sampleOthers(machine)).find((one) => one.laterRevision !== null);
+  if (working === undefined) {
+    await setAside(file, log);
+    await createData(machine, file);
+    await editYaml(layout.etcd, {
+      'data-dir': file.dataDir,
+      'initial-cluster': `${file.settings.name}=${httpsUrl(address, ports.etcdPeer)}`,
+    });
+    await editYaml(layout.machine, { 'etcd3.hosts': [hostPort(address, ports.etcdClient)] });
+    await rm(layout.etcdPanic, { force: true });
+    log(`founded a new etcd cluster in ${file.dataDir}`);
+  } else log(`founding no etcd cluster, because the one on ${working.address} has a quorum`);
+  await removeIfThere(layout.foundEtcd);
+  return working === undefined;
+}
+
+/** @throws Error etcd fails for a reason that new data would not remove */
+async function examine(machine: Machine, file: EtcdFile): Promise<Fault | null> {
+  const { layout, address } = machine;
+  const panic = (await readIfThere(layout.etcdPanic))?.trim() ?? '';
+  if (DATA_PANIC.test(panic) && !NOT_THE_DATA.test(panic))
+    return { kind: 'wrong', reason: `are an old copy or damaged (${panic})` };
+  const own = await openOrBlame(machine, file).catch((error: unknown) => {
+    throw new Error(`etcd cannot start, and its data are kept: ${messageOf(error)}`);
+  });
+  if (own instanceof EtcdExit)
+    return { kind: 'unreadable', reason: `are damaged (${own.message})` };
+  const others = await sampleOthers(machine, [own.revision]);
+  const listed = others.some((one) => one.laterRevision !== null)
+    ? await listedMember(machine)
+    : undefined;
+  const reason = whyWrong({
+    address,
+    own,
+    others,
+    listedId: listed?.name ? listed.id : undefined,
+    position: await readPosition(layout),
+    knownVoters: knownVoters(machine),
+  });
+  return reason === null ? null : { kind: 'wrong', reason };
+}
+
+/** Blames the data only if etcd fails with them before and after a successful start with an empty directory. */
+async function openOrBlame(machine: Machine, file: EtcdFile): Promise<Sample | EtcdExit> {
+  const attempt = (): Promise<Sample | EtcdExit> =>
+    openData(machine, file).catch((error: unknown) => {
+      if (error instanceof EtcdExit && !NOT_THE_DATA.test(error.message)) return error;
+      throw error;
+    });
+  const first = await attempt();
+  if (!(first instanceof EtcdExit)) return first;
+  const settings = { ...file.settings, 'wal-dir': undefined };
+  await createData(machine, { ...file, settings, dataDir: join(machine.layout.etcdCheck, 'data') });
+  return await attempt();
+}
+
+/** Undefined: this machine has no member, or no quorum answers. */
+async function listedMember(machine: Machine): Promise<EtcdMember | undefined> {
+  const snapshot = await ask(machine, (cluster) => cluster.read()).catch(() => null);
+  return snapshot?.members.find(({ address }) => address === machine.address);
+}
+
+async function holdBack(
+  machine: Machine,
+  file: EtcdFile,
+  fault: Fault,
+  log: Log,
+): Promise<boolean> {
+  const { layout } = machine;
+  const launcher = process.ppid;
+  const unchanged = async (): Promise<boolean> =>
+    process.ppid === launcher &&
+    !(await exists(layout.foundEtcd)) &&
+    JSON.stringify(await readEtcdFile(layout)) === JSON.stringify(file) &&
+    (await faultOf(file))?.reason === fault.reason;
+  for (let round = 0; await unchanged(); round++) {
+    // Only a member that has never run may start without data. Any other has votes and entries to remember.
+    if (fault.kind === 'missing' && (await listedMember(machine))?.name === '')
+      return await unchanged();
+    if (round === 0)
+      log(
+        `${faultText(file, fault)}, so this member does not start. tenure-machine replaces it when the other members have a quorum. ${REBUILD_ADVICE}`,
+      );
+    await clock.wait(POLL_MS);
+  }
+  return false;
+}

@@ -1,0 +1,40 @@
+/** Requests whose answers show whether two etcd members hold the same data. */
+import { createHash } from 'node:crypto';
+import type { Etcd3 } from 'etcd3';
+import { rangeEnd } from './etcd.ts';
+
+/** The gRPC status for a revision that is compacted or not reached yet. */
+const OUT_OF_RANGE = 11;
+
+type Deadline = { readonly deadline: Date };
+
+/** The name under which a result of HashKV is comparable between members. */
+export const historyName = (compacted: string | number, revision: string | number): string =>
+  `history ${compacted} ${revision}`;
+
+/** Digests of the keys below `prefix` and of the whole history, at those of `revisions` that the member has. */
+export async function readDigests(
+  client: Etcd3,
+  deadline: Deadline,
+  wanted: { prefix: string; revisions: readonly number[]; learner: boolean },
+): Promise<Record<string, string>> {
+  const { prefix, revisions, learner } = wanted;
+  const range = { key: Buffer.from(prefix), range_end: rangeEnd(prefix), serializable: true };
+  const digests: Record<string, string> = {};
+  for (const revision of revisions) {
+    try {
+      const { kvs } = await client.kv.range({ ...range, revision }, deadline);
+      const keys = createHash('sha256');
+      for (const kv of kvs) keys.update(kv.key).update(` ${kv.mod_revision} `).update(kv.value);
+      digests[`keys ${revision}`] = keys.digest('hex');
+      // A learner refuses HashKV.
+      if (learner) continue;
+      const history = await client.maintenance.hashKV({ revision }, deadline);
+      digests[historyName(history.compact_revision, revision)] = String(history.hash);
+    } catch (error) {
+      const { code, message } = error as { code?: unknown; message: string };
+      if (code !== OUT_OF_RANGE && !message.includes('required revision')) throw error;
+    }
+  }
+  return digests;
+}
