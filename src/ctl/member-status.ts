@@ -41,6 +41,7 @@ export interface State {
     readonly rule?: string | null;
     readonly why?: string | null;
     readonly job?: Job | null;
+    readonly last_timeout_ms?: number;
     readonly config_revision?: number;
     readonly binaries?: Binaries;
   };

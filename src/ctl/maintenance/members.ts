@@ -59,6 +59,7 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   if (member === null) return `${name} has no member key in etcd`;
   if (member.error !== null) return `${name} does not answer (${member.error})`;
   const { state = 'unknown', role = 'unknown', tenure } = member.live;
+  if (isUnresponsive(member)) return `PostgreSQL on ${name} is slow or does not answer`;
   // A server that fails to start goes through several states again and again, which is no progress.
   if (state !== 'running') return `PostgreSQL is not running on ${name}`;
   if (tenure?.job?.outcome === null) return `${name} is busy with a job (${tenure.job.kind})`;
@@ -68,6 +69,11 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   // It follows the archive, which is always behind.
   if (member.tags.nostream) return null;
   return isStreaming(cluster, member) ? whyBehind(cluster, member) : `${name} is not streaming`;
+}
+
+/** The state `unknown` means that PostgreSQL runs, and has not answered its daemon. */
+export function isUnresponsive({ error, live }: LiveMember): boolean {
+  return error !== null || live.state === 'unknown';
 }
 
 /** Patroni before 3.0.4 has no `replication_state`, so the upstream's pg_stat_replication has to tell. */

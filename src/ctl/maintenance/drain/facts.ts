@@ -8,6 +8,7 @@ import { refusalOf } from '../../refusals.ts';
 import type { Session } from '../../session.ts';
 import { type LiveCluster, type LiveMember, liveMember, observeMembers } from '../members.ts';
 import { type Reads, ReadWatch } from '../reads.ts';
+import { HealthWatch, type Unsteady } from '../steady-health.ts';
 import { switchoverCandidates } from '../switchover.ts';
 
 /** The daemon waits several seconds for each round of etcd members that are switched off. */
@@ -17,6 +18,7 @@ export interface DrainFacts extends LiveCluster {
   /** The member to drain. */
   readonly name: string;
   readonly timeoutMs: number;
+  readonly unsteady: readonly Unsteady[];
   /** Null: `--skip-etcd-check`. */
   readonly etcd: Known<readonly EtcdVoter[]> | null;
   /** Of the member, or of its successor while it leads. */
@@ -33,6 +35,7 @@ export function drainObserver(
   { checksEtcd, timeoutMs }: { readonly checksEtcd: boolean; readonly timeoutMs: number },
 ): (view: ClusterView) => Promise<DrainFacts> {
   const [standbyWatch, leaderWatch] = [new ReadWatch(session), new ReadWatch(session)];
+  const health = new HealthWatch(session.clock);
   return async (view) => {
     const cluster = await observeMembers(session, view);
     const member = liveMember(cluster, name);
@@ -44,7 +47,16 @@ export function drainObserver(
       leaderWatch.observe(cluster, leads ? name : null),
       runsBackup(session, isDrained(view, name) ? member : null),
     ]);
-    return { ...cluster, name, timeoutMs, etcd, reads, writes, backup };
+    return {
+      ...cluster,
+      name,
+      timeoutMs,
+      unsteady: health.observe(cluster),
+      etcd,
+      reads,
+      writes,
+      backup,
+    };
   };
 }
 

@@ -11,6 +11,7 @@ import {
   readsWait,
   transactionWait,
 } from '../reads.ts';
+import { awaitSteadyHealth } from '../steady-health.ts';
 import { isSwitchingOver, switchoverCandidates } from '../switchover.ts';
 import { confirmsCommits, drainProblems, synchronousModeIn } from './checks.ts';
 import { etcdSuccessor, localVoters } from './etcd.ts';
@@ -62,6 +63,8 @@ function handOver(facts: DrainFacts): DrainStep | null {
   const { name, leader, writes } = facts;
   const [candidate] = switchoverCandidates(facts);
   if (leader?.name !== name || candidate === undefined) return null;
+  const unsteady = awaitSteadyHealth(facts.unsteady, [name, candidate], facts.timeoutMs);
+  if (unsteady !== null) return unsteady;
   // A promotion ends the candidate's read sessions in HAProxy.
   const withdraw = othersServeReads(facts, candidate);
   // A busy primary always has a transaction, so only those that were already running are waited for.

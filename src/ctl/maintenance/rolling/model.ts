@@ -2,9 +2,11 @@
 import { z } from 'zod';
 import type { LiveCluster } from '../members.ts';
 import type { Reads } from '../reads.ts';
+import type { Unsteady } from '../steady-health.ts';
 
 export interface Facts {
   readonly cluster: LiveCluster;
+  readonly unsteady: readonly Unsteady[];
   /** The first leader that this command saw. */
   readonly firstLeader: string | null;
   /** The sessions of the standby whose turn it is, and of the leader if the turn stops it. */

@@ -10,6 +10,7 @@ import {
 } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import { othersServeReads, type ReadsWait, readsWait, transactionWait } from '../reads.ts';
+import { awaitSteadyHealth } from '../steady-health.ts';
 import { isSwitchingOver, switchoverCandidates } from '../switchover.ts';
 import { upgradeProblem } from '../upgrade/in-progress.ts';
 import type { Action, Facts, Limits, State, Turn } from './model.ts';
@@ -204,6 +205,8 @@ function chooseTurn(cluster: LiveCluster, leader: LiveMember, state: State): Tur
 
 function takeTurn(facts: Facts, before: State, turn: Turn, limits: Limits): Next {
   const { name, leader } = turn;
+  const unsteady = awaitSteadyHealth(facts.unsteady, [leader, name], limits.timeoutMs);
+  if (turn.kind === 'switchover' && unsteady !== null) return unsteady;
   const clients = awaitClients(facts, turn, limits);
   if (clients !== null) return clients;
   const withoutReads = turn.withdraws && { withoutReads: name };

@@ -4,6 +4,7 @@ import { clusterStatusOf } from '../../member-status.ts';
 import type { Session } from '../../session.ts';
 import { type LiveCluster, observeMembers } from '../members.ts';
 import { ReadWatch } from '../reads.ts';
+import { HealthWatch } from '../steady-health.ts';
 import { type Facts, stateSchema } from './model.ts';
 import { affectedBy, unsettledMembers } from './next-step.ts';
 
@@ -17,11 +18,13 @@ const DEFAULT_LOOP_WAIT_SECONDS = 10;
 export class Observer {
   readonly #session: Session;
   readonly #watches: readonly [ReadWatch, ReadWatch];
+  readonly #health: HealthWatch;
   #firstLeader: string | null = null;
   #withdrawn: { readonly name: string; readonly seenAt: number } | null = null;
 
   constructor(session: Session) {
     this.#session = session;
+    this.#health = new HealthWatch(session.clock);
     this.#watches = [new ReadWatch(session), new ReadWatch(session)];
   }
 
@@ -40,6 +43,7 @@ export class Observer {
     const withdrawn = this.#withdrawn;
     return {
       cluster,
+      unsteady: this.#health.observe(cluster),
       firstLeader: this.#firstLeader,
       reads: reads.filter((one) => one !== null),
       returning: withdrawn && clock.now() - withdrawn.seenAt < RETURN_MS ? withdrawn.name : null,

@@ -63,6 +63,7 @@ export function factsOf(name: string, situation: Situation = {}): DrainFacts {
     members,
     leader: members.find((one) => one.name === leader) ?? null,
     etcd: { known: true, value: voters },
+    unsteady: [],
     reads: null,
     writes: null,
     backup: { known: true, value: false },

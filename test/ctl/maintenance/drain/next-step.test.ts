@@ -134,3 +134,12 @@ describe('an undrain of n2', () => {
     expect(step).toMatchObject({ kind, why: expect.stringContaining(why) });
   });
 });
+
+it.each([
+  ['n1', 'wait'],
+  ['n2', 'wait'],
+  ['n3', 'act'],
+])('before a switchover from n1 to n2, unsteady health of %s means: %s', (name, kind) => {
+  const facts = factsOf('n1', { facts: { unsteady: [{ name, forMs: 0 }] } });
+  expect(nextDrainStep(facts).kind).toBe(kind);
+});

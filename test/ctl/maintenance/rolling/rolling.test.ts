@@ -349,3 +349,29 @@ describe('another command continues', () => {
     60_000,
   );
 });
+
+describe('a leader that is slow now and then', () => {
+  it('is not switched over, nor called stopped', async () => {
+    const world = await worldWith(RAISED);
+    world.before = () => {
+      world.server('n1').slow = world.actions.length === 2 && world.scene.clock.now() % 8000 < 1000;
+      return undefined;
+    };
+    expect(await world.run('--timeout', '60')).toMatch(/^n1 keeps failing to answer in time/);
+    expect(world.actions).toEqual(['restart n2', 'restart n3']);
+    expect(world.output).toContain('PostgreSQL on n1 is slow');
+  });
+
+  it('is switched over 15 s after the last timeout that its daemon reports', async () => {
+    const world = await worldWith(RAISED);
+    const [{ clock }, leader] = [world.scene, world.server('n1')];
+    let steadyMs = 0;
+    world.before = (request) => {
+      if (request === 'n3 POST restart') leader.timedOutAt = clock.now();
+      if (request === 'n1 POST switchover') steadyMs = clock.now() - (leader.timedOutAt ?? 0);
+      return undefined;
+    };
+    expect(await world.run()).toBe('ok');
+    expect(steadyMs).toBeGreaterThanOrEqual(15_000);
+  });
+});

@@ -13,6 +13,9 @@ export class Server {
   running: Settings = { ...INITIAL };
   starts = 0;
   up = true;
+  /** PostgreSQL runs, and does not answer its daemon. */
+  slow = false;
+  timedOutAt: number | undefined;
   /** PostgreSQL cannot start. */
   broken = false;
   /** A restart changes none of its settings. */
@@ -146,6 +149,11 @@ export class World {
     const patroni = { scope: 'bench', name };
     const role = this.#role(name);
     if (!server.up) return { patroni, role, state: 'start failed' };
+    if (server.slow) return { patroni, role, state: 'unknown' };
+    const { timedOutAt } = server;
+    const timeout = timedOutAt !== undefined && {
+      last_timeout_ms: this.scene.clock.now() - timedOutAt,
+    };
     const pending = Object.entries(server.uninformed ? {} : this.#next(name))
       .filter(([key, value]) => server.running[key] !== value)
       .map(([key, value]) => [key, { old_value: `${server.running[key]}`, new_value: `${value}` }]);
@@ -163,7 +171,7 @@ export class World {
         pending_restart_reason: Object.fromEntries(pending),
       }),
       ...(!server.patroni && {
-        tenure: { binaries, config_revision: server.uninformed ? 1 : revision },
+        tenure: { ...timeout, binaries, config_revision: server.uninformed ? 1 : revision },
       }),
     };
   }
