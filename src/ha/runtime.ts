@@ -293,6 +293,7 @@ export class Runtime {
     return new TakeoverWatches({
       ...this.#options,
       name: this.#options.identity.name,
+      holdsLeaderKey: () => this.#lease.facts().holdsLeaderKey,
       onChange: (why) => {
         this.hint(why);
         this.status.changed();

@@ -22,6 +22,8 @@ export interface WatchesOptions {
   readonly peers: Peers;
   readonly store: Pick<Store, 'read'>;
   readonly postgres: Pick<Postgres, 'observe'>;
+  /** False as soon as this member has released the key, even before the HA loop reads etcd again. */
+  readonly holdsLeaderKey: () => boolean;
   readonly onChange: (why: string) => void;
   readonly log: Log;
 }
@@ -103,6 +105,7 @@ export class TakeoverWatches {
   }
 
   #reportIsolation(isolated: boolean): void {
+    if (!this.#options.holdsLeaderKey()) return;
     const text = isolated
       ? 'failing the health checks of the primary: the synchronous standbys are unreachable or have left, and etcd does not confirm this leader'
       : 'passing the health checks of the primary again: etcd or the synchronous standbys answer';

@@ -228,6 +228,7 @@ it.each([
       clock,
       peers: { probe: () => probe } as never,
       store: { read: readEtcd },
+      holdsLeaderKey: () => false,
       postgres: { observe: async () => running(standbySql('n3', { receiveLsn: clock.now() })) },
       onChange: () => undefined,
       log: () => undefined,
@@ -239,3 +240,27 @@ it.each([
     watches.stop();
   },
 );
+
+it.each([
+  ['warns if it has not released the key', true, ['warning']],
+  ['logs nothing after a switchover', false, []],
+])('a leader that finds a successor while its HA loop is busy %s', async (_, holds, expected) => {
+  const levels: string[] = [];
+  const leader = { name: 'n2', leaseId: 'lease-n2', createRevision: 60, modRevision: 60 };
+  const unanswered = async (): Promise<Reach> => 'silent';
+  const probe = { daemon: unanswered, postgres: unanswered, close: () => undefined };
+  const watches = new TakeoverWatches({
+    name: 'n1',
+    clock,
+    peers: { probe: () => probe, ask: async () => [] } as never,
+    store: { read: async () => cluster({ leader }) },
+    postgres: { observe: async () => running(standbySql('n2')) },
+    holdsLeaderKey: () => holds,
+    onChange: () => undefined,
+    log: (level) => levels.push(level),
+  });
+  watches.see(cluster(), settings());
+  await pass(1000);
+  watches.stop();
+  expect(levels).toEqual(expected);
+});
