@@ -117,7 +117,7 @@ export class FailsafeRounds {
       name,
       conn_url: connUrl,
       api_url: apiUrl,
-      slots: { ...slots, ...this.#positions },
+      slots: furthest(slots, this.#positions),
       tenure: { ttl_ms: ttlMs },
     };
     const answers = await peers.failsafe(others, body, timeoutMs);
@@ -147,4 +147,13 @@ function positionsOf(answers: readonly FailsafeAnswer[]): Readonly<Record<string
       position === null ? [] : [[slotName(name), position] as const],
     ),
   );
+}
+
+/** A member's reply is a round older than its slot here, but the slot of a cascading member follows only that reply. */
+function furthest(
+  slots: FailsafeSituation['slots'],
+  replies: FailsafeSituation['slots'],
+): FailsafeSituation['slots'] {
+  const ahead = Object.entries(replies).filter(([name, lsn]) => lsn > (slots[name] ?? 0));
+  return { ...slots, ...Object.fromEntries(ahead) };
 }

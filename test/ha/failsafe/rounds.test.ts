@@ -103,6 +103,15 @@ describe('a round', () => {
     expect(asked).toHaveLength(3);
   });
 
+  it("sends a slot's own position if the member's last reply is older", async () => {
+    rounds.missed();
+    await pass(500);
+    situation = { ...situation, slots: { n1: 900, n2: 900 } };
+    await pass(700);
+    expect(asked[1]?.body).toMatchObject({ slots: { n1: 900, n2: 900 } });
+    await rounds.end();
+  });
+
   it('passes on the LSNs of the members, so that their slots advance', async () => {
     rounds.missed();
     await pass(1200);
