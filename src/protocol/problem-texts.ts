@@ -2,3 +2,5 @@
 export const NO_REMOTE_STREAM = 'the standby leader is not streaming from the remote cluster';
 export const UNUSABLE_LOGICAL_SLOT = 'permanent logical slot';
 export const NO_REPORT_YET = 'its daemon has not answered yet';
+export const ARCHIVE_COMMAND = 'WAL archive';
+export const COMMITS_WAIT = 'commits wait for this standby to replay them (remote_apply)';

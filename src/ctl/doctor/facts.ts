@@ -102,6 +102,14 @@ export function statusOf({ status }: Facts, name: string): MemberStatus | undefi
   return status.known ? status.value.members.find((member) => member.name === name) : undefined;
 }
 
+/** The member's problems in the cluster status that start with `kind`, each without that prefix. */
+export function problemsOf({ status }: Facts, name: string, kind: string): string[] {
+  const prefix = `${name}: ${kind}: `;
+  return (status.known ? status.value.problems : [])
+    .filter((problem) => problem.startsWith(prefix))
+    .map((problem) => problem.slice(prefix.length));
+}
+
 export function diagnosticsOf({ members }: Facts, name: string): Diagnostics | undefined {
   const found = members.find((member) => member.name === name)?.diagnostics;
   return found?.known ? found.value : undefined;

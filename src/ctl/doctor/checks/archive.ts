@@ -2,6 +2,7 @@
 import { covers, mergeRanges, type WalRange } from '../../../core/model/archive.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import type { ArchiveFacts } from '../../../protocol/diagnostics.ts';
+import { ARCHIVE_COMMAND } from '../../../protocol/problem-texts.ts';
 import {
   diagnosed,
   diagnosticsOf,
@@ -10,6 +11,7 @@ import {
   leaderOf,
   mayBePrimary,
   need,
+  problemsOf,
   type Results,
   statusOf,
   step,
@@ -48,15 +50,34 @@ function failing(facts: Facts, member: string, problem: string): Finding {
   };
 }
 
+function recoveryCommand(facts: Facts, member: string, problem: string): Finding {
+  return {
+    id: 'archive.recovery-command',
+    severity: 'warning',
+    member,
+    problem: `${problem}.`,
+    impact:
+      'Streaming and promotions continue without the command. A standby, rewind or restore that needs the archive may fail.',
+    remedy: [
+      step(
+        `Find the command's error in PostgreSQL's log on ${member}, or run it there. Repair the archive, or correct the command`,
+        editConfig(facts),
+      ),
+    ],
+  };
+}
+
 function* checkArchivers(facts: Facts): Results {
   for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
+    for (const problem of problemsOf(facts, name, ARCHIVE_COMMAND))
+      yield recoveryCommand(facts, name, problem);
     const archive = server?.archive;
     if (!archive) yield { member: name, reason: stale ?? 'it does not report its archiver' };
     else if (archive.state === 'failing')
       yield failing(
         facts,
         name,
-        `The archiver fails on ${archive.lastFailedWal}; files waiting: ${archive.pendingFiles}.`,
+        `The archiver fails ${archive.lastFailedWal === null ? 'or hangs' : `on ${archive.lastFailedWal}`}; files waiting: ${archive.pendingFiles}.`,
       );
     else if ((archive.pendingFiles ?? 0) >= BACKLOG)
       yield {
