@@ -2,17 +2,16 @@
  * Runs etcd for a moment on private Unix sockets and without certificates, so that neither clients nor peers can talk
  * to it. To Raft, that is a start during a network partition.
  */
-import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import * as z from 'zod';
 import { makePrivateFolder } from '../../base/files.ts';
 import { bodyOf } from '../../base/net/http.ts';
 import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
+import { failureOf, run } from '../../postgres/exec/run.ts';
 import { historyName } from '../../store/etcd/contents.ts';
 import { hostOf, httpsUrl } from '../layout.ts';
 import { clock } from '../programs.ts';
@@ -106,22 +105,16 @@ interface Progress {
 
 function start(configFile: string, cwd: string): Progress {
   const progress: Progress = { raft: null, ended: null };
-  const child = spawn('etcd', ['--config-file', configFile], {
-    cwd,
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
   let cause: string | null = null;
-  createInterface({ input: child.stderr }).on('line', (line) => {
+  const onLine = (line: string): void => {
     progress.raft ??= RAFT_STATE.exec(line);
     cause ??= causeIn(line);
-  });
-  child.on('error', (error) => {
-    progress.ended = error;
-  });
-  child.on('close', (code, signal) => {
-    const status = new Error(`etcd ended with ${signal ?? `status ${code}`}`);
-    progress.ended ??= cause === null ? status : new EtcdExit(cause);
-  });
+  };
+  void run({ file: 'etcd', args: ['--config-file', configFile], clock, cwd, onLine }).then(
+    (result) => {
+      progress.ended = cause === null ? new Error(failureOf(result)) : new EtcdExit(cause);
+    },
+  );
   return progress;
 }
 
