@@ -43,6 +43,7 @@ import { localScripts } from '../postgres/exec/scripts.ts';
 import type { ToolName } from '../postgres/exec/tools.ts';
 import { LocalPostgres } from '../postgres/local.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
+import { withUsablePgpass } from '../postgres/sql/pgpass-place.ts';
 import { DecisionLogFile } from '../state/decision-log.ts';
 import { EtcdMembersFile } from '../state/etcd-members.ts';
 import { FailoversFile } from '../state/failovers.ts';
@@ -113,7 +114,7 @@ export class Daemon {
     for (const warning of this.#credentials.tls.warnings) named('config', log)('warning', warning);
     this.#policy = new Policy(config, named('config', log));
     this.#postgres = new LocalPostgres({
-      ...postgresOptions(config),
+      ...withUsablePgpass(postgresOptions(config), (text) => log('warning', text)),
       clock,
       log: named('postgres', log),
     });

@@ -103,7 +103,8 @@ const placement = {
     .default('postgres')
     .meta({ description: 'Database that the daemon connects to. Default: postgres.' }),
   pgpass: optionalText('a file').meta({
-    description: 'Password file that the daemon writes. Default: ~/pgpass.',
+    description:
+      'Password file that the daemon writes. Default: ~/pgpass. If its directory is not writable at the start, the daemon warns and uses pgpass in tenure.state_dir.',
   }),
   pg_ctl_timeout: duration(0)
     .default(60_000)

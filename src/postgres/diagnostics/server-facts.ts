@@ -14,6 +14,7 @@ import type {
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import { ignoreMissing, timelineOf } from '../archive/wal-files.ts';
 import type { Parts } from '../parts.ts';
+import { pgpassProblem } from '../sql/pgpass-place.ts';
 import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import { readHistory } from '../wal/history.ts';
 import type { Select } from './query.ts';
@@ -50,13 +51,19 @@ export async function readSettings(
 }
 
 export async function readRewind({ options, tools }: Parts, select: Select): Promise<RewindFacts> {
-  const { username } = options.rewind ?? options.superuser;
+  const { username, password } = options.rewind ?? options.superuser;
   const { version, ...role } = await select<Omit<RewindFacts, 'installed'> & { version: number }>(`
     SELECT ${VERSION}, r.oid IS NOT NULL AS "roleExists",
       ARRAY(SELECT f FROM unnest(${array(REWIND_FUNCTIONS)}) f
         WHERE has_function_privilege(r.oid, f, 'EXECUTE') IS NOT TRUE) AS "deniedFunctions"
     FROM (SELECT) one LEFT JOIN pg_roles r ON rolname = ${escapeLiteral(username)}`);
-  return { ...role, installed: tools.missing(['pg_rewind'], version).length === 0 };
+  const hasPassword = (options.replication.password ?? password) !== undefined;
+  const problem = hasPassword ? await pgpassProblem(options.pgpassPath) : null;
+  return {
+    ...role,
+    ...(problem !== null && { pgpassProblem: problem }),
+    installed: tools.missing(['pg_rewind'], version).length === 0,
+  };
 }
 
 export async function readCollations(select: Select): Promise<CollationFacts> {
