@@ -5,6 +5,7 @@ import { hideMemory } from './base/core-dumps.ts';
 import { messageOf } from './base/errors.ts';
 import type { Log } from './base/log/log.ts';
 import { createLogger, type LogOptions, logOptions, type RootLogger } from './base/log/log.ts';
+import { isRoot, withAccountHint } from './base/users/account.ts';
 import { TENURE_VERSION } from './base/version.ts';
 import {
   type Config,
@@ -22,7 +23,7 @@ import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
 import { PostgresError } from './postgres/postgres.ts';
-import { validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
+import { leaveRoot, validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
 
 const USAGE = `usage: tenure CONFIG.yml                               run the daemon
        tenure --validate-config [-p] [-i] CONFIG.yml   check the configuration; -p: print it,
@@ -33,7 +34,7 @@ const USAGE = `usage: tenure CONFIG.yml                               run the da
 
 /** Root would create files that the PostgreSQL user cannot read, and later starts would fail on them. */
 const AS_ROOT =
-  'tenure: cannot run as root: start the daemon as the user who owns the data directory (sudo -u postgres tenure …)';
+  'cannot run as root: start the daemon as the user who owns the data directory (sudo -u postgres tenure …)';
 
 const OPTIONS = {
   version: { type: 'boolean' },
@@ -57,17 +58,15 @@ async function main(): Promise<number> {
   try {
     if (options['generate-sample-config']) return writeSample(path);
     if (options['generate-config']) return await writeConfigOf(path, options.dsn);
+    if (isRoot() && !options['validate-config']) throw new Error(AS_ROOT);
+    if (isRoot()) leaveRoot(path);
   } catch (error) {
     process.stderr.write(`tenure: ${messageOf(error)}\n`);
     return 1;
   }
   const loaded = readConfig(path, options['validate-config'] !== true);
   if (loaded === null) return 1;
-  if (!options['validate-config']) {
-    if (process.geteuid?.() !== 0) return serve(path, loaded, notifySocket);
-    process.stderr.write(`${AS_ROOT}\n`);
-    return 1;
-  }
+  if (!options['validate-config']) return serve(path, loaded, notifySocket);
   return await validate(path, loaded, {
     print: options.print ?? false,
     ignorePorts: options['ignore-listen-port'] ?? false,
@@ -107,7 +106,7 @@ function readConfig(
       const problem = `the configuration cannot be used; starting with the last good one, saved at ${old.savedAt}: ${error.message}`;
       return { ...old, problem };
     }
-    process.stderr.write(`tenure: ${error.message}\n`);
+    process.stderr.write(`tenure: ${withAccountHint(error.message)}\n`);
     return null;
   }
 }

@@ -8,9 +8,11 @@ import { join } from 'node:path';
 import { CommanderError } from 'commander';
 import { RealClock } from './base/clock.ts';
 import { messageOf } from './base/errors.ts';
+import { become, isRoot, withAccountHint } from './base/users/account.ts';
+import { keptListing, readable } from './base/users/kept-files.ts';
 import { run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
-import { CtlError, type Globals, NoClusterName, type Session } from './ctl/session.ts';
+import { CtlError, type Globals, type Inputs, NoClusterName, type Session } from './ctl/session.ts';
 import { StreamTerminal } from './ctl/terminal.ts';
 import { layoutOf, machineConfigFile } from './machines/layout.ts';
 
@@ -24,6 +26,8 @@ const SITE_VARIABLE = /^(DCS_URL$|(TENURE|PATRONI)_(SCOPE|NAMESPACE|ETCD|CTL_|RE
 const OTHER_CLUSTER = /^(DCS_URL$|(TENURE|PATRONI)_(CONFIGURATION$|ETCD))/;
 
 const { env, stdin, stdout, stderr } = process;
+/** In the home directory of the user who started the command. */
+let usualFile: string | undefined;
 const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stderr });
 
 /** The `postgresql` section of the configuration file, once a session is open. */
@@ -37,7 +41,9 @@ const wiring: Wiring = {
   backup: async (globals) => {
     const { Commands } = await import('./ctl/backup/commands.ts');
     const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
-    return new Commands({ path: configFile(globals), storeUrl, insecure }, env, terminal);
+    const path = configFile(globals);
+    await leaveRoot(path, {});
+    return new Commands({ path, storeUrl, insecure }, env, terminal);
   },
   machines: async () => (await import('./machines/index.ts')).machineCommands(terminal),
   runImport: async (request, operator) => {
@@ -69,7 +75,24 @@ const wiring: Wiring = {
   },
 };
 
-async function open(globals: Globals, clusters: readonly string[]): Promise<readonly Session[]> {
+/** Every command that reads a configuration passes here first. */
+async function leaveRoot(path: string | undefined, inputs: Inputs): Promise<void> {
+  if (!isRoot()) return;
+  const { files = [], otherSite, libpq, source } = inputs;
+  const { prepareOwner } = await import('./config/owner.ts');
+  const named = files.flatMap((file) => (file && file !== '-' ? file : []));
+  const owner = prepareOwner(otherSite === undefined ? [path] : [path, otherSite], named, env);
+  if (owner === null) return;
+  if (libpq) (await import('./postgres/sql/client-files.ts')).keepClientFiles(env, owner);
+  if (source) await (await import('./importer/root-access.ts')).keepSource(source, owner);
+  become(owner);
+}
+
+async function open(
+  globals: Globals,
+  clusters: readonly string[],
+  inputs: Inputs = {},
+): Promise<readonly Session[]> {
   const [{ isApiUrl, loadApiClient, loadClient }, { ClusterStore }, { EtcdKeyValueStore }, api] =
     await Promise.all([
       import('./config/client.ts'),
@@ -77,11 +100,12 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
       import('./store/etcd/etcd.ts'),
       import('./ctl/api-store.ts'),
     ]);
+  const path = configFile(globals);
+  await leaveRoot(path, inputs);
   const variables = globals.otherSite
     ? Object.fromEntries(Object.entries(env).filter(([name]) => !SITE_VARIABLE.test(name)))
     : env;
   const { dcsUrl: storeUrl = variables.DCS_URL || undefined, insecure = false } = globals;
-  const path = configFile(globals);
   if (isApiUrl(storeUrl)) {
     const client = loadApiClient({ path, storeUrl, insecure }, variables);
     localPostgresql = client.postgresql;
@@ -119,13 +143,12 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
 function configFile({ configFile: option, dcsUrl, otherSite }: Globals): string | undefined {
   const named = option ?? (env.TENURECTL_CONFIG_FILE || env.PATRONICTL_CONFIG_FILE || undefined);
   if (named !== undefined) {
-    if (existsSync(named)) return named;
+    if (keptListing(named) || existsSync(readable(named))) return named;
     const hint = `Check the ${otherSite ? '--to-config-file' : '-c/--config-file'} parameter`;
     throw new CtlError(`Provided config file ${named} not existing or no read rights. ${hint}`);
   }
-  const folder = env.XDG_CONFIG_HOME || join(homedir(), '.config');
-  const usual = join(folder, 'patroni', 'patronictl.yaml');
-  if (existsSync(usual)) return usual;
+  usualFile ??= join(env.XDG_CONFIG_HOME || join(homedir(), '.config'), 'patroni/patronictl.yaml');
+  if (existsSync(readable(usualFile))) return usualFile;
   // A cluster that is named in another way must not get the login and certificates of this machine's.
   const elsewhere =
     dcsUrl !== undefined || Object.keys(env).some((name) => OTHER_CLUSTER.test(name));
@@ -134,7 +157,7 @@ function configFile({ configFile: option, dcsUrl, otherSite }: Globals): string 
 
 /** One line, whatever it was. */
 function lineOf(error: unknown): string {
-  const message = messageOf(error);
+  const message = withAccountHint(messageOf(error));
   return `Error: ${message.replace(/:\n\s*/, ': ').replace(/\n\s*/g, '; ')}`;
 }
 

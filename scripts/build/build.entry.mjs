@@ -3,7 +3,7 @@
  * scripts/build/build.sh) with what V8 made of it before. That saves half of the processor time of a start and 8 MB. What V8
  * does not accept, of another version for instance, it leaves alone.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { constants, Script } from 'node:vm';
@@ -28,7 +28,11 @@ const script = new Script(readFileSync(file, 'latin1'), {
   cachedData: compiledBefore(),
   importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
 });
-// At the end of a run, so that it has the functions that a start needs.
-if (making) process.on('exit', () => writeFileSync(compiled, script.createCachedData()));
+if (making) {
+  // Opened now, because a program that root starts may become another user.
+  const output = openSync(compiled, 'w');
+  // At the end of a run, so that it has the functions that a start needs.
+  process.on('exit', () => writeFileSync(output, script.createCachedData()));
+}
 const module = { exports: {} };
 script.runInThisContext()(module.exports, createRequire(file), module, file, dirname(file));

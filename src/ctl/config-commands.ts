@@ -4,6 +4,7 @@ import { createReadStream } from 'node:fs';
 import { structuredPatch } from 'diff';
 import { messageOf } from '../base/errors.ts';
 import { isObject } from '../base/objects.ts';
+import { readable } from '../base/users/kept-files.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
@@ -204,7 +205,7 @@ function replacement(values: Fields): Fields {
 
 async function contents(file: string): Promise<string> {
   try {
-    return await limitedText(createReadStream(file), 'the file');
+    return await limitedText(createReadStream(readable(file)), 'the file');
   } catch (error) {
     throw new CtlError(`${file} cannot be read: ${messageOf(error)}`);
   }

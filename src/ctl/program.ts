@@ -33,6 +33,7 @@ import {
   CtlError,
   type Done,
   type Globals,
+  type Inputs,
   NoClusterName,
   type Session,
   type Terminal,
@@ -54,7 +55,11 @@ export interface Wiring {
   readonly runImport?: RunImport;
   readonly editTools: () => Promise<EditTools>;
   /** One session for each cluster; for that of the configuration when none is named. */
-  readonly open: (globals: Globals, clusters: readonly string[]) => Promise<readonly Session[]>;
+  readonly open: (
+    globals: Globals,
+    clusters: readonly string[],
+    inputs?: Inputs,
+  ) => Promise<readonly Session[]>;
 }
 
 const FORCE = ['--force', 'do not prompt for input or confirmation', false] as const;
@@ -142,6 +147,7 @@ class Commands {
   async sessions(
     clusters: readonly string[],
     overrides: Globals = {},
+    inputs: Inputs = {},
   ): Promise<readonly Session[]> {
     // As from a variable that is not set. Its keys would be those of every cluster.
     const nameless = clusters.find((name) => /^[\s/]*$/.test(name));
@@ -151,12 +157,17 @@ class Commands {
     return await this.wiring.open(
       { ...globals, ...(dcsUrl !== undefined && { dcsUrl }), ...overrides },
       clusters,
+      inputs,
     );
   }
 
   /** A command that cannot be refused resolves with nothing, and has done all. */
-  async on(cluster: string | undefined, work: (session: Session) => Promise<unknown>) {
-    const [session] = await this.sessions(cluster === undefined ? [] : [cluster]);
+  async on(
+    cluster: string | undefined,
+    work: (session: Session) => Promise<unknown>,
+    inputs?: Inputs,
+  ) {
+    const [session] = await this.sessions(cluster === undefined ? [] : [cluster], {}, inputs);
     if (session !== undefined) this.done = (await work(session)) !== false;
   }
 }
@@ -270,7 +281,10 @@ function addQuery(program: Command, commands: Commands): void {
     .addOption(new Option('--format <format>', 'output format').choices(FORMATS).default('tsv'))
     .option('--delimiter <text>', 'column delimiter of the tsv format', '\t')
     .action((cluster: string | undefined, options: QueryOptions) =>
-      commands.on(cluster, (session) => query(session, commands.wiring.runSql, options)),
+      commands.on(cluster, (session) => query(session, commands.wiring.runSql, options), {
+        files: [options.file],
+        libpq: true,
+      }),
     );
 }
 
@@ -318,7 +332,7 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
         command.error('error: name the target with --to, --to-config-file or --to-dcs-url');
       if (options.port !== undefined && options.host === undefined)
         command.error('error: --port requires --host');
-      return commands.on(cluster, async (source) => {
+      const move = async (source: Session): Promise<void> => {
         const [target] = await (configFile === undefined
           ? commands.sessions([to ?? source.scope], dcsUrl === undefined ? {} : { dcsUrl })
           : commands.sessions(to === undefined ? [] : [to], {
@@ -330,7 +344,8 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
         const { SiteSwitchover } = await import('./sites/switchover-site.ts');
         const { faults } = await commands.wiring.editTools();
         await new SiteSwitchover({ source, target }, options, faults).run();
-      });
+      };
+      return commands.on(cluster, move, { otherSite: configFile });
     });
 }
 
@@ -484,8 +499,10 @@ function addConfiguration(program: Command, commands: Commands): void {
     .option('--replace <file>', 'replace the configuration with a YAML file; - for standard input')
     .option(...FORCE)
     .action((cluster: string | undefined, options: Parameters<typeof editConfig>[2]) =>
-      commands.on(cluster, async (session) =>
-        editConfig(session, await commands.wiring.editTools(), options),
+      commands.on(
+        cluster,
+        async (session) => editConfig(session, await commands.wiring.editTools(), options),
+        { files: [options.apply, options.replace] },
       ),
     );
   program

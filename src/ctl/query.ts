@@ -1,6 +1,7 @@
 /** `query`: runs SQL on a member that is selected by role or name. */
 import { readFile } from 'node:fs/promises';
 import { messageOf } from '../base/errors.ts';
+import { readable } from '../base/users/kept-files.ts';
 import type { QueryOutcome, QueryRequest } from '../postgres/sql/user-query-types.ts';
 import { type Format, printRows } from './formats.ts';
 import { addressOf, checkChoice, type MemberChoice, type Role } from './member-selection.ts';
@@ -71,7 +72,7 @@ async function sqlOf(terminal: Terminal, { command, file }: QueryOptions): Promi
     throw new CtlError('--file and --command are mutually exclusive options');
   if (file === '-') return await terminal.input();
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(await readFile(file));
+    return new TextDecoder('utf-8', { fatal: true }).decode(await readFile(readable(file)));
   } catch (error) {
     throw new CtlError(`${file} cannot be read: ${messageOf(error)}`);
   }

@@ -1,6 +1,7 @@
 /** What a command is given to work with. Only src/cli.ts knows what is behind it. */
 import type { Clock } from '../base/clock.ts';
 import type { Member } from '../core/model/model.ts';
+import type { ImportRequest } from '../importer/request.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 
@@ -94,3 +95,13 @@ export class NoClusterName extends CtlError {
 
 /** Everything that was asked for was done. */
 export type Done = boolean;
+
+/** What a command reads besides its configuration. Under sudo, it is opened before the process leaves root. */
+export interface Inputs {
+  readonly files?: readonly (string | undefined)[];
+  /** The configuration file of a second cluster. */
+  readonly otherSite?: string | undefined;
+  /** It logs in to PostgreSQL with libpq's password and TLS files. */
+  readonly libpq?: boolean;
+  readonly source?: ImportRequest;
+}

@@ -2,6 +2,7 @@
 import { parse } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import type { Credentials } from '../postgres/options.ts';
+import { withToolFiles } from '../postgres/sql/client-files.ts';
 import { cleanUp, cleanUpAfterFailure, keptNotice } from './cleanup.ts';
 import type { Endpoint } from './connection.ts';
 import { importPostgres } from './from-postgres.ts';
@@ -15,10 +16,11 @@ export async function runImport(
   operator: Operator,
   { superuser, binDir }: { readonly superuser: Credentials; readonly binDir: string },
 ): Promise<void> {
-  const source =
+  const named =
     request.method === 'sqlite'
       ? null
       : parseSourceUrl(request.source, process.env, request.password);
+  const source = named && { ...named, user: withToolFiles(named.user) };
   // It is the source's. The driver would also send it to the target.
   delete process.env.PGPASSWORD;
   // The driver prints a notice for programmers when it reads ~/.pgpass.
@@ -31,7 +33,7 @@ export async function runImport(
   const job = new Job(operator);
   let target: Target | undefined;
   try {
-    target = await Target.lock(job, superuser, database);
+    target = await Target.lock(job, withToolFiles(superuser), database);
     // A dry run that was killed leaves it.
     await target.dropRehearsal();
     if (!request.cleanup) return await importInto(job, { binDir, ...request }, source, target);

@@ -1,7 +1,10 @@
 /** What `tenure` does beside serving: it looks at a configuration, or makes one (C-6.9). */
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { basename, dirname, join } from 'node:path';
 import { RealClock } from '../base/clock.ts';
+import { become, isRoot, withAccountHint } from '../base/users/account.ts';
+import { withPinned } from '../base/users/path-control.ts';
 import {
   type Config,
   ConfigError,
@@ -14,6 +17,7 @@ import {
   sampleConfig,
   securityWarnings,
 } from '../config/index.ts';
+import { prepareOwner } from '../config/owner.ts';
 import { autostartWarnings } from '../postgres/conf/start-conf.ts';
 import { Tools } from '../postgres/exec/tools.ts';
 import { parseListen, placesOf } from '../postgres/options.ts';
@@ -21,6 +25,7 @@ import { PostgresError } from '../postgres/postgres.ts';
 import { takeInventory } from '../postgres/probe/inventory.ts';
 import { dataVersion } from '../postgres/sql/connect.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
+import { withUsablePgpass } from '../postgres/sql/pgpass-place.ts';
 import { ownCertificateWarnings } from './own-certificate.ts';
 import { folderWarnings, sharedWarnings } from './preflight.ts';
 
@@ -28,6 +33,12 @@ export interface ValidateOptions {
   readonly print: boolean;
   /** A daemon may run here already. */
   readonly ignorePorts: boolean;
+}
+
+/** The validation runs the programs that the configuration names. */
+export function leaveRoot(path: string | undefined): void {
+  const owner = prepareOwner([path], [], process.env);
+  if (owner !== null) become(owner);
 }
 
 /** Of a configuration that could be read, with its certificates. What this machine lacks for it is a warning. */
@@ -43,7 +54,7 @@ export async function validate(
     readUsers(postgresOptions(config));
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof PostgresError)) throw error;
-    process.stderr.write(`tenure: ${error.message}\n`);
+    process.stderr.write(`tenure: ${withAccountHint(error.message)}\n`);
     return 1;
   }
   found = [
@@ -70,6 +81,7 @@ async function machineWarnings(config: Config, ignorePorts: boolean): Promise<re
     version,
   );
   warnings.push(...(await autostartWarnings(places.configDir)));
+  withUsablePgpass(options, (text) => warnings.push(text));
   if (ignorePorts) return warnings;
   const rest = restOptions(config).listen;
   const postgres = parseListen(options.listen);
@@ -115,9 +127,11 @@ export async function writeConfigOf(
 
 /** Passwords will stand in it; one that is there is somebody's work. */
 function hand(text: string, path: string | undefined): number {
+  const write = (file: string): void => writeFileSync(file, text, { mode: 0o600, flag: 'wx' });
   try {
     if (path === undefined) process.stdout.write(text);
-    else writeFileSync(path, text, { mode: 0o600, flag: 'wx' });
+    else if (isRoot()) withPinned(dirname(path), (folder) => write(join(folder, basename(path))));
+    else write(path);
     return 0;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;

@@ -3,6 +3,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { messageOf } from '../errors.ts';
+import { readable } from '../users/kept-files.ts';
 
 /** A file of certificates or keys cannot be used. The message names the key, the file and the fault. */
 export class CertificateError extends Error {
@@ -49,7 +50,7 @@ const CERTIFICATES = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE---
 /** @throws CertificateError it cannot be read */
 function read(name: string, file: string): Buffer {
   try {
-    return readFileSync(file);
+    return readFileSync(readable(file));
   } catch (error) {
     throw fault(name, `${file} cannot be read: ${messageOf(error)}`, error);
   }

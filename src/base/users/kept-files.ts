@@ -3,13 +3,15 @@
  * The kernel closes /proc/PID/fd of a process that changed its uid to the account's other processes.
  */
 import {
+  chownSync,
   closeSync,
   constants,
-  fchownSync,
   mkdtempSync,
   openSync,
+  readdirSync,
   readSync,
   rmSync,
+  type Stats,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,6 +23,7 @@ import { controlOf, isOperator, withPinned } from './path-control.ts';
 const MAX_BYTES = 512 * 1024 * 1024;
 
 const kept = new Map<string, string>();
+const listings = new Map<string, string[]>();
 
 /** The name under which this process can read `path`. */
 export function readable(path: string): string {
@@ -32,30 +35,50 @@ export function isCopied(path: string): boolean {
   return kept.get(path)?.startsWith('/proc/self/fd/') === true;
 }
 
+/** The names in a directory that `keepListing` has read. */
+export function keptListing(path: string): readonly string[] | undefined {
+  return listings.get(path);
+}
+
 /** As root. @throws Error a copy failed */
 export function keepFiles(paths: readonly (string | undefined)[], account: Account): void {
+  keepPipes(paths);
   for (const path of paths) {
-    if (!path || path === '-' || kept.has(path)) continue;
-    const source = openFor(account, path);
+    if (!path) continue;
+    keepIf(path, (entry) => entry.isFile() && !mayOpen(account, resolve(path), constants.O_RDONLY));
+    if (isCopied(path)) chownSync(readable(path), account.uid, account.gid);
     // The working directory may change with the user.
-    kept.set(path, source === null ? resolve(path) : copyFor(account, source, path));
+    else kept.set(path, resolve(path));
   }
 }
 
-/** Null: the account opens the file itself, and reports the error if it cannot. */
-function openFor(account: Account, path: string): number | null {
+/** As root. A pipe, as from `<(…)`, can be read only once, and only by its creator. */
+export function keepPipes(paths: readonly (string | undefined)[]): void {
+  for (const path of paths) if (path) keepIf(path, (entry) => entry.isFIFO());
+}
+
+/** As root. Does nothing unless `path` is a directory. */
+export function keepListing(path: string): void {
+  const names = ifAllowed(path, (pinned) => readdirSync(pinned));
+  if (names !== null) listings.set(path, names);
+}
+
+function keepIf(path: string, wanted: (entry: Stats) => boolean): void {
+  if (isCopied(path)) return;
+  const source = ifAllowed(path, (pinned, entry) => (wanted(entry) ? openSync(pinned, 'r') : null));
+  if (source !== null) kept.set(path, copyOf(source, path));
+}
+
+/** Null: the account opens the path itself, and reports the error if it cannot. */
+function ifAllowed<T>(path: string, work: (pinned: string, entry: Stats) => T): T | null {
   try {
-    return withPinned(path, (pinned, entry) => {
-      const needsRoot =
-        entry.isFIFO() || (entry.isFile() && !mayOpen(account, resolve(path), constants.O_RDONLY));
-      return needsRoot ? openSync(pinned, 'r') : null;
-    });
+    return withPinned(path, work);
   } catch {
     return null;
   }
 }
 
-function copyFor({ uid, gid }: Account, source: number, path: string): string {
+function copyOf(source: number, path: string): string {
   const copy = openDeletedFile();
   try {
     const buffer = Buffer.allocUnsafe(64 * 1024);
@@ -67,7 +90,6 @@ function copyFor({ uid, gid }: Account, source: number, path: string): string {
   } finally {
     closeSync(source);
   }
-  fchownSync(copy, uid, gid);
   return `/proc/self/fd/${copy}`;
 }
 

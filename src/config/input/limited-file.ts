@@ -1,5 +1,6 @@
 /** Reads a file that an operator named, without loading more than the limit. */
 import { closeSync, openSync, readSync } from 'node:fs';
+import { readable } from '../../base/users/kept-files.ts';
 import { MAX_BYTES, TOO_LARGE } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
 
@@ -13,7 +14,7 @@ export function readLimited(path: string): string {
 /** At most one byte more than the limit. Bytes are counted, because a pipe or a device has no size. */
 export function readHead(path: string): Buffer {
   const buffer = Buffer.allocUnsafe(MAX_BYTES + 1);
-  const fd = openSync(path, 'r');
+  const fd = openSync(readable(path), 'r');
   try {
     let size = 0;
     for (let read = 1; read > 0 && size < buffer.length; size += read)

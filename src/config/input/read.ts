@@ -4,6 +4,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
+import { keptListing, readable } from '../../base/users/kept-files.ts';
 import { MAX_BYTES, TOO_LARGE } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
 import { overlay, patched, type Tree, withoutNulls } from '../merge.ts';
@@ -87,17 +88,23 @@ function sourceOf(name: string, texts: readonly Text[], variables: EnvironmentRe
 }
 
 function exists(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false }) !== undefined;
+  return (keptListing(path) ?? statSync(readable(path), { throwIfNoEntry: false })) !== undefined;
+}
+
+/** The file itself, or the YAML entries of a directory. */
+export function filesAt(path: string): string[] {
+  const kept = keptListing(path);
+  if (kept === undefined && !statSync(readable(path)).isDirectory()) return [path];
+  const names = kept ?? readdirSync(readable(path));
+  return names.filter((name) => /\.ya?ml$/.test(name)).map((name) => join(path, name));
 }
 
 /** The limit on the size applies to the files of a folder together. */
 function readPath(path: string): readonly Text[] {
   try {
-    if (!statSync(path).isDirectory()) return [[path, readLimited(path)]];
-    const files = readdirSync(path)
-      .filter((name) => /\.ya?ml$/.test(name))
-      .map((name) => join(path, name))
-      .filter((file) => statSync(file).isFile());
+    const files = filesAt(path).filter(
+      (file) => file === path || statSync(readable(file)).isFile(),
+    );
     if (files.length === 0)
       throw new ConfigError(path, ['no *.yml or *.yaml file in this directory']);
     let bytes = 0;

@@ -1,12 +1,16 @@
 /** The arguments and options of `tenurectl import`. No message repeats one that may hold a password. */
 import { type Command, Option } from 'commander';
 import type { ImportRequest } from '../../importer/request.ts';
-import { CtlError, type Session, type Terminal } from '../session.ts';
+import { CtlError, type Inputs, type Session, type Terminal } from '../session.ts';
 import type { RunImport } from './command.ts';
 
 interface Commands {
   readonly wiring: { readonly terminal: Terminal; readonly runImport?: RunImport };
-  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
+  on(
+    cluster: string | undefined,
+    work: (session: Session) => Promise<unknown>,
+    inputs: Inputs,
+  ): Promise<void>;
 }
 
 interface Given extends Omit<ImportRequest, 'method' | 'source' | 'password' | 'cutoverTimeoutMs'> {
@@ -73,8 +77,10 @@ export function addImport(
         cutoverTimeoutMs: given.cutoverTimeout * 1000,
       };
       const { importCommand } = await import('./command.ts');
-      await commands.on(cluster, (session) =>
-        importCommand(session, runImport, request, given.force === true),
+      await commands.on(
+        cluster,
+        (session) => importCommand(session, runImport, request, given.force === true),
+        { libpq: true, source: request },
       );
     });
 }

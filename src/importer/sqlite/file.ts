@@ -44,6 +44,24 @@ type Row = readonly (Value | null)[];
 
 const ROWS_PER_TURN = 1000;
 
+const opened = new Map<string, DatabaseSync>();
+
+function open(path: string): DatabaseSync {
+  try {
+    if (!statSync(path).isFile()) throw new Error('it is not a regular file');
+    const db = new DatabaseSync(path, { readOnly: true });
+    db.exec('PRAGMA busy_timeout = 5000; BEGIN; SELECT count(*) FROM sqlite_schema');
+    return db;
+  } catch (error) {
+    throw new Error(`cannot read ${path} as an SQLite database: ${messageOf(error)}`);
+  }
+}
+
+/** Begins the transaction of the next `SqliteFile` of this path, while the process may still open the file and its WAL. */
+export function openInAdvance(path: string): void {
+  opened.set(path, open(path));
+}
+
 export class SqliteFile {
   readonly #db: DatabaseSync;
   readonly #signal: AbortSignal;
@@ -52,13 +70,8 @@ export class SqliteFile {
 
   constructor(path: string, signal: AbortSignal) {
     this.#signal = signal;
-    try {
-      if (!statSync(path).isFile()) throw new Error('it is not a regular file');
-      this.#db = new DatabaseSync(path, { readOnly: true });
-      this.#db.exec('PRAGMA busy_timeout = 5000; BEGIN; SELECT count(*) FROM sqlite_schema');
-    } catch (error) {
-      throw new Error(`cannot read ${path} as an SQLite database: ${messageOf(error)}`);
-    }
+    this.#db = opened.get(path) ?? open(path);
+    opened.delete(path);
   }
 
   all<R>(sql: string, ...values: string[]): R[] {

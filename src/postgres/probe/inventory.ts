@@ -1,10 +1,14 @@
 /** Reads a running server's settings, from which a matching configuration is generated. */
-import { readFile, readlink } from 'node:fs/promises';
+
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ClientConfig } from 'pg';
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { readIfThere } from '../../base/files.ts';
+import { accountOf, isRoot, serviceAccount, withPermissionsOf } from '../../base/users/account.ts';
+import { controllerOf } from '../../base/users/path-control.ts';
 import { PostgresError } from '../postgres.ts';
 import { parseConninfo } from '../sql/conninfo.ts';
 import {
@@ -126,8 +130,8 @@ async function described(who: Row, rows: readonly Row[]): Promise<Inventory> {
     user: who.who ?? 'postgres',
     overSocket: who.socket === 'true',
     settings: Object.fromEntries(rows.map(({ name, value }) => [name ?? '', value ?? ''])),
-    hba: await rulesIn(who.hba, continues),
-    ident: await rulesIn(who.ident, continues),
+    hba: rulesIn(serverFile(who.hba, dataDir), continues),
+    ident: rulesIn(serverFile(who.ident, dataDir), continues),
   };
 }
 
@@ -140,12 +144,23 @@ async function binDirOf(dataDir: string): Promise<string | null> {
   return await readlink(`/proc/${pid}/exe`).then(dirname, () => null);
 }
 
-/** One line per rule, without comments and with quoted text intact; none if the file cannot be read. */
-async function rulesIn(
-  path: string | null | undefined,
-  continues: boolean,
-): Promise<readonly string[]> {
-  const text = await readFile(path ?? '', 'utf8').catch(() => '');
+/** '' if it cannot be read. The server chooses the path, so root reads it with the permissions of the server's user. */
+function serverFile(path: string | null | undefined, dataDir: string): string {
+  const read = (): string => readFileSync(path ?? '', 'utf8');
+  try {
+    if (!isRoot()) return read();
+    const control = join(dataDir, 'global/pg_control');
+    const user = existsSync(control)
+      ? (controllerOf([control]) ?? accountOf(statSync(control).uid))
+      : null;
+    return withPermissionsOf(user?.uid ? user : serviceAccount(), read);
+  } catch {
+    return '';
+  }
+}
+
+/** One line per rule, without comments and with quoted text intact. */
+function rulesIn(text: string, continues: boolean): readonly string[] {
   return (continues ? text.replace(/\\\r?\n/g, '') : text)
     .split('\n')
     .map((line) =>

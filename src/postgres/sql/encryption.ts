@@ -13,6 +13,7 @@ import {
   readOwnCertificate,
 } from '../../base/net/certificates.ts';
 import { type TlsNames, tlsName } from '../../base/net/tls.ts';
+import { readable } from '../../base/users/kept-files.ts';
 import type { Credentials, LocalPostgresOptions } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 
@@ -66,7 +67,9 @@ function read(section: string, user: Credentials): Material {
 
 /** libpq ignores a missing file unless TLS is required. */
 function needed({ sslmode }: Credentials, file: string): boolean {
-  return ['require', 'verify-ca', 'verify-full'].includes(sslmode ?? '') || existsSync(file);
+  return (
+    ['require', 'verify-ca', 'verify-full'].includes(sslmode ?? '') || existsSync(readable(file))
+  );
 }
 
 function clientCertificate(section: string, user: Credentials, certificate: string): Material {
@@ -75,7 +78,7 @@ function clientCertificate(section: string, user: Credentials, certificate: stri
     { section, certificate: 'sslcert', key: 'sslkey', password: 'sslpassword' },
     { certificate, key, password: user.sslpassword },
   );
-  const { mode, uid } = statSync(key);
+  const { mode, uid } = statSync(readable(key));
   // libpq refuses such a key. Report that now, and not when a standby needs to stream.
   if ((mode & (uid === 0 ? 0o037 : 0o077)) !== 0) {
     const what = `${key} has group or world access (mode ${(mode & 0o777).toString(8)}), which libpq refuses; run chmod 600 on it`;
@@ -90,7 +93,7 @@ function revocationLists(section: string, { sslcrl, sslcrldir }: Credentials): M
   try {
     const files = folder === undefined ? [] : readdirSync(folder).map((name) => join(folder, name));
     if (sslcrl !== undefined) files.push(sslcrl);
-    return files.length === 0 ? {} : { crl: files.map((file) => readFileSync(file)) };
+    return files.length === 0 ? {} : { crl: files.map((file) => readFileSync(readable(file))) };
   } catch (error) {
     const key = sslcrl === undefined ? 'sslcrldir' : 'sslcrl';
     throw new CertificateError(`${section}.${key}`, messageOf(error), { cause: error });
