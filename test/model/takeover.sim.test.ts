@@ -1,4 +1,4 @@
-/** Exhaustive searches of takeover.pml. They need Debian's spin and gcc. */
+/** Exhaustive searches of the Promela models. They need Debian's spin and gcc. */
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,13 +12,17 @@ const FULLY_SEARCHED = partOf([0, 1], 6, process.env.TENURE_MUTANT_SHARE);
 const LOST_COMMIT = /assertion violated .*flushed\[leader\]>=acknowledged/;
 
 /** Returns the verifier's report. Optimizing pays only for a search that visits every state. */
-async function search(definitions: readonly string[], optimization = '-O0'): Promise<string> {
+async function search(
+  definitions: readonly string[],
+  optimization = '-O0',
+  model = 'takeover.pml',
+): Promise<string> {
   const cwd = await mkdtemp(join(tmpdir(), 'tenure-model-'));
   onTestFinished(() => rm(cwd, { recursive: true, force: true }));
   const tool = (...command: string[]): Promise<string> =>
     run(['nice', ...command], { cwd, deadlineMs: DEADLINE_MS });
-  await copyFile(join(import.meta.dirname, 'takeover.pml'), join(cwd, 'takeover.pml'));
-  await tool('spin', ...definitions.map((one) => `-D${one}`), '-a', 'takeover.pml');
+  await copyFile(join(import.meta.dirname, model), join(cwd, model));
+  await tool('spin', ...definitions.map((one) => `-D${one}`), '-a', model);
   await tool('gcc', optimization, '-w', '-DSAFETY', '-DNOREDUCE', '-o', 'pan', 'pan.c');
   return await tool('./pan', '-m500000', '-w23');
 }
@@ -57,5 +61,25 @@ describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
     const changesSync = ['NO_SYNC_COMPARE', 'OUTSIDER_COUNTS'].includes(bug);
     const setup = changesSync ? ['QUORUM_MODE=0'] : ['QUORUM_MODE=1', 'FIXED_SYNC'];
     expect(await search([...setup, `BUG=${bug}`])).toMatch(LOST_COMMIT);
+  });
+});
+
+describe('the model of failed promotions', { timeout: DEADLINE_MS }, () => {
+  const searchFor = (...definitions: string[]) =>
+    search(definitions, '-O0', 'failed-promotion.pml');
+
+  it('loses no acknowledged commit', async () => {
+    const report = await searchFor();
+    expect(report).toContain('errors: 0');
+    expect(report).not.toMatch(/Search not completed|depth too small|out of memory/);
+  });
+
+  it('elects the former primary again only if a winner keeps the members of /sync', async () => {
+    expect(await searchFor('FIND_RETURN')).toMatch(/assertion violated .*outsider/);
+    expect(await searchFor('FIND_RETURN', 'BUG=FORGET_MEMBERS')).toContain('errors: 0');
+  });
+
+  it.each(['NO_NAMES', 'NO_VOTES'])('loses a commit with the bug %s', async (bug) => {
+    expect(await searchFor(`BUG=${bug}`)).toMatch(/assertion violated .*&acknowledged/);
   });
 });
