@@ -91,13 +91,23 @@ export function cachedView(snapshot: Snapshot): ClusterView | null {
 /** Longest wait for fresh facts, ms. Peers in a race give an answer about two seconds. */
 const FRESH_MS = 500;
 
+/** An election that takes this long may be waiting for the answer of a slow server. */
+const SLOW_ELECTION_MS = 5000;
+
 /**
- * How long an answer waits for a fresh look at PostgreSQL, ms. Whoever is asked by a member without keys, which has little
- * patience, has to say in time that it leads, though its server may be silent.
- * @param patienceMs of who asks; NaN: it does not say
+ * How long an answer waits for a fresh probe of PostgreSQL, ms. It must reach the caller in time even if the server is
+ * unresponsive, because it also says whether this member leads.
+ * @param patienceMs the caller's timeout; NaN if it has not sent one
  */
-export function lookTime(patienceMs: number): number {
-  return patienceMs > 0 ? Math.min(FRESH_MS, patienceMs / 2) : FRESH_MS;
+export function lookTime(
+  patienceMs: number,
+  member?: Pick<Snapshot, 'now' | 'leaderlessSince'>,
+): number {
+  if (!(patienceMs > 0)) return FRESH_MS;
+  const leaderlessMs = member ? member.now - (member.leaderlessSince ?? member.now) : 0;
+  const longerMs =
+    leaderlessMs < SLOW_ELECTION_MS ? 0 : Math.min(3 * FRESH_MS, patienceMs - FRESH_MS);
+  return Math.max(longerMs, Math.min(FRESH_MS, patienceMs / 2));
 }
 
 /** What can be said while PostgreSQL gives no answer: nothing of what it said before (rule S4). */

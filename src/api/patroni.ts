@@ -4,6 +4,7 @@
  */
 
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
+import { diskPendingMs, hungAfterMs } from '../core/memory/unresponsive.ts';
 import type { JobState, MemberState, SqlFacts } from '../core/model/model.ts';
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
 import { replayObstacle } from '../core/model/replay-obstacle.ts';
@@ -123,6 +124,7 @@ function tenureFields(snapshot: Snapshot): Fields {
     watchdog: snapshot.watchdog.state,
     job: job && jobFields(job, now),
     ...receivingFields(snapshot),
+    ...(isDiskStalled(snapshot) && { disk_stalled: true }),
     ...claimedField(snapshot),
     ...newStoreField(snapshot),
     ...syncField(snapshot),
@@ -159,6 +161,11 @@ function receivingFields({ postgres }: Snapshot): Fields {
   const { follows, walReceiver } = postgres.sql.value;
   const replay = replayObstacle(postgres.sql.value);
   return { receiving: follows || walReceiver !== null, ...(replay && { replay }) };
+}
+
+/** The limit is short, so that a leader whose disk stalled at the same time learns of this before its `hang_timeout`. */
+function isDiskStalled({ postgres, settings, now }: Snapshot): boolean {
+  return postgres !== null && diskPendingMs(postgres, now) >= hungAfterMs(settings) / 4;
 }
 
 function jobFields(job: JobState, now: number): Fields {

@@ -1,5 +1,6 @@
 /** The cluster's state and the list of its problems. Pure. */
 
+import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
 import type { ClusterState, ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import { NO_REMOTE_STREAM, UNUSABLE_LOGICAL_SLOT } from '../protocol/problem-texts.ts';
 import { type Collected, primaryOf } from './collected.ts';
@@ -138,6 +139,8 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   // The cluster does not rely on a drained standby, and its machine is expected to go down.
   if (member.drained) yield ['note', `${name} is drained`];
   if (member.drained && name !== collected.snapshot.cluster?.leader?.name) return;
+  const obstacle = key?.tenure?.promotionObstacle;
+  if (obstacle) yield ['fault', `${name}: ${describePromotionObstacle(obstacle)}`];
   if (job !== null && RECOVERY_JOBS.includes(job.kind))
     return yield ['recovery', `${name}: ${job.kind} in progress`];
   if (RECOVERY_STATES.includes(state)) return yield ['recovery', `${name}: ${state}`];

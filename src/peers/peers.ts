@@ -206,6 +206,7 @@ const StatusBody = z.object({
   tenure: z
     .object({
       receiving: z.boolean().optional(),
+      disk_stalled: z.boolean().optional(),
       replay: z.enum(REPLAY_OBSTACLES).optional().catch(undefined),
     })
     .optional(),
@@ -299,6 +300,7 @@ function answerOf(name: string, json: unknown): Answer {
       timeline: timeline || null,
       tags: parseTags(tags ?? {}),
       watchdogFailed: watchdog_failed === true,
+      ...(tenure?.disk_stalled && { diskStalled: true }),
       receiving: tenure?.receiving ?? replication_state === 'streaming',
       ...(replay && { replay }),
     },

@@ -50,6 +50,8 @@ export interface ServerSettings {
 }
 
 export interface PromotionOptions {
+  /** The timeout for each query, ms. */
+  readonly queryMs?: number;
   /** Called whenever the promotion has advanced. */
   readonly onProgress?: () => void;
   /** How long the WAL archive may deliver nothing, ms. 0: it is not needed. Absent: it is never bypassed. */

@@ -7,6 +7,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Measures } from '../base/measures.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import { type EtcdResetMemory, NO_ETCD_RESET } from '../core/dcs-reset/detection.ts';
+import { promotionObstacle } from '../core/election/own-obstacle.ts';
 import { hadCrashLoop } from '../core/leader/crashes.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
 import {
@@ -443,7 +444,9 @@ export class Status implements StatusSource {
 
   #tenureRecord(now: Snapshot, sql: SqlFacts | null): TenureRecord {
     const replay = sql && replayObstacle(sql);
-    const binaries = now.postgres?.binaries;
+    const [{ postgres }, memory] = [now, this.#memory];
+    const binaries = postgres?.binaries;
+    const obstacle = postgres && memory && promotionObstacle({ ...now, postgres, memory });
     return {
       version: TENURE_VERSION,
       standbyCluster: now.settings.standbyCluster,
@@ -453,6 +456,7 @@ export class Status implements StatusSource {
       failoverSlots: true,
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
+      ...(obstacle && { promotionObstacle: obstacle }),
       ...(this.#awaited && { awaited: this.#awaited }),
       ...(binaries && isOutdated(binaries) && { outdated: binaries }),
       incarnation: now.postgres?.incarnation ?? null,

@@ -73,6 +73,7 @@ export type FaultKind =
   | 'replay blocked'
   | 'standby falls behind'
   | 'step fails at promotion'
+  | 'machines starve'
   | 'hangs unheard'
   | 'promisers restart'
   | 'changeover'
@@ -217,8 +218,11 @@ const AS_PRIMARY: Weighted = { kind: 'started as a primary', weight: 5, lasts: [
 /** As rash, and only where it is asked for: a standby takes a timeline that nobody was elected for. */
 const STRAY: Weighted = { kind: 'promoted by hand', weight: 5, lasts: [5, 7] };
 
+/** Only where it is asked for, because the checks' time limits assume machines of ordinary speed. */
+const STARVED: Weighted = { kind: 'machines starve', weight: 5, lasts: [2, 5] };
+
 const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];
-export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY, STRAY];
+export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY, STRAY, STARVED];
 
 export const FAULT_KINDS: readonly FaultKind[] = ALL.map(({ kind }) => kind);
 /** What happens without being asked for. */

@@ -202,7 +202,7 @@ async function answer(api: Answering, patienceMs: number): Promise<string> {
   const { clock, runtime } = api;
   const fresh = await within(
     clock,
-    lookTime(patienceMs),
+    lookTime(patienceMs, runtime.status.snapshot()),
     'looking at PostgreSQL',
     runtime.freshen(),
   ).then(

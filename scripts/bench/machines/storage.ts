@@ -42,5 +42,5 @@ export const slowRepository = outageMeasurement({
 export const diskHangs = outageMeasurement({
   row: 'disk-hangs',
   prepare: (_site, turn) => spreadOver(DISK_PROBE_MS, turn),
-  inject: ({ lab, primary }) => hangDisk(lab, primary),
+  inject: async ({ lab, primary }) => void (await hangDisk(lab, primary)),
 });

@@ -348,7 +348,7 @@ function answeringFresh({ status, freshen, onError }: ApiOptions, view: View): H
     try {
       await within(
         clock,
-        lookTime(Number(request.headers[PATIENCE_HEADER])),
+        lookTime(Number(request.headers[PATIENCE_HEADER]), status.snapshot()),
         'querying PostgreSQL',
         freshen(),
       );

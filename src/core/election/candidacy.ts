@@ -3,6 +3,7 @@
 import { COMING_BACK_MS } from '../memory/former-members.ts';
 import type { Position } from '../model/history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from '../model/model.ts';
+import type { PromotionObstacle } from '../model/promotion-obstacle.ts';
 import type { ReplayLag } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
@@ -47,6 +48,7 @@ export interface CandidateSituation {
   readonly lastLeader: { readonly name: string; readonly timeline?: number } | null;
   /** Why the required watchdog cannot be used; null if no failure is known. */
   readonly watchdogFailure: string | null;
+  readonly obstacle?: PromotionObstacle | undefined;
 }
 
 export const yes = (why: string): Candidacy => ({ eligible: true, why, waiting: false });
@@ -55,14 +57,14 @@ export const wait = (why: string): Candidacy => ({ eligible: false, why, waiting
 
 type Answered = Extract<PeerFacts['answer'], { known: true }>['value'];
 
-/** Whether the member's tags allow its promotion. */
+/** Whether the member's tags allow its promotion, and it reports nothing that prevents one. */
 export function mayLead(member: Member): boolean {
-  return !staysOutOfRace(member.tags);
+  return !staysOutOfRace(member.tags) && member.tenure?.promotionObstacle === undefined;
 }
 
 /**
- * Whether a peer that answers will never take the leader key. Its tags or its watchdog forbid that, or it has had no
- * member key for one ttl and so cannot reach etcd.
+ * Whether a peer that answers will never take the leader key. Its tags or its watchdog forbid that, it cannot be
+ * promoted, or it has had no member key for one ttl and so cannot reach etcd.
  */
 export function neverLeads(
   name: string,
@@ -70,12 +72,13 @@ export function neverLeads(
   situation: CandidateSituation,
 ): boolean {
   if (facts.watchdogFailed || staysOutOfRace(tags)) return true;
-  const here = situation.cluster.members.some((member) => member.name === name);
+  const member = situation.cluster.members.find((one) => one.name === name);
+  if (member !== undefined) return member.tenure?.promotionObstacle !== undefined;
   // After an outage of its own, this member allows two: it may have been frozen for almost a ttl and kept its key.
   const patienceMs =
     (situation.hadRecentEtcdOutage || refusesRestoredEtcd(name, situation) ? 2 : 1) *
     situation.settings.ttlMs;
-  return !here && Math.min(situation.leaderlessMs, situation.memberMs) > patienceMs;
+  return Math.min(situation.leaderlessMs, situation.memberMs) > patienceMs;
 }
 
 /**

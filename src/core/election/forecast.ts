@@ -106,6 +106,7 @@ function check(name: string, vacancy: Vacancy, leaderlessMs: number): Candidacy 
     promotedHere: [],
     lastLeader,
     watchdogFailure: watchdogFailed ? 'the watchdog cannot be used' : null,
+    obstacle: memberNamed(cluster, name)?.tenure?.promotionObstacle,
   };
   const readsEtcd = answerOf(name, { ...situation, peers: vacancy.peers }) !== null;
   if (!readsEtcd) return no('this member cannot read from etcd');

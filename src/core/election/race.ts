@@ -18,6 +18,7 @@ import {
 } from '../dcs-reset/emptied.ts';
 import { READING_AGAIN, reportedHandover } from '../dcs-reset/overtaken-read.ts';
 import { awaitFormerLeader } from '../dcs-reset/restored.ts';
+import { anotherCanBePromoted } from '../leader/failed-promotion.ts';
 import { hadRecentEtcdOutage } from '../memory/former-members.ts';
 import { failedPromotion } from '../memory/job-results.ts';
 import { validHandover } from '../memory/last-leader.ts';
@@ -46,6 +47,7 @@ import type { Candidacy, CandidateSituation } from './candidacy.ts';
 import { awaitsNamedCandidate, candidacy, fastForwardSource } from './candidates.ts';
 import { failedFastForward, fastForward } from './fast-forward.ts';
 import { primaryWithoutDaemon } from './live-primary.ts';
+import { promotionObstacle } from './own-obstacle.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
 import { killOrphansBeforeStart, startStandby } from './start-as-standby.ts';
 
@@ -270,18 +272,27 @@ function ownFacts(situation: Situation): CandidateSituation | null {
     promotedHere: observation.memory.promotedHere,
     lastLeader: observation.memory.lastLeader,
     watchdogFailure: observation.watchdogFailure,
+    obstacle: promotionObstacle(observation),
   };
   // This also applies to the first race after standby_cluster was removed.
   return observation.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts);
 }
 
 /** A recent promotion was refused or kept failing. */
-function sitsOut(observation: Observation): boolean {
-  return prePromoteBackoffMs(observation) !== null || failedPromotion(observation.memory) !== null;
+function sitsOut(situation: Situation): boolean {
+  return (
+    prePromoteBackoffMs(situation.observation) !== null || whyOthersGoFirst(situation) !== null
+  );
+}
+
+/** A member whose promotion kept failing tries again only if no other member can be promoted. */
+function whyOthersGoFirst(situation: Situation): string | null {
+  const failed = failedPromotion(situation.observation.memory);
+  return failed !== null && anotherCanBePromoted(situation) ? failed.why : null;
 }
 
 function fetchMissingWal(situation: Situation): Decision | null {
-  const facts = sitsOut(situation.observation) ? null : ownFacts(situation);
+  const facts = sitsOut(situation) ? null : ownFacts(situation);
   const source = facts && fastForwardSource(facts);
   return source && fastForward(situation, 'campaign.fast-forward', source);
 }
@@ -323,12 +334,12 @@ function acquireIfEligible(situation: Situation): Decision | null {
   const { observation, cluster, sql } = situation;
   const verdict = ownCandidacy(situation);
   if (verdict === null || sql === null) return null;
-  const failed = failedPromotion(observation.memory);
+  const failed = whyOthersGoFirst(situation);
   if (failed !== null)
     return decision(
       observation,
       'campaign.race',
-      `not acquiring the leader key: ${failed.why}`,
+      `not acquiring the leader key: ${failed}`,
       [],
       1000,
     );
@@ -352,7 +363,9 @@ function acquireIfEligible(situation: Situation): Decision | null {
     nextTimeline(cluster, own, observation.peers) + skipped,
     firstFreeTimeline(observation, own),
   );
-  const { sync, names } = beforePromotion(situation);
+  // An operator may name a member that lacks acknowledged commits.
+  const hasAllCommits = ownFacts(situation)?.requested !== observation.name;
+  const { sync, names } = beforePromotion(situation, hasAllCommits);
   return decision(
     observation,
     'campaign.race',
@@ -394,14 +407,14 @@ function isCleanSwitchover(situation: Situation): boolean {
   const { name } = situation.observation;
   if (handover.candidate !== name)
     return awaitsNamedCandidate(handover, situation.cluster, name, leaderlessMs(situation));
-  const facts = sitsOut(situation.observation) ? null : ownFacts(situation);
+  const facts = sitsOut(situation) ? null : ownFacts(situation);
   return facts !== null && hasShutdownLsn(handover, facts.position) && candidacy(facts).eligible;
 }
 
 /** With quorum 0 a member of `/sync` needs no vote, but a standby outside it needs this member's. */
 function leavesToOthers(situation: Situation): boolean {
   const verdict = ownCandidacy(situation);
-  if (verdict === null || sitsOut(situation.observation)) return true;
+  if (verdict === null || sitsOut(situation)) return true;
   return !verdict.eligible && (verdict.yields === true || !verdict.waiting);
 }
 

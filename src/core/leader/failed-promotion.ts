@@ -1,18 +1,13 @@
 /** Rules for a member that has won the leader key and fails to become the primary. */
 import { mayLead } from '../election/candidacy.ts';
+import { requestedFailover } from '../election/requested-candidate.ts';
 import { failoverPossible } from '../election/successors.ts';
 import { failedPromotion } from '../memory/job-results.ts';
-import { hungAfterMs } from '../memory/unresponsive.ts';
 import type { Decision, Member } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
-import {
-  decision,
-  runningJob,
-  runsAsPrimary,
-  runsAsStandby,
-  type Situation,
-} from '../situation.ts';
-import { activeSync, isSynchronous, syncEligibility } from '../sync/eligibility.ts';
+import { decision, runsAsPrimary, runsAsStandby, type Situation } from '../situation.ts';
+import { activeSync, electors, syncEligibility } from '../sync/eligibility.ts';
+import { includesName } from '../sync/quorum.ts';
 import { killAndResign, resignAsStandby } from './pending-promotion.ts';
 
 const RECHECK_MS = 1000;
@@ -25,9 +20,11 @@ export function anotherCanBePromoted({
   const sync = activeSync({ settings, cluster });
   if (sync === null || cluster.full) return failoverPossible(cluster, name, settings);
   const others = cluster.members.filter((one) => one.name !== name && one.state === 'running');
+  // The candidate of a manual failover needs neither /sync nor votes.
+  if (others.some((one) => one.name === requestedFailover(cluster) && mayLead(one))) return true;
   const mayWin = ({ name, tenure }: Member): boolean =>
     syncEligibility(name, { settings, cluster }) !== 'no' || tenure?.fastForward === true;
-  const voters = others.filter((one) => isSynchronous(one.name, cluster));
+  const voters = others.filter((one) => includesName(electors(sync), one.name));
   return voters.length >= sync.quorum && others.some((one) => mayLead(one) && mayWin(one));
 }
 
@@ -53,13 +50,4 @@ export function promoteFailed(situation: Situation): Decision | null {
     [],
     Math.min(pauseMs, RECHECK_MS),
   );
-}
-
-/** Null: no promotion hangs. Replay counts as progress (rule S11), and `pre_promote` has its own timeout. */
-export function whyPromotionHangs({ observation }: Situation): string | null {
-  const job = runningJob(observation);
-  if (job?.kind !== 'promote' || job.stage === 'beginning') return null;
-  const idleMs = observation.now - (job.heardAt ?? job.startedAt);
-  if (idleMs < hungAfterMs(observation.settings)) return null;
-  return `the promotion has made no progress for ${Math.round(idleMs / 1000)} s`;
 }

@@ -1,7 +1,7 @@
 /** Releases the leader key when the leader's data directory was replaced by an older copy. */
 import { failoverPossible, rankedFailoverCandidates } from '../election/successors.ts';
 import { formatLsn, lacksRecordsUpTo } from '../model/lsn.ts';
-import type { Decision } from '../model/model.ts';
+import type { Decision, Member } from '../model/model.ts';
 import { decision, type Situation } from '../situation.ts';
 import { killAndResign } from './pending-promotion.ts';
 
@@ -17,12 +17,16 @@ export function olderData({ observation, ours, cluster }: Situation): Decision |
   if (!ours || postmaster.kind !== 'none' || observation.memory.lastRole !== null || !walEnd.known)
     return null;
   const { timeline, lsn } = walEnd.value;
-  const candidates = rankedFailoverCandidates(cluster, observation.name, observation.settings);
+  const repaired = { ...cluster, members: cluster.members.map(withoutObstacle) };
+  const candidates = rankedFailoverCandidates(repaired, observation.name, observation.settings);
   const ahead = cluster.members.filter(
     (member) => lacksRecordsUpTo(lsn, member.position ?? 0) && (member.timeline ?? 0) >= timeline,
   );
   const candidate = candidates.find((name) => ahead.some((member) => member.name === name));
-  if (candidate === undefined || !failoverPossible(cluster, observation.name, observation.settings))
+  if (
+    candidate === undefined ||
+    !failoverPossible(repaired, observation.name, observation.settings)
+  )
     return null;
   return decision(
     observation,
@@ -31,4 +35,11 @@ export function olderData({ observation, ours, cluster }: Situation): Decision |
     killAndResign({ do: 'resign', floorLsn: null, timeline: null, candidate }),
     SOON_MS,
   );
+}
+
+/** A standby's full disk is no reason to overwrite the commits that it holds. */
+function withoutObstacle(member: Member): Member {
+  if (member.tenure === null) return member;
+  const { promotionObstacle: _obstacle, ...tenure } = member.tenure;
+  return { ...member, tenure };
 }

@@ -3,7 +3,9 @@
  * PostgreSQL can no longer accept writes (rules S1, F2; field D10, D67).
  */
 
+import { whyPromotionHangs } from '../election/own-obstacle.ts';
 import { failoverPossible } from '../election/successors.ts';
+import { failedElectionsFactor } from '../memory/slow-cluster.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
@@ -16,8 +18,9 @@ import {
   runsAsStandby,
   type Situation,
 } from '../situation.ts';
-import { anotherCanBePromoted, whyPromotionHangs } from './failed-promotion.ts';
+import { anotherCanBePromoted } from './failed-promotion.ts';
 import { killAndResign, mayStillPromote } from './pending-promotion.ts';
+import { awaitsDisk } from './stalled-disks.ts';
 
 /** A data directory that cannot be read for this long is given up. */
 const UNREADABLE_MS = 5000;
@@ -69,7 +72,7 @@ function killAndRelease(
 
 /**
  * Kills a primary that runs but does not respond. It is killed before the key is released, because it may recover. If
- * no other member can lead, it is restarted in place.
+ * no other member can lead, it is restarted in place, unless it is waiting for its disk.
  */
 function hung(situation: Situation): Decision | null {
   const { observation, ours, cluster } = situation;
@@ -77,7 +80,7 @@ function hung(situation: Situation): Decision | null {
   if (!ours || observation.settings.paused || postmaster.kind !== 'alive' || silent === undefined)
     return null;
   const silentMs = hungMs(observation.memory.silence, observation.now, observation.settings);
-  if (silentMs === null) return null;
+  if (silentMs === null || awaitsDisk(observation)) return null;
   const why = `PostgreSQL hangs: no response for ${Math.round(silentMs / 1000)} s (${silent})`;
   if (failoverPossible(cluster, observation.name, observation.settings))
     return killAndRelease(situation, 'lead.hung', why, diskAnswers(situation));
@@ -98,7 +101,7 @@ function diskAnswers({ observation }: Situation): 'answers' | 'perhaps not' {
 function promotionHangs(situation: Situation): Decision | null {
   const why =
     situation.ours && !situation.observation.settings.paused && !runsAsPrimary(situation)
-      ? whyPromotionHangs(situation)
+      ? whyPromotionHangs(situation.observation)
       : null;
   if (why === null || !anotherCanBePromoted(situation)) return null;
   return killAndRelease(situation, 'lead.promote-hangs', why, diskAnswers(situation));
@@ -108,7 +111,7 @@ function promotionHangs(situation: Situation): Decision | null {
 function diskHangs(situation: Situation): Decision | null {
   const { observation, ours, cluster } = situation;
   if (!ours || observation.settings.paused || !runsAsPrimary(situation)) return null;
-  if (observation.postgres.diskPendingSince === undefined) return null;
+  if (observation.postgres.diskPendingSince === undefined || awaitsDisk(observation)) return null;
   const silentMs = hungMs(observation.memory.diskSilence, observation.now, observation.settings);
   if (silentMs === null || !failoverPossible(cluster, observation.name, observation.settings))
     return null;
@@ -131,17 +134,18 @@ function unreadable(situation: Situation): Decision | null {
     !failoverPossible(cluster, observation.name, observation.settings)
   )
     return null;
-  // A busy disk is sometimes slow, especially while PostgreSQL stops or recovers. A daemon that is shutting down waits
-  // longer, because a stop that finishes loses nothing (rule F4).
+  // A busy disk is sometimes slow. The wait is longer for a server that runs, and for a daemon that is shutting down,
+  // because a stop that finishes loses nothing (rule F4).
   const late = dataDirectory.kind === 'unreadable' && dataDirectory.late === true;
-  const mayServe = observation.postgres.ready === 'accepting' && runningJob(observation) === null;
+  const patient = observation.stopping || observation.postgres.postmaster.kind === 'alive';
   const patienceMs =
-    observation.stopping || mayServe ? hungAfterMs(observation.settings) : UNREADABLE_MS;
+    (patient ? hungAfterMs(observation.settings) : UNREADABLE_MS) *
+    failedElectionsFactor(observation.memory);
   const advancedAt = Math.max(
     diskPendingSince ?? observation.now,
     runningJob(observation)?.heardAt ?? 0,
   );
-  if (late && observation.now - advancedAt < patienceMs) return null;
+  if (late && (observation.now - advancedAt < patienceMs || awaitsDisk(observation))) return null;
   return killAndRelease(situation, 'lead.unreadable', `data directory: ${dataDirectory.why}`);
 }
 

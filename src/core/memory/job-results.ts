@@ -2,6 +2,7 @@
 
 import type { Memory } from '../model/memory.ts';
 import type { CycleObservation } from './cycle.ts';
+import { failedElectionsFactor } from './slow-cluster.ts';
 
 /** Enough failures to reach the longest backoff. */
 const FAILURES_KEPT = 10;
@@ -103,10 +104,11 @@ function isTooLateToRetry(
   before: Memory,
   { now, job, ended, lease, postgres }: CycleObservation,
 ): boolean {
-  if (ended?.kind === 'promote' && now - ended.startedAt >= PROMOTION_RETRY_MS) return true;
+  const limitMs = PROMOTION_RETRY_MS * failedElectionsFactor(before);
+  if (ended?.kind === 'promote' && now - ended.startedAt >= limitMs) return true;
   if (!lease.holdsLeaderKey || job?.outcome === null) return false;
   const waitedMs = now - (before.primaryDownSince ?? now);
-  return postgres.postmaster.kind === 'none' || waitedMs >= PROMOTION_RETRY_MS;
+  return postgres.postmaster.kind === 'none' || waitedMs >= limitMs;
 }
 
 function failedJobs(before: Memory, cycle: CycleObservation, healthy: boolean): Memory['failures'] {

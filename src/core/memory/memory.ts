@@ -4,6 +4,7 @@ import { NO_ETCD_RESET, rememberBackup, rememberEtcdReset } from '../dcs-reset/d
 import { rememberPeerReports } from '../dcs-reset/peer-reports.ts';
 import { rememberUnmetShutdownLsn } from '../election/shutdown-lsn.ts';
 import { rememberSenders } from '../leader/stale-walsenders.ts';
+import { isStalledWithoutSuccessor } from '../leader/stalled-disks.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Member, Observation, SqlFacts } from '../model/model.ts';
 import { formerLeases, type NodeRecord } from '../model/node-record.ts';
@@ -34,6 +35,7 @@ import { rememberLeaderAnswers } from './leader-answers.ts';
 import { rememberReceived } from './received.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './replay.ts';
 import { primaryDownSince, serverFailures } from './server-failures.ts';
+import { rememberWinner } from './slow-cluster.ts';
 import {
   DISK_RESPONSIVE,
   rememberDisk,
@@ -120,12 +122,15 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     historyWrittenFor: replaced ? null : before.historyWrittenFor,
     leaderAnswers: before.leaderAnswers,
     told: before.told,
+    failedNameChanges: before.failedNameChanges,
+    stalledWithoutSuccessorAt: before.stalledWithoutSuccessorAt,
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
     unmetFloor: rememberUnmetShutdownLsn(before.unmetFloor, cycle),
     leaderlessSince,
     ...rememberElection(before, cycle),
+    winner: rememberWinner(before.winner, cycle),
     held,
     memberSince: memberSince(before, now, own),
     memberLeaseId: own?.leaseId ?? null,
@@ -199,7 +204,8 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
     ...earlier.standbyCluster,
     source: remoteSource(observation),
   };
-  return { ...earlier, standbyCluster, parted, told, leaderAnswers, streamAttempts };
+  const stall = isStalledWithoutSuccessor(observation) && { stalledWithoutSuccessorAt: now };
+  return { ...earlier, ...stall, standbyCluster, parted, told, leaderAnswers, streamAttempts };
 }
 
 /**

@@ -26,7 +26,11 @@ export function rememberEvent(memory: Memory, event: MemoryEvent): Memory {
     case 'sync-write':
       return { ...memory, streaming: { ...memory.streaming, syncUnsettled: !event.settled } };
     case 'names-in-force':
-      return { ...memory, streaming: { ...memory.streaming, inForce: event.inForce } };
+      return {
+        ...memory,
+        streaming: { ...memory.streaming, inForce: event.inForce },
+        failedNameChanges: event.inForce === null ? (memory.failedNameChanges ?? 0) + 1 : undefined,
+      };
   }
 }
 

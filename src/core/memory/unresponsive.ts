@@ -73,6 +73,11 @@ export function hungAfterMs({ ttlMs, hangTimeoutMs }: Limits): number {
   return hangTimeoutMs ?? Math.max(ttlMs, HUNG_MS);
 }
 
+/** How long the oldest request to the data disk has been pending; 0 if none is. */
+export function diskPendingMs({ diskPendingSince }: PostgresFacts, now: number): number {
+  return now - (diskPendingSince ?? now);
+}
+
 /** How long the server or its disk has been hung; null if it is not, or that is not certain yet. */
 export function hungMs(
   { since, looks }: Pick<ServerUnresponsiveness, 'since' | 'looks'>,

@@ -4,6 +4,7 @@ import type { Binaries } from './binaries.ts';
 import type { DrainedMember } from './drain.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Procedure } from './procedure.ts';
+import type { PromotionObstacle } from './promotion-obstacle.ts';
 import type { ReplayObstacle } from './replay-obstacle.ts';
 import type { Tags } from './settings.ts';
 import type { StreamObstacle } from './stream-obstacle.ts';
@@ -91,6 +92,8 @@ export interface TenureRecord {
   readonly replay?: ReplayObstacle;
   /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */
   readonly streamObstacle?: StreamObstacle;
+  /** Absent: nothing is known to prevent a promotion, or its version does not report this. */
+  readonly promotionObstacle?: PromotionObstacle;
   /** On the leader: the missing standbys that its commits wait for. */
   readonly awaited?: readonly string[];
   /** Present while PostgreSQL runs other files than are installed. */

@@ -60,8 +60,17 @@ interface ElectionMemory {
   readonly members: FormerMembers;
   /** Since when enough standbys have voted for a takeover. */
   readonly votedSince?: number | undefined;
+  /** The last seen holder of the leader key, and how many in a row before it were never promoted. */
+  readonly winner?: Winner | undefined;
   /** The latest attempt in the present election. */
   readonly fastForward?: FastForwardAttempt | undefined;
+}
+
+interface Winner {
+  readonly name: string;
+  readonly createRevision: number;
+  readonly promoted: boolean;
+  readonly failedBefore: number;
 }
 
 export interface FastForwardAttempt {
@@ -122,6 +131,8 @@ interface HealthMemory {
   readonly silence: ServerUnresponsiveness;
   /** Tracks how long the disk of a running primary has been unresponsive. */
   readonly diskSilence: DiskUnresponsiveness;
+  /** When this leader's disk was last stalled while no other member could take over. */
+  readonly stalledWithoutSuccessorAt?: number | undefined;
 }
 
 interface JobMemory {
@@ -169,6 +180,8 @@ interface StandbyMemory {
 interface ReplicationMemory {
   /** On a primary: the recent activity of its standbys. */
   readonly streaming: StreamingMemory;
+  /** The attempts to change `synchronous_standby_names` since the last one that succeeded. */
+  readonly failedNameChanges?: number | undefined;
   /** The activity of each walsender, by pid. */
   readonly senders?: Readonly<Record<number, SenderActivity>>;
   /** For each slot that is or was a member's: when that member was last seen in etcd. */

@@ -49,6 +49,8 @@ export interface PeerFacts {
     readonly timeline: number | null;
     readonly tags: Tags;
     readonly watchdogFailed: boolean;
+    /** A request to the peer's data disk has been pending for seconds. */
+    readonly diskStalled?: true;
     /** The peer has or may restart a walreceiver, so it could still acknowledge commits to a former leader. */
     readonly receiving: boolean;
     /** Absent if the peer has replayed all its WAL and nothing holds replay back. */

@@ -197,6 +197,10 @@ export const RULES_BY_SUBJECT = {
       level: 'error',
       text: 'PostgreSQL is killed and the leader key released because writes to the data disk hang.',
     },
+    'lead.disk-stalled': {
+      level: 'error',
+      text: 'The data disk hangs, and PostgreSQL is left running because no member with a working disk can take over.',
+    },
     'lead.unreadable': {
       level: 'error',
       text: 'PostgreSQL is killed and the leader key released because the data directory is unusable.',
@@ -311,6 +315,10 @@ export const RULES_BY_SUBJECT = {
     'follow.pause': {
       level: 'warning',
       text: 'The daemon backs off after a failed start, rewind or clone.',
+    },
+    'follow.become-candidate': {
+      level: 'warning',
+      text: 'The leader cannot be promoted, so the stopped former primary starts as a standby and becomes a failover candidate.',
     },
     'follow.rejoin': {
       level: 'info',

@@ -179,6 +179,8 @@ export interface PostgresFacts {
   readonly replayNeeds?: Readonly<Record<string, number>>;
   /** A standby whose WAL disk has no room for another segment. */
   readonly walDiskFull?: true;
+  /** A standby that cannot create the first WAL segment of a new timeline, or write its configuration. */
+  readonly noRoomToPromote?: true;
   /** Absent: PostgreSQL does not answer, or its files have not been compared yet. */
   readonly binaries?: Binaries;
   /** A job that a previous run of the daemon left unfinished, according to `state_dir` (rule S7). */

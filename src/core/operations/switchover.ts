@@ -14,6 +14,7 @@ import type {
   PeerFacts,
   Step,
 } from '../model/model.ts';
+import { describePromotionObstacle, isDiskObstacle } from '../model/promotion-obstacle.ts';
 import type { RuleId } from '../model/rules.ts';
 import { due } from '../model/schedule.ts';
 import type { Settings } from '../model/settings.ts';
@@ -226,6 +227,8 @@ export function candidateProblem(
 ): string | null {
   const { tags } = member;
   if (staysOutOfRace(tags)) return 'has the nofailover tag';
+  const obstacle = member.tenure?.promotionObstacle;
+  if (isDiskObstacle(obstacle)) return describePromotionObstacle(obstacle);
   const answer = peers.find((peer) => peer.name === member.name)?.answer;
   if (answer === undefined) return 'has not been queried';
   if (!answer.known) return `does not answer: ${answer.why}`;

@@ -24,6 +24,7 @@ import { whyNoVote } from '../takeover/rules.ts';
 import { cloneJob, cloneSource, pauseAfterFailure, sourceText } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
 import { compareWithLeader, isStranded, lacksWal } from './compare-wal.ts';
+import { startAsCandidate } from './former-primary.ts';
 import { whileDiskFull, whileReplaying } from './obstacles.ts';
 import { describeStandby, whyNotStreaming } from './standby-state.ts';
 
@@ -200,7 +201,7 @@ function rejoinStopped(situation: Situation): Decision | null {
       );
     }
     case 'wait':
-      return decide(verdict.why, []);
+      return startAsCandidate(situation, otherLeader) ?? decide(verdict.why, []);
     case 'refuse':
       return refusal(observation, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
   }

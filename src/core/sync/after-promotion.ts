@@ -21,8 +21,12 @@ import { requireOneOf } from './zones.ts';
 /**
  * Before a promotion, this member takes the old leader's place in `/sync` and sets synchronous_standby_names, so that
  * the guarantee holds from the first write (field D40).
+ * @param hasAllCommits the election has shown that this member has every acknowledged commit
  */
-export function beforePromotion(situation: Situation): {
+export function beforePromotion(
+  situation: Situation,
+  hasAllCommits = false,
+): {
   readonly sync: SyncWrite | null;
   readonly names: readonly Step[];
 } {
@@ -35,7 +39,7 @@ export function beforePromotion(situation: Situation): {
   const promised =
     sync === null || sync.unreadable || isOfEarlierLeader(sync, situation)
       ? NO_GUARANTEE
-      : inheritedGuarantee({ ...sync, voters: sync.standbys }, name);
+      : inheritedGuarantee({ ...sync, voters: sync.standbys }, name, hasAllCommits);
   const same =
     sync !== null &&
     isOwnSync(sync, name) &&

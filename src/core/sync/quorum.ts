@@ -184,15 +184,17 @@ function parseNames(text: string): readonly string[] | null {
 
 /**
  * The guarantee that the new leader `name` writes before its promotion (field D40). It swaps places with the old
- * leader, so the set of members is unchanged. A leader from outside that set inherits no guarantee.
+ * leader, so the set of members is unchanged. A leader from outside that set joins it if it has every acknowledged
+ * commit, so that the others can still be elected if its promotion fails. Otherwise it inherits no guarantee.
  */
 export function inheritedGuarantee(
   promised: SyncGuarantee & { readonly leader: string | null },
   name: string,
+  hasAllCommits = false,
 ): SyncGuarantee {
   const { leader, voters, quorum } = promised;
   if (leader !== null && nameKey(leader) === nameKey(name)) return { voters, quorum };
-  if (leader === null || !includesName(voters, name)) return NO_GUARANTEE;
+  if (leader === null || !(hasAllCommits || includesName(voters, name))) return NO_GUARANTEE;
   // The guarantee also holds for every subset, so a former leader with an unusable name can be left out.
   if (syncNameProblem(leader) !== null) return { voters: without(voters, [name]), quorum };
   return { voters: union(without(voters, [name]), [leader]), quorum };

@@ -10,10 +10,11 @@
  * Invariant: the wanted requirement upholds the wanted guarantee. The result is only a target; quorum.ts orders the
  * steps that reach it.
  */
+
+import { mayLead } from '../election/candidacy.ts';
 import type { Member, SqlFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
-import { staysOutOfRace } from '../model/tags.ts';
 import type { Situation } from '../situation.ts';
 import {
   awaitedWithoutKey,
@@ -82,9 +83,9 @@ export function wantedGuarantee(situation: Situation, sql: SqlFacts): WantedGuar
  * lowest rank first: a failover would depend on a member that should not lead, or that cannot vote.
  */
 function reserveRank(situation: Situation, sql: SqlFacts, member: Member): number {
-  const { tags, tenure } = member;
+  const { tenure } = member;
   if (isUnresponsive(situation, sql, member) || tenure?.streamObstacle === 'crash-loop') return 3;
-  if (staysOutOfRace(tags)) return 2;
+  if (!mayLead(member)) return 2;
   return isHeldBack(tenure?.replay) ? 1 : 0;
 }
 

@@ -55,5 +55,9 @@ function voterObstacle(cluster: ClusterView, leader: string): string | null {
   if (voters.length <= sync.quorum)
     return `too few synchronous standbys are running: ${voters.length} of the ${sync.quorum + 1} needed (/sync lists ${sync.standbys.join(', ')})`;
   const hasCandidate = voters.some(mayLead) || candidatesOutsideSync(cluster, leader).length > 0;
-  return hasCandidate ? null : 'every running standby has the nofailover tag';
+  if (hasCandidate) return null;
+  const hindered = members.some(({ tenure }) => tenure?.promotionObstacle);
+  return hindered
+    ? 'no running standby can be promoted'
+    : 'every running standby has the nofailover tag';
 }

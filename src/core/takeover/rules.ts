@@ -2,7 +2,9 @@
 import { wasRecentlyReset } from '../dcs-reset/restored.ts';
 import { isExcludedByFailsafe } from '../election/failsafe-exclusion.ts';
 import { failedFastForward, fastForward } from '../election/fast-forward.ts';
+import { promotionObstacle } from '../election/own-obstacle.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
+import { describePromotionObstacle } from '../model/promotion-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import type { Unreachable, Vote } from '../model/takeover.ts';
 import { walPosition } from '../model/wal-position.ts';
@@ -144,6 +146,8 @@ function whyNoCandidate({ observation, cluster, sql, otherLeader }: Voter): stri
     memory.failures.some(({ kind }) => kind === 'promote')
   )
     return 'the last promotion of this member failed';
+  const obstacle = promotionObstacle(observation);
+  if (obstacle) return `this member ${describePromotionObstacle(obstacle)}`;
   // Only on the leader's timeline does a higher LSN imply that it has another standby's commits.
   const timeline = Math.max(recordedTimeline(cluster) ?? 0, otherLeader?.timeline ?? 0);
   if (sql.timeline !== timeline || memory.parted !== null)
@@ -188,7 +192,7 @@ function acquire(voter: Voter): Decision | null {
   const result = ownTally(voter);
   // The transaction deletes the old leader's member key.
   const members = cluster.members.filter(({ name }) => name !== leader);
-  const { sync, names } = beforePromotion({ ...voter, cluster: { ...cluster, members } });
+  const { sync, names } = beforePromotion({ ...voter, cluster: { ...cluster, members } }, true);
   if ('waitFor' in result || sync === null || cluster.config.kind !== 'valid') return null;
   const claim = nextTimeline(cluster, sql.timeline ?? 0);
   const ttlMs = Math.max(observation.settings.ttlMs, cluster.elected?.ttlMs ?? 0);

@@ -3,10 +3,10 @@
  * (rule S6; field D44).
  */
 
-import { mayLead } from '../election/candidacy.ts';
 import type { TimelineDivergence } from '../model/dcs-records.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { ClusterView, Member, Observation, PostgresFacts } from '../model/model.ts';
+import { staysOutOfRace } from '../model/tags.ts';
 import { isOurs } from '../replica/identity.ts';
 import { leaderlessMs, memberNamed, type Situation } from '../situation.ts';
 import { activeSync, syncEligibility } from '../sync/eligibility.ts';
@@ -60,7 +60,8 @@ export function mayRaceAfterManualPromotion(situation: Situation): boolean {
   if ((recordedTimeline(cluster) ?? 0) >= timeline) return false;
   if (leaderlessMs(situation) > OTHERS_TTLS * settings.ttlMs) return true;
   return !cluster.members.some(
-    (member) => member.name !== name && mayLead(member) && isBetter(member, timeline, cluster),
+    (member) =>
+      member.name !== name && !staysOutOfRace(member.tags) && isBetter(member, timeline, cluster),
   );
 }
 

@@ -1,7 +1,8 @@
 /** How the leader race treats timelines that etcd has no record of (rule S6). */
-import { type Candidacy, type CandidateSituation, mayLead, no } from '../election/candidacy.ts';
+import { type Candidacy, type CandidateSituation, no } from '../election/candidacy.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { Memory } from '../model/memory.ts';
+import { staysOutOfRace } from '../model/tags.ts';
 import { activeSync, syncPredates } from '../sync/eligibility.ts';
 import { isRecorded, recordedTimeline } from './reservations.ts';
 
@@ -29,7 +30,8 @@ export function unrecordedTimeline({
   if (position.timeline > recorded && promotedHere.includes(position.timeline)) return null;
   if (position.timeline > recorded && position.timeline !== lastLeader?.timeline) {
     const follower = cluster.members.find(
-      (member) => member.name !== name && member.timeline === recorded && mayLead(member),
+      (member) =>
+        member.name !== name && member.timeline === recorded && !staysOutOfRace(member.tags),
     );
     if (follower === undefined) return null;
     return no(

@@ -6,6 +6,7 @@
 import type { Measures } from '../../base/measures.ts';
 import { othersMayLead } from '../../core/election/successors.ts';
 import { validHandover } from '../../core/memory/last-leader.ts';
+import { stepTimeoutMs } from '../../core/memory/slow-cluster.ts';
 import type { MemoryEvent } from '../../core/memory/transitions.ts';
 import { recordedHistory } from '../../core/model/history.ts';
 import type { ClusterView, Observation, Step } from '../../core/model/model.ts';
@@ -36,7 +37,6 @@ export interface ActOptions extends JobStarterOptions {
 }
 
 const ORPHANS_TIMEOUT_MS = 5_000;
-const NAMES_TIMEOUT_MS = 2_000;
 
 export class Act {
   readonly #options: ActOptions;
@@ -91,7 +91,7 @@ export class Act {
       case 'writeSync':
       case 'setSynchronousNames':
       case 'endSender':
-        return this.#synchronize(step, events);
+        return this.#synchronize(step, observation, events);
       case 'openDoor':
         return this.#openClientGate();
       case 'killEverything':
@@ -201,6 +201,7 @@ export class Act {
 
   async #synchronize(
     step: Extract<Step, { do: 'writeSync' | 'setSynchronousNames' | 'endSender' }>,
+    observation: Observation,
     events: MemoryEvent[],
   ): Promise<void> {
     const { store, postgres } = this.#options;
@@ -213,7 +214,7 @@ export class Act {
         return refuseUnless(written, 'no longer the leader, or /sync has changed');
       }
       case 'setSynchronousNames':
-        return this.#setSynchronousNames(step.names, events);
+        return this.#setSynchronousNames(step.names, stepTimeoutMs(observation), events);
       case 'endSender':
         return postgres.terminateWalSender(step.pid, step.startedAt);
     }
@@ -235,7 +236,11 @@ export class Act {
   }
 
   /** This member wrote `/sync` as the leader, and must still lead when commits stop waiting for a standby (S2). */
-  async #setSynchronousNames(names: string | null, events: MemoryEvent[]): Promise<void> {
+  async #setSynchronousNames(
+    names: string | null,
+    timeoutMs: number,
+    events: MemoryEvent[],
+  ): Promise<void> {
     const { postgres, lease, clock } = this.#options;
     this.#leadership();
     const { deadline } = lease.facts();
@@ -245,7 +250,7 @@ export class Act {
     );
     // After a timeout the new names may still take effect, so the old ones count as unknown from here on.
     events.push({ kind: 'names-in-force', inForce: null });
-    const applied = await postgres.setSynchronousNames(names, NAMES_TIMEOUT_MS);
+    const applied = await postgres.setSynchronousNames(names, timeoutMs);
     const inForce = { names: applied.names, lsn: applied.flushedLsn, ofUser: names === null };
     events.push({ kind: 'names-in-force', inForce });
   }

@@ -8,6 +8,7 @@ import { successors } from '../../core/election/successors.ts';
 import { archiveWaitMs } from '../../core/leader/archive-wait.ts';
 import { mayStillPromote } from '../../core/leader/pending-promotion.ts';
 import { PROMOTION_TRIES } from '../../core/memory/job-results.ts';
+import { stepTimeoutMs } from '../../core/memory/slow-cluster.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
 import { promotionMarginMs } from '../../core/model/timing.ts';
@@ -269,6 +270,7 @@ export class JobStarter {
       };
       return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable, {
         onProgress: () => progress('promoting'),
+        queryMs: stepTimeoutMs(observation),
         archiveWaitMs: archiveWaitMs(observation, clusterOf(observation)),
       });
     };

@@ -8,6 +8,7 @@ import { messageOf } from '../../base/errors.ts';
 import { withRememberedReports } from '../../core/dcs-reset/peer-reports.ts';
 import { hasLapsed, wasRecentlyReset } from '../../core/dcs-reset/restored.ts';
 import { awaitsNamedCandidate } from '../../core/election/candidates.ts';
+import { isLeaderDiskStalled } from '../../core/leader/stalled-disks.ts';
 import {
   answerOfVanishedMember,
   vanishedMembers,
@@ -142,8 +143,8 @@ export async function completeObservation(
   const begun = sources.clock.now();
   const matter =
     cluster !== null &&
-    !busy &&
-    needsPeers(cluster, observation, frame, sources.clock.wall().getTime());
+    (isLeaderDiskStalled({ ...frame, ...observation }) ||
+      (!busy && needsPeers(cluster, observation, frame, sources.clock.wall().getTime())));
   const ask = async (): Promise<readonly PeerFacts[]> =>
     matter ? askPeers(sources, cluster, observation, frame) : [];
   const completeFacts = async (): Promise<PostgresFacts> => {

@@ -1,5 +1,5 @@
 /**
- * Checks that a running primary's disk still accepts writes. On a hung disk PostgreSQL answers queries from memory, and
+ * Checks that a running server's disk still accepts writes. On a hung disk PostgreSQL answers queries from memory, and
  * only commits wait (field D67). The probe sets and syncs the timestamps of two existing paths, so it leaves no files
  * behind and also covers a pg_wal on another disk.
  */

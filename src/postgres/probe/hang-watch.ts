@@ -24,6 +24,10 @@ export class HangWatch {
     this.#wake = wake;
   }
 
+  get running(): boolean {
+    return this.#cancel !== null;
+  }
+
   get late(): boolean {
     return this.#reported;
   }

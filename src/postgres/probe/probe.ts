@@ -35,14 +35,17 @@ import { isFrozen, WalWrites, watchForks } from './liveness.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
 import { settingsBlockingReplay } from './required-settings.ts';
+import { StandbyDiskWatch } from './standby-disk-watch.ts';
 import { WalSpace } from './wal-space.ts';
 
 /** Timeouts for the disk, the server and pg_controldata, ms. The disk and the server are queried concurrently. */
 const DISK_MS = 1500;
 const SQL_MS = 2300;
 const CONTROL_MS = 1000;
-/** Timeout for pg_control after a slow read, ms. */
-const SLOW_CONTROL_MS = 5000;
+/** The longest timeout for each of them after a late answer, ms. */
+const SLOW_MS = 5000;
+/** How long a standby's late answer lengthens the timeout of its next queries, ms. */
+const SLOW_FOR_MS = 60_000;
 /** How long one observation waits for the search for the end of the WAL, ms. The search continues afterwards. */
 const WAL_END_MS = 10_000;
 /** How long a late answer or a WAL write counts as a sign of life, ms. It is longer than an observation takes. */
@@ -88,12 +91,15 @@ export class ServerProbe {
   #diskSince: number | null = null;
   readonly #diskProbe: DiskProbe;
   readonly #hangWatch: HangWatch;
+  readonly #standbyWatch: StandbyDiskWatch;
   readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
   readonly #walSpace: WalSpace;
   readonly #binaries: InstalledBinaries;
   readonly #sessions: SessionPool;
   #controlMs = CONTROL_MS;
+  /** Twice what the last read took, so that a disk that is always slow is still read (rule S11). */
+  #diskMs = DISK_MS;
   /** A search whose result no observation has used yet, and the pg_control that it began with. */
   #walSearch: { readonly control: string; readonly end: Promise<Known<WalPoint>> } | null = null;
   #pinging: Promise<PingResult> | null = null;
@@ -115,13 +121,18 @@ export class ServerProbe {
     this.#diskProbe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
     this.#hangWatch = new HangWatch(parts, this.#diskProbe, wake);
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
-    this.#walSpace = new WalSpace(parts.places.wal);
+    this.#walSpace = new WalSpace(parts.places, wake);
+    this.#standbyWatch = new StandbyDiskWatch(parts, () => {
+      this.#diskProbe.startIfDue(0);
+      this.#walSpace.shortage();
+    });
     this.#binaries = new InstalledBinaries(parts, wake);
     this.#sessions = new SessionPool(parts.clock);
   }
 
   close(): void {
     this.#hangWatch.stop();
+    this.#standbyWatch.set(false);
     this.#sessions.close();
   }
 
@@ -145,6 +156,7 @@ export class ServerProbe {
     const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
     if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#hangWatch.start();
     else if (answer.facts.known || postmaster.kind === 'none') this.#hangWatch.stop();
+    if (answer.facts.known) this.#standbyWatch.set(!primary);
     if (!stopped || disk.marker !== null) this.#walSearch = null;
     const binaries =
       postmaster.kind === 'alive' &&
@@ -162,7 +174,7 @@ export class ServerProbe {
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
       ...(gateClosed && { doorShut: true }),
       ...(needs && { replayNeeds: needs }),
-      ...(disk.standbySignal && this.#walSpace.isFull() && { walDiskFull: true }),
+      ...(disk.standbySignal && this.#walSpace.shortage()),
       ...(binaries && { binaries }),
       interrupted: disk.marker,
       incarnation: disk.incarnation,
@@ -266,8 +278,11 @@ export class ServerProbe {
       const earlier = await this.#disk;
       if (earlier.marker === null) return earlier;
     }
-    this.#diskSince ??= this.#parts.clock.now();
+    const { clock } = this.#parts;
+    this.#diskSince ??= clock.now();
+    const since = this.#diskSince;
     this.#disk ??= diskFacts(this.#parts).finally(() => {
+      this.#diskMs = Math.min(SLOW_MS, Math.max(DISK_MS, 2 * (clock.now() - since)));
       this.#disk = null;
       this.#diskSince = null;
     });
@@ -276,7 +291,7 @@ export class ServerProbe {
 
   async #observeDisk(): Promise<DiskFacts> {
     try {
-      return await within(this.#parts.clock, DISK_MS, 'data directory', this.#readDisk());
+      return await within(this.#parts.clock, this.#diskMs, 'data directory', this.#readDisk());
     } catch (error) {
       const why = messageOf(error);
       const alive = this.#parts.postmaster.current();
@@ -296,11 +311,14 @@ export class ServerProbe {
   }
 
   async #queryServer(): Promise<Answer> {
-    const { clock } = this.#parts;
-    const deadline = clock.now() + SQL_MS;
+    const { clock, session } = this.#parts;
+    // A primary serves without these facts, but a standby that never answers in time could not be elected.
+    const isSlow = !this.#hangWatch.running && clock.now() - session.lateAnswerAt < SLOW_FOR_MS;
+    const timeoutMs = isSlow ? SLOW_MS : SQL_MS;
+    const deadline = clock.now() + timeoutMs;
     const pinged = this.#sharedPing();
     try {
-      const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#queryFacts(deadline));
+      const facts = await within(clock, timeoutMs, 'PostgreSQL', this.#queryFacts(deadline));
       this.#walWrites.reset();
       const silent = (await pinged) === 'silent' ? 'it does not accept connections' : null;
       return { ready: 'accepting', facts: { known: true, value: facts }, silent };
@@ -448,7 +466,7 @@ export class ServerProbe {
     try {
       return await readControl(this.#parts, places.dataDir, this.#controlMs);
     } finally {
-      this.#controlMs = clock.now() - since < CONTROL_MS / 2 ? CONTROL_MS : SLOW_CONTROL_MS;
+      this.#controlMs = clock.now() - since < CONTROL_MS / 2 ? CONTROL_MS : SLOW_MS;
     }
   }
 

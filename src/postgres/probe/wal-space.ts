@@ -1,27 +1,52 @@
-/** Tells whether a standby's WAL disk has room for another segment, without waiting for the disk. */
+/** Tells whether a standby has room to stream and to be promoted, without waiting for the disk. */
 import { statfs } from 'node:fs/promises';
+import type { PostgresFacts } from '../../core/model/model.ts';
+import type { Places } from '../options.ts';
+import { readControlBytes } from '../wal/controlbytes.ts';
 import { SEGMENT_BYTES } from './full-disk.ts';
 
-export class WalSpace {
-  readonly #directory: string;
-  #asking = false;
-  #full = false;
+/** Room for postgresql.conf and a timeline history file. */
+const SMALL_FILES_BYTES = 64 * 1024;
 
-  constructor(directory: string) {
-    this.#directory = directory;
+type Shortage = Pick<PostgresFacts, 'walDiskFull' | 'noRoomToPromote'>;
+
+export class WalSpace {
+  readonly #places: Pick<Places, 'dataDir' | 'wal'>;
+  readonly #wake: (why: string) => void;
+  #asking = false;
+  #segmentBytes: number | undefined;
+  #shortage: Shortage = {};
+
+  constructor(places: Pick<Places, 'dataDir' | 'wal'>, wake: (why: string) => void) {
+    this.#places = places;
+    this.#wake = wake;
   }
 
   /** Returns the last known answer, and starts a new request unless one is pending, as on a hung disk. */
-  isFull(): boolean {
+  shortage(): Shortage {
     if (!this.#asking) void this.#ask();
-    return this.#full;
+    return this.#shortage;
   }
 
   async #ask(): Promise<void> {
+    const { dataDir, wal } = this.#places;
     this.#asking = true;
-    const disk = await statfs(this.#directory).catch(() => null);
-    // Some FUSE file systems report no size at all.
-    this.#full = disk !== null && disk.blocks > 0 && disk.bavail * disk.bsize < SEGMENT_BYTES;
+    this.#segmentBytes ??= (await readControlBytes(dataDir).catch(() => null))?.walSegmentSize;
+    const walFull = await lacksRoom(wal, this.#segmentBytes ?? SEGMENT_BYTES);
+    const noRoom = walFull || (await lacksRoom(dataDir, SMALL_FILES_BYTES));
+    const changed = noRoom !== (this.#shortage.noRoomToPromote === true);
+    this.#shortage = {
+      ...(walFull && { walDiskFull: true }),
+      ...(noRoom && { noRoomToPromote: true }),
+    };
     this.#asking = false;
+    if (changed) this.#wake(noRoom ? 'the disk is full' : 'the disk has room again');
   }
+}
+
+/** Some file systems report no size, or no number of inodes. */
+async function lacksRoom(directory: string, bytes: number): Promise<boolean> {
+  const disk = await statfs(directory).catch(() => null);
+  if (disk === null || disk.blocks === 0) return false;
+  return disk.bavail * disk.bsize < bytes || (disk.files > 0 && disk.ffree === 0);
 }

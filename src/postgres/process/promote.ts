@@ -90,13 +90,13 @@ export async function promoteServer(
   timeoutMs: number,
   permission: Parameters<Postgres['promote']>[2],
   onWritable: (timeline: number) => void = () => undefined,
-  { onProgress = () => undefined }: PromotionOptions = {},
+  { queryMs = QUERY_MS, onProgress = () => undefined }: PromotionOptions = {},
 ): Promise<number> {
   const { session, postmaster } = parts;
   // Only a failure needs the result, so it is not awaited here.
   const logs = noteLogs(parts.places).catch(() => new Map<string, number>());
   const promote = async (): Promise<number> => {
-    const [before] = await session.query(PREPARE, Math.min(QUERY_MS, timeoutMs));
+    const [before] = await session.query(PREPARE, Math.min(queryMs, timeoutMs));
     let requested: PromotionRequest | null = null;
     if (before?.recovery === 't') {
       const replayed = before.replayed ? parseLsn(before.replayed) : null;
@@ -110,7 +110,7 @@ export async function promoteServer(
       requested = { server: asked, at: parts.clock.now(), reserved };
       if (postmaster.current()?.startTicks !== asked.startTicks)
         throw new PostgresError('PostgreSQL exited or was restarted before it could be promoted');
-      const [answer] = await session.query(promotion(reserved), QUERY_MS);
+      const [answer] = await session.query(promotion(reserved), queryMs);
       if (answer?.signalled === null)
         throw new PostgresError(
           `cannot promote: another member has already used timeline ${reserved}`,
@@ -118,7 +118,7 @@ export async function promoteServer(
       if (answer?.signalled !== 't') throw new PostgresError('PostgreSQL refused to be promoted');
     }
     const stalled = stallWatch(parts, timeoutMs, onProgress);
-    const writable = untilWritable(parts, timeoutMs, stalled, logs, requested).then(
+    const writable = untilWritable(parts, { timeoutMs, queryMs }, stalled, logs, requested).then(
       async (timeline) => {
         if (parts.configuration.settings.copiedSlots) await skipLostWal(parts);
         onWritable(timeline);
@@ -184,7 +184,7 @@ async function reserve(
 
 async function untilWritable(
   parts: Parts,
-  timeoutMs: number,
+  { timeoutMs, queryMs }: Readonly<Record<'timeoutMs' | 'queryMs', number>>,
   stalled: StallWatch,
   logs: Promise<LogSizes>,
   requested: PromotionRequest | null,
@@ -196,7 +196,7 @@ async function untilWritable(
   let againMs = REPEAT_MS;
   for (;;) {
     try {
-      const [row] = await session.query(TIMELINE, QUERY_MS);
+      const [row] = await session.query(TIMELINE, queryMs);
       if (row?.timeline) return Number.parseInt(row.timeline, 16);
       if (requested !== null && mayAskAgain(parts, requested, againMs)) {
         againMs *= 2;

@@ -48,7 +48,7 @@ export async function setSynchronousNames(
     reading.catch(() => undefined);
     const changed = await configuration.queue.take(
       'writing postgresql.conf',
-      CHANGE_MS,
+      Math.max(CHANGE_MS, timeoutMs),
       async () => {
         configuration.synchronousNames = names;
         // Skip validation and fsync here: commits wait only for the value to be in force.
@@ -59,7 +59,9 @@ export async function setSynchronousNames(
     const before = await reading;
     if (changed || before.names !== wanted) signalProcess(running, 'SIGHUP');
     const onDisk = 'syncing postgresql.conf to disk';
-    const settled = configuration.queue.take(onDisk, CHANGE_MS, () => configuration.syncConf());
+    const settled = configuration.queue.take(onDisk, Math.max(CHANGE_MS, timeoutMs), () =>
+      configuration.syncConf(),
+    );
     settled.catch(() => undefined); // The file already has the user's value. Any other value in force is the user's own override.
     if (names === null && !changed) {
       await settled;
@@ -83,7 +85,8 @@ export async function setSynchronousNames(
     first.checkpoint ??= requestCheckpoint(parts, first);
     await within(
       clock,
-      left(),
+      // A primary serves meanwhile, so its HA loop must not stand still for a long checkpoint.
+      inForce.flushedLsn === null ? left() : Math.min(QUERY_MS, left()),
       'the checkpoint that activates synchronous replication',
       first.checkpoint,
     );
@@ -105,10 +108,13 @@ async function untilInForce(
   otherwise: InForce | null,
   deadline: number,
 ): Promise<InForce> {
+  let until = deadline;
   for (;;) {
     const found = await reader.readAfterReload();
     if (found.names === wanted) return found;
-    if (parts.clock.now() >= deadline) {
+    // A server that keeps answering with another value is not slow, so a longer timeout does not help.
+    until = Math.min(until, parts.clock.now() + QUERY_MS);
+    if (parts.clock.now() >= until) {
       if (otherwise !== null) return found;
       throw new PostgresError(
         `'${found.names}' is in force instead of '${wanted}'; is it set by ALTER SYSTEM?`,
@@ -133,16 +139,17 @@ class NamesReader {
   }
 
   async query(sql: string): Promise<Row[]> {
+    const timeoutMs = Math.max(QUERY_MS, this.#deadline - this.#parts.clock.now());
     if (!this.#usePersistent) {
       try {
         return await withOwnSession(this.#parts, '-c synchronous_commit=local', (session) =>
-          session.query(sql, QUERY_MS, { patienceMs: LOGIN_MS }),
+          session.query(sql, timeoutMs, { patienceMs: LOGIN_MS }),
         );
       } catch {
         this.#usePersistent = true;
       }
     }
-    return await this.#parts.session.query(sql, QUERY_MS);
+    return await this.#parts.session.query(sql, timeoutMs);
   }
 
   async read(): Promise<InForce> {

@@ -5,6 +5,7 @@ import { archiveReportOf } from '../../core/model/archive.ts';
 import { binariesOf } from '../../core/model/binaries.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { MemberRecord, TenureRecord } from '../../core/model/model.ts';
+import { PROMOTION_OBSTACLES } from '../../core/model/promotion-obstacle.ts';
 import { REPLAY_OBSTACLES } from '../../core/model/replay-obstacle.ts';
 import type { Tags } from '../../core/model/settings.ts';
 import { STREAM_OBSTACLES } from '../../core/model/stream-obstacle.ts';
@@ -60,6 +61,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     failover_slots: tenure.failoverSlots,
     replay: tenure.replay,
     stream_obstacle: tenure.streamObstacle,
+    promotion_obstacle: tenure.promotionObstacle,
     awaited: tenure.awaited,
     outdated: tenure.outdated,
     ...(tenure.crashLoop && { crash_loop: true }),
@@ -129,6 +131,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const { standby_cluster: standbyCluster } = value;
   const replay = REPLAY_OBSTACLES.find((one) => one === value.replay);
   const streamObstacle = STREAM_OBSTACLES.find((one) => one === value.stream_obstacle);
+  const promotionObstacle = PROMOTION_OBSTACLES.find((one) => one === value.promotion_obstacle);
   const awaited = Array.isArray(value.awaited)
     ? value.awaited.filter((name) => typeof name === 'string')
     : null;
@@ -144,6 +147,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.failover_slots === true && { failoverSlots: true }),
     ...(replay && { replay }),
     ...(streamObstacle && { streamObstacle }),
+    ...(promotionObstacle && { promotionObstacle }),
     ...(awaited && { awaited }),
     ...(outdated && { outdated }),
   };

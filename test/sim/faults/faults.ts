@@ -74,6 +74,12 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
       server.stopHangs = false;
     };
   },
+  'machines starve': ({ nodes }, _node, { amount }) => {
+    for (const { server } of nodes) server.namesTakeMs = amount * 10_000;
+    return () => {
+      for (const { server } of nodes) server.namesTakeMs = 0;
+    };
+  },
   'slow disk': (_target, { server }, { amount }) => {
     server.slowness = 1 + amount * 40;
     return () => {

@@ -24,12 +24,18 @@ export function hinderPromotion(target: FaultTarget, node: Node, { amount, forMs
   };
 }
 
-/** The next winner cannot set `synchronous_standby_names`, or its slots, while it is a standby. */
+const FAILING_STEPS = [
+  [0.25, 'exit'],
+  [0.4, 'hang'],
+  [0.7, 'names'],
+] as const;
+
+/** Every promotion of the next winner exits or hangs, or it cannot set `synchronous_standby_names` or its slots. */
 export function failStep(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
   let hindered: Node | null = null;
   const cancel = target.trap('elected', 0, (winner) => {
     hindered = winner;
-    winner.server.failingStep = amount < 0.7 ? 'names' : 'slots';
+    winner.server.failingStep = FAILING_STEPS.find(([below]) => amount < below)?.[1] ?? 'slots';
   });
   return () => {
     cancel();

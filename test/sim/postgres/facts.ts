@@ -40,6 +40,7 @@ export function factsOf(
     incarnation: disk.incarnation,
     walEnd: walEnd(machine, ask.searchWalEnd),
     ...(server.replay.conditions.needsSetting && { replayNeeds: { max_connections: 200 } }),
+    ...(disk.full && disk.standbySignal && { noRoomToPromote: true }),
     ...(server.doorShut && server.serves && { doorShut: true }),
   };
 }

@@ -340,6 +340,9 @@ export class SimPostgres implements Postgres {
     const wanted = disk.synchronousNames;
     const { generation } = server;
     if (server.commits.names !== wanted) this.#reload();
+    if (server.namesTakeMs > 0) await this.#clock.wait(Math.min(server.namesTakeMs, timeoutMs));
+    if (server.namesTakeMs > timeoutMs)
+      throw new PostgresError(`synchronous_standby_names: no answer in ${timeoutMs} ms`);
     // Looked at on a new connection only.
     while (server.commits.names !== wanted || server.deaf) {
       if (this.#clock.now() >= deadline || server.generation !== generation)

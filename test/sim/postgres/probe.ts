@@ -114,10 +114,8 @@ export class SimLooker {
     const sql = mute ? ({ known: false, why: 'no answer in time' } as const) : facts.sql;
     if (sql.known && !server.deaf) this.#session = server.generation;
     const began = [this.#diskSince, this.#probe.pendingSince].filter((at) => at !== null);
-    if (sql.known && !sql.value.inRecovery) {
-      this.sawPrimary = true;
-      this.#probe.startIfDue();
-    }
+    if (sql.known && !sql.value.inRecovery) this.sawPrimary = true;
+    if (sql.known) this.#probe.startIfDue(sql.value.inRecovery ? 0 : undefined);
     if (silent === null && began.length === 0 && readable) return facts;
     const seen: PostgresFacts = {
       ...facts,

@@ -41,7 +41,8 @@ export async function promote(
       taken = claim !== null && disk.histories.has(claim);
       // "recovery aborted because of insufficient parameter settings"
       if (!taken && server.replay.conditions.needsSetting) server.kill();
-      if (!taken) server.promote();
+      if (!taken && server.failingStep === 'exit') server.kill();
+      if (!taken && server.failingStep !== 'hang') server.promote();
     });
     // What was asked lies in the socket: it is done when the server goes on, whoever has given up.
     await looker.answers('promote');

@@ -51,7 +51,9 @@ export class Server {
   /** Multiplies the time that recovery, promotion and checkpoints take. */
   slowness = 1;
   /** The step before a promotion that fails on this standby. */
-  failingStep: 'names' | 'slots' | null = null;
+  failingStep: 'names' | 'slots' | 'exit' | 'hang' | null = null;
+  /** How long a change of synchronous_standby_names takes on a starved machine, ms. */
+  namesTakeMs = 0;
   readonly #backlog = new Backlog();
   #clientsUntil = Number.POSITIVE_INFINITY;
   #onEnd: (why: string) => void = () => undefined;

@@ -25,22 +25,40 @@ const NEXT_SEGMENT = `
   SELECT pg_walfile_name(pg_current_wal_insert_lsn() + setting::numeric) AS name, setting::int AS bytes
   FROM pg_settings WHERE name = 'wal_segment_size'`;
 
-/** The hang lasts until the lab closes. */
-export async function hangDisk(lab: Lab, primary: Node): Promise<void> {
+type EndHang = () => Promise<void>;
+
+/** The hang lasts until it is ended or the lab closes. */
+export async function hangDisk(lab: Lab, primary: Node): Promise<EndHang> {
   const [next] = await primary.query<{ name: string; bytes: number }>(NEXT_SEGMENT);
   if (next === undefined) throw new Error(`${primary.name} did not name its next WAL segment`);
   const segment = join(primary.dataDir, 'pg_wal', next.name);
   const file = openSync(segment, 'a', 0o600);
   ftruncateSync(file, next.bytes);
   closeSync(file);
-  const holder = await lab.spawn(
-    ['perl', '-e', HOLD_LEASES, segment, join(primary.dataDir, 'PG_VERSION')],
-    { name: 'hung-disk', cwd: lab.path('hung-disk') },
-  );
-  lab.onClose(async () => void (await holder.end('SIGKILL', 2000)));
+  const end = await holdLeases(lab, [segment, join(primary.dataDir, 'PG_VERSION')]);
+  await primary.query('SELECT pg_switch_wal()');
+  return end;
+}
+
+/** On a standby only the daemon's probes wait, because a stalled primary sends no WAL. */
+export function hangStandbyDisk(lab: Lab, standby: Node): Promise<EndHang> {
+  return holdLeases(lab, [join(standby.dataDir, 'PG_VERSION')]);
+}
+
+let holders = 0;
+
+async function holdLeases(lab: Lab, files: readonly string[]): Promise<EndHang> {
+  holders += 1;
+  const name = `hung-disk-${holders}`;
+  const holder = await lab.spawn(['perl', '-e', HOLD_LEASES, ...files], {
+    name,
+    cwd: lab.path(name),
+  });
+  const end = async (): Promise<void> => void (await holder.end('SIGKILL', 2000));
+  lab.onClose(end);
   await waitFor('the leases on the data files', 5000, (seen) => {
     seen(holder.tail());
     return holder.tail() === 'holding';
   });
-  await primary.query('SELECT pg_switch_wal()');
+  return end;
 }

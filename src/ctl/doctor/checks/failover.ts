@@ -1,5 +1,6 @@
 /** Whether the cluster has a leader, and a standby that could replace it. */
 
+import { NOT_PROMOTABLE } from '../../../core/model/promotion-obstacle.ts';
 import { parseTags } from '../../../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../../../protocol/cluster-status.ts';
 import { NO_REMOTE_STREAM, NO_REPORT_YET } from '../../../protocol/problem-texts.ts';
@@ -57,6 +58,7 @@ export function* checkFailover(facts: Facts): Results {
     else yield* checkMember(facts, member);
   }
   if (status.procedure?.running === false) yield unfinished(status.procedure);
+  yield* checkPromotable(facts, status);
   yield* checkZones(facts, status.members);
   for (const { name } of status.members)
     if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
@@ -110,6 +112,24 @@ function unfinished({
     impact: 'The members stay as its last step has left them.',
     remedy: [step(`Continue it with: ${command}`)],
   };
+}
+
+function* checkPromotable(facts: Facts, { members, problems }: ClusterStatus): Results {
+  for (const { name } of members) {
+    const problem = problems.find((one) => one.startsWith(`${name}: ${NOT_PROMOTABLE}`));
+    if (problem !== undefined)
+      yield {
+        id: 'failover.not-promotable',
+        severity: 'error',
+        member: name,
+        problem: `${problem}.`,
+        impact: 'It is no candidate in a failover.',
+        remedy: [
+          step(`Check the free space and the health of the data and WAL disks of ${name}.`),
+          askWhy(facts, name),
+        ],
+      };
+  }
 }
 
 function leftDrained(facts: Facts, { name, drained }: MemberStatus): Finding {
