@@ -126,6 +126,10 @@ async function open(
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
     const inspectEtcd: Session['inspectEtcd'] = async () =>
       (await import('./store/etcd/inspect.ts')).inspectEtcd(config.store, options);
+    const inspectOwnEtcd: Session['inspectOwnEtcd'] = async () =>
+      path === undefined || storeUrl !== undefined
+        ? null
+        : (await import('./machines/etcd/inspect.ts')).inspectOwnEtcd(path);
     const store = new ClusterStore(etcd, options);
     return {
       clock,
@@ -133,6 +137,7 @@ async function open(
       members,
       localApiUrl,
       inspectEtcd,
+      inspectOwnEtcd,
       terminal,
       store: config.token === undefined ? store : api.withWritesThroughApi(store, members),
     };

@@ -27,6 +27,7 @@ tar -xzf "$tarball" -C "$lib" --strip-components=1 --touch --exclude=package/nod
 install -D "$runtime/bin/node" "$lib/node_modules/node/bin/node"
 ln -s ../lib/tenure/bin/tenure ../lib/tenure/bin/tenurectl "$root/usr/bin/"
 install -D -m 644 deploy/systemd/tenure@.service "$root/usr/lib/systemd/system/tenure@.service"
+install -D -m 644 deploy/debian/etcd-state-directory.conf "$root/usr/lib/systemd/system/tenure-etcd.service.d/state-directory.conf"
 mkdir -p "$root/usr/share/bash-completion/completions" "$root/usr/share/zsh/vendor-completions"
 "$root/usr/bin/tenurectl" completion bash > "$root/usr/share/bash-completion/completions/tenurectl"
 "$root/usr/bin/tenurectl" completion zsh > "$root/usr/share/zsh/vendor-completions/_tenurectl"

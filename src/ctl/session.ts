@@ -4,6 +4,7 @@ import type { Member } from '../core/model/model.ts';
 import type { ImportRequest } from '../importer/request.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { ClusterStore } from '../store/cluster.ts';
+import type { OwnEtcdFacts } from './doctor/facts.ts';
 
 /** Options of every command. */
 export interface Globals {
@@ -34,6 +35,8 @@ export interface Session {
   /** The REST API in the configuration file, if that file belongs to this cluster. */
   readonly localApiUrl?: string | undefined;
   readonly inspectEtcd?: () => Promise<readonly EtcdEndpointFacts[]>;
+  /** Null: the configuration is not that of a machine whose etcd `init` or `join` set up. */
+  readonly inspectOwnEtcd?: () => Promise<OwnEtcdFacts | null>;
   readonly terminal: Terminal;
 }
 

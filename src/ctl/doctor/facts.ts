@@ -27,8 +27,8 @@ export interface OwnEtcdFacts {
     readonly name: string;
     readonly voter: boolean;
     readonly learner: boolean;
-    /** Its etcd member answers. */
-    readonly answers: boolean;
+    /** Its etcd member has answered the requests of the comparison. */
+    readonly compared: boolean;
     /** Why that member is kept from starting. */
     readonly fault: string | null;
     readonly differs: boolean;

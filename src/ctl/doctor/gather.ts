@@ -23,8 +23,25 @@ const unknown = (why: string): Known<never> => ({ known: false, why });
 
 /** @throws CtlError etcd has no such cluster */
 export async function gather(session: Session, options: readonly string[]): Promise<Facts> {
-  const [cluster, etcd = []] = await Promise.all([askMembers(session), session.inspectEtcd?.()]);
-  return { scope: session.scope, now: session.clock.wall().getTime(), options, ...cluster, etcd };
+  const own = session.inspectOwnEtcd?.().then(
+    (value) => ({ known: true, value }) as const,
+    (error: unknown) => unknown(messageOf(error)),
+  );
+  const asked = askMembers(session).catch(async (error: unknown) => {
+    // An etcd member with other data may be what hides the cluster.
+    const found = await own;
+    if (!found?.known || !found.value?.machines.some(({ differs }) => differs)) throw error;
+    return { leader: unknown(messageOf(error)), status: unknown(messageOf(error)), members: [] };
+  });
+  const [cluster, etcd = [], ownEtcd] = await Promise.all([asked, session.inspectEtcd?.(), own]);
+  return {
+    scope: session.scope,
+    now: session.clock.wall().getTime(),
+    options,
+    ...cluster,
+    etcd,
+    ownEtcd,
+  };
 }
 
 async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'status' | 'members'>> {

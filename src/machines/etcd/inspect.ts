@@ -28,9 +28,10 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
   const addresses = [
     ...new Set([machine.address, ...machine.peers, ...entries.map(({ address }) => address)]),
   ];
-  const differing = confirmedDifferences(cluster, addresses);
+  const comparing = compareTwice(cluster, addresses);
   const machines = addresses.map(async (address) => {
-    const [service, etcd] = await Promise.all([
+    const [{ compared, differing }, service, etcd] = await Promise.all([
+      comparing,
       statusOf(machine, address),
       cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null),
     ]);
@@ -39,9 +40,9 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
       name: [machine, ...entries].find((one) => one.address === address)?.name ?? address,
       voter: (snapshot?.voters ?? knownVoters(machine)).includes(address),
       learner: snapshot?.members.some((one) => one.address === address && one.learner) ?? false,
-      answers: etcd !== null,
+      compared: compared.includes(address),
       fault: local ? await describeFault(machine.layout) : (service?.etcdFault ?? null),
-      differs: (await differing).includes(address),
+      differs: differing.includes(address),
       unsafeVersion: etcd && revokesLiveLeases(etcd.version) ? etcd.version : null,
       problems: service?.problems ?? ['it does not answer'],
     };
@@ -49,17 +50,23 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
   return { quorum: snapshot !== null, machines: await Promise.all(machines) };
 }
 
-/** The members that a majority contradicts or, without a majority, all that differ from another. */
-async function confirmedDifferences(
-  cluster: Cluster,
-  addresses: readonly string[],
-): Promise<string[]> {
-  const compare = async (): Promise<string[]> => {
+interface Comparison {
+  readonly compared: readonly string[];
+  /** The members that a majority contradicts or, without a majority, all that differ from another. */
+  readonly differing: readonly string[];
+}
+
+/** A single comparison can overlap a change of membership. */
+async function compareTwice(cluster: Cluster, addresses: readonly string[]): Promise<Comparison> {
+  const compare = async (): Promise<Comparison> => {
     const all = await sampleMembers(cluster, addresses);
     const wrong = all.filter((one) => majorityAgainst(one, all).length > 0);
     const found = wrong.length > 0 ? wrong : all.filter((a) => all.some((b) => differ(a, b)));
-    return found.map(({ address }) => address);
+    return {
+      compared: all.map(({ address }) => address),
+      differing: found.map(({ address }) => address),
+    };
   };
   const first = await compare();
-  return first.length === 0 ? [] : (await compare()).filter((one) => first.includes(one));
+  return first.differing.length === 0 ? first : await compare();
 }

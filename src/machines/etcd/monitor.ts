@@ -71,7 +71,11 @@ export class EtcdMonitor {
     const { layout } = cluster.machine;
     const file = await readEtcdFile(layout);
     const fault = { kind: 'wrong', reason: differenceFrom(majority) } as const;
-    await markFault(file, fault).finally(() => killEtcd(layout.etcd));
+    try {
+      await markFault(file, fault);
+    } finally {
+      await killEtcd(layout.etcd);
+    }
     this.#log(`stopped etcd: ${faultText(file, fault)}`);
     const all = [...new Set([...peers, ...majority.map(({ address }) => address)])];
     await editYaml(layout.machine, { peers: all });

@@ -1,6 +1,6 @@
 /** Requests whose answers show whether two etcd members hold the same data. */
 import { createHash } from 'node:crypto';
-import type { Etcd3 } from 'etcd3';
+import type { Etcd3, ICallable, IHashKVResponse } from 'etcd3';
 import { rangeEnd } from './etcd.ts';
 
 /** The gRPC status for a revision that is compacted or not reached yet. */
@@ -29,7 +29,7 @@ export async function readDigests(
       digests[`keys ${revision}`] = keys.digest('hex');
       // A learner refuses HashKV.
       if (learner) continue;
-      const history = await client.maintenance.hashKV({ revision }, deadline);
+      const history = await hashKv(client, revision, deadline);
       digests[historyName(history.compact_revision, revision)] = String(history.hash);
     } catch (error) {
       const { code, message } = error as { code?: unknown; message: string };
@@ -37,4 +37,10 @@ export async function readDigests(
     }
   }
   return digests;
+}
+
+/** The library's own `hashKV` calls the gRPC method by a name that it does not have. */
+function hashKv(client: Etcd3, revision: number, deadline: Deadline): Promise<IHashKVResponse> {
+  const { pool } = client as unknown as { pool: ICallable<unknown> };
+  return pool.exec('Maintenance', 'HashKV', { revision }, deadline);
 }

@@ -85,8 +85,10 @@ function* checkMembership(machines: Machines): Results {
       ],
     };
   }
-  // etcd.unreachable reports the voters.
-  for (const { name, learner, answers } of machines)
-    if (learner && !answers)
-      yield { member: null, reason: `the etcd learner on ${name} does not answer` };
+  for (const { name, voter, learner, compared } of machines)
+    if ((voter || learner) && !compared)
+      yield {
+        member: null,
+        reason: `the etcd member on ${name} does not answer, so its data were not compared`,
+      };
 }
