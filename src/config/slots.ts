@@ -5,7 +5,7 @@ import { isObject } from '../base/objects.ts';
 import type { LogicalSlot, Settings, SlotMatcher } from '../core/model/settings.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
-import { keepsCopies } from '../core/slots/logical-slots.ts';
+import { keepsCopies } from '../core/slots/ownership.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
 import type { Tree } from './merge.ts';
 
@@ -87,12 +87,15 @@ function isName(value: unknown): boolean {
  * @param hasCascade another member streams from this one, which must pass its feedback on
  */
 export function withLogicalSlots(
-  server: ServerSettings,
+  given: ServerSettings,
   settings: Settings,
   hasCascade: boolean,
 ): ServerSettings {
   const { logicalSlots, useSlots, standbyCluster } = settings;
   const copies = keepsCopies(settings);
+  const keeper = settings.tags.replicatefrom === null ? 'postgres' : 'daemon';
+  const isLogical = given.parameters.wal_level?.toLowerCase() === 'logical';
+  const server: ServerSettings = copies && isLogical ? { ...given, failoverCopies: keeper } : given;
   if (!logicalSlots || !useSlots || standbyCluster || !(copies || hasCascade)) return server;
   const withFeedback = <T extends Pick<ServerSettings, 'parameters'>>(some: T): T => ({
     ...some,

@@ -1,4 +1,5 @@
 /** Implements the `Postgres` interface for a real server by wiring together the parts of this folder. */
+
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
@@ -50,6 +51,7 @@ import { terminateConflicts } from './replication/conflicts.ts';
 import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
+import { awaitSlotCopies } from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { abandonRecovery } from './rewind/crash-recovery.ts';
@@ -180,6 +182,7 @@ export class LocalPostgres implements Postgres {
     return {
       ...facts,
       ...(copyableSlots && { copyableSlots }),
+      ...(this.#parts.configuration.failover && { failoverSettings: true }),
       ...(archive && { archive }),
       ...(this.#working && { interrupted: null }),
     };
@@ -265,6 +268,13 @@ export class LocalPostgres implements Postgres {
 
   async prepareStop(how: StopPreparation): Promise<void> {
     await prepareStop(this.#parts, how);
+  }
+
+  async awaitSlotCopies(
+    candidates: readonly Upstream[],
+    onWait: () => void,
+  ): Promise<readonly Upstream[]> {
+    return await awaitSlotCopies(this.#parts, candidates, onWait);
   }
 
   async archiver(): Promise<ArchiverFacts | null> {

@@ -135,6 +135,26 @@ const pooler = () =>
       .nullable(),
   });
 
+const logicalSlots = () =>
+  z.object({
+    inRecovery: z.boolean(),
+    slots: z.array(
+      z.object({
+        name: z.string(),
+        failover: z.boolean(),
+        synced: z.boolean(),
+        /** Neither temporary nor invalidated. */
+        usable: z.boolean(),
+        /** The record of a failover that the consumer may have been ahead of. */
+        forkFile: text(),
+      }),
+    ),
+    /** The slots in synchronized_standby_slots that hold consumers up. */
+    awaited: z.array(z.object({ name: z.string(), state: z.string() })),
+    /** The members that refuse this one's slot synchronization worker. */
+    refusedLogins: z.array(z.object({ target: z.string(), error: z.string() })),
+  });
+
 export function diagnosticsSchema() {
   const certificates = z.array(
     z.object({
@@ -204,6 +224,8 @@ export function diagnosticsSchema() {
         failed: z.number(),
       }),
     ),
+    /** Older daemons omit it. */
+    logicalSlots: known(logicalSlots()).optional(),
     etcd: z.array(endpoint()),
     poolers: z.array(z.object({ address: z.string(), result: known(pooler()) })).optional(),
   });
@@ -226,3 +248,4 @@ export type NamedCollationFacts = ValueOf<NonNullable<Diagnostics['namedCollatio
 export type ArchiveFacts = ValueOf<Diagnostics['archive']>;
 export type EtcdEndpointFacts = Parsed<typeof endpoint>;
 export type PoolerDiagnostics = Parsed<typeof pooler>;
+export type LogicalSlotFacts = Parsed<typeof logicalSlots>;

@@ -25,8 +25,12 @@ function restartToCopy(situation: Situation): Decision | null {
   if (sql.replayPaused || cluster.failover?.scheduledAt === null) return null;
   if (restartFailed(situation)) return null;
   const task = logicalTask(situation, sql);
-  if (task?.role !== 'copies' || sql.walReceiver?.status !== 'streaming') return null;
-  const names = copyableSlots.names.filter((name) => task.slots.some((slot) => slot.name === name));
+  if (task === null || sql.walReceiver?.status !== 'streaming') return null;
+  const names = copyableSlots.names.filter(
+    (name) =>
+      task.watched?.includes(name) ||
+      (task.role === 'copies' && task.slots.some((slot) => slot.name === name)),
+  );
   const target = followUpstream(situation, otherLeader);
   if (
     names.length === 0 ||

@@ -16,11 +16,12 @@ export function idleSlots(
   const keeping = slots.filter(({ restartLsn }) => end - (restartLsn ?? end) >= IDLE_SLOT_BYTES);
   if (keeping.length === 0) return [];
   const ours = new Set([...members.map(({ name }) => slotName(name)), ...status.retainSlots]);
-  return keeping.flatMap(({ name, active, restartLsn, lost, mark, confirmedLsn }) => {
+  return keeping.flatMap(({ name, active, restartLsn, lost, mark, confirmedLsn, failover }) => {
     const idle = !active && restartLsn !== null && lost !== true && !ours.has(name);
     // A copy is never active. If it keeps up, the primary warns about the slot itself.
     const behind = (status.slots[name] ?? end) - (confirmedLsn ?? 0);
-    if (!idle || (mark === 'safe' && behind < IDLE_SLOT_BYTES)) return [];
+    const isCopy = mark === 'safe' || (failover && currentLsn === null);
+    if (!idle || (isCopy && behind < IDLE_SLOT_BYTES)) return [];
     return [
       `inactive replication slot ${name} retains more than 1 GB of WAL (from ${formatLsn(restartLsn)}) and can fill the disk; if it is no longer needed on this server, drop it (SELECT pg_drop_replication_slot('${name}'))`,
     ];

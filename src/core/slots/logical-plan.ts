@@ -6,6 +6,7 @@ import { isIgnored } from './ownership.ts';
 
 /** From this version on, a standby invalidates a slot when replay removes catalog rows that it needs. */
 export const DETECTS_CONFLICTS = 160_000;
+export const HAS_FAILOVER_SLOTS = 170_000;
 export const NOT_VERIFIED = 'the primary may have removed catalog rows that the copy needs';
 
 export interface SlotRow {
@@ -15,8 +16,11 @@ export interface SlotRow {
   readonly plugin: string | null;
   readonly active: boolean;
   readonly lost: boolean;
-  /** A failover, synced or temporary slot: PostgreSQL manages it. */
-  readonly native: boolean;
+  readonly failover: boolean;
+  readonly synced: boolean;
+  readonly temporary: boolean;
+  /** See `SlotFacts.forkLsn`. */
+  readonly forkLsn?: number | null;
   readonly catalogXmin: number | null;
   /** Null while the slot is being created. */
   readonly confirmedLsn: number | null;
@@ -31,12 +35,18 @@ export interface ServerSlots {
 }
 
 export type SlotAction =
-  | { readonly do: 'nothing' | 'adopt' }
-  | { readonly do: 'create' | 'copy'; readonly slot: LogicalSlot }
+  | { readonly do: 'nothing' | 'adopt' | 'copy' }
+  /** PostgreSQL's worker has yet to make a usable copy. */
+  | { readonly do: 'synchronize' }
+  /** The consumer may have been ahead of a fork. */
+  | { readonly do: 'check'; readonly forkLsn: number }
+  | { readonly do: 'create'; readonly slot: LogicalSlot }
   | { readonly do: 'advance'; readonly copy: SlotRow; readonly to: number }
   | { readonly do: 'drop'; readonly level: 'info' | 'warning' | 'error'; readonly why: string }
   | { readonly do: 'report'; readonly level: 'warning' | 'error'; readonly why: string };
 
+const NOT_ADVANCED =
+  'is not advanced and retains WAL on this standby: the primary has no matching, valid slot';
 const NOTHING: SlotAction = { do: 'nothing' };
 
 export function slotNamed(server: ServerSlots | null, name: string | null): SlotRow | undefined {
@@ -50,7 +60,11 @@ function matches(row: SlotRow, { database, plugin }: LogicalSlot): boolean {
 /** Whether the primary's slot is the configured one, and usable. */
 export function isCopyable(row: SlotRow | undefined, slot: LogicalSlot): boolean {
   if (row === undefined) return false;
-  return matches(row, slot) && !row.lost && !row.native && row.confirmedLsn !== null;
+  return matches(row, slot) && !row.failover && isUsable(row);
+}
+
+export function isUsable({ lost, temporary, confirmedLsn }: SlotRow): boolean {
+  return !lost && !temporary && confirmedLsn !== null;
 }
 
 /** @param primary null: this server is the primary, or the primary has not answered */
@@ -61,10 +75,51 @@ export function planSlot(
   primary: ServerSlots | null,
 ): SlotAction {
   const own = slotNamed(local, name);
-  if (own?.native || local.inRecovery === (task.role === 'primary')) return NOTHING;
-  const action = actionFor(name, task, local, primary);
+  if ((own?.temporary && !own.synced) || local.inRecovery === (task.role === 'primary'))
+    return NOTHING;
+  const source = slotNamed(primary, name);
+  const isFailover = local.inRecovery && (own?.failover || own?.synced || source?.failover);
+  const action = isFailover
+    ? forFailoverSlot(name, task, local, primary)
+    : actionFor(name, task, local, primary);
+  if (action.do === 'nothing' && !local.inRecovery && own?.forkLsn != null)
+    return { do: 'check', forkLsn: own.forkLsn };
   if (action.do !== 'drop') return action;
-  return own && task.mayDrop && !isIgnored(own, task.ignore) ? action : NOTHING;
+  // A stale failover slot stops the synchronization of all slots, so ignore_slots does not protect it.
+  const stale = own?.failover && source?.failover;
+  return own && task.mayDrop && (stale || !isIgnored(own, task.ignore)) ? action : NOTHING;
+}
+
+/** On a standby, where the slot or the primary's slot of that name is a failover slot. */
+function forFailoverSlot(...[name, task, local, primary]: Parameters<typeof planSlot>): SlotAction {
+  const own = slotNamed(local, name);
+  const source = slotNamed(primary, name);
+  if (own === undefined || own.temporary)
+    return task.role === 'copies' && source && isUsable(source) ? { do: 'synchronize' } : NOTHING;
+  // In a cascade a synced slot would retain WAL for ever, and only a restart can hand it to the daemon.
+  if (own.synced) return task.cascades && primary !== null ? { do: 'copy' } : NOTHING;
+  if (own.active) return NOTHING;
+  if (source !== undefined) return besideSource(own, source, task);
+  if (task.unwanted.includes(name) && own.mark !== null && !task.watched?.includes(name))
+    return { do: 'drop', level: 'info', why: 'this member keeps no logical slots' };
+  if (primary === null) return NOTHING;
+  // It may be the only slot left that has the consumer's position.
+  if (task.slots.some((slot) => slot.name === name)) return warning(NOT_ADVANCED);
+  return { do: 'drop', level: 'warning', why: 'the primary has no such failover slot' };
+}
+
+/** A slot that PostgreSQL does not synchronize, although it or the primary's slot is a failover slot. */
+function besideSource(own: SlotRow, source: SlotRow, task: LogicalSlotsTask): SlotAction {
+  if (!own.failover && own.mark === null)
+    return warning(
+      'has the name of a failover slot on the primary, which stops slot synchronization; drop it on this standby',
+    );
+  const same = (['failover', 'database', 'plugin'] as const).every(
+    (key) => own[key] === source[key],
+  );
+  if (task.role === 'copies' && task.mayCascade && same && !own.lost && isUsable(source))
+    return { do: 'advance', copy: own, to: source.confirmedLsn ?? 0 };
+  return { do: 'drop', level: 'info', why: "it is not synchronized with the primary's slot" };
 }
 
 function actionFor(...[name, task, local, primary]: Parameters<typeof planSlot>): SlotAction {
@@ -74,6 +129,7 @@ function actionFor(...[name, task, local, primary]: Parameters<typeof planSlot>)
   if (own?.active) return NOTHING;
   if (slot !== undefined && task.role === 'copies') return onStandby(slot, own, task, primary);
   if (!task.unwanted.includes(name)) return NOTHING;
+  if (own?.failover && own.mark !== 'original') return NOTHING;
   if (slot === undefined) return { do: 'drop', level: 'info', why: 'no entry of slots names it' };
   // It may be the only slot left that has the consumer's position.
   if (task.primary !== null && slotNamed(primary, name) === undefined) return NOTHING;
@@ -122,16 +178,12 @@ function onStandby(
 ): SlotAction {
   const source = slotNamed(primary, slot.name);
   const usable = isCopyable(source, slot);
-  if (own === undefined) return usable ? { do: 'copy', slot } : NOTHING;
-  // A slot of the same name would also block PostgreSQL's own synchronization.
-  if (own.mark !== null && (source?.native || (usable && !matches(own, slot))))
+  if (own === undefined) return usable ? { do: 'copy' } : NOTHING;
+  if (own.mark !== null && usable && !matches(own, slot))
     return { do: 'drop', level: 'info', why: "it no longer matches the primary's slot" };
   if (!matches(own, slot)) return mismatch(own);
   if (own.lost) return { do: 'drop', level: 'warning', why: 'PostgreSQL has invalidated the copy' };
-  if (primary !== null && !usable)
-    return warning(
-      'is not advanced and retains WAL on this standby: the primary has no matching, valid slot',
-    );
+  if (primary !== null && !usable) return warning(NOT_ADVANCED);
   // `/status` also names slots that the primary has lost, so only the primary itself is believed at first.
   const published = own.mark === 'safe' || task.direct ? task.published[slot.name] : undefined;
   const to = source?.confirmedLsn ?? published;

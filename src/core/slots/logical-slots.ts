@@ -4,25 +4,23 @@ import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Observation, SlotFacts, SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
-import type { Settings } from '../model/settings.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
+import { failoverNames, streamsFromLeader } from './failover-slots.ts';
 import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
-import { isRemoved, keepsLeaderSlots } from './ownership.ts';
+import { isRemoved, keepsCopies } from './ownership.ts';
+
+export { keepsCopies };
 
 const ANSWERS_SOON = ['running', 'starting', 'restarting'];
-
-/** Whether this member, as a standby, keeps copies of the logical slots. */
-export function keepsCopies(settings: Settings): boolean {
-  const { useSlots, standbyCluster, tags } = settings;
-  return useSlots && !standbyCluster && keepsLeaderSlots(settings) && !tags.nostream;
-}
 
 /** Null: no logical slot is configured or to be dropped. */
 export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTask | null {
   const { observation, cluster, otherLeader } = situation;
   const { logicalSlots: slots = [], ignoreSlots: ignore, paused } = observation.settings;
-  if (slots.length === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
+  const watched = watchedSlots(situation, sql);
+  const count = slots.length + watched.length;
+  if (count === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
   const feedbackSlot = feedbackSlotOf(situation, sql);
   const standbyRole =
     keepsCopies(observation.settings) && feedbackSlot !== null ? 'copies' : 'none';
@@ -33,17 +31,48 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
     return slots.some((slot) => slot.name === name) ? role === 'none' : isRemoved(name, cluster);
   };
   const unwanted = sql.slots.filter(isUnwanted).map(({ name }) => name);
-  if (unwanted.length === 0 && (slots.length === 0 || role === 'none')) return null;
+  if (unwanted.length + watched.length === 0 && (slots.length === 0 || role === 'none'))
+    return null;
   const primary =
     otherLeader && !observation.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
   // On the first timeline no leader change can have lost a slot.
   const asks = role === 'primary' && sql.timeline !== 1;
-  const standbys = cluster.members
-    .filter(({ name, state }) => asks && name !== observation.name && ANSWERS_SOON.includes(state))
+  const others = cluster.members
+    .filter(({ name, state }) => name !== observation.name && ANSWERS_SOON.includes(state))
     .flatMap((member) => upstreamOf(member) ?? []);
-  const mayDrop = !paused;
-  return { role, slots, published, primary, standbys, feedbackSlot, unwanted, ignore, mayDrop };
+  const createsFailover = cluster.members.every(
+    ({ tenure, leaseId }) => tenure?.failoverSlots || leaseId === null,
+  );
+  return {
+    role,
+    slots,
+    published,
+    primary,
+    standbys: asks ? others : [],
+    feedbackSlot,
+    unwanted,
+    ignore,
+    mayDrop: !paused,
+    watched,
+    ...(role === 'primary' ? { others } : cascadeOf(situation, sql)),
+    ...(createsFailover && { createsFailover }),
+  };
+}
+
+function watchedSlots({ observation, cluster }: Situation, sql: SqlFacts): readonly string[] {
+  if (observation.settings.standbyCluster) return [];
+  const forked = sql.slots.filter(({ forkLsn }) => !sql.inRecovery && forkLsn !== undefined);
+  return [...failoverNames(cluster, sql), ...forked.map(({ name }) => name)];
+}
+
+function cascadeOf(
+  situation: Situation,
+  sql: SqlFacts,
+): Pick<LogicalSlotsTask, 'mayCascade' | 'cascades'> {
+  if (situation.observation.settings.tags.replicatefrom === null) return {};
+  const cascades = sql.walReceiver?.status === 'streaming' && !streamsFromLeader(situation, sql);
+  return { mayCascade: true, ...(cascades && { cascades }) };
 }
 
 /** Without etcd, copies only advance, to the LSNs that the leader sends in failsafe mode. */
@@ -55,10 +84,8 @@ export function failsafeTask({ settings, promise }: Observation): LogicalSlotsTa
 }
 
 /** The slot of the member at the top of this standby's cascade. Null: a `nostream` member interrupts the feedback. */
-function feedbackSlotOf(
-  { observation, cluster, otherLeader }: Situation,
-  sql: SqlFacts,
-): string | null {
+function feedbackSlotOf(situation: Situation, sql: SqlFacts): string | null {
+  const { observation, cluster, otherLeader } = situation;
   const passed = [observation.name];
   let source = memberNamed(cluster, observation.settings.tags.replicatefrom ?? '');
   while (source?.state === 'running' && source.name !== otherLeader?.name) {
@@ -67,8 +94,7 @@ function feedbackSlotOf(
     passed.push(source.name);
     source = memberNamed(cluster, source.tags.replicatefrom ?? '');
   }
-  const leader = otherLeader && upstreamOf(otherLeader);
-  const direct = sql.walReceiver?.host === leader?.host && sql.walReceiver?.port === leader?.port;
+  const direct = streamsFromLeader(situation, sql);
   return slotName(direct ? observation.name : (passed.at(-1) ?? observation.name));
 }
 
@@ -83,7 +109,8 @@ export function unsafeCopies(
     ([timeline, name]) => timeline === sql.timeline && name !== observation.name,
   );
   const unsafe: Record<string, string> = {};
-  for (const { name, mark, confirmedLsn } of sql.slots) {
+  // PostgreSQL refuses to drop a synced slot on a standby. forks.ts reports it instead.
+  for (const { name, mark, confirmedLsn } of sql.slots.filter(({ synced }) => !synced)) {
     if (mark === undefined || (mark === 'original' && !followed)) continue;
     const confirmed = Math.max(confirmedLsn ?? 0, cluster.status.slots[name] ?? 0);
     const verified = mark === 'safe' && observation.settings.useSlots;

@@ -37,3 +37,9 @@ export function isIgnored(slot: Matched, matchers: readonly SlotMatcher[]): bool
 export function keepsLeaderSlots({ tags, leadsAfterDrain }: Settings): boolean {
   return !tags.nofailover || leadsAfterDrain === true;
 }
+
+/** Whether this member, as a standby, keeps copies of the logical slots. */
+export function keepsCopies(settings: Settings): boolean {
+  const { useSlots, standbyCluster, tags } = settings;
+  return useSlots && !standbyCluster && keepsLeaderSlots(settings) && !tags.nostream;
+}

@@ -16,6 +16,8 @@ import { slotName } from '../model/names.ts';
 import { staysToConfirm } from '../replica/cascading.ts';
 import type { Situation } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
+import { failoverSettings, logicalStatus, settingsAtPromotion } from './failover-slots.ts';
+import { forkChanges } from './forks.ts';
 import { failsafeTask, logicalTask, unsafeCopies } from './logical-slots.ts';
 import { isIgnored, isRemoved, keepsLeaderSlots } from './ownership.ts';
 
@@ -61,7 +63,9 @@ export function wantedSlots(situation: Situation): SlotsStep | null {
   );
   const steps = create.length + drop.length + renew.length + Object.keys(advance).length;
   const logical = logicalTask(situation, sql);
-  if (steps === 0 && logical === null) return null;
+  const failover = failoverSettings(situation, sql);
+  const configures = failover !== null || observation.postgres.failoverSettings;
+  if (steps === 0 && logical === null && !configures) return null;
   return {
     do: 'slots',
     create,
@@ -69,6 +73,7 @@ export function wantedSlots(situation: Situation): SlotsStep | null {
     ...(renew.length > 0 && { renew }),
     advance,
     ...(logical && { logical }),
+    ...(configures && { failover }),
   };
 }
 
@@ -82,12 +87,30 @@ export function firstSlots(situation: Situation): readonly SlotsStep[] {
   const create = situation.sql.slots.every(({ type }) => type === 'logical')
     ? (wantedSlots(situation)?.create ?? [])
     : [];
-  const discard =
+  const logical =
     situation.sql.inRecovery && !situation.observation.settings.standbyCluster
-      ? unsafeCopies(situation, situation.sql)
+      ? logicalPromotion(situation, situation.sql)
       : {};
-  if (Object.keys(discard).length > 0) return [{ ...NO_CHANGE, create, discard }];
+  if (Object.keys(logical).length > 0) return [{ ...NO_CHANGE, create, ...logical }];
   return create.length === 0 ? [] : [{ ...NO_CHANGE, create }];
+}
+
+function logicalPromotion(situation: Situation, sql: SqlFacts): LogicalSlotsChange {
+  const discard = unsafeCopies(situation, sql);
+  const kept = sql.slots.filter(
+    ({ name, temporary, lost }) => !temporary && !lost && !Object.hasOwn(discard, name),
+  );
+  const forks = forkChanges(situation, { ...sql, slots: kept });
+  const failover = settingsAtPromotion(situation, sql);
+  const lost = (situation.cluster.status.logical?.failoverSlots ?? []).filter(
+    (slot) => !kept.some(({ name }) => name === slot),
+  );
+  return {
+    ...(Object.keys(discard).length > 0 && { discard }),
+    ...(Object.keys(forks).length > 0 && { forks }),
+    ...(failover && { failover }),
+    ...(lost.length > 0 && { lost }),
+  };
 }
 
 /**
@@ -334,7 +357,8 @@ export function publishedSlots(
   return slots;
 }
 
-export interface SlotsStatus extends Pick<ClusterView['status'], 'slots' | 'retainSlots'> {
+export interface SlotsStatus
+  extends Pick<ClusterView['status'], 'slots' | 'retainSlots' | 'logical'> {
   /** Those of `retainSlots` that are also permanent slots. */
   readonly permanentSlots?: readonly string[];
 }
@@ -355,15 +379,19 @@ export function slotsStatus(observation: Observation): SlotsStatus {
   const permanentSlots = retainSlots.filter(
     (name) => !mixed && settings.permanentSlots.includes(name),
   );
+  const logical = logicalStatus(observation);
   return {
     slots: { ...Object.fromEntries(lost), ...publishedSlots(observation) },
     retainSlots,
     ...(permanentSlots.length > 0 && { permanentSlots }),
+    ...(logical && { logical }),
   };
 }
 
-/** Whether `/status` lacks a logical slot. Until it is there, a new leader would create the slot again. */
+/** Whether `/status` lacks a logical slot, which a new leader would create again, or a change to `logical`. */
 export function hasUnpublishedSlot(observation: Observation, { status }: ClusterView): boolean {
+  if (JSON.stringify(logicalStatus(observation)) !== JSON.stringify(status.logical ?? null))
+    return true;
   return (observation.settings.logicalSlots ?? []).some(
     ({ name }) =>
       !Object.hasOwn(status.slots, name) && Object.hasOwn(publishedSlots(observation), name),

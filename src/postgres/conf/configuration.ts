@@ -1,15 +1,18 @@
 /** The effective settings, and the files and command line that come from them. */
+
 import { readdir } from 'node:fs/promises';
 import { release } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { exists, isMissing, readIfThere, syncFile } from '../../base/files.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
+import type { FailoverSettings } from '../../core/model/logical-slots.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { HOOK_COMMANDS, withWrappedCommands } from '../archive/restore-wrapper.ts';
 import type { Tools } from '../exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
 import type { RoleSettings, ServerSettings } from '../postgres.ts';
+import { failoverSettingsIn, withFailoverSettings } from '../replication/failover-settings.ts';
 import { slotName } from '../replication/slots.ts';
 import { type FirstNames, SynchronousNames } from '../replication/standby-names.ts';
 import { dataVersion } from '../sql/connect.ts';
@@ -96,6 +99,8 @@ export class Configuration {
   readonly queue: SerialQueue;
   /** Forces a reload even if the generated files have not changed. */
   reloadRequested = false;
+  /** Null: the cluster has no failover slot. Undefined: not known yet, so the file's settings stay. */
+  failover: FailoverSettings | null | undefined;
   /** A separate queue, so that a hung disk under the password file does not block a primary's files. */
   readonly #passwords: SerialQueue;
   readonly #validator: SettingsValidator;
@@ -254,8 +259,14 @@ export class Configuration {
     if (as.role === 'standby')
       await this.#validateAsPrimary(conf, settings.parameters, validateNow);
     const tried = validateNow && this.#revalidateAll ? '' : before;
+    const valid = await this.#validator.withValidSettings(
+      conf,
+      settings.parameters,
+      tried,
+      validateNow,
+    );
     const changed = await writeFiles(this.#places, {
-      conf: await this.#validator.withValidSettings(conf, settings.parameters, tried, validateNow),
+      conf: withFailoverSettings(valid, await this.#failoverFor(before), settings.synchronous),
       customConf: this.#options.customConf ?? null,
       pgHba: settings.pgHba,
       pgIdent: settings.pgIdent,
@@ -265,6 +276,38 @@ export class Configuration {
     if (!durable) this.#needsSync ||= changed;
     else await this.syncConf();
     return changed || cleaned;
+  }
+
+  async #failoverFor(before: string): Promise<FailoverSettings | null> {
+    const { synchronous, useSlots, standbyLeader } = this.#settings;
+    if (!useSlots || standbyLeader) this.failover = null;
+    if (this.failover === undefined) this.failover = failoverSettingsIn(before, synchronous);
+    // After the rollback of an upgrade, PostgreSQL may not know these settings.
+    return this.failover && (await dataVersion(this.#places)) >= 17 ? this.failover : null;
+  }
+
+  /** Also true if a clone or rewind has just brought them from the primary. */
+  async hasFailoverSettings(): Promise<boolean> {
+    const text = (await readIfThere(this.#places.conf)) ?? '';
+    return (this.failover ?? failoverSettingsIn(text, false)) !== null;
+  }
+
+  /** The operator's own sync_replication_slots for a standby; null if there is none. */
+  async userSyncsSlots(): Promise<boolean | null> {
+    const { parameters } = settingsOf(this.#settings, 'standby');
+    const value = await this.#userSetting('sync_replication_slots', parameters);
+    return value === null ? null : /^(on|t|y|1)/i.test(value);
+  }
+
+  async #userSetting(name: string, parameters: Values): Promise<string | null> {
+    const { baseConf, configDir, dataDir } = this.#places;
+    const valueIn = async (path: string): Promise<string | null> =>
+      readSetting((await readIfThere(path)) ?? '', name);
+    return (
+      (await valueIn(join(dataDir, 'postgresql.auto.conf'))) ??
+      parameters[name] ??
+      (await valueIn(resolve(configDir, this.#options.customConf ?? baseConf)))
+    );
   }
 
   /** @param before the text of the file that is being replaced */
@@ -285,13 +328,7 @@ export class Configuration {
     const wanted = archiveDefaults ?? (await this.#formerArchiveCommand(before));
     if (wanted === null) return {};
     const defaults = this.#wrapped(this.#inForce({ recoveryConf: wanted }));
-    const { baseConf, configDir, dataDir } = this.#places;
-    const libraryIn = async (path: string): Promise<string | null> =>
-      readSetting((await readIfThere(path)) ?? '', 'archive_library');
-    const library =
-      (await libraryIn(join(dataDir, 'postgresql.auto.conf'))) ??
-      parameters.archive_library ??
-      (await libraryIn(resolve(configDir, this.#options.customConf ?? baseConf)));
+    const library = await this.#userSetting('archive_library', parameters);
     // From version 16 on, the archiver fails if both a library and a command are set.
     const { archive_command: _command, ...others } = defaults;
     return library ? others : defaults;

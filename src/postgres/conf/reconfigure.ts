@@ -6,6 +6,7 @@ import { ctlTimeout, type Parts, readControl } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { ensureOwnSlot } from '../process/start.ts';
 import { terminateReceiver, terminateStaleReceiver } from '../replication/receiver.ts';
+import { stopBlockedSync } from '../replication/slot-sync.ts';
 import { recoveryTimeline } from '../wal/controlfile.ts';
 import { removeStubs } from '../wal/history.ts';
 import { overridesStandbyNames } from './auto-conf.ts';
@@ -57,6 +58,7 @@ export async function followUpstream(parts: Parts, upstream: Upstream | null): P
   const { queue } = parts.configuration;
   const what = `setting the upstream to ${upstream?.name ?? 'none'}`;
   const changed = await queue.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
+  if (changed) await stopBlockedSync(parts);
   if (!upstream?.host) await terminateReceiver(parts);
   // The upstream was already configured, so the walreceiver should have switched by now.
   else if (!changed) await terminateStaleReceiver(parts, upstream);

@@ -7,6 +7,7 @@ import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Parts } from '../parts.ts';
 import type { Row } from '../sql/session.ts';
 import { readHba } from './hba-rules.ts';
+import { readLogicalSlots } from './logical-slots.ts';
 import { tryLogin } from './logins.ts';
 import { readNamedCollations } from './named-collations.ts';
 import { diagnosticsSession } from './query.ts';
@@ -38,6 +39,7 @@ type ServerDiagnostics = Pick<
   | 'archive'
   | 'postgresCertificates'
   | 'logins'
+  | 'logicalSlots'
 >;
 
 export class DiagnosticsReader {
@@ -63,6 +65,7 @@ export class DiagnosticsReader {
       archive,
       postgresCertificates,
       logins,
+      logicalSlots,
     ] = await Promise.all([
       this.#part('settings', () => readSettings(parts, select)),
       this.#part('pg_hba', () => readHba(parts, select)),
@@ -79,6 +82,7 @@ export class DiagnosticsReader {
           ]),
         ),
       ),
+      this.#part('logical slots', () => readLogicalSlots(parts, select, others)),
     ]);
     close();
     return {
@@ -90,6 +94,7 @@ export class DiagnosticsReader {
       archive,
       postgresCertificates,
       logins,
+      logicalSlots,
     };
   }
 

@@ -1,13 +1,15 @@
 /** The status query that each HA cycle sends to a running server, and its parser. */
+
 import { parseLsn } from '../../core/model/lsn.ts';
 import type { ControlFile, SqlFacts, WalReceiverFacts } from '../../core/model/model.ts';
-import { SLOT_MARKS } from '../../core/model/server.ts';
+import { SLOT_MARKS, type SlotFacts } from '../../core/model/server.ts';
 import { STANDBY_MINIMUM_SETTINGS } from '../../core/operations/restart-order.ts';
 import { isRecoverySetting } from '../conf/conftext.ts';
 import { PostgresError } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
-import { MARK_SQL } from '../replication/slot-files.ts';
-import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
+import { slotList } from '../replication/failover-settings.ts';
+import { FORK_SQL, MARK_SQL } from '../replication/slot-files.ts';
+import { ACTIVITY, SENDERS, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
 
 export const TIME = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`;
@@ -61,12 +63,15 @@ export const FACTS_SQL = `SELECT json_build_object(
       WHERE NOT (r.state = 'startup' AND a.application_name = 'Tenure')),
   'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'type', slot_type,
       'active', active, 'restart', restart_lsn::text, 'confirmed', confirmed_flush_lsn::text,
-      'holds', xmin IS NOT NULL, 'lost', coalesce(wal_status = 'lost', false), 'mark', ${MARK_SQL})
+      'holds', xmin IS NOT NULL, 'lost', coalesce(wal_status = 'lost', false), 'mark', ${MARK_SQL},
+      'failover', ${slotFlag('failover')}, 'synced', ${slotFlag('synced')}, 'temporary', temporary,
+      'fork', ${FORK_SQL})
       ORDER BY slot_name), '[]')
       FROM ${SLOTS} s),
   'follows', pg_is_in_recovery() AND current_setting('primary_conninfo') <> '',
   'restores', pg_is_in_recovery() AND current_setting('restore_command') <> '',
   'synchronous', current_setting('synchronous_standby_names'),
+  'standbySlots', current_setting('synchronized_standby_slots', true),
   'waiting', ${WAITING_COMMITS},
   'restart', (SELECT coalesce(json_agg(json_build_object('name', name,
       'old', current_setting(name), 'new', coalesce((SELECT setting FROM pg_file_settings f
@@ -129,10 +134,15 @@ interface Document {
     readonly holds?: boolean;
     readonly lost?: boolean;
     readonly mark?: string | null;
+    readonly failover?: boolean;
+    readonly synced?: boolean;
+    readonly temporary?: boolean;
+    readonly fork?: number | null;
   }[];
   readonly follows: boolean;
   readonly restores?: boolean;
   readonly synchronous: string;
+  readonly standbySlots?: string | null;
   readonly waiting: readonly string[];
   /** Settings that are pending a restart. The configuration files are read only if there are any. */
   readonly restart: readonly {
@@ -204,19 +214,11 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
         startedAt: sender.started ?? '',
         ...(sender.replied && { repliedAt: sender.replied }),
       })),
-      slots: document.slots.map((slot) => ({
-        name: slot.name,
-        type: slot.type === 'logical' ? 'logical' : 'physical',
-        active: slot.active,
-        restartLsn: position(slot.restart),
-        ...(slot.confirmed && { confirmedLsn: parseLsn(slot.confirmed) }),
-        ...(slot.holds && { holdsRows: true as const }),
-        ...(slot.lost && { lost: true as const }),
-        ...(slot.mark && { mark: SLOT_MARKS.find((mark) => mark === slot.mark) ?? 'unverified' }),
-      })),
+      slots: document.slots.map(slotOf),
       follows: document.follows,
       ...(document.restores && { hasRestoreCommand: true as const }),
       synchronousStandbyNames: document.synchronous,
+      ...(document.standbySlots && { standbySlots: slotList(document.standbySlots) }),
       commitsWait: document.waiting.length > 0,
       waitingCommits: document.waiting,
       pendingRestart: document.restart
@@ -236,6 +238,23 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
 function needsRestart(name: string, inRecovery: boolean): boolean {
   if (name === 'hot_standby' || name.startsWith('recovery_target')) return false;
   return inRecovery || !isRecoverySetting(name);
+}
+
+function slotOf(slot: Document['slots'][number]): SlotFacts {
+  return {
+    name: slot.name,
+    type: slot.type === 'logical' ? 'logical' : 'physical',
+    active: slot.active,
+    restartLsn: position(slot.restart),
+    ...(slot.confirmed && { confirmedLsn: parseLsn(slot.confirmed) }),
+    ...(slot.holds && { holdsRows: true as const }),
+    ...(slot.failover && { failover: true as const }),
+    ...(slot.synced && { synced: true as const }),
+    ...(slot.temporary && { temporary: true as const }),
+    ...(slot.fork != null && { forkLsn: slot.fork }),
+    ...(slot.lost && { lost: true as const }),
+    ...(slot.mark && { mark: SLOT_MARKS.find((mark) => mark === slot.mark) ?? 'unverified' }),
+  };
 }
 
 function receiverOf({ receiver }: Document): WalReceiverFacts | null {

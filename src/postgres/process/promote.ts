@@ -1,4 +1,5 @@
 /** Promotes to a timeline that no other member uses (S6), as fast as PostgreSQL allows (F5). */
+import { stopBlockedSync } from '../replication/slot-sync.ts';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
@@ -116,6 +117,7 @@ export async function promoteServer(
           `cannot promote: another member has already used timeline ${reserved}`,
         );
       if (answer?.signalled !== 't') throw new PostgresError('PostgreSQL refused to be promoted');
+      await stopBlockedSync(parts);
     }
     const stalled = stallWatch(parts, timeoutMs, onProgress);
     const writable = untilWritable(parts, { timeoutMs, queryMs }, stalled, logs, requested).then(
@@ -208,6 +210,7 @@ async function untilWritable(
       } else if (clock.now() >= endConflictsAt) {
         endConflictsAt = clock.now() + CONFLICT_MS;
         await terminateConflicts(parts, 'during promotion');
+        await stopBlockedSync(parts);
       }
     } catch (error) {
       // The end of recovery may fall between two functions of one query, or end the session.

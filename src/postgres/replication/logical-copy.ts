@@ -1,12 +1,22 @@
 /** Copies logical slots from the primary while the standby is stopped, and tells when a restart would get one. */
+
 import { readdir } from 'node:fs/promises';
 import { messageOf } from '../../base/errors.ts';
 import type { PostgresFacts, Upstream } from '../../core/model/model.ts';
-import { isCopyable, slotNamed } from '../../core/slots/logical-plan.ts';
+import { isCopyable, isUsable } from '../../core/slots/logical-plan.ts';
 import { type Parts, readControl } from '../parts.ts';
 import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { forSlot, primarySlots, QUERY_MS } from './logical-queries.ts';
-import { installCopy, isCopy, removeCopy, slotsOnDisk } from './slot-files.ts';
+import {
+  installCopy,
+  isCopy,
+  readState,
+  removeCopy,
+  replaceState,
+  slotsOnDisk,
+} from './slot-files.ts';
+import { slotFlags, withSynced } from './slot-state.ts';
+import { usableSlots } from './slot-sync.ts';
 
 /** Between two restarts for one slot: four times as long each time, up to a day, ms. */
 const FIRST_BACKOFF_MS = 60_000;
@@ -16,6 +26,8 @@ const FETCH = `pg_walfile_name(restart_lsn) || ' ' ||
   encode(pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex') AS answer`;
 
 export class SlotCopier {
+  /** The last known primary. A cascading standby starts with another upstream. */
+  primary: Upstream | null = null;
   readonly #parts: Parts;
   /** Slots that a trial has shown to be copyable. */
   readonly #ready = new Map<string, { readonly primary: Upstream; readonly since: number }>();
@@ -42,7 +54,9 @@ export class SlotCopier {
         throw new PostgresError(
           `this standby was restarted for it less than ${backoff.ms / 60_000} min ago`,
         );
-      await this.#fetch(name, primary, how);
+      // A slot that is present needs the restart only for #assignKeeper.
+      if (!(await slotsOnDisk(this.#parts.places.dataDir)).includes(name))
+        await this.#fetch(name, primary, how);
       this.#ready.set(name, { primary, since: this.#ready.get(name)?.since ?? now });
     } catch (error) {
       this.cancel(name);
@@ -72,8 +86,11 @@ export class SlotCopier {
     this.#ready.clear();
     const how = { keepMs: QUERY_MS, waitForLogin: planned !== undefined, signal };
     try {
-      if (this.#setting('wal_level') !== 'logical') await this.#removeCopies();
-      else if (upstream !== null) await this.#copyMissing(planned?.primary ?? upstream, how);
+      if (this.#setting('wal_level') !== 'logical') return await this.#removeCopies();
+      await this.#assignKeeper(upstream);
+      const mayCascade = this.#parts.configuration.settings.failoverCopies === 'daemon';
+      const primary = planned?.primary ?? (mayCascade ? this.primary : null);
+      if (upstream !== null) await this.#copyMissing(primary ?? upstream, how);
     } catch (error) {
       log(planned ? 'warning' : 'info', `could not copy logical slots: ${messageOf(error)}`);
     }
@@ -98,18 +115,48 @@ export class SlotCopier {
     }
   }
 
+  /**
+   * Sets `synced` on the failover slots that PostgreSQL's worker is to maintain, such as a former primary's, and clears
+   * it on the others, which the daemon can then advance or drop.
+   */
+  async #assignKeeper(upstream: Upstream | null): Promise<void> {
+    const { places, configuration } = this.#parts;
+    const { failoverCopies, useSlots, copiedSlots = [] } = configuration.settings;
+    const usersChoice = await configuration.userSyncsSlots();
+    if (!useSlots || usersChoice === false || (usersChoice && !failoverCopies)) return;
+    for (const name of await slotsOnDisk(places.dataDir)) {
+      const state = await readState(places.dataDir, name);
+      const flags = slotFlags(state);
+      if (flags === null) continue;
+      let synced = flags.failover && failoverCopies === 'postgres';
+      if (synced === flags.synced || !(await this.#isStopped())) continue;
+      // The worker would drop a permanent slot that the new primary lacks, although it may be the last one.
+      if (synced && upstream !== null && copiedSlots.some((slot) => slot.name === name))
+        synced = (await usableSlots(this.#parts, upstream))?.includes(name) !== false;
+      await replaceState(places.dataDir, name, withSynced(state, synced));
+    }
+  }
+
   async #copyMissing(primary: Upstream, how: UpstreamQueryOptions): Promise<void> {
     const { places, configuration, log } = this.#parts;
-    const { copiedSlots = [] } = configuration.settings;
+    const { copiedSlots = [], failoverCopies } = configuration.settings;
     const present = await slotsOnDisk(places.dataDir);
     const missing = copiedSlots.filter(({ name }) => !present.includes(name));
-    if (missing.length === 0 || !(await this.#isStopped())) return;
+    const hasFailoverSlots = failoverCopies && (await configuration.hasFailoverSettings());
+    if ((missing.length === 0 && !hasFailoverSlots) || !(await this.#isStopped())) return;
     const { systemIdentifier } = await readControl(this.#parts, places.dataDir, QUERY_MS);
     const source = await primarySlots(this.#parts, primary, systemIdentifier, how);
-    for (const slot of missing) {
-      if (!isCopyable(slotNamed(source, slot.name), slot)) continue;
+    const copiesFailover = (await configuration.userSyncsSlots()) !== false;
+    const wanted = source?.slots.filter((row) =>
+      row.failover
+        ? copiesFailover && isUsable(row) && !present.includes(row.name)
+        : missing.some((slot) => slot.name === row.name && isCopyable(row, slot)),
+    );
+    for (const slot of wanted ?? []) {
       try {
-        await installCopy(places.dataDir, slot.name, await this.#fetch(slot.name, primary, how));
+        const state = await this.#fetch(slot.name, primary, how);
+        const synced = slot.failover && failoverCopies === 'postgres';
+        await installCopy(places.dataDir, slot.name, withSynced(state, synced));
         log('info', `copied logical slot ${slot.name} from ${primary.name}`);
       } catch (error) {
         log('warning', `could not copy logical slot ${slot.name}: ${messageOf(error)}`);

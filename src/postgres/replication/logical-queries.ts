@@ -1,32 +1,34 @@
 /** SQL for logical replication slots. */
 import { escapeLiteral } from 'pg';
-import { formatLsn } from '../../core/model/lsn.ts';
+import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import type { ServerSlots } from '../../core/slots/logical-plan.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
-import { SLOTS } from '../sql/lock-free-views.ts';
+import { ACTIVITY, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
-import { MARK_SQL } from './slot-files.ts';
+import { FORK_SQL, MARK_SQL } from './slot-files.ts';
 
 export const QUERY_MS = 2000;
 
 export interface SlotsAnswer extends ServerSlots {
   /** Changes when the server is restarted. */
   readonly started: string;
+  readonly standbySlots: string;
   readonly systemIdentifier: string;
 }
 
-/** `failover` and `synced` are columns from PostgreSQL 17 on. */
-function slotsSql(mark: string): string {
+function slotsSql(mark: string, fork = 'NULL'): string {
   return `SELECT json_build_object('version', current_setting('server_version_num')::int,
     'inRecovery', pg_is_in_recovery(), 'walLevel', current_setting('wal_level'),
+    'standbySlots', coalesce(current_setting('synchronized_standby_slots', true), ''),
     'started', pg_postmaster_start_time(),
     'systemIdentifier', (SELECT system_identifier::text FROM pg_control_system()),
     'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'type', slot_type,
       'database', database, 'plugin', plugin, 'active', active,
       'lost', coalesce(wal_status = 'lost', false),
-      'native', temporary OR to_jsonb(s) @> '{"failover":true}' OR to_jsonb(s) @> '{"synced":true}',
+      'failover', ${slotFlag('failover')}, 'synced', ${slotFlag('synced')},
+      'temporary', temporary, 'forkLsn', ${fork},
       'catalogXmin', catalog_xmin::text::bigint, 'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn,
       'mark', ${mark})), '[]') FROM pg_replication_slots s))::text AS answer`;
 }
@@ -37,7 +39,7 @@ function parseSlots(answer: string | null | undefined): SlotsAnswer {
 }
 
 export async function localSlots(session: Session): Promise<SlotsAnswer> {
-  const [row] = await session.query(slotsSql(MARK_SQL), QUERY_MS);
+  const [row] = await session.query(slotsSql(MARK_SQL, FORK_SQL), QUERY_MS);
   return parseSlots(row?.answer);
 }
 
@@ -78,4 +80,14 @@ export function advanceSql(name: string, to: number): string {
 /** Calls a function for the slot, if the slot exists. */
 export function forSlot(name: string, call: string): string {
   return `SELECT ${call} FROM ${SLOTS} WHERE slot_name = ${escapeLiteral(name)}`;
+}
+
+/** The LSN from which the connected consumer asked to stream. Null: it named none, or PostgreSQL does not show it. */
+export async function requestedLsn(session: Session, name: string): Promise<number | null> {
+  const query = `(SELECT query FROM ${ACTIVITY} a WHERE pid = active_pid) AS query`;
+  const [row] = await session.query(forSlot(name, query), QUERY_MS);
+  const lsn = /^START_REPLICATION\s+SLOT\s+\S+\s+LOGICAL\s+([\da-f]+\/[\da-f]+)/i.exec(
+    row?.query ?? '',
+  )?.[1];
+  return (lsn && parseLsn(lsn)) || null;
 }

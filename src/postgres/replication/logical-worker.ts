@@ -2,11 +2,17 @@
  * Maintains logical slots beside the HA loop, on connections of its own: creating a slot waits for all
  * running transactions, and advancing one reads all WAL since its restart_lsn.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
-import type { LogicalSlotsChange, LogicalSlotsTask } from '../../core/model/logical-slots.ts';
+import type {
+  FailoverSettings,
+  LogicalSlotsChange,
+  LogicalSlotsTask,
+} from '../../core/model/logical-slots.ts';
 import type { LogicalSlot } from '../../core/model/settings.ts';
 import {
+  HAS_FAILOVER_SLOTS,
   NOT_VERIFIED,
   notRecreated,
   planSlot,
@@ -16,11 +22,13 @@ import {
   verifyCopy,
 } from '../../core/slots/logical-plan.ts';
 import { isIgnored } from '../../core/slots/ownership.ts';
+import { applySettings } from '../conf/reconfigure.ts';
 import type { Parts } from '../parts.ts';
 import { localSession } from '../sql/local-session.ts';
 import { type Session, sqlState } from '../sql/session.ts';
+import { slotList } from './failover-settings.ts';
 import { SlotCopier } from './logical-copy.ts';
-import { discardSlot } from './logical-promotion.ts';
+import { discardSlot, mayHaveBeenAhead, preparePromotion } from './logical-promotion.ts';
 import {
   advanceSql,
   forSlot,
@@ -28,9 +36,11 @@ import {
   localSlots,
   primarySlots,
   QUERY_MS,
+  requestedLsn,
   type SlotsAnswer,
 } from './logical-queries.ts';
-import { writeMark } from './slot-files.ts';
+import { writeFork, writeMark } from './slot-files.ts';
+import { hasTemporaryCopy, LOG_SNAPSHOT, syncObstacle, wakeSync } from './slot-sync.ts';
 
 /** Least time between two rounds, ms. */
 const ROUND_MS = 500;
@@ -41,8 +51,10 @@ const LASTING_MS = 15_000;
 const LONG_QUERY_MS = 86_400_000;
 const ASKING = { keepMs: 30_000, waitForLogin: true };
 const UNDEFINED_FILE = '58P01';
-/** Key of problems that concern all slots. */
+/** Keys of problems that concern all slots. */
 const ALL = '';
+const SETTINGS = ' settings';
+const CONSUMERS = ' consumers';
 
 interface Round {
   readonly task: LogicalSlotsTask;
@@ -81,14 +93,27 @@ export class LogicalSlotsWorker {
     this.copier = new SlotCopier(parts);
   }
 
-  /** Waits only for `discard`. A task replaces an earlier one that has not started. */
-  async change({ logical, discard = {} }: LogicalSlotsChange): Promise<void> {
-    for (const [name, why] of Object.entries(discard)) {
-      this.#parts.log('error', `dropping logical slot ${name} before the promotion: ${why}`);
-      await discardSlot(this.#parts, this.#parts.session, name);
-    }
-    this.#next = logical ?? null;
+  /** Waits for all but `logical`. That task replaces an earlier one that has not started. */
+  async change(change: LogicalSlotsChange): Promise<void> {
+    await preparePromotion(this.#parts, change);
+    if (change.failover !== undefined)
+      await this.#reporting(
+        SETTINGS,
+        'cannot configure failover slots',
+        this.#configure(change.failover),
+      );
+    this.#next = change.logical ?? null;
     if (!this.#running) void this.#run();
+  }
+
+  async #configure(settings: FailoverSettings | null): Promise<null> {
+    const { configuration } = this.#parts;
+    if (isDeepStrictEqual(settings, configuration.failover) && !this.#problems.has(SETTINGS))
+      return null;
+    configuration.failover = settings;
+    await applySettings(this.#parts);
+    this.#hint('the settings for failover slots have changed');
+    return null;
   }
 
   close(): void {
@@ -113,17 +138,20 @@ export class LogicalSlotsWorker {
   }
 
   async #round(task: LogicalSlotsTask): Promise<Problem | null> {
-    const names = [...new Set([...task.slots.map(({ name }) => name), ...task.unwanted])];
+    const kept = [...task.slots.map(({ name }) => name), ...(task.watched ?? [])];
+    const names = [...new Set([...kept, ...task.unwanted])];
+    this.copier.primary = task.primary;
     this.copier.retain(names);
     for (const map of [this.#anchors, this.#problems])
-      for (const name of map.keys()) if (name !== ALL && !names.includes(name)) map.delete(name);
+      for (const name of map.keys())
+        if (![ALL, SETTINGS, CONSUMERS, ...names].includes(name)) map.delete(name);
     // Chosen before the queries, whose answers would be outdated for work that ends meanwhile.
     const idle = names.filter((name) => !this.#busy.has(name));
     const local = await localSlots(this.#session);
     let primary: SlotsAnswer | null = null;
     let problem: Problem | null = null;
     try {
-      if (task.primary !== null && task.slots.length > 0)
+      if (task.primary !== null && kept.length > 0)
         primary = await primarySlots(this.#parts, task.primary, local.systemIdentifier, ASKING);
     } catch (error) {
       const text = `cannot copy or verify logical slots: ${messageOf(error)}`;
@@ -133,12 +161,52 @@ export class LogicalSlotsWorker {
       const action = planSlot(name, task, local, primary);
       if (action.do !== 'copy') this.copier.cancel(name);
       const unverified = action.do === 'advance' && action.copy.mark !== 'safe';
-      this.#pending ||= action.do === 'copy' || unverified;
+      this.#pending ||= ['copy', 'synchronize', 'check'].includes(action.do) || unverified;
       this.#busy.add(name);
       const work = this.#carryOut(name, action, { task, local, primary });
       void this.#reporting(name, `cannot ${action.do} logical slot ${name}`, work);
     }
+    if (!this.#busy.has(CONSUMERS)) {
+      this.#busy.add(CONSUMERS);
+      void this.#reporting(
+        CONSUMERS,
+        'cannot check the failover slots',
+        this.#serveConsumers(task, local),
+      );
+    }
     return problem;
+  }
+
+  /** On the primary: helps temporary copies along, and reports a slot that holds consumers up. */
+  async #serveConsumers(
+    { others = [] }: LogicalSlotsTask,
+    local: SlotsAnswer,
+  ): Promise<Problem | null> {
+    const slots = local.inRecovery ? [] : local.slots.filter(({ failover }) => failover);
+    if (slots.length === 0) return null;
+    if (slots.some(({ active }) => active)) {
+      const found = await Promise.all(others.map((other) => hasTemporaryCopy(this.#parts, other)));
+      if (found.includes(true)) await this.#session.query(LOG_SNAPSHOT, QUERY_MS);
+    }
+    const awaited = slotList(local.standbySlots).filter((name) => !slotNamed(local, name)?.active);
+    if (awaited.length === 0) return null;
+    const text = `the consumers of ${slots.map(({ name }) => name).join(', ')} wait: no standby streams from ${awaited.join(', ')} in synchronized_standby_slots`;
+    return { text, transient: true };
+  }
+
+  /** A consumer's position never goes back, so one that resumes before the fork has never been beyond it. */
+  async #checkConsumer(name: string, forkLsn: number): Promise<Problem | null> {
+    const { places, log } = this.#parts;
+    const lsn = await requestedLsn(this.#session, name);
+    if (lsn === null || lsn > forkLsn)
+      return {
+        level: 'error',
+        text: mayHaveBeenAhead(name),
+        ...(lsn === null && { transient: true }),
+      };
+    await writeFork(places.dataDir, name, null);
+    log('info', `the consumer of logical slot ${name} resumed before the fork, and misses nothing`);
+    return null;
   }
 
   /** Logs each problem once. Never rejects. */
@@ -167,6 +235,11 @@ export class LogicalSlotsWorker {
         break;
       case 'report':
         return { level: action.level, text: `logical slot ${name} ${action.why}` };
+      case 'check':
+        return await this.#checkConsumer(name, action.forkLsn);
+      case 'synchronize':
+        await wakeSync(this.#session);
+        return notReady({ name }, 'PostgreSQL has not made a usable copy; see tenurectl doctor');
       case 'adopt':
         await writeMark(this.#parts.places.dataDir, name, 'original');
         break;
@@ -180,7 +253,7 @@ export class LogicalSlotsWorker {
             notRecreated(`exists on ${holder} but not on the primary,`),
             round,
           );
-        await this.#create(action.slot);
+        await this.#create(action.slot, await this.#createsFailover(name, round));
         break;
       }
       case 'copy':
@@ -195,9 +268,22 @@ export class LogicalSlotsWorker {
     return null;
   }
 
-  async #create({ name, database, plugin }: LogicalSlot): Promise<void> {
+  async #createsFailover(name: string, { task, local }: Round): Promise<boolean> {
+    if (local.version < HAS_FAILOVER_SLOTS) return false;
+    const obstacle = task.createsFailover
+      ? await syncObstacle(this.#parts, task.others ?? [])
+      : 'a member runs Patroni or an earlier release';
+    if (obstacle !== null && !this.#problems.has(name))
+      this.#parts.log(
+        'warning',
+        `creating logical slot ${name} without failover, so replicas restart to copy it: ${obstacle}`,
+      );
+    return obstacle === null;
+  }
+
+  async #create({ name, database, plugin }: LogicalSlot, failover: boolean): Promise<void> {
     const { clock, log, places } = this.#parts;
-    const sql = `SELECT lsn FROM pg_create_logical_replication_slot(${escapeLiteral(name)}, ${escapeLiteral(plugin)})`;
+    const sql = `SELECT lsn FROM pg_create_logical_replication_slot(${escapeLiteral(name)}, ${escapeLiteral(plugin)}${failover ? ', failover => true' : ''})`;
     const done = new AbortController();
     void clock.wait(LASTING_MS, done.signal).then(() => {
       if (!done.signal.aborted)
@@ -304,6 +390,6 @@ export class LogicalSlotsWorker {
   }
 }
 
-function notReady({ name }: SlotRow, why: string): Problem {
+function notReady({ name }: Pick<SlotRow, 'name'>, why: string): Problem {
   return { text: `logical slot ${name} is not ready for a failover: ${why}`, transient: true };
 }

@@ -1,8 +1,10 @@
 /** The directories of logical slots in `pg_replslot`. */
-import { chmod, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
+
+import { chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
 import type { SlotMark } from '../../core/model/server.ts';
+import { slotFlags } from './slot-state.ts';
 
 /** It lives in the slot's directory, so that it disappears with the slot and no backup contains it. */
 const MARK_FILE = 'tenure';
@@ -10,6 +12,13 @@ const MARK_FILE = 'tenure';
 /** The mark, for a row of `pg_replication_slots`. */
 export const MARK_SQL = `CASE WHEN slot_type = 'logical'
   THEN pg_read_file('pg_replslot/' || slot_name || '/${MARK_FILE}', 0, 16, true) END`;
+
+/** Holds `SlotFacts.forkLsn` in decimal. The operator clears the error by emptying it, which SQL can do. */
+export const FORK_FILE = 'tenure.fork';
+
+/** The fork's LSN or null, for a row of `pg_replication_slots`. Damaged content reads as 0. */
+export const FORK_SQL = `CASE WHEN slot_type = 'logical' THEN ('0' || substring(nullif(
+  pg_read_file('pg_replslot/' || slot_name || '/${FORK_FILE}', 0, 18, true), '') FROM '^[0-9]*'))::bigint END`;
 
 function pathOf(dataDir: string, ...names: readonly string[]): string {
   return join(dataDir, 'pg_replslot', ...names);
@@ -23,6 +32,23 @@ export async function writeMark(dataDir: string, name: string, mark: SlotMark): 
   await writeAtomically(pathOf(dataDir, name, MARK_FILE), mark, await fileMode(dataDir));
 }
 
+export async function writeFork(dataDir: string, name: string, lsn: number | null): Promise<void> {
+  const path = pathOf(dataDir, name, FORK_FILE);
+  if (lsn === null) await rm(path, { force: true });
+  else await writeAtomically(path, String(lsn), await fileMode(dataDir));
+}
+
+export async function readState(dataDir: string, name: string): Promise<Buffer> {
+  return await readFile(pathOf(dataDir, name, 'state'));
+}
+
+/** PostgreSQL must be stopped. At startup it removes the `state.tmp` that an interruption leaves. */
+export async function replaceState(dataDir: string, name: string, state: Buffer): Promise<void> {
+  const path = pathOf(dataDir, name, 'state');
+  await writeFile(`${path}.tmp`, state, { mode: await fileMode(dataDir), flush: true });
+  await rename(`${path}.tmp`, path);
+}
+
 /** PostgreSQL must be stopped. At startup it removes the `.tmp` directory that an interruption leaves. */
 export async function installCopy(dataDir: string, name: string, state: Buffer): Promise<void> {
   const mode = await fileMode(dataDir);
@@ -31,14 +57,15 @@ export async function installCopy(dataDir: string, name: string, state: Buffer):
   await mkdir(draft);
   await chmod(draft, mode === 0o600 ? 0o700 : 0o750);
   await writeFile(join(draft, 'state'), state, { mode, flush: true });
-  await writeMark(dataDir, `${name}.tmp`, 'unverified');
+  if (!slotFlags(state)?.failover) await writeMark(dataDir, `${name}.tmp`, 'unverified');
   await rename(draft, pathOf(dataDir, name));
   await syncFolder(pathOf(dataDir));
 }
 
 export async function isCopy(dataDir: string, name: string): Promise<boolean> {
   const mark = await readIfThere(pathOf(dataDir, name, MARK_FILE));
-  return mark === 'safe' || mark === 'unverified';
+  if (mark === 'safe' || mark === 'unverified') return true;
+  return slotFlags(await readState(dataDir, name))?.synced === true;
 }
 
 /** PostgreSQL must be stopped, and deletes the renamed directory at startup. */

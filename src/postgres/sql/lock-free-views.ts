@@ -6,3 +6,8 @@
 export const ACTIVITY = 'pg_stat_get_activity(NULL)';
 export const SENDERS = 'pg_stat_get_wal_senders()';
 export const SLOTS = 'pg_get_replication_slots()';
+
+/** A column of the slot `s` that exists from PostgreSQL 17 on, and is false before. */
+export function slotFlag(column: 'failover' | 'synced'): string {
+  return `(slot_type = 'logical' AND to_jsonb(s) @> '{"${column}":true}')`;
+}

@@ -14,7 +14,9 @@ const ROW: SlotRow = {
   type: 'logical',
   active: false,
   lost: false,
-  native: false,
+  failover: false,
+  synced: false,
+  temporary: false,
   catalogXmin: 700,
   confirmedLsn: 100,
   mark: null,
@@ -29,6 +31,8 @@ const TASK: LogicalSlotsTask = {
   ignore: [],
   mayDrop: true,
 };
+const FAILOVER = { failover: true };
+const SYNCED = { failover: true, synced: true };
 const UNKNOWN = { slots: [], unwanted: ['cdc'] };
 const MATCHER = { name: null, type: null, logicalOnly: true };
 
@@ -53,9 +57,11 @@ it.each<[string, Row, Task, string]>([
   ['an unverified copy in pause', { mark: 'unverified' }, { mayDrop: false }, 'report'],
   ['an invalidated slot', { lost: true }, {}, 'report'],
   ['a slot with another plugin', { plugin: 'wal2json' }, {}, 'report'],
-  ['a failover slot', { native: true }, {}, 'nothing'],
+  ['a failover slot', { failover: true }, {}, 'adopt'],
+  ['a removed failover slot', { failover: true, mark: 'original' }, UNKNOWN, 'drop'],
+  ['a slot with a fork', { mark: 'original', forkLsn: 0 }, {}, 'check'],
   ['an unknown slot', {}, UNKNOWN, 'drop'],
-  ['an unknown failover slot', { native: true }, UNKNOWN, 'nothing'],
+  ['an unknown failover slot', { failover: true }, UNKNOWN, 'nothing'],
   ['an ignored slot', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'app' }] }, 'nothing'],
   ['a slot not ignored', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'x' }] }, 'drop'],
   ['a task from before the promotion', {}, { role: 'none', unwanted: ['cdc'] }, 'nothing'],
@@ -72,9 +78,17 @@ const NO_COPIES: Task = {
 it.each<[string, Row, Row, Task, string]>([
   ['no copy', null, {}, {}, 'copy'],
   ['a source that is being created', null, { confirmedLsn: null }, {}, 'nothing'],
-  ['a failover slot as the source', null, { native: true }, {}, 'nothing'],
-  ['a source that became a failover slot', { mark: 'safe' }, { native: true }, {}, 'drop'],
-  ['a synced slot', { native: true }, { native: true }, {}, 'nothing'],
+  ['a failover slot as the source', null, FAILOVER, {}, 'synchronize'],
+  ['a source that became a failover slot', { mark: 'safe' }, FAILOVER, {}, 'drop'],
+  ['a synced slot', SYNCED, FAILOVER, {}, 'nothing'],
+  ['a temporary copy', { ...SYNCED, temporary: true }, FAILOVER, {}, 'synchronize'],
+  ['a synced slot in a cascade', SYNCED, FAILOVER, { cascades: true }, 'copy'],
+  ["the daemon's copy in a cascade", FAILOVER, FAILOVER, { mayCascade: true }, 'advance'],
+  ["a former primary's failover slot", FAILOVER, FAILOVER, {}, 'drop'],
+  ['the same in ignore_slots', FAILOVER, FAILOVER, { ignore: [MATCHER] }, 'drop'],
+  ['the last permanent failover slot', FAILOVER, null, {}, 'report'],
+  ['a failover slot that its consumer dropped', FAILOVER, null, { slots: [] }, 'drop'],
+  ["a user's slot with a failover slot's name", {}, FAILOVER, {}, 'report'],
   ["Patroni's copy", {}, {}, {}, 'advance'],
   ['a slot in use', { active: true }, {}, {}, 'nothing'],
   ["a user's slot of the same name", { database: 'x' }, {}, {}, 'report'],

@@ -1,7 +1,11 @@
-/** A subscriber of a permanent logical slot misses no row when the leader changes. The tests share one cluster, in order. */
+/** A subscriber of a permanent logical slot that the daemon copies misses no row, or is reported. The tests share one cluster, in order. */
+
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { execa } from 'execa';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { OLD } from '../../ctl/maintenance/upgrade/site.ts';
+import { binDir } from '../../support/lab/binaries.ts';
 import {
   Cluster,
   guarantee,
@@ -12,6 +16,7 @@ import {
   waitFor,
 } from '../../support/lab/index.ts';
 import { saidBy, tellOnFailure } from '../daemon/watching.ts';
+import { commitInIsolation, slotFindings, startReceiver } from './consumers.ts';
 
 const WAIT_MS = 90_000;
 const TEST_MS = 300_000;
@@ -25,7 +30,8 @@ let writer: SteadyWriter;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const postgresql = { use_pg_rewind: true, parameters: { wal_level: 'logical' } };
+  const copied = OLD >= 17 && { sync_replication_slots: 'off' };
+  const postgresql = { use_pg_rewind: true, parameters: { wal_level: 'logical', ...copied } };
   const synchronous = { synchronous_mode: true, synchronous_mode_strict: true };
   const dcs = { ttl: 15, loop_wait: 1, retry_timeout: 5, ...synchronous, postgresql };
   cluster = await Cluster.start(lab, { dcs });
@@ -76,7 +82,10 @@ async function markOn(node: Node, slot: string): Promise<unknown> {
 async function settled(): Promise<{ primary: Node; standby: Node }> {
   const primary = await cluster.healthy(WAIT_MS);
   for (const node of cluster.others(primary.name))
-    await guarantee('no recovery', () => expect.poll(() => markOn(node, 'sub'), POLL).toBe('safe'));
+    for (const slot of ['sub', 'cdc'])
+      await guarantee('no recovery', () =>
+        expect.poll(() => markOn(node, slot), POLL).toBe('safe'),
+      );
   await cluster.healthy(WAIT_MS);
   const { name } = await waitFor('a synchronous standby', WAIT_MS, async () =>
     (await cluster.members())?.find(({ role }) => role === 'sync_standby'),
@@ -100,7 +109,9 @@ it(
     await primary.query(`CREATE PUBLICATION pub FOR TABLE ${writer.table}`);
     const blocker = await primary.connect();
     await blocker.query('BEGIN; SELECT txid_current()');
-    await send(primary, 'PATCH', '/config', { slots: { sub: LOGICAL, bare: null } });
+    await send(primary, 'PATCH', '/config', {
+      slots: { sub: LOGICAL, cdc: { ...LOGICAL, plugin: 'test_decoding' }, bare: null },
+    });
     await expect.poll(() => markOn(primary, 'sub'), POLL).toBeNull();
     expect(await markOn(primary, 'bare')).toBeNull();
     await send(primary, 'PATCH', '/config', { slots: { bare: null } });
@@ -134,30 +145,63 @@ it.each(['ENABLE', 'DISABLE'])(
     await switchOver(primary, standby);
     await subscriber.query('ALTER SUBSCRIPTION sub ENABLE');
     await subscriberCatchesUp();
+    expect(saidBy(standby)).not.toContain('the consumer of logical slot');
   },
   TEST_MS,
 );
 
 it(
-  'misses no row in a failover although it is ahead, and the rewound primary gets a copy',
+  'reports the consumer that was ahead in a failover, and the rewound primary gets a copy',
   async () => {
     const { primary } = await settled();
-    // The daemon is frozen first, so that it does not publish how far the subscriber gets.
-    primary.pause();
-    const senders =
-      "SELECT active_pid FROM pg_replication_slots WHERE slot_type = 'physical' AND active";
-    for (const { active_pid } of await primary.query(senders)) process.kill(active_pid, 'SIGSTOP');
-    await primary.query(`SET synchronous_commit = local;
-    INSERT INTO ${writer.table} (id) SELECT -generate_series(1, 1000)`);
+    const receiver = await startReceiver(lab, binDir(), cluster.haproxy.ports.primary, 'cdc');
+    await subscriber.query('ALTER SUBSCRIPTION sub DISABLE');
+    const active =
+      "SELECT slot_name FROM pg_replication_slots WHERE active AND slot_type = 'logical'";
+    await expect.poll(() => primary.query(active), POLL).toEqual([{ slot_name: 'cdc' }]);
+    await writer.acknowledges(5, WAIT_MS);
+    await commitInIsolation(primary, writer.table);
     const lost = `SELECT 1 FROM ${writer.table} WHERE id = -1`;
-    await expect.poll(() => subscriber.query(lost), POLL).toHaveLength(1);
+    await expect.poll(() => receiver.ids(), POLL).toContain(-1);
     await primary.killEverything();
+    await subscriber.query('ALTER SUBSCRIPTION sub ENABLE');
     await subscriberCatchesUp();
+    const successor = await cluster.waitForPrimary();
+    await expect
+      .poll(() => saidBy(successor), POLL)
+      .toMatch(/ERROR: the consumer of logical slot cdc may/);
+    await expect.poll(() => saidBy(successor), POLL).toContain('slot sub resumed before the fork');
+    await receiver.stop();
+    // The slot may now be ahead of the WAL, where no copy can follow it.
+    for (const _ of [1, 2]) await successor.query('SELECT txid_current(), pg_switch_wal()');
     await primary.start();
     await guarantee('lost commit', async () =>
       expect(await (await settled()).primary.query(lost)).toEqual([]),
     );
     expect(saidBy(primary)).toContain('rewinding to');
+  },
+  TEST_MS,
+);
+
+it(
+  'keeps that error through a switchover and a restart of the daemon, until it is cleared',
+  async () => {
+    const { primary, standby } = await settled();
+    await switchOver(primary, standby);
+    await standby.kill();
+    await standby.start();
+    const finding = await waitFor(
+      'the error',
+      WAIT_MS,
+      async () => (await slotFindings(standby))[0],
+    );
+    expect(finding).toMatchObject({
+      id: 'slots.consumer-ahead',
+      severity: 'error',
+      problem: expect.stringContaining('slot cdc'),
+    });
+    await execa('sh', ['-c', finding.remedy.at(-1)?.command ?? 'false']);
+    expect(await slotFindings(standby)).toEqual([]);
   },
   TEST_MS,
 );

@@ -4,10 +4,20 @@ import { slotName } from '../../../core/model/names.ts';
 import { IDLE_SLOT_BYTES } from '../../../core/slots/idle-slots.ts';
 import type { SlotStatus } from '../../../protocol/cluster-status.ts';
 import { UNUSABLE_LOGICAL_SLOT } from '../../../protocol/problem-texts.ts';
-import { diagnosticsOf, type Facts, megabytes, need, type Results, step } from '../facts.ts';
+import {
+  diagnosticsOf,
+  type Facts,
+  megabytes,
+  need,
+  type Results,
+  type Step,
+  step,
+} from '../facts.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
+import { checkLogicalSlots, isFailoverCopy } from './logical-slots.ts';
 
 export function* checkSlots(facts: Facts): Results {
+  yield* checkLogicalSlots(facts);
   for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
     if (!server?.slots) yield { member: name, reason: stale ?? 'it does not report its slots' };
     for (const problem of facts.status.known ? facts.status.value.problems : [])
@@ -36,24 +46,19 @@ function* checkSlot(
   freeBytes = Number.POSITIVE_INFINITY,
 ): Results {
   const owner = facts.members.find((one) => slotName(one.name) === name);
+  const isCopy = isFailoverCopy(facts, member, name);
   const expected =
-    owner !== undefined || diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
-  const remedy = owner
-    ? [step(`Make ${owner.name} stream again.`), askWhy(facts)]
-    : [
-        ...(expected
-          ? [
-              step(
-                `If ${name} is listed under slots and no longer needed, remove it there`,
-                editConfig(facts),
-              ),
-            ]
-          : []),
+    owner !== undefined ||
+    isCopy ||
+    diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
+  const otherwise = isCopy
+    ? [
         step(
-          `If its consumer will not return, drop the slot on ${member}`,
-          psql(facts, member, [`SELECT pg_drop_replication_slot(${literal(name)})`]),
+          `This copy follows the primary's failover slot. Check its consumer, and PostgreSQL's log on ${member}.`,
         ),
-      ];
+      ]
+    : dropSteps(facts, member, name, expected === true);
+  const remedy = owner ? [step(`Make ${owner.name} stream again.`), askWhy(facts)] : otherwise;
   if (lost)
     return yield {
       id: 'slots.lost',
@@ -80,4 +85,16 @@ function* checkSlot(
       member,
       reason: `without its diagnostics, it is unknown whether the inactive slot ${name} is configured`,
     };
+}
+
+function dropSteps(facts: Facts, member: string, name: string, expected: boolean): Step[] {
+  const remove = step(
+    `If ${name} is listed under slots and no longer needed, remove it there`,
+    editConfig(facts),
+  );
+  const drop = step(
+    `If its consumer will not return, drop the slot on ${member}`,
+    psql(facts, member, [`SELECT pg_drop_replication_slot(${literal(name)})`]),
+  );
+  return expected ? [remove, drop] : [drop];
 }

@@ -1,0 +1,35 @@
+/**
+ * The `failover` and `synced` flags in a slot's state file. No SQL function sets `synced`, and the alternative is to
+ * drop the slot: PostgreSQL's new copy would then be unusable until the consumer has advanced.
+ */
+import { crc32c } from '../wal/controlbytes.ts';
+
+/** ReplicationSlotOnDisk of PostgreSQL 17 and 18, on little-endian machines with 8-byte alignment. */
+const MAGIC = 0x1051ca1;
+const VERSION = 5;
+const SIZE = 200;
+const AT = { checksum: 4, version: 8, synced: 193, failover: 194 } as const;
+
+export interface SlotFlags {
+  readonly failover: boolean;
+  readonly synced: boolean;
+}
+
+/** Null: the file has another format or is damaged, and must not be changed. */
+export function slotFlags(state: Buffer): SlotFlags | null {
+  const known =
+    state.length === SIZE &&
+    state.readUInt32LE(0) === MAGIC &&
+    state.readUInt32LE(AT.version) === VERSION &&
+    state.readUInt32LE(AT.checksum) === crc32c(state.subarray(AT.version));
+  return known ? { failover: state[AT.failover] === 1, synced: state[AT.synced] === 1 } : null;
+}
+
+/** Returns `state` itself if its format is unknown. */
+export function withSynced(state: Buffer, synced: boolean): Buffer {
+  if (slotFlags(state) === null) return state;
+  const changed = Buffer.from(state);
+  changed[AT.synced] = Number(synced);
+  changed.writeUInt32LE(crc32c(changed.subarray(AT.version)), AT.checksum);
+  return changed;
+}

@@ -1,0 +1,118 @@
+/** Supports PostgreSQL's slot synchronization worker, and checks its results. */
+
+import { messageOf } from '../../base/errors.ts';
+import { identify, signalProcess } from '../../base/proc.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import { tryLogin } from '../diagnostics/logins.ts';
+import type { Parts } from '../parts.ts';
+import { NotBegun } from '../postgres.ts';
+import { withOwnSession } from '../sql/local-session.ts';
+import { ACTIVITY, SLOTS } from '../sql/lock-free-views.ts';
+import type { Session } from '../sql/session.ts';
+import { QUERY_MS } from './logical-queries.ts';
+
+/** Covers two restarts of the worker, which the postmaster delays by up to 10 s each. */
+const COPIES_MS = 25_000;
+const POLL_MS = 250;
+const ASKING = { waitForLogin: true, keepMs: 30_000 };
+
+const SYNC_WORKER = `${ACTIVITY} a WHERE backend_type = 'slotsync worker'`;
+/** A slot's catalog_xmin advances only at such a record, and a temporary copy waits for that. */
+export const LOG_SNAPSHOT = 'SELECT pg_log_standby_snapshot()';
+const USABLE = `SELECT string_agg(slot_name, ',') AS answer FROM ${SLOTS}
+  WHERE failover AND NOT temporary AND invalidation_reason IS NULL AND confirmed_flush_lsn IS NOT NULL`;
+
+/**
+ * A worker that waits for a lost primary notices neither a reload nor, in some minor versions, a promotion, which then
+ * waits for it. Never rejects.
+ */
+export async function stopBlockedSync({ configuration, session, log }: Parts): Promise<void> {
+  if (!configuration.failover) return;
+  const sql = `SELECT pg_terminate_backend(pid) FROM ${SYNC_WORKER} AND wait_event ILIKE 'libpq%'`;
+  try {
+    await session.query(sql, QUERY_MS);
+  } catch (error) {
+    log('info', `could not check the slot synchronization worker: ${messageOf(error)}`);
+  }
+}
+
+/** An idle worker sleeps for up to 30 s. SIGUSR1 only sets its latch. @throws as Session.query */
+export async function wakeSync(session: Session): Promise<void> {
+  const sql = `SELECT pid FROM ${SYNC_WORKER} AND wait_event = 'ReplicationSlotsyncMain'`;
+  const [row] = await session.query(sql, QUERY_MS);
+  const worker = row && identify(Number(row.pid));
+  if (worker) signalProcess(worker, 'SIGUSR1');
+}
+
+/** False also if the member does not answer. */
+export async function hasTemporaryCopy({ upstreams }: Parts, member: Upstream): Promise<boolean> {
+  const sql = `SELECT slot_name AS answer FROM ${SLOTS} WHERE synced AND temporary`;
+  return (await upstreams.select(member, sql, QUERY_MS, ASKING).catch(() => null)) !== null;
+}
+
+/** Why the worker's login is refused by that member. Null: it is accepted, or the member does not answer. */
+export async function refusedSyncLogin(
+  { options }: Parts,
+  target: Upstream,
+): Promise<string | null> {
+  // As in primary_conninfo.
+  const asWorker = { ...options, rewind: options.replication, database: 'postgres' };
+  const { outcome, error } = await tryLogin(asWorker, target, 'rewind');
+  return outcome === 'hba' || outcome === 'refused' ? error : null;
+}
+
+/** Why standbys could not synchronize a new failover slot. Their pg_hba rules stand in for the primary's. */
+export async function syncObstacle(
+  parts: Parts,
+  standbys: readonly Upstream[],
+): Promise<string | null> {
+  if ((await parts.configuration.userSyncsSlots()) === false)
+    return 'sync_replication_slots is off';
+  const refusals = await Promise.all(standbys.map((standby) => refusedSyncLogin(parts, standby)));
+  return refusals.find((why) => why !== null) ?? null;
+}
+
+/** The failover slots that would survive a promotion of that member. Null: it does not answer. */
+export async function usableSlots(
+  { upstreams }: Parts,
+  member: Upstream,
+): Promise<readonly string[] | null> {
+  return await upstreams.select(member, USABLE, QUERY_MS, ASKING).then(
+    (answer) => answer?.split(',') ?? [],
+    () => null,
+  );
+}
+
+/** See {@link Postgres.awaitSlotCopies}. */
+export async function awaitSlotCopies(
+  parts: Parts,
+  candidates: readonly Upstream[],
+  onWait: () => void,
+): Promise<readonly Upstream[]> {
+  const { clock, configuration, log } = parts;
+  if (!configuration.failover || candidates.length === 0) return candidates;
+  if ((await configuration.userSyncsSlots()) === false) return candidates;
+  const deadline = clock.now() + COPIES_MS;
+  return await withOwnSession(parts, '-c search_path=pg_catalog', async (session) => {
+    for (let first = true; ; first = false) {
+      // A primary that cannot answer must still be able to step down.
+      const [row] = await session.query(USABLE, QUERY_MS).catch(() => []);
+      const slots = row?.answer?.split(',') ?? [];
+      const found = await Promise.all(candidates.map((member) => usableSlots(parts, member)));
+      const missing = found.map((copies) =>
+        slots.filter((slot) => copies?.includes(slot) === false),
+      );
+      const ready = candidates.filter((_member, index) => missing[index]?.length === 0);
+      if (ready.length > 0) return ready;
+      const what = `${candidates[0]?.name} has no usable copy of failover slot ${missing[0]?.join(', ')}`;
+      if (clock.now() >= deadline)
+        throw new NotBegun(
+          `${what}; nothing was stopped: let the consumer catch up or restart that standby (see tenurectl doctor), or give up the slot with tenurectl failover`,
+        );
+      if (first) log('info', `the switchover waits: ${what}`);
+      onWait();
+      await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
+      await clock.wait(POLL_MS);
+    }
+  });
+}
