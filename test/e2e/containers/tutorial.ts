@@ -9,8 +9,8 @@ import { fill, match, type Step, stepsUnder } from './transcript.ts';
 
 /** These report a state that settles by itself, so a reader would also repeat them. */
 const REPORTS = /tenurectl (list|doctor)$/;
-/** Printed only while a step takes long. */
-const SLOW_STEP = /^ +waiting: .*$/gm;
+/** Printed only while a step takes long, or with some versions of etcd. */
+const OCCASIONAL = /^( +waiting:|Warning: etcd) .*$/gm;
 
 export class Tutorial {
   /** Every command so far, with its output. */
@@ -47,7 +47,7 @@ export class Tutorial {
   async #type(step: Step): Promise<true> {
     const output = await this.#machines.get(step.machine).run(fill(step.command, this.values));
     this.transcript.push(`${step.machine}$ ${step.command}\n${output}`);
-    const values = match(step, output.replace(SLOW_STEP, ''));
+    const values = match(step, output.replace(OCCASIONAL, ''));
     if (values === undefined) {
       throw new Error(
         `${step.machine}$ ${step.command}\n${output}\n\nbut the page shows:\n${step.output.join('\n')}`,
