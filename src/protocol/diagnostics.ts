@@ -196,6 +196,8 @@ export function diagnosticsSchema() {
         roleExists: z.boolean(),
         /** The functions that pg_rewind calls and the rewind user may not execute. */
         deniedFunctions: names(),
+        /** Why the password file in use cannot be written. */
+        pgpassProblem: z.string().optional(),
       }),
     ),
     collations: known(

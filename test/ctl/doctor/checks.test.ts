@@ -247,6 +247,11 @@ const TABLE: Record<string, readonly Row[]> = {
       'error rewind.no-full-page-writes n1',
     ],
     [
+      'an unwritable password file',
+      { n1: { rewind: { value: { pgpassProblem: '/x/pgpass cannot be written' } } } },
+      'error rewind.pgpass-unwritable n1',
+    ],
+    [
       'no program',
       { n2: { rewind: { value: { installed: false } } } },
       'error rewind.not-installed n2',

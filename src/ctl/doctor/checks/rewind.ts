@@ -35,6 +35,7 @@ const CLONES: Consequence = {
 export function* checkRewind(facts: Facts): Results {
   for (const member of yield* diagnosed(facts)) {
     const { name, policy } = member;
+    yield* checkPgpass(member);
     const consequence = policy.clonesWhenDiverged ? CLONES : STAYS_DOWN;
     const local = policy.localKeys.includes('use_pg_rewind');
     if (policy.usePgRewind) {
@@ -53,6 +54,18 @@ export function* checkRewind(facts: Facts): Results {
         ],
       };
   }
+}
+
+function* checkPgpass({ name, rewind }: Diagnostics): Results {
+  if (!rewind.known || rewind.value.pgpassProblem === undefined) return;
+  yield {
+    id: 'rewind.pgpass-unwritable',
+    severity: 'error',
+    member: name,
+    problem: `${rewind.value.pgpassProblem}.`,
+    impact: 'After a switchover or failover, this member cannot follow the new primary.',
+    remedy: [step(`On ${name}, make that directory writable for the daemon's user.`)],
+  };
 }
 
 function* checkWal(facts: Facts, member: Diagnostics, consequence: Consequence): Results {
