@@ -200,6 +200,7 @@ export class Daemon {
         status: this.#runtime.status,
         peerTls: () => this.#credentials.access.peers.tls,
         backends: () => this.#postgres.diagnostics.backends(),
+        logins: () => this.#postgres.diagnostics.logins(),
       },
       this.#etcd,
     );

@@ -1,5 +1,6 @@
 /** What the --exclude options leave out of a PostgreSQL source, with everything that depends on it. */
 
+import { LOOKUP_SCHEMAS } from '../postgres/sql/pooler-lookup.ts';
 import type { Connection } from './connection.ts';
 import { matching } from './patterns.ts';
 import type { ImportRequest } from './request.ts';
@@ -75,7 +76,10 @@ export async function resolveExclusions(
       await source.query<Named>(CANDIDATES[kind]),
       ({ name, qualified = name }) => [name, qualified],
     );
-  const schemas = await find('schema', request.excludeSchema);
+  const schemas = [
+    ...(await find('schema', request.excludeSchema)),
+    ...(await source.query<Named>(`${CANDIDATES.schema} AND oid IN ${LOOKUP_SCHEMAS}`)),
+  ];
   const asked = [
     ...schemas,
     ...(await find('table', request.excludeTable)),

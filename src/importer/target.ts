@@ -2,9 +2,11 @@
  * The target database. While an import is unfinished the database carries a marker, which survives
  * a crash of tenurectl and a failover. Only a database with that marker is ever dropped or emptied.
  */
+
 import { hash } from 'node:crypto';
 import { escapeIdentifier, escapeLiteral } from 'pg';
 import type { Credentials } from '../postgres/options.ts';
+import { LOOKUP_SCHEMAS } from '../postgres/sql/pooler-lookup.ts';
 import type { Connection } from './connection.ts';
 import { contentKey, contentsOf, ForeignContents } from './contents.ts';
 import { emptyTables } from './filling.ts';
@@ -44,7 +46,7 @@ const CATALOGS = [
 const USER_OBJECTS = `
   SELECT i.type, i.identity FROM (
     ${CATALOGS.map((name) => `SELECT tableoid, oid FROM pg_${name} UNION ALL`).join('\n')}
-    SELECT tableoid, oid FROM pg_namespace WHERE nspname !~ '^(pg_|public$)' UNION ALL
+    SELECT tableoid, oid FROM pg_namespace WHERE nspname !~ '^(pg_|public$)' AND oid NOT IN ${LOOKUP_SCHEMAS} UNION ALL
     SELECT classid, objid FROM pg_depend
      WHERE refclassid = 'pg_namespace'::regclass AND refobjid = to_regnamespace('public')
        AND deptype = 'n' AND classid <> 'pg_extension'::regclass

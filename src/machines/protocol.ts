@@ -37,6 +37,10 @@ export const offerSchema = z.object({
   /** Wall-clock time in ms. */
   time: z.number(),
   postgresVersion: z.int(),
+  /** The size of the default tablespace. Absent: unknown. */
+  databaseBytes: z.number().optional(),
+  /** Describes an open major upgrade. */
+  upgrade: z.string().optional(),
   etcdVersion: z.string().nullable(),
   /** What the applicant must be able to reach. */
   needed: z.array(z.object({ host: z.string(), port: z.int(), what: z.string() })),
@@ -72,6 +76,8 @@ export const statusSchema = z.object({
   ready: z.boolean(),
   /** The membership that its files and HAProxy reflect; see `Snapshot.membership`. */
   applied: z.string().nullable(),
+  /** The databases in which its PgBouncer calls the lookup function. Absent: possibly all. */
+  lookupDatabases: z.array(z.string()).optional(),
   problems: z.array(z.string()),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),

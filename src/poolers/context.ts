@@ -1,8 +1,10 @@
 /** What the pooler code needs from the daemon. The functions follow reloads. */
+
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import type { PeerTls } from '../base/net/http.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
+import type { Logins } from '../postgres/diagnostics/reader.ts';
 import type { Credentials } from '../postgres/options.ts';
 import type { Row } from '../postgres/sql/session.ts';
 import type { StatusSource } from '../status/status.ts';
@@ -25,4 +27,5 @@ export interface Context {
   readonly peerTls: () => PeerTls;
   /** `pid`, `usename` and `datname` of the local server's client sessions. */
   readonly backends: () => Promise<readonly Row[]>;
+  readonly logins: () => Promise<Logins>;
 }

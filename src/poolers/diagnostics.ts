@@ -35,6 +35,7 @@ export async function diagnose(
     waitTimeoutTooShort: waitMs > 0 && waitMs < drainTimeoutMs + pauseTimeoutMs,
     paused: await pooler.paused(admin && found !== null ? names : []),
     changed: changed.flat(),
+    preparedStatementsOff: config.pool_mode !== 'session' && config.max_prepared_statements === '0',
     databases: found && {
       sessionMode: ours.filter((name) =>
         pools.some((pool) => pool.database === name && pool.mode === 'session'),

@@ -10,6 +10,8 @@ import type { ChangedSetting, Pool } from '../protocol/poolers.ts';
 
 /** For a login and a command that does not wait for clients, ms. */
 export const COMMAND_MS = 2000;
+/** No role can have a name that begins with pg_. */
+const UNKNOWN_USER = 'pg_tenure_doctor';
 const CONSOLE = 'pgbouncer';
 /** PAUSE takes one database and blocks its connection, so several connections are used. */
 const MAX_PAUSE_CONNECTIONS = 16;
@@ -48,7 +50,7 @@ export class PgBouncer {
     this.#console = this.#connection(CONSOLE);
   }
 
-  show(what: 'CONFIG' | 'DATABASES' | 'POOLS' | 'SERVERS'): Promise<Row[]> {
+  show(what: 'CONFIG' | 'DATABASES' | 'POOLS' | 'SERVERS' | 'USERS'): Promise<Row[]> {
     return this.#console.query(`SHOW ${what}`, COMMAND_MS);
   }
 
@@ -194,6 +196,18 @@ export class PgBouncer {
   queryThrough(database: string, sql: string): Promise<Row[]> {
     const connection = this.#connection(database);
     return connection.query(sql, COMMAND_MS).finally(() => connection.close());
+  }
+
+  /** Makes PgBouncer run `auth_query`, and sends no password. @throws Error PgBouncer's answer */
+  async lookUpUnknownUser(database: string): Promise<void> {
+    const { url, host } = this.endpoint;
+    const connection = new PoolerConnection(this.#clock, async () => ({
+      ...clientConfig(url, { ...url.user, username: UNKNOWN_USER }, database),
+      host,
+      // Some versions ask an unknown user for a password too.
+      password: () => Promise.reject(new Error('no such user')),
+    }));
+    await connection.query('SELECT 1', COMMAND_MS).finally(() => connection.close());
   }
 
   close(): void {

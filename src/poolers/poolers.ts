@@ -1,4 +1,5 @@
 /** Pauses all configured poolers around a planned stop of the primary, and reports on them. */
+
 import { attempt } from '../base/attempt.ts';
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
@@ -10,6 +11,7 @@ import type { Context } from './context.ts';
 import { diagnose } from './diagnostics.ts';
 import { type Discovery, discover } from './discovery.ts';
 import { resolveEndpoints } from './endpoints.ts';
+import { checkLookup } from './lookup-check.ts';
 import { type Marker, type MarkerStore, Markers, type PausePlan } from './markers.ts';
 import { isAbout, Pause } from './pause.ts';
 import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
@@ -65,14 +67,13 @@ export class Poolers {
   diagnostics(): Promise<PoolerReport<PoolerDiagnostics>[]> {
     const { status, settings } = this.#context;
     const primary = status.snapshot().role === 'primary';
-    return this.#report(DIAGNOSE_MS, async (pooler) =>
-      diagnose(
-        pooler,
-        settings(),
-        this.#markersOf(pooler),
-        primary ? await this.#discover(pooler) : null,
-      ),
-    );
+    return this.#report(DIAGNOSE_MS, async (pooler) => {
+      const found = primary ? await this.#discover(pooler) : null;
+      const facts = await diagnose(pooler, settings(), this.#markersOf(pooler), found);
+      return primary
+        ? { ...facts, lookup: await checkLookup(this.#context, pooler, facts.paused) }
+        : facts;
+    });
   }
 
   /** Waits until the poolers that this daemon has paused are resumed. */

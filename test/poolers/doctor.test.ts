@@ -6,6 +6,7 @@ import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
 const GUIDE = readFileSync(new URL('../../docs/guide/pgbouncer.md', import.meta.url), 'utf8');
 const databases = { sessionMode: [], uncheckedRoute: [], ownMinPoolSize: [], unidentified: [] };
+const lookup = { failed: [], unchecked: [], missingRoles: [] };
 const SOUND = {
   admin: true,
   loginRetrySeconds: 1,
@@ -23,6 +24,12 @@ it.each([
   ['poolers.not-admin', pooler({ admin: false })],
   ['poolers.paused', pooler({ paused: ['app'] })],
   ['poolers.setting-changed', pooler({ changed: [{ name: 'min_pool_size', original: 1 }] })],
+  ['poolers.prepared-statements', pooler({ preparedStatementsOff: true })],
+  [
+    'poolers.lookup-fails',
+    pooler({ lookup: { ...lookup, failed: [{ database: 'app', why: 'error' }] } }),
+  ],
+  ['poolers.roles-missing', pooler({ lookup: { ...lookup, missingRoles: ['app'] } })],
   ['poolers.login-retry', pooler({ loginRetrySeconds: 15 })],
   ['poolers.wait-timeout', pooler({ waitTimeoutTooShort: true })],
   ['poolers.session-mode', pooler({ databases: { ...databases, sessionMode: ['app'] } })],

@@ -4,7 +4,7 @@ import { createEmpty, exists, writeAtomically } from '../../base/files.ts';
 import type { InitOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { createAuthority, ensureRequest, issue } from '../certificates.ts';
-import { LOOKUP_SQL, PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
+import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { hostPort, portsOf } from '../layout.ts';
 import { MAX_MACHINES } from '../registry.ts';
 import {
@@ -211,8 +211,6 @@ function poolerStep(machine: Machine): Step {
       const sql = await localSql(machine);
       if (await isStandby(sql)) return;
       await ensureRole(sql, PGBOUNCER_ROLE, (await readPasswords(machine.layout)).pgbouncer);
-      for (const [database] of await sql('SELECT datname FROM pg_database WHERE datallowconn'))
-        await sql(LOOKUP_SQL, String(database));
     },
   };
 }

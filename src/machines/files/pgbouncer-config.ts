@@ -1,17 +1,18 @@
-/** pgbouncer.ini, and the SQL with which PgBouncer looks up its clients' passwords. */
+/** pgbouncer.ini, and the edits that tenure-machine makes to it. */
+import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
+import type { Row } from '../../postgres/sql/session.ts';
 import { hostPort, localAddress } from '../layout.ts';
 import type { Machine } from '../settings.ts';
 
 export const PGBOUNCER_ROLE = 'tenure_pgbouncer';
+export const LOOKUP_DATABASE = 'tenure_pgbouncer';
 
-/** Runs in every database, because PgBouncer before 1.19 asks the one that its client names. */
-export const LOOKUP_SQL = `CREATE SCHEMA IF NOT EXISTS ${PGBOUNCER_ROLE};
-CREATE OR REPLACE FUNCTION ${PGBOUNCER_ROLE}.credentials(wanted text) RETURNS TABLE (username name, password text)
-  LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-  AS 'SELECT usename, passwd FROM pg_shadow WHERE usename = wanted AND (valuntil IS NULL OR valuntil > now())';
-REVOKE ALL ON FUNCTION ${PGBOUNCER_ROLE}.credentials FROM PUBLIC;
-GRANT USAGE ON SCHEMA ${PGBOUNCER_ROLE} TO ${PGBOUNCER_ROLE};
-GRANT EXECUTE ON FUNCTION ${PGBOUNCER_ROLE}.credentials TO ${PGBOUNCER_ROLE}`;
+const LOOKUP_QUERY = `SELECT * FROM ${PGBOUNCER_ROLE}.credentials($1)`;
+/** PgBouncer's default from version 1.24 on. */
+const PREPARED_STATEMENTS = 200;
+
+const routeOf = ({ address, ports }: Machine): string =>
+  `host=${localAddress(address)} port=${ports.primary}`;
 
 export function poolerUrls({ layout, ports }: Machine, addresses: readonly string[]): string[] {
   const tls = `sslmode=verify-full&sslrootcert=${encodeURI(layout.caCert).replaceAll('+', '%2B')}`;
@@ -20,25 +21,27 @@ export function poolerUrls({ layout, ports }: Machine, addresses: readonly strin
   );
 }
 
-export function pgbouncerConfig({ address, layout, ports }: Machine): string {
-  const route = `host=${localAddress(address)} port=${ports.primary}`;
+export function pgbouncerConfig(machine: Machine): string {
+  const { address, layout, ports } = machine;
+  const route = routeOf(machine);
   return `; PgBouncer in front of this machine's HAProxy. After a change, run: systemctl reload tenure-pgbouncer
 
 [databases]
 * = ${route}
 ; Tenure tests the route through this entry before it resumes the others after a switchover.
-tenure_probe = ${route} dbname=postgres user=${PGBOUNCER_ROLE}
+tenure_probe = ${route} dbname=postgres
 
 [pgbouncer]
 listen_addr = ${address}
 listen_port = ${ports.pgbouncer}
 unix_socket_dir =
 
-; Clients log in with their PostgreSQL passwords.
+; Clients log in with their PostgreSQL passwords. tenure-machine adds auth_dbname or, before
+; PgBouncer 1.19, copies the roles to auth_file. It does neither if you change these settings.
 auth_type = scram-sha-256
 auth_file = ${layout.pgbouncerUsers}
 auth_user = ${PGBOUNCER_ROLE}
-auth_query = SELECT * FROM ${PGBOUNCER_ROLE}.credentials($1)
+auth_query = ${LOOKUP_QUERY}
 admin_users = ${PGBOUNCER_ROLE}
 
 client_tls_sslmode = require
@@ -61,4 +64,34 @@ ignore_startup_parameters = extra_float_digits
 log_connections = 0
 log_disconnections = 0
 `;
+}
+
+const addTo = (text: string, section: string, line: string): string =>
+  text.replace(new RegExp(`^\\[${section}\\].*`, 'm'), (heading) => `${heading}\n${line}`);
+
+/** @param settings those of the running PgBouncer */
+export function withCorrections(text: string, settings: Row): string {
+  // An earlier release made every client of the probe PgBouncer's role. A reload cannot take `user` from an entry.
+  const corrected = text.replace(
+    new RegExp(`^tenure_probe( *=.*) user=${PGBOUNCER_ROLE}\\b`, 'm'),
+    'tenure_probe_route$1',
+  );
+  const isChosen = /^\s*max_prepared_statements\b/m.test(text);
+  return settings.max_prepared_statements === '0' && !isChosen
+    ? addTo(corrected, 'pgbouncer', `max_prepared_statements = ${PREPARED_STATEMENTS}`)
+    : corrected;
+}
+
+/** Ends the lookup in each client's database, unless the operator has configured the lookup. */
+export function withLookup(machine: Machine, text: string, settings: Row): string {
+  const { auth_query: query, auth_user: user, auth_file: file, auth_dbname: database } = settings;
+  const isEdited =
+    query !== LOOKUP_QUERY || user !== PGBOUNCER_ROLE || !text.includes(LOOKUP_QUERY);
+  if (isEdited || database || /^[^;#\n]*auth_dbname/m.test(text)) return text;
+  if (database === undefined)
+    return file === machine.layout.pgbouncerUsers
+      ? text.replaceAll(LOOKUP_QUERY, () => COPIED_ROLES_QUERY)
+      : text;
+  const routed = addTo(text, 'databases', `${LOOKUP_DATABASE} = ${routeOf(machine)}`);
+  return addTo(routed, 'pgbouncer', `auth_dbname = ${LOOKUP_DATABASE}`);
 }

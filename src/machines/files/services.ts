@@ -100,7 +100,12 @@ ${unlessRemoved}
   });
   const pgbouncer = service('tenure-pgbouncer', [program('pgbouncer'), layout.pgbouncer], {
     unit: ['Description=PgBouncer for Tenure', unlessRemoved],
-    service: ['ExecReload=/bin/kill -HUP $MAINPID', 'KillSignal=SIGQUIT', 'Restart=on-failure'],
+    service: [
+      'ExecReload=/bin/kill -HUP $MAINPID',
+      '# SIGINT and then SIGTERM end every version at once, and cleanly.',
+      'ExecStop=-/bin/kill -INT $MAINPID',
+      'Restart=on-failure',
+    ],
   });
   return [
     ...(cluster.own_etcd ? [etcd] : []),

@@ -2,6 +2,7 @@
  * The service tenure-machine, which runs on every machine that `init` or `join` set up. Each round compares the machine
  * with the registry in etcd and corrects what differs. No failover depends on it.
  */
+
 import { readFile, rm } from 'node:fs/promises';
 import type { Server } from 'node:https';
 import { messageOf } from '../../base/errors.ts';
@@ -20,6 +21,7 @@ import { askDatabaseMachine, renewalSchema, type Status } from '../protocol.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { updateHaproxy, updateHosts } from './local-files.ts';
+import { PgBouncerLogins } from './pgbouncer-logins.ts';
 import { processesOf, reload } from './processes.ts';
 import { type Backend, listen, secureContext } from './server.ts';
 
@@ -53,12 +55,22 @@ class MachineService implements Backend {
   readonly #monitor: EtcdMonitor;
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
+  readonly #logins: PgBouncerLogins | null;
   #finished = false;
 
   constructor(machine: Machine, request: string, log: (line: string) => void) {
     this.#machine = machine;
     this.#request = request;
     this.log = log;
+    this.#logins =
+      machine.cluster.pgbouncer && !machine.witness
+        ? new PgBouncerLogins(machine, {
+            cluster: () => this.cluster,
+            log,
+            attempt: (duty, work) => this.#attempt(duty, work),
+            isFinished: () => this.#finished,
+          })
+        : null;
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
   }
@@ -72,6 +84,7 @@ class MachineService implements Backend {
       etcdFault: await describeFault(this.#machine.layout).catch(() => null),
       ready: processesOf(this.#machine.layout, 'etcd').length > 0,
       applied: this.#reloadDue ? null : this.#applied,
+      lookupDatabases: this.#logins?.lookupDatabases,
       problems: [...this.#problems.values()],
     };
   }
@@ -81,6 +94,7 @@ class MachineService implements Backend {
     this.log(`listening on port ${this.#machine.ports.machine}`);
     const { layout, cluster } = this.#machine;
     const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
+    const logins = this.#logins?.run();
     while (!this.#finished) {
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
@@ -90,6 +104,7 @@ class MachineService implements Backend {
       await clock.wait(ROUND_MS);
     }
     await monitoring;
+    await logins;
     server.close();
     this.cluster.close();
   }
@@ -244,9 +259,9 @@ class MachineService implements Backend {
       processesOf(layout, program),
     );
     for (const found of running.filter(({ pid }) => !this.#stopping.has(pid))) {
-      // Since version 1.23, PgBouncer waits for its clients after SIGTERM.
-      if (signalProcess(found, found.command === 'pgbouncer' ? 'SIGQUIT' : 'SIGTERM'))
-        this.#stopping.add(found.pid);
+      // Since version 1.23, PgBouncer waits for its clients after the first signal.
+      if (found.command === 'pgbouncer') signalProcess(found, 'SIGINT');
+      if (signalProcess(found, 'SIGTERM')) this.#stopping.add(found.pid);
     }
     this.#finished = running.length === 0 && !members.some((one) => one.address === address);
   }

@@ -1,4 +1,4 @@
-/** Whether the PgBouncers in `tenure.poolers` can hold their clients during a switchover. */
+/** Whether the PgBouncers in `tenure.poolers` admit their clients, and can hold them during a switchover. */
 import type { PoolerDiagnostics } from '../../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, type Finding, mayBePrimary, type Results, step } from '../facts.ts';
 import { editLocalFile } from '../remedies.ts';
@@ -41,9 +41,21 @@ export function* checkPoolers(facts: Facts): Results {
           "put a user from PgBouncer's admin_users into tenure.poolers",
         );
       yield* checkPooler(address, result.value);
+      yield* checkLookup(address, result.value);
     }
   }
 }
+
+const warningsOn =
+  (address: string) =>
+  (id: string, problem: string, impact: string, remedy: string): Finding => ({
+    id,
+    severity: 'warning',
+    member: null,
+    problem: `On pooler ${address}, ${problem}.`,
+    impact,
+    remedy: [step(remedy)],
+  });
 
 function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
   const {
@@ -52,14 +64,7 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
     ownMinPoolSize = [],
     unidentified = [],
   } = pooler.databases ?? {};
-  const warning = (id: string, problem: string, impact: string, remedy: string): Finding => ({
-    id,
-    severity: 'warning',
-    member: null,
-    problem: `On pooler ${address}, ${problem}.`,
-    impact,
-    remedy: [step(remedy)],
-  });
+  const warning = warningsOn(address);
   if (pooler.paused.length > 0)
     yield warning(
       'poolers.paused',
@@ -80,6 +85,13 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       `server_login_retry is ${pooler.loginRetrySeconds} s`,
       'After a failover, PgBouncer rejects clients for up to that long.',
       'Set server_login_retry = 0.1 in pgbouncer.ini and reload PgBouncer',
+    );
+  if (pooler.preparedStatementsOff)
+    yield warning(
+      'poolers.prepared-statements',
+      'max_prepared_statements is 0',
+      'Drivers that prepare statements, such as psycopg and asyncpg, fail.',
+      'Set max_prepared_statements = 200 in pgbouncer.ini and reload PgBouncer',
     );
   if (pooler.waitTimeoutTooShort)
     yield warning(
@@ -116,4 +128,42 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'They are not paused, so a client that becomes active during a switchover gets an error.',
       "Name this cluster's databases with ?database= in tenure.poolers",
     );
+}
+
+function* checkLookup(address: string, { lookup }: PoolerDiagnostics): Results {
+  const { failed = [], unchecked = [], missingRoles = [] } = lookup ?? {};
+  const askService = step(
+    'On machines from init or join, tenure-machine sets this up; tenurectl member list shows its problems',
+  );
+  for (const [why, group] of Map.groupBy(failed, (one) => one.why))
+    yield {
+      id: 'poolers.lookup-fails',
+      severity: 'error',
+      member: null,
+      problem: `On pooler ${address}, auth_query fails in ${group
+        .map((one) => one.database)
+        .sort()
+        .join(', ')} (${why}).`,
+      impact: 'Clients whose passwords are looked up there cannot log in.',
+      remedy: [
+        step(
+          'Set auth_dbname (PgBouncer 1.19) to a database in which auth_user can run auth_query',
+        ),
+        askService,
+      ],
+    };
+  if (missingRoles.length > 0)
+    yield {
+      id: 'poolers.roles-missing',
+      severity: 'error',
+      member: null,
+      problem: `On pooler ${address}, auth_file lacks these roles: ${missingRoles.join(', ')}.`,
+      impact: 'They cannot log in through PgBouncer.',
+      remedy: [askService],
+    };
+  if (unchecked.length > 0)
+    yield {
+      member: null,
+      reason: `pooler ${address} looked up no password in time in ${unchecked.join(', ')}`,
+    };
 }

@@ -1,0 +1,177 @@
+/**
+ * Lets this machine's PgBouncer find its clients' passwords, whichever database they name. From version 1.19 on it asks
+ * the lookup database. An older one could only ask the client's database, so the roles are copied to its auth_file.
+ */
+import { readFile } from 'node:fs/promises';
+import { writeIfChanged } from '../../base/files.ts';
+import { clientConfig } from '../../postgres/sql/connect.ts';
+import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
+import type { Row } from '../../postgres/sql/session.ts';
+import type { Cluster } from '../cluster.ts';
+import {
+  LOOKUP_DATABASE,
+  PGBOUNCER_ROLE,
+  withCorrections,
+  withLookup,
+} from '../files/pgbouncer-config.ts';
+import { parseUsers, withRoles } from '../files/pgbouncer-users.ts';
+import { localAddress } from '../layout.ts';
+import {
+  ALL_CREDENTIALS,
+  createLookup,
+  databasesWithLookup,
+  dropLookup,
+} from '../pgbouncer-lookup.ts';
+import { clock } from '../programs.ts';
+import { statusOf } from '../protocol.ts';
+import { type Machine, readPasswords } from '../settings.ts';
+import { isStandby, localSql } from '../sql.ts';
+
+const QUERY_MS = 5000;
+const COPY_MS = 200;
+const RETRY_MS = 1000;
+const CONFIGURE_MS = 10_000;
+
+export interface Service {
+  readonly cluster: () => Cluster;
+  readonly log: (line: string) => void;
+  /** Reports a failure instead of rejecting. */
+  readonly attempt: (duty: string, work: () => Promise<void>) => Promise<void>;
+  readonly isFinished: () => boolean;
+}
+
+export class PgBouncerLogins {
+  /** The databases in which this PgBouncer calls the lookup function. Undefined: possibly all. */
+  lookupDatabases: string[] | undefined;
+  readonly #machine: Machine;
+  readonly #service: Service;
+  readonly #console: PoolerConnection;
+  readonly #primary: PoolerConnection;
+  #copies = false;
+  /** True at first, because the previous run may have ended between a write and its reload. */
+  #reloadDue = true;
+
+  constructor(machine: Machine, service: Service) {
+    const { address, ports } = machine;
+    this.#machine = machine;
+    this.#service = service;
+    this.#console = this.#connection(address, ports.pgbouncer, 'pgbouncer');
+    this.#primary = this.#connection(localAddress(address), ports.primary, LOOKUP_DATABASE);
+  }
+
+  async run(): Promise<void> {
+    const { attempt, isFinished } = this.#service;
+    let configureAt = clock.now();
+    while (!isFinished()) {
+      let pauseMs = RETRY_MS;
+      if (clock.now() >= configureAt) {
+        await attempt("maintain PgBouncer's lookup function", () => this.#maintainFunction());
+        await attempt('configure PgBouncer', async () => {
+          await this.#configure();
+          configureAt = clock.now() + CONFIGURE_MS;
+        });
+      }
+      await attempt('copy the roles for PgBouncer', async () => {
+        if (!this.#copies) return;
+        await this.#copyRoles(await this.#primary.query(ALL_CREDENTIALS, QUERY_MS));
+        pauseMs = COPY_MS;
+      });
+      await clock.wait(pauseMs);
+    }
+    this.#console.close();
+    this.#primary.close();
+  }
+
+  /** On the primary. Restored data, or those of a rollback, may be from an earlier release. */
+  async #maintainFunction(): Promise<void> {
+    const { cluster, log } = this.#service;
+    const sql = await localSql(this.#machine);
+    if (await isStandby(sql).catch(() => true)) return;
+    const databases = await databasesWithLookup(sql);
+    if (!databases.includes(LOOKUP_DATABASE)) await createLookup(sql);
+    // template1 is cleared last. A database that is restored with the function afterwards is left as it is.
+    if (!databases.includes('template1')) return;
+    const needed = [LOOKUP_DATABASE];
+    for (const { address, witness } of (await cluster().read()).registry.machines) {
+      const used = witness ? [] : (await statusOf(this.#machine, address))?.lookupDatabases;
+      if (used === undefined) return;
+      needed.push(...used);
+    }
+    for (const database of databases.filter((one) => !needed.includes(one)))
+      await dropLookup(sql, database);
+    const left = await databasesWithLookup(sql);
+    for (const database of databases.filter((one) => !left.includes(one)))
+      log(`dropped the schema ${PGBOUNCER_ROLE} in the database ${database}`);
+  }
+
+  /** The running PgBouncer shows which settings its version has, and their values also from included files. */
+  async #configure(): Promise<void> {
+    const { layout } = this.#machine;
+    const before = await this.#settings();
+    const original = await readFile(layout.pgbouncer, 'utf8');
+    const corrected = withCorrections(original, before);
+    if (corrected !== original) await this.#write(layout.pgbouncer, corrected);
+    const text = withLookup(this.#machine, corrected, before);
+    if (text !== corrected) {
+      // The former lookup stays in use until the new one works.
+      const roles = await this.#primary.query(ALL_CREDENTIALS, QUERY_MS);
+      if (text.includes(COPIED_ROLES_QUERY)) await this.#copyRoles(roles);
+      await this.#write(layout.pgbouncer, text);
+    }
+    if (text !== original) this.#service.log(`updated ${layout.pgbouncer}`);
+    await this.#reload();
+    const settings = await this.#settings();
+    this.#copies = settings.auth_query === COPIED_ROLES_QUERY;
+    this.lookupDatabases = await this.#usedDatabases(settings);
+  }
+
+  async #usedDatabases({
+    auth_query: query,
+    auth_dbname: name,
+  }: Row): Promise<string[] | undefined> {
+    if (!query?.includes(PGBOUNCER_ROLE)) return [];
+    if (!name) return undefined;
+    const entries = await this.#console.query('SHOW DATABASES', QUERY_MS);
+    return [entries.find((one) => one.name === name)?.database ?? name];
+  }
+
+  async #settings(): Promise<Row> {
+    const rows = await this.#console.query('SHOW CONFIG', QUERY_MS);
+    return Object.fromEntries(rows.map(({ key, value }) => [key, value]));
+  }
+
+  async #copyRoles(roles: readonly Row[]): Promise<void> {
+    const file = this.#machine.layout.pgbouncerUsers;
+    const secrets = new Map(roles.map((one) => [String(one.username), String(one.password)]));
+    const before = await readFile(file, 'utf8');
+    const after = withRoles(before, secrets);
+    await (after === before ? this.#reload() : this.#write(file, after));
+  }
+
+  async #write(file: string, text: string): Promise<void> {
+    if (await writeIfChanged(file, text, 0o600)) this.#reloadDue = true;
+    await this.#reload();
+  }
+
+  async #reload(): Promise<void> {
+    if (this.#reloadDue) await this.#console.query('RELOAD', QUERY_MS);
+    this.#reloadDue = false;
+  }
+
+  #connection(host: string, port: number, database: string): PoolerConnection {
+    const { layout } = this.#machine;
+    return new PoolerConnection(clock, async () => {
+      // After a change of the password, auth_file is current even if passwords.yml is not.
+      const users = parseUsers(await readFile(layout.pgbouncerUsers, 'utf8'));
+      const password = users.get(PGBOUNCER_ROLE) ?? (await readPasswords(layout)).pgbouncer;
+      const user = {
+        username: PGBOUNCER_ROLE,
+        password,
+        sslmode: 'verify-ca',
+        sslrootcert: layout.caCert,
+      };
+      return clientConfig({ host, port }, user, database);
+    });
+  }
+}
