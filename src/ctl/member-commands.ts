@@ -3,7 +3,9 @@
 import { messageOf } from '../base/errors.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
+import { JobFailures, jobFailureOf } from './job-failures.ts';
 import { postAndWait } from './long-request.ts';
+import { switchProblem } from './maintenance/upgrade/in-progress.ts';
 import { confirmAction, leaderFirst, type Role, select } from './member-selection.ts';
 import { ANSWER_MS, type State, stateOf } from './member-status.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
@@ -172,6 +174,8 @@ export async function reinit(
   const { force } = options;
   const wish = { names, role: 'replica', force, action: 'reinitialize', named: true } as const;
   const members = await select(session, view, wish);
+  const upgrading = switchProblem(view);
+  if (upgrading !== null) throw new CtlError(upgrading);
   if (!force) await confirmAction(session, 'reinitialize', members);
   const begun: (readonly [Member, State | string])[] = [];
   for (const member of members) {
@@ -210,10 +214,10 @@ function troubleOf(said: State | string): string {
   return outcome?.ok === false ? `the last ${kind} failed: ${outcome.why}` : '';
 }
 
-/**
- * Until PostgreSQL runs that did not run before. A copy takes as long as it takes, and one that fails is begun
- * again: somebody has to hear why.
- */
+const WORKING_STATES = ['stopping', 'creating replica', 'starting'];
+const REINIT_IDLE_MS = 300_000;
+
+/** Waits for a new postmaster. A copy has no time limit. @throws CtlError it keeps failing, or none is being made */
 async function untilCopied(
   session: Session,
   member: Member,
@@ -222,6 +226,8 @@ async function untilCopied(
   const { clock, terminal } = session;
   terminal.say(`Waiting for reinitialize to complete on: ${member.name}`);
   let told = troubleOf(before);
+  const failures = new JobFailures();
+  let workedAt = clock.now();
   for (;;) {
     await clock.wait(LOOK_EVERY_MS);
     const now = await stateOf(session, member);
@@ -230,6 +236,16 @@ async function untilCopied(
     const trouble = troubleOf(now);
     if (trouble !== '' && trouble !== told) terminal.warn(`${member.name}: ${trouble}`);
     told = trouble;
+    const live = typeof now === 'string' ? {} : now;
+    // Patroni reports no jobs.
+    if (live.tenure ? live.tenure.job?.outcome === null : WORKING_STATES.includes(live.state ?? ''))
+      workedAt = clock.now();
+    const failing = failures.note(jobFailureOf(member.name, live), clock.now());
+    if (failing !== null) throw new CtlError(`${failing}. Its daemon keeps trying`);
+    if (clock.now() - workedAt > REINIT_IDLE_MS)
+      throw new CtlError(
+        `${member.name} is not being copied: ${trouble || (live.tenure?.why ?? `its state is ${live.state}`)}`,
+      );
   }
   terminal.say(`Reinitialize is completed on: ${member.name}`);
 }

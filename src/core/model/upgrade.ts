@@ -87,6 +87,7 @@ export function upgradeLine(upgrade: UpgradeRecord | undefined): string | null {
   const { phase, rollback, former, target, keeper } = upgrade;
   if (phase !== 'switched')
     return `${rollback ? 'Rollback' : 'Upgrade'} to PostgreSQL ${target.version} in progress`;
-  const kept = keeper === null ? '' : `; ${keeper} keeps the data of ${former.version}`;
+  const empty = upgrade.keeperWaits ? ' and is not cloned yet' : '';
+  const kept = keeper === null ? '' : `; ${keeper} keeps the data of ${former.version}${empty}`;
   return `${rollback ? 'Rolled back' : 'Upgraded'} to PostgreSQL ${target.version}${kept}; end with: tenurectl upgrade --finish`;
 }

@@ -1,8 +1,11 @@
 /** Observes the members for a maintenance procedure, and judges whether one is healthy and caught up. */
+
 import type { ClusterView, Member } from '../../core/model/model.ts';
 import { isHeldBack } from '../../core/model/replay-obstacle.ts';
+import { whyEmpty } from '../../core/model/upgrade.ts';
 import { takesWrites } from '../../core/operations/switchover-result.ts';
 import { includesName } from '../../core/sync/quorum.ts';
+import { jobFailureOf } from '../job-failures.ts';
 import { type State, stateOf } from '../member-status.ts';
 import type { Session } from '../session.ts';
 
@@ -58,6 +61,8 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   const member = liveMember(cluster, name);
   if (member === null) return `${name} has no member key in etcd`;
   if (member.error !== null) return `${name} does not answer (${member.error})`;
+  const empty = whyEmpty(cluster.view.upgrade, name);
+  if (empty !== null) return empty;
   const { state = 'unknown', role = 'unknown', tenure } = member.live;
   if (isUnresponsive(member)) return `PostgreSQL on ${name} is slow or does not answer`;
   // A server that fails to start goes through several states again and again, which is no progress.
@@ -102,4 +107,14 @@ function whyBehind({ leader, view }: LiveCluster, member: LiveMember): string | 
 /** The `advance` of a wait for a standby that catches up. */
 export function replayedBy(cluster: LiveCluster, name: string): number {
   return liveMember(cluster, name)?.live.xlog?.replayed_location ?? 0;
+}
+
+/** The daemons' own explanations for the members that are not ready. */
+export function causesOf(cluster: LiveCluster): string[] {
+  return cluster.members
+    .filter(({ name }) => whyUnready(cluster, name) !== null)
+    .flatMap(
+      ({ name, live }) =>
+        jobFailureOf(name, live)?.why ?? (live.tenure?.why ? `${name}: ${live.tenure.why}` : []),
+    );
 }

@@ -1,6 +1,8 @@
 /** What a maintenance procedure gives to the runner: observation, a pure next-step function, and actions. */
+
 import type { z } from 'zod';
 import type { ClusterView } from '../../core/model/model.ts';
+import type { JobFailure } from '../job-failures.ts';
 
 export interface ProcedureOptions {
   readonly dryRun?: boolean;
@@ -22,8 +24,13 @@ interface Progress<State> {
 export type Step<State, Action> =
   /** The command may be killed before, during or after the action, so the next step must follow from the facts. */
   | (Progress<State> & { readonly kind: 'act'; readonly action: Action })
-  /** `--timeout` starts again whenever `why` or `advance` changes. */
-  | (Progress<State> & { readonly kind: 'wait'; readonly advance?: number | string })
+  /** `--timeout` starts again whenever `why` or `advance` changes, unless it returns to a recent value. */
+  | (Progress<State> & {
+      readonly kind: 'wait';
+      readonly advance?: number | string;
+      /** Of the job that is waited for. The procedure stops if that job keeps failing. */
+      readonly failure?: JobFailure | undefined;
+    })
   /** The procedure stays recorded so that it can be continued, unless `abandoned` says that nothing is left of it. */
   | (Progress<State> & { readonly kind: 'stop'; readonly abandoned?: true })
   | { readonly kind: 'done'; readonly why: string };

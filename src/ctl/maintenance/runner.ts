@@ -1,12 +1,17 @@
 /** Runs a maintenance procedure: observe, take the next step, record it in etcd, act. */
+
 import { messageOf } from '../../base/errors.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { procedureLine } from '../../core/model/procedure.ts';
+import { JobFailures } from '../job-failures.ts';
 import { CtlError, type Session } from '../session.ts';
 import { Claim, readWhenIdle, Superseded } from './claim.ts';
+import { causesOf, observeMembers } from './members.ts';
 import type { ProcedureDefinition, ProcedureOptions, Step } from './procedure.ts';
 
 const POLL_MS = 250;
+/** How many recent steps are remembered, so that a return to one of them is not taken for progress. */
+const REMEMBERED_STEPS = 8;
 
 /** Starts the procedure, or continues it if it is recorded. @throws CtlError with the cause, and how to continue */
 export async function runProcedure<Facts, State, Action>(
@@ -150,21 +155,41 @@ class Run<Facts, State, Action> {
   /** @returns the step that ends the procedure */
   async #steps(): Promise<Step<State, Action>> {
     const { clock, terminal } = this.#session;
-    let [shown, waitingFor, since] = ['', '', clock.now()];
+    let [shown, since] = ['', clock.now()];
+    let recent: string[] = [];
+    const failures = new JobFailures();
     for (;;) {
       const step = await this.#next();
       if (step.kind === 'done' || step.kind === 'stop') return step;
       if (step.why !== shown) terminal.say(step.why);
       shown = step.why;
       const position = JSON.stringify([step.why, step.kind === 'wait' && step.advance]);
-      const repeated = position === waitingFor;
-      if (!repeated) [waitingFor, since] = [position, clock.now()];
-      else if (clock.now() - since >= this.#timeoutSeconds * 1000)
-        return { kind: 'stop', why: `no progress for ${this.#timeoutSeconds} s: ${step.why}` };
+      const repeated = position === recent.at(-1);
+      // A wait begins anew after each new action.
+      if (step.kind === 'act' && !repeated) recent = [];
+      if (!recent.includes(position)) {
+        recent = [...recent, position].slice(-REMEMBERED_STEPS);
+        since = clock.now();
+      } else if (clock.now() - since >= this.#timeoutSeconds * 1000)
+        return {
+          kind: 'stop',
+          why: `no progress for ${this.#timeoutSeconds} s: ${step.why}${await this.#causes()}`,
+        };
+      const failing = step.kind === 'wait' ? failures.note(step.failure, clock.now()) : null;
+      if (failing !== null) return { kind: 'stop', why: failing };
       if (step.kind === 'act') await this.#definition.act(step.action);
       // The next step follows an action at once, unless that action has had no effect yet.
       if (step.kind === 'wait' || repeated) await clock.wait(POLL_MS);
     }
+  }
+
+  async #causes(): Promise<string> {
+    const session = this.#session;
+    const causes = await session.store
+      .read()
+      .then((view) => observeMembers(session, view))
+      .then(causesOf, () => []);
+    return causes.length > 0 ? ` (${causes.join('; ')})` : '';
   }
 
   /** Decides and records the next step. While etcd or the members do not answer, that is a wait. */

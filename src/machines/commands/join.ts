@@ -1,4 +1,5 @@
 /** `tenurectl join`: adds this machine to a cluster. */
+
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import type * as z from 'zod';
@@ -8,6 +9,7 @@ import { type Address, parseAddress } from '../../config/schema/address.ts';
 import type { JoinOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { ensureRequest, fingerprintOf } from '../certificates.ts';
+import { dataDirOf } from '../files/tenure-config.ts';
 import { DEFAULT_PORTS, hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { clock } from '../programs.ts';
@@ -31,6 +33,7 @@ import {
   warnAboutEtcd,
 } from './checks.ts';
 import { debianClusters } from './debian.ts';
+import { spaceProblems } from './disk-space.ts';
 import {
   createDirectories,
   type Host,
@@ -139,6 +142,8 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
   const sentAt = clock.wall().getTime();
   const offer = await ask(contact, '/inspect', { applicant, listening: [] }, offerSchema);
   const clocks = clockProblems(offer.time, sentAt, clock.wall().getTime());
+  if (offer.upgrade !== undefined && !witness)
+    host.terminal.say(`Note: ${offer.upgrade}. A rollback needs both versions on this machine.`);
   const postgres = witness ? null : await findPostgres(offer.postgresVersion);
   const machine = machineOf(layout, {
     scope: offer.scope,
@@ -166,6 +171,7 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
     ...(options.stopPostgresql ? [] : debianProblems(debian, machine)),
     ...problems,
     ...(await fileProblems(machine, host)),
+    ...(witness ? [] : await spaceProblems(dataDirOf(machine), offer.databaseBytes)),
     ...clocks,
     ...(await networkProblems(tested, address.host, machine.address)),
   ]);

@@ -1,8 +1,10 @@
 /** `tenurectl member list` and `member remove`. */
+
 import { parseBoolean } from '../../config/schema/values.ts';
 import { slotName } from '../../core/model/names.ts';
 import { type Format, printRows } from '../../ctl/formats.ts';
 import type { RemoveOptions } from '../../ctl/machine-commands.ts';
+import { keeperWarning, switchProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { statusOf } from '../protocol.ts';
@@ -44,6 +46,8 @@ export async function listMachines(
 async function problemsOf(cluster: Cluster, snapshot: Snapshot, entry: Entry): Promise<string[]> {
   const { machine } = cluster;
   const { view } = snapshot;
+  const upgrading = entry.witness ? null : switchProblem(view);
+  if (upgrading !== null) return [upgrading];
   const { members, primary } = await cluster.observeEtcd(snapshot);
   const values = view.config.kind === 'valid' ? view.config.values : {};
   const sql = primary === null ? null : await remoteSql(machine, primary, machine.ports.postgres);
@@ -77,6 +81,8 @@ export async function removeMachine(
     );
   if (entry !== undefined) {
     refuseProblems(terminal, await problemsOf(cluster, snapshot, entry));
+    const warning = keeperWarning(snapshot.view, name);
+    if (warning !== null) terminal.warn(`Warning: ${warning}.`);
     const question = `Remove ${name} (${entry.address}) from cluster ${scope}?`;
     if (!options.force && !options.dryRun && !(await terminal.confirm(question)))
       throw new Error('nothing was changed');

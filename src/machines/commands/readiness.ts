@@ -1,11 +1,18 @@
 /** The conditions that a command verifies before it reports success, and the report. */
+
+import { messageOf } from '../../base/errors.ts';
+import { loadClient } from '../../config/client.ts';
+import { jobFailureOf } from '../../ctl/job-failures.ts';
+import { stateOf } from '../../ctl/member-status.ts';
+import { HttpMemberApi } from '../../ctl/rest.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
 import { describeChange, nextEtcdChange } from '../etcd-plan.ts';
 import { hostPort, httpsUrl, type Layout, localAddress } from '../layout.ts';
+import { findProgram, output } from '../programs.ts';
 import { statusOf } from '../protocol.ts';
 import { readMachine } from '../settings.ts';
-import { isStandby, remoteSql } from '../sql.ts';
+import { isStandby, remoteSql, type Sql } from '../sql.ts';
 import { type Awaited, type Step, waitFor } from './steps.ts';
 
 export type Condition = (cluster: Cluster, snapshot: Snapshot) => Promise<Awaited> | Awaited;
@@ -41,14 +48,29 @@ export function waitStep(
   return { title, run: () => waitFor(terminal, check) };
 }
 
-export const postgresRuns: Condition = ({ machine: { name } }, { view }) => {
+export const postgresRuns: Condition = async ({ machine: { name, layout } }, { view }) => {
   const member = view.members.find((one) => one.name === name);
-  if (member === undefined) return `the daemon of ${name} has not registered in etcd`;
-  if (member.state === 'creating replica') return { busy: `${name} is copying the primary` };
-  if (member.state === 'starting') return { busy: `PostgreSQL on ${name} is starting` };
-  if (member.state !== 'running') return `PostgreSQL on ${name} is ${member.state}`;
-  if (view.leader?.name === name) return view.config.kind === 'valid' ? null : '/config is not set';
-  return member.replicationState === 'streaming' ? null : `${name} does not stream yet`;
+  if (member?.state === 'running') {
+    if (view.leader?.name === name)
+      return view.config.kind === 'valid' ? null : '/config is not set';
+    if (member.replicationState === 'streaming') return null;
+  }
+  // Only the daemon knows the cause.
+  const config = loadClient({ path: layout.tenure, storeUrl: undefined, insecure: false }, {});
+  const live = await stateOf(
+    { members: new HttpMemberApi(config) },
+    { name, apiUrl: config.apiUrl ?? null },
+  );
+  if (typeof live === 'string') return `the daemon of ${name} does not answer (${live})`;
+  const { job, why } = live.tenure ?? {};
+  // The daemon ends a job that makes no progress.
+  if (job?.outcome === null)
+    return { busy: `the ${job.kind} of ${name} is running (${job.phase})` };
+  const awaited =
+    live.state === 'running'
+      ? `${name} does not stream yet`
+      : `the state of ${name} is "${live.state}"`;
+  return jobFailureOf(name, live) ?? (why ? `${awaited}: ${why}` : awaited);
 };
 
 /** Until then, the loss of the primary would not be followed by a takeover with this standby's vote. */
@@ -100,15 +122,24 @@ export const machinesAgree: Condition = async ({ machine }, { registry, membersh
   return (await Promise.all(behind)).find((reason) => reason !== null) ?? null;
 };
 
+function whyNotPrimary(proxy: string, sql: Sql): Promise<string | null> {
+  const problem = `${proxy} does not lead to the primary`;
+  return isStandby(sql).then(
+    (standby) => (standby ? problem : null),
+    (error: unknown) => `${problem} (${messageOf(error)})`,
+  );
+}
+
 export const proxyReachesPrimary: Condition = async ({ machine }) => {
   const sql = await remoteSql(machine, localAddress(machine.address), machine.ports.primary);
-  return (await isStandby(sql)) ? 'HAProxy does not lead to the primary' : null;
+  return await whyNotPrimary('HAProxy', sql);
 };
 
 export const poolerReachesPrimary: Condition = async ({ machine }) => {
   if (!machine.cluster.pgbouncer) return null;
   const sql = await remoteSql(machine, machine.address, machine.ports.pgbouncer);
-  return (await isStandby(sql)) ? 'PgBouncer does not lead to the primary' : null;
+  const why = await whyNotPrimary('PgBouncer', sql);
+  return why && [why, ...((await statusOf(machine, machine.address))?.problems ?? [])].join('; ');
 };
 
 export function etcdSummary({ members, voters, registry }: Snapshot): string {
@@ -136,8 +167,20 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   if (settings.pgbouncer) terminal.say(`  PgBouncer:  ${url(ports.pgbouncer)}`);
   terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
   terminal.say(`  Passwords:  ${layout.passwords}`);
+  if (settings.pgbouncer) await warnOfOldPgBouncer(terminal);
   if (settings.adopted !== undefined)
     terminal.say(`
 The adopted server's pg_hba rules apply, and clients of these ports arrive from the machines' addresses.
 Allow those under postgresql.pg_hba in ${layout.tenure} on every machine, and reload.`);
+}
+
+async function warnOfOldPgBouncer(terminal: Terminal): Promise<void> {
+  const version = await output(findProgram('pgbouncer') ?? 'pgbouncer', '--version').catch(
+    () => '',
+  );
+  const minor = Number(/^PgBouncer 1\.(\d+)/.exec(version)?.[1]);
+  if (minor < 21)
+    terminal.warn(
+      `\nWarning: PgBouncer 1.${minor} does not support prepared statements, which psycopg and asyncpg use by default. Turn them off in the driver, or install 1.21 or later.`,
+    );
 }

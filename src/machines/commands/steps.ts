@@ -1,5 +1,7 @@
 /** A command is a list of steps. Each can be repeated, so running the command again continues it. */
+
 import { messageOf } from '../../base/errors.ts';
+import { type JobFailure, JobFailures } from '../../ctl/job-failures.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { clock } from '../programs.ts';
 
@@ -7,7 +9,7 @@ const POLL_MS = 250;
 /** A clone can take hours, and each check may log in to etcd, which hashes the password. */
 const BUSY_POLL_MS = 1000;
 const REPORT_MS = 10_000;
-/** A wait fails when its reason has stayed the same for this long. */
+/** A wait fails when one reason has held for this long in all. */
 const STALL_MS = 120_000;
 
 export interface Step {
@@ -34,23 +36,32 @@ export async function runSteps(
 }
 
 /** Null: done. Otherwise what is awaited; `busy` marks work that has no time limit, such as a clone. */
-export type Awaited = string | { readonly busy: string } | null;
+export type Awaited = string | { readonly busy: string } | JobFailure | null;
 
 export async function waitFor(terminal: Terminal, check: () => Promise<Awaited>): Promise<void> {
-  const firstSeen = new Map<string, number>();
+  const spentMs = new Map<string, number>();
+  const failures = new JobFailures();
   let reportedAt = clock.now();
+  let checkedAt = reportedAt;
   for (;;) {
     const awaited = await check().catch(messageOf);
     if (awaited === null) return;
     const now = clock.now();
-    if (typeof awaited !== 'string') firstSeen.clear();
-    const reason = typeof awaited === 'string' ? awaited : awaited.busy;
+    const {
+      busy,
+      why: reason = busy ?? '',
+      attempt,
+    }: Partial<JobFailure & { busy: string }> = typeof awaited === 'string'
+      ? { why: awaited }
+      : awaited;
     // Numbers are left out, so that a duration in a message does not count as progress.
     const kind = reason.replace(/\d+/g, '');
-    if (!firstSeen.has(kind)) firstSeen.set(kind, now);
-    if (now - (firstSeen.get(kind) ?? now) > STALL_MS)
+    if (busy === undefined) spentMs.set(kind, (spentMs.get(kind) ?? 0) + now - checkedAt);
+    checkedAt = now;
+    const repeated = attempt === undefined ? null : failures.note({ attempt, why: reason }, now);
+    if (repeated !== null || (spentMs.get(kind) ?? 0) > STALL_MS)
       throw new Error(
-        `${reason}. See journalctl -u 'tenure*'; once the cause is removed, run this command again to continue`,
+        `${repeated ?? reason}. See journalctl -u 'tenure*'; once the cause is removed, run this command again to continue`,
       );
     if (now - reportedAt >= REPORT_MS) {
       terminal.say(`      waiting: ${reason}`);

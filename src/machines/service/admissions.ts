@@ -1,8 +1,10 @@
 /** How a database machine answers a machine that wants to join, or to renew its certificate. */
+
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
 import { parseAddress } from '../../config/schema/address.ts';
+import { upgradeLine } from '../../core/model/upgrade.ts';
+import { keeperWarning, upgradeProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import { issue, type Subject, witnessOf } from '../certificates.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { oldestVersion } from '../etcd/versions.ts';
@@ -10,7 +12,8 @@ import { isReachable } from '../network.ts';
 import { clock } from '../programs.ts';
 import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
-import { readDocument, readMachine, readPasswords } from '../settings.ts';
+import { readMachine, readPasswords } from '../settings.ts';
+import { readDatabaseFacts } from './database-facts.ts';
 
 /** Well below the time for which a witness waits for its certificate. */
 const REGISTRY_MS = 8000;
@@ -21,6 +24,12 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
   const registry = admit(snapshot.registry, secret, applicant, clock.wall().getTime());
   if (applicant.witness && !cluster.machine.cluster.own_etcd)
     throw new Refusal('a witness only runs etcd, and this cluster uses an external one');
+  const upgrading = applicant.witness ? null : upgradeProblem(snapshot.view);
+  if (upgrading !== null) throw new Refusal(upgrading);
+  if (keeperWarning(snapshot.view, applicant.name) !== null)
+    throw new Refusal(
+      `the open major upgrade expects its kept data on ${applicant.name}; run tenurectl upgrade --finish, or choose another --name`,
+    );
   const { address } = applicant;
   const lingers = snapshot.members.some((one) => one.address === address);
   if (lingers && vacated(snapshot.registry, 'address').includes(address))
@@ -31,14 +40,12 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
 /** Tells a token's holder what it needs for its checks, and changes nothing. */
 export async function inspect(cluster: Cluster, application: Application): Promise<Offer> {
   const { machine } = cluster;
-  const { layout, ports } = machine;
+  const { ports } = machine;
   const snapshot = await cluster.read();
   admitted(cluster, snapshot, application);
   const { applicant, listening } = application;
   const ours = listening.filter((port) => Object.values(ports).includes(port));
   const reached = await Promise.all(ours.map((port) => isReachable(applicant.address, port)));
-  const dataDir = (await readDocument(layout.tenure))?.getIn(['postgresql', 'data_dir']);
-  const postgresVersion = Number(await readFile(join(String(dataDir), 'PG_VERSION'), 'utf8'));
   const statuses = await Promise.all(
     snapshot.voters.map((one) => cluster.etcd.status(cluster.etcdUrl(one)).catch(() => null)),
   );
@@ -46,7 +53,8 @@ export async function inspect(cluster: Cluster, application: Application): Promi
   return {
     scope: machine.scope,
     cluster: machine.cluster,
-    postgresVersion,
+    ...(await readDatabaseFacts(machine, snapshot)),
+    upgrade: upgradeLine(snapshot.view.upgrade) ?? undefined,
     etcdVersion,
     needed: await neededPorts(cluster, snapshot, applicant.witness),
     unreachable: ours.filter((_port, index) => !reached[index]),

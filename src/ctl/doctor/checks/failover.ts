@@ -59,6 +59,7 @@ export function* checkFailover(facts: Facts): Results {
   }
   if (status.procedure?.running === false) yield unfinished(status.procedure);
   yield* checkPromotable(facts, status);
+  if (status.upgrade !== undefined) yield openUpgrade(facts, status.upgrade);
   yield* checkZones(facts, status.members);
   for (const { name } of status.members)
     if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
@@ -132,6 +133,22 @@ function* checkPromotable(facts: Facts, { members, problems }: ClusterStatus): R
   }
 }
 
+function openUpgrade(facts: Facts, { text }: NonNullable<ClusterStatus['upgrade']>): Finding {
+  return {
+    id: 'failover.upgrade-open',
+    severity: 'warning',
+    member: null,
+    problem: `A major upgrade is open: ${text}.`,
+    impact: 'A standby cannot take over until it is cloned, and the kept data take up space.',
+    remedy: [
+      step(
+        'When the kept data are no longer needed',
+        tenurectl(facts, 'upgrade', [], ['--finish']),
+      ),
+    ],
+  };
+}
+
 function leftDrained(facts: Facts, { name, drained }: MemberStatus): Finding {
   return {
     id: 'failover.drained',
@@ -194,7 +211,7 @@ function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding
         ]
       : [askWhy(facts)];
   if (upgrade !== undefined)
-    remedy.unshift(step('After a major upgrade or its rollback, wait until a standby is cloned.'));
+    remedy.unshift(step(`Wait until a standby is cloned. ${upgrade.text}`));
   for (const { name, drained } of standbys)
     if (drained) remedy.push(step(`End the drain of ${name}`, tenurectl(facts, 'undrain', [name])));
   if (tagged)

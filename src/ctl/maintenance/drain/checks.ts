@@ -16,7 +16,7 @@ import {
 } from '../members.ts';
 import { othersServeReads } from '../reads.ts';
 import { switchoverCandidates } from '../switchover.ts';
-import { upgradeProblem } from '../upgrade/in-progress.ts';
+import { keeperWarning, upgradeProblem } from '../upgrade/in-progress.ts';
 import { localVoters, quorumProblem } from './etcd.ts';
 import type { DrainFacts } from './facts.ts';
 
@@ -164,6 +164,7 @@ export function drainWarnings(facts: DrainFacts): string[] {
   const standbys = remainingStandbys(facts);
   const members = facts.members.filter((one) => one.name !== nextLeader(facts));
   const warnings = [
+    keeperWarning(view, name) ?? false,
     standbys.every(({ tags }) => staysOutOfRace(tags)) && 'no standby is left for a failover',
     synchronousModeIn(view) === 'on' &&
       confirmers(facts).length === 0 &&

@@ -1,5 +1,7 @@
 /** The next step of an undrain. Pure. */
+
 import { isDrained } from '../../../core/model/drain.ts';
+import { whyEmpty } from '../../../core/model/upgrade.ts';
 import { type LiveCluster, liveMember, replayedBy, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import { synchronousModeIn } from './checks.ts';
@@ -14,7 +16,7 @@ export function nextUndrainStep(
   const member = liveMember(cluster, name);
   const unready = whyUnready(cluster, name);
   // Without a leader there is nothing to catch up with, and this member may be the only candidate left.
-  const waits = !now && view.leader !== null;
+  const waits = !now && view.leader !== null && whyEmpty(view.upgrade, name) === null;
   if (isDrained(view, name))
     return waits && unready !== null
       ? { kind: 'wait', why: `Waiting, because ${unready}`, advance: replayedBy(cluster, name) }

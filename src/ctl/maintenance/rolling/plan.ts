@@ -10,6 +10,7 @@ import { PAUSED, postmastersOf, unsettledMembers, whyUnstartable } from './next-
 import {
   dueFor,
   dueStandbys,
+  emptyStandbyNotes,
   isLeftOut,
   leaderLowers,
   participants,
@@ -111,6 +112,7 @@ function warningsOf(cluster: LiveCluster, leader: LiveMember, state: State): str
         ({ name, tenure }) =>
           `${name} runs ${tenure ? 'an older Tenure' : 'Patroni'}: its queries are not waited for, and its installed version is unknown`,
       ),
+    ...emptyStandbyNotes(cluster),
     ...(view.drained ?? [])
       .filter(({ name }) => isLeftOut(cluster, name))
       .map(({ name }) => `${name} is drained and not working, so it is left out`),

@@ -2,6 +2,7 @@
  * Decides the command's next step in an upgrade, a rollback or a finish. The daemons do the work, so that it goes on
  * without the command. The command requests it, and checks each result. Pure.
  */
+
 import {
   isOpen,
   STATISTICS_REBUILT,
@@ -9,6 +10,7 @@ import {
   type UpgradeRecord,
   whyEmpty,
 } from '../../../core/model/upgrade.ts';
+import { jobFailureOf } from '../../job-failures.ts';
 import { liveMember, replayedBy, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import type { Facts } from './facts.ts';
@@ -108,8 +110,10 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
         : `Waiting for ${source}, which does not answer`,
     );
   if (!upgrade.ready.includes(source))
-    return wait(
-      `Starting ${source} on PostgreSQL ${target.version}${lastFailure(facts, source)}`,
+    return waitForJob(
+      facts,
+      source,
+      `Starting ${source} on PostgreSQL ${target.version}`,
       replayedBy(facts, source),
     );
   if (goal === 'finish' && liveMember(facts, upgrade.keeper ?? '') !== null)
@@ -121,9 +125,14 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
   );
 }
 
-function lastFailure(facts: Facts, name: string): string {
-  const outcome = liveMember(facts, name)?.live.tenure?.job?.outcome;
-  return outcome?.ok === false ? `; the last attempt failed: ${outcome.why}` : '';
+function waitForJob(
+  facts: Facts,
+  name: string,
+  what: string,
+  advance: string | number,
+): UpgradeStep {
+  const failure = jobFailureOf(name, liveMember(facts, name)?.live ?? {});
+  return { kind: 'wait', why: failure ? `${what}; ${failure.why}` : what, advance, failure };
 }
 
 function serving(facts: Facts, version: number): UpgradeStep | null {
@@ -149,8 +158,10 @@ function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
     if (isWaiting(upgrade, name) || liveMember(facts, name) === null) continue;
     if (whyNotOn(facts, name, upgrade.target.version) === null) continue;
     const member = facts.status?.members.find((one) => one.name === name);
-    return wait(
-      `Cloning ${name}${lastFailure(facts, name)}`,
+    return waitForJob(
+      facts,
+      name,
+      `Cloning ${name}`,
       `${member?.job?.phase} ${member?.job?.percent} ${replayedBy(facts, name)}`,
     );
   }
@@ -171,7 +182,9 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
     const cause = backup?.backupError && backup.running === null ? `: ${backup.backupError}` : '';
     return wait(`Waiting for the full backup${cause}`, JSON.stringify(backup?.running));
   }
-  const absent = standbys.filter((name) => liveMember(facts, name) === null);
+  const absent = standbys.filter(
+    (name) => liveMember(facts, name) === null && !facts.view.removedMembers?.includes(name),
+  );
   const waiting = standbys.filter((name) => isWaiting(upgrade, name));
   const running = facts.members
     .map(({ name }) => name)

@@ -263,7 +263,7 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
       : [
           checks.has(source)
             ? `${source} does not have the data of PostgreSQL ${former.version}`
-            : `${source} has the data of PostgreSQL ${former.version}, but does not answer`,
+            : `${source} has the data of PostgreSQL ${former.version}, but ${view.removedMembers?.includes(source) ? 'was removed from the cluster' : 'does not answer'}`,
         ]),
   ];
   if (problems.length > 0) return refusal(...problems);
@@ -326,7 +326,7 @@ export function planFinish(facts: Facts): UpgradePlan {
     facts.leader === null ? 'the cluster has no leader' : whyUnready(facts, facts.leader.name);
   if (why !== null) return refusal(why);
   const lines =
-    keeper === null
+    keeper === null || facts.view.removedMembers?.includes(keeper)
       ? []
       : [
           `${keeper} deletes the data of PostgreSQL ${former.version}.${rollback ? '' : ' A rollback is no longer possible then.'}`,
