@@ -8,6 +8,7 @@ import { crashLoopRules, leavesAfterCrashes } from './leader/crashes.ts';
 import { leaderRules } from './leader/leading.ts';
 import { pendingPromotionRules } from './leader/pending-promotion.ts';
 import { withAbandonedSenders } from './leader/stale-walsenders.ts';
+import { diskStalled } from './leader/stalled-disks.ts';
 import { failedDiskRules, unhealthyLeaderRules } from './leader/unhealthy.ts';
 import { lastProbeInMs, UNRESPONSIVE_PROBE_MS } from './memory/unresponsive.ts';
 import type { Decision, Observation } from './model/model.ts';
@@ -53,6 +54,7 @@ const rules: readonly Rule[] = [
   ...restartAndReinitRules,
   ...only(inStandbyCluster, [catchUp]),
   ...runningJobRules,
+  diskStalled,
   ...only(inStandbyCluster, standbyBootstrap),
   ...joinRules,
   ...only(inStandbyCluster, clusterDemotionRules),

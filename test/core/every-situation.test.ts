@@ -6,6 +6,7 @@ import { promotionPending } from '../../src/core/leader/pending-promotion.ts';
 import type { Decision, Observation } from '../../src/core/model/model.ts';
 import { RULES } from '../../src/core/model/rules.ts';
 import { cases as fastForwardCases } from './election/fast-forward-cases.ts';
+import { unpromotableCases } from './election/unpromotable-cases.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';
@@ -48,7 +49,7 @@ function* situations(): Generator<Observation> {
       outcome: null,
     },
   });
-  yield* [...standbyCases, ...takeoverCases, ...fastForwardCases].map(
+  yield* [...standbyCases, ...takeoverCases, ...fastForwardCases, ...unpromotableCases].map(
     ({ observation }) => observation,
   );
 }

@@ -30,7 +30,6 @@ import { promoteFailed } from './failed-promotion.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { olderData } from './older-data.ts';
 import { killAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
-import { diskStalled } from './stalled-disks.ts';
 import { historyIsBehind, upkeep } from './upkeep.ts';
 
 const SOON_MS = 200;
@@ -40,7 +39,6 @@ export const leaderRules: readonly Rule[] = [
   moveLeaderKey,
   foreignLease,
   unproven,
-  diskStalled,
   unconfirmed,
   steady,
   promotionRefused,

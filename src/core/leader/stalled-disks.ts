@@ -43,7 +43,7 @@ export function diskStalled({ observation, ours }: Situation): Decision | null {
   const hangs = [memory.silence, memory.diskSilence].some(
     (one) => hungMs(one, now, settings) !== null,
   );
-  if (!ours || !hangs || !isStalledWithoutSuccessor(observation)) return null;
+  if (!ours || settings.paused || !hangs || !isStalledWithoutSuccessor(observation)) return null;
   return decision(
     observation,
     'lead.disk-stalled',

@@ -27,6 +27,7 @@ const hung = (
         ...said,
       },
     }),
+    peers: [given.peer('n2', 5000)],
     ...change,
   });
 
@@ -41,7 +42,7 @@ const cases: readonly Case[] = [
   {
     given: 'one with no other member to lead',
     observation: hung({ cluster: given.known(given.cluster({ members: [given.member('n1')] })) }),
-    rule: 'lead.steady',
+    rule: 'lead.disk-stalled',
     steps: [],
     because: 'a start in place would need the same disk',
   },
@@ -119,6 +120,7 @@ const stopping = (ms: number): Observation =>
       sql: given.unknown('the database system is shutting down'),
       ready: 'rejecting',
     }),
+    peers: [given.peer('n2', 5000)],
     job: { ...given.ended('handover', true, 'to n2'), outcome: null },
     memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 6000 }),
   });
@@ -134,8 +136,8 @@ describe('a disk that hangs', () => {
       because: 'the shutdown keeps the disk busy, and would end in a crash',
     },
     {
-      given: 'no answer since the server has been down',
-      observation: stopping(6000),
+      given: 'no answer for longer than ttl, in the middle of a switchover',
+      observation: stopping(31_000),
       rule: 'lead.unreadable',
       steps: ['killEverything', 'resign'],
       because: 'it will neither finish nor be started again',

@@ -10,12 +10,12 @@ const DOWN = given.running(given.primarySql(), { sql: given.unknown('57P03'), re
 const LATE_DISK: PostgresFacts = {
   ...DOWN,
   dataDirectory: { kind: 'unreadable', why: 'no answer in 1500 ms', late: true },
-  diskPendingSince: given.NOW - 8000,
+  diskPendingSince: given.NOW - 31_000,
 };
 
 function ruleFor(postgres: PostgresFacts, job: JobState | null): string {
   const memory = given.memory({ lastRole: 'primary', primaryDownSince: LONG_AGO });
-  return decide(given.leader({ postgres, job, memory })).rule;
+  return decide(given.leader({ postgres, job, memory, peers: [given.peer('n2', 5000)] })).rule;
 }
 
 function running(kind: JobKind, idleMs: number): JobState {
@@ -37,7 +37,7 @@ it.each(['stop', 'restart', 'handover', 'start'] as const)(
 
 it('a stop that keeps the disk busy continues', () => {
   expect(ruleFor(LATE_DISK, running('restart', 1000))).toBe('busy.wait');
-  expect(ruleFor(LATE_DISK, running('restart', 9000))).toBe('lead.unreadable');
+  expect(ruleFor(LATE_DISK, running('restart', 32_000))).toBe('lead.unreadable');
 });
 
 it('one late answer after a long restart is no reason for a failover', () => {
@@ -55,5 +55,7 @@ it('an idle primary whose disk needs 3 s for each request has no hung disk', () 
 });
 
 it('a primary that is too slow to answer is not killed for a busy disk', () => {
-  expect(ruleFor({ ...LATE_DISK, ready: 'accepting' }, null)).not.toBe('lead.unreadable');
+  expect(
+    ruleFor({ ...LATE_DISK, ready: 'accepting', diskPendingSince: given.NOW - 8000 }, null),
+  ).not.toBe('lead.unreadable');
 });

@@ -1,18 +1,13 @@
-/** Preloaded into a daemon: while the file $SLOW_WHILE exists, its reads of the data directory and its fsyncs are slow. */
-import { existsSync, promises } from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
+/** Preloaded into a daemon: while the file $SLOW_WHILE exists, its fsyncs are slow. */
+import { existsSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 
-function delay(object, method, ms, applies = () => true) {
-  const original = object[method];
-  object[method] = async function (...args) {
-    if (existsSync(process.env.SLOW_WHILE) && applies(...args)) await setTimeout(ms);
-    return await original.apply(this, args);
-  };
-}
-
-const handle = await promises.open(import.meta.filename);
-delay(Object.getPrototypeOf(handle), 'sync', 2200);
+const handle = await open(import.meta.filename);
+const prototype = Object.getPrototypeOf(handle);
 await handle.close();
-delay(promises, 'readdir', 1700, (path) => path.endsWith('/data'));
-syncBuiltinESMExports();
+const { sync } = prototype;
+prototype.sync = async function () {
+  if (existsSync(process.env.SLOW_WHILE)) await setTimeout(2500);
+  return await sync.call(this);
+};

@@ -2,7 +2,7 @@
 import { chmodSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { hangDisk, hangStandbyDisk } from '../../support/lab/hung-disk.ts';
 import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { CHECKOUT } from '../../support/lab/lab.ts';
@@ -16,10 +16,12 @@ const OWN_MOUNTS = ['unshare', '--user', '--map-current-user', '--keep-caps', '-
 const mounts = await execa({ reject: false })`${OWN_MOUNTS} mount -t tmpfs tmpfs /mnt`;
 
 let lab: Lab;
-beforeEach(() => {
+// Not in afterEach, which would remove the logs before a failure prints them.
+beforeEach(async () => {
+  await lab?.close();
   lab = Lab.open();
 });
-afterEach(() => lab.close());
+afterAll(() => lab.close());
 
 const logOf = (node: Node): string => readFileSync(node.log, 'utf8');
 
@@ -28,17 +30,24 @@ async function tenurectl(node: Node, ...words: string[]): Promise<string> {
   return (await execa({ reject: false, all: true })`${program} -c ${node.configFile} ${words}`).all;
 }
 
-async function twoMembers(standbyPlace: Place = LOOPBACK, env: Record<string, string> = {}) {
+async function allInSync(cluster: Cluster, primary: Node): Promise<void> {
+  await waitFor('every standby in /sync', DEADLINE_MS, async () => {
+    const members = await cluster.membersSeenBy(primary);
+    return (
+      members.filter(({ role }) => role === 'quorum_standby').length === cluster.nodes.length - 1
+    );
+  });
+}
+
+async function twoMembers(standbyPlace: Place = LOOPBACK) {
   const place = (name: string): Place => (name === 'n2' ? standbyPlace : LOOPBACK);
-  const cluster = await Cluster.create(lab, { nodes: 2, dcs: sampleSettings(), place, env });
+  const cluster = await Cluster.create(lab, { nodes: 2, dcs: sampleSettings(), place });
   const [primary, standby] = [cluster.node('n1'), cluster.node('n2')];
   await primary.start();
   await cluster.waitForPrimary();
   await standby.start();
   await cluster.healthy(DEADLINE_MS);
-  await waitFor('n2 in /sync', DEADLINE_MS, async () =>
-    (await cluster.membersSeenBy(primary)).some(({ role }) => role === 'quorum_standby'),
-  );
+  await allInSync(cluster, primary);
   return { cluster, primary, standby };
 }
 
@@ -118,14 +127,22 @@ it('a stall of all disks leaves the primary and its unlogged tables', async () =
   expect(await primary.query('TABLE cache')).toEqual([{ id: 1 }]);
 });
 
-it('starved machines end with a primary', async () => {
+it('starved machines do not all release the leader key in turn', async () => {
   const flag = join(lab.path('starved'), 'now');
-  const { cluster, primary } = await twoMembers(LOOPBACK, {
+  const env = {
     NODE_OPTIONS: `--import=${join(import.meta.dirname, 'slow-files.mjs')}`,
     SLOW_WHILE: flag,
-  });
+  };
+  const cluster = await Cluster.start(lab, { dcs: sampleSettings(), env });
+  const primary = await cluster.waitForPrimary();
+  await allInSync(cluster, primary);
   writeFileSync(flag, '');
   const writer = await crashUnderWriter(cluster, primary);
   rmSync(flag);
+  const logs = cluster.nodes.map(logOf).join('');
+  expect(logs).toContain('step setSynchronousNames failed');
+  expect(logs.match(/releasing the leader key \[lead.promote-failed\]/g)?.length ?? 0).toBeLessThan(
+    3,
+  );
   await everyRow(writer, await cluster.waitForPrimary(), DEADLINE_MS);
 });

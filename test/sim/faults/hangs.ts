@@ -140,13 +140,13 @@ export class Hangs {
   }
 
   /** Nobody but the agent, which knew the server before and is not busy with it, ends this. */
-  #agentsTurn({ node, kind, daemon, generation }: Hang): boolean {
+  #agentsTurn({ node, daemon, generation }: Hang): boolean {
     if (daemon === null || node.daemon !== daemon) return false;
     if (node.server.generation !== generation) return false;
     if (!daemon.process.runs || !this.#leads(node) || node.server.stopping !== null) return false;
     const { job } = daemon.runtime.status.snapshot();
     if (job !== null && job.outcome === null) return false;
-    return kind !== 'disk' || this.#another(node);
+    return node.disk.hangs === null || this.#another(node);
   }
 
   /**
@@ -169,8 +169,10 @@ export class Hangs {
   #another(leader: Node): boolean {
     const { nodes, truth, timing, world, synchronous } = this.#options;
     const settled = world.scheduler.now - 2000 * timing.loop_wait;
-    const ready = ({ name, up, frozen, daemon, server }: Node): boolean =>
+    const ready = ({ name, up, frozen, daemon, server, disk }: Node): boolean =>
       up &&
+      disk.hangs === null &&
+      !disk.full &&
       !frozen &&
       daemon?.process.runs === true &&
       daemon.process.startedAt < settled &&

@@ -65,7 +65,7 @@ it('the former primary leads again in asynchronous mode', async () => {
 
 it('the former primary leads again after both standbys have failed', async () => {
   const first = fault('step fails at promotion', before);
-  const second = fault('step fails at promotion', { at: AT_MS + 1900 });
+  const second = fault('step fails at promotion', { at: AT_MS + 1500 });
   const reboot = { ...REBOOT, forMs: 10_000 };
   const outcome = await expectPrimaryWithin(20_000, schedule(3, {}, first, reboot, second));
   expect(outcome.longestOutageMs).toBeGreaterThan(reboot.forMs);
