@@ -32,7 +32,9 @@ export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
     mode: await setting('archive_mode'),
     command: await setting('archive_command'),
     library: await setting('archive_library'),
-    restoreCommand: await setting('restore_command'),
+    // Without the wrapper, which would reject the damaged copy that a comparison is to find.
+    restoreCommand:
+      parts.configuration.recoveryCommands.restore_command ?? (await setting('restore_command')),
   };
 }
 

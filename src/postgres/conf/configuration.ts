@@ -73,6 +73,8 @@ export type RunsAs =
       readonly upstream: Upstream | null;
       /** The server was marked as a standby but has not stopped, so it still accepts writes. */
       readonly takesWrites?: boolean;
+      /** Leaves restore_command unwrapped, because pg_rewind may read only 1023 bytes of it. */
+      readonly forRewind?: true;
     }
   /** A restored backup that recovers with only the operator's settings and then becomes a primary. */
   | { readonly role: 'recovering'; readonly settings: Readonly<Record<string, string>> };
@@ -495,8 +497,13 @@ export class Configuration {
 
   async #section(as: RunsAs): Promise<RecoverySection | null> {
     if (as.role === 'primary') return null;
-    if (as.role === 'standby') return await this.#recovery(as.upstream);
-    return { primaryConninfo: null, slotName: null, more: as.settings, asGiven: true };
+    if (as.role === 'recovering')
+      return { primaryConninfo: null, slotName: null, more: as.settings, asGiven: true };
+    const section = await this.#recovery(as.upstream);
+    const { restore_command } = this.#inForce({ recoveryConf: this.recoveryCommands });
+    return as.forRewind
+      ? { ...section, more: { ...section.more, restore_command: restore_command ?? '' } }
+      : section;
   }
 
   async #recovery(upstream: Upstream | null): Promise<RecoverySection> {

@@ -146,7 +146,7 @@ async function prepare(request: RewindRequest, marker: WorkMarker): Promise<Cont
   const connected = await checkPrivileges(request);
   configuration.required = null;
   // Only a standby's file has restore_command; without standby.signal it does not make a standby.
-  await configuration.write({ role: 'standby', upstream: null });
+  await configuration.write({ role: 'standby', upstream: null, forRewind: true });
   const control = await readControl(parts, places.dataDir, ctlTimeout(options));
   if (control.state === 'shut down' || control.state === 'shut down in recovery') return control;
   await refuseShortWal(parts, control, source);
