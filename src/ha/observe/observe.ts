@@ -59,6 +59,7 @@ const VANISHED_MS = { least: 200, most: 1000 };
 const ROUND_TRIPS = 5;
 /** Exceeds the timeouts for PostgreSQL and the peers. After such a delay, earlier answers count as stale. */
 export const OUTDATED_MS = 3000;
+const STALE_POSITIONS_MS = 1000;
 /** Keeps the connection to a leader under promotion, which is queried repeatedly and forks for each connection. */
 const KEEP_MS = 2000;
 /**
@@ -84,7 +85,11 @@ export async function beginObservation(
   // The daemon may have been frozen. An old view of etcd must not be combined with newer facts about PostgreSQL.
   const outdated = view.known && sources.clock.now() - since >= OUTDATED_MS;
   const cluster = outdated ? await readCluster(sources, settings) : view;
-  return { since, now: sources.clock.now(), cluster, ...server };
+  // In failsafe mode, members advance their slots to each other's positions, which are as old as the wait for etcd.
+  const waited = !cluster.known && sources.clock.now() - since >= STALE_POSITIONS_MS;
+  const again = waited && settings.failsafeMode && server.silentAt === undefined;
+  const current = again ? await askServer(sources) : server;
+  return { since, now: sources.clock.now(), cluster, ...current };
 }
 
 async function askServer(

@@ -222,6 +222,22 @@ it('a daemon that was frozen during the observation reads etcd again', async () 
   expect(cluster).toEqual(given.known(given.cluster()));
 });
 
+it('in failsafe mode, PostgreSQL is observed again after a long wait for etcd', async () => {
+  const clock = new ManualClock();
+  const later = given.running(given.standbySql('n1', { replayLsn: 99_000 }));
+  const answers = [standby, later];
+  const read = async (): Promise<never> => {
+    clock.advance(2000);
+    throw new Error('no answer');
+  };
+  const sources = { clock, store: { read }, postgres: { observe: async () => answers.shift() } };
+  const seen = await beginObservation(
+    sources as unknown as Sources,
+    given.settings({ failsafeMode: true }),
+  );
+  expect(seen.postgres).toBe(later);
+});
+
 describe('the lease of the last leader', () => {
   it.each([
     ['is asked about when its key has gone', null, ['lease-n1']],
