@@ -148,10 +148,7 @@ export function awaitFormerLeader({ observation }: Situation): Decision | null {
   if (quiet && (leader === null || leader === name || peers.some((peer) => peer.name === leader)))
     return null;
   if (mayBeOvertaken(observation))
-    return {
-      ...decision(observation, 'campaign.new-store', READING_AGAIN, [], SOON_MS),
-      level: 'info',
-    };
+    return decision(observation, 'campaign.outdated-read', READING_AGAIN, [], SOON_MS);
   return decision(
     observation,
     'campaign.new-store',

@@ -581,10 +581,13 @@ export const RULES_BY_SUBJECT = {
       level: 'warning',
       text: 'A restored leader key of a former leader is deleted.',
     },
+    'campaign.outdated-read': {
+      level: 'info',
+      text: 'Another member reports an election since the last read of etcd, as is common in a switchover. The member reads etcd again.',
+    },
     'campaign.new-store': {
       level: 'warning',
-      outcomes: ['info', 'warning'],
-      text: 'The race waits until the leader from before the restore can no longer accept writes. INFO: the last read of etcd may only be outdated.',
+      text: 'The race waits until the leader from before the restore can no longer accept writes.',
     },
     'campaign.wiped-store': {
       level: 'warning',

@@ -292,7 +292,7 @@ const cases: readonly Case[] = [
   {
     given: 'a peer that knows of a later timeline than etcd, with its PostgreSQL not up',
     observation: given.contender({ peers: [{ ...given.silent('n3'), told: { claimed: 2 } }] }),
-    rule: 'campaign.new-store',
+    rule: 'campaign.outdated-read',
     steps: [],
     because: 'it was elected after what the backup knows, and may have been written to',
   },

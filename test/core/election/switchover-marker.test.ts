@@ -61,8 +61,7 @@ describe('a standby that hears of the winner before etcd shows it', () => {
 
   it('warns of nothing', () => {
     expect(decide(hearing())).toMatchObject({
-      rule: 'campaign.new-store',
-      level: 'info',
+      rule: 'campaign.outdated-read',
       why,
       steps: [],
     });
