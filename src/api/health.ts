@@ -107,7 +107,7 @@ function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   if (isStandbyLeader(snapshot)) return false;
   const sql = servingPostgres(snapshot);
   if (sql === null || !sql.inRecovery || snapshot.settings.tags.noloadbalance) return false;
-  if (snapshot.streamObstacle === 'disk-full') return false;
+  if (snapshot.streamObstacle === 'disk-full' || snapshot.stuck) return false;
   const wanted = query.get('replication_state') || null;
   if (wanted !== null && wanted !== replicationState(sql) && wanted !== sql.walReceiver?.status)
     return false;

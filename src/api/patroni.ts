@@ -128,6 +128,9 @@ function tenureFields(snapshot: Snapshot): Fields {
     ...claimedField(snapshot),
     ...newStoreField(snapshot),
     ...syncField(snapshot),
+    ...(snapshot.timedOutAt !== undefined && {
+      last_timeout_ms: Math.floor(now - snapshot.timedOutAt),
+    }),
     ...(snapshot.configRevision && { config_revision: snapshot.configRevision }),
     ...(snapshot.postgres?.binaries && { binaries: snapshot.postgres.binaries }),
   };

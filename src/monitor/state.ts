@@ -2,8 +2,13 @@
 
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
 import type { ClusterState, ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
-import { NO_REMOTE_STREAM, UNUSABLE_LOGICAL_SLOT } from '../protocol/problem-texts.ts';
+import {
+  ARCHIVE_COMMAND,
+  NO_REMOTE_STREAM,
+  UNUSABLE_LOGICAL_SLOT,
+} from '../protocol/problem-texts.ts';
 import { type Collected, primaryOf } from './collected.ts';
+import { whyCommitsWait } from './waiting-commits.ts';
 
 /** How long the state is `failover_complete`. */
 const COMPLETE_MS = 15_000;
@@ -148,12 +153,16 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   if (stale !== null) yield ['note', `${name}: ${stale}`];
   if (goneSince !== null) yield ['fault', `${name}: its member key is missing from etcd`];
   if (server.archive?.state === 'failing') yield ['fault', `${name}: WAL archiving is failing`];
+  for (const problem of report?.statistics?.archiveProblems ?? [])
+    yield ['note', `${name}: ${ARCHIVE_COMMAND}: ${problem}`];
   yield* logicalSlotProblems(collected, member);
   if (replication === null) return;
   const streams = report?.server?.streaming || replication.upstream !== null;
   // Without a primary, that is the problem to report.
   if (!streams && !key?.tags.nostream && primaryOf(collected) !== undefined)
     yield ['fault', `${name}: the standby is not streaming`];
+  const commitsWait = isSynchronous(member) ? whyCommitsWait(collected, member) : null;
+  if (commitsWait !== null) yield ['fault', `${name}: ${commitsWait}`];
   if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];
   const seconds = Math.round(replication.lagSeconds ?? 0);
   const farBehind = (replication.lagBytes ?? 0) > collected.snapshot.settings.maximumLagOnFailover;

@@ -66,6 +66,10 @@ export interface Snapshot {
   readonly lastHeard: PostgresFacts | null;
   /** Why this standby will not stream soon. */
   readonly streamObstacle?: StreamObstacle | null;
+  /** This standby is behind and gets no WAL. */
+  readonly stuck?: boolean;
+  /** When a query of the HA loop last timed out, in monotonic ms. */
+  readonly timedOutAt?: number | undefined;
   readonly state: MemberState;
   readonly role: MemberRole;
   readonly paused: boolean;
@@ -167,6 +171,7 @@ export class Status implements StatusSource {
   #goneReason: string | null = null;
   #withdrawing = false;
   #fenced = false;
+  #timedOutAt: number | undefined;
   #goneAt: number | null = null;
   #configured: { readonly revision: number; readonly loadedAt: number } | null = null;
   #observedSince = Number.NEGATIVE_INFINITY;
@@ -257,6 +262,9 @@ export class Status implements StatusSource {
     if (this.#goneAt !== null && since < this.#goneAt) return;
     if (since < this.#observedSince) return;
     this.#postgres = postgres;
+    // A server that is being started or stopped is not expected to answer.
+    if (postgres.silent !== undefined && this.#job()?.outcome !== null)
+      this.#timedOutAt = this.#clock.now();
     this.#lastHeard = rememberServerAnswer(this.#lastHeard, this.#clock.now(), postgres, since);
     this.#observedSince = since;
     this.#goneReason = null;
@@ -359,6 +367,8 @@ export class Status implements StatusSource {
       postgres,
       lastHeard: lateAnswer(this.#lastHeard, now, this.#job()),
       streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
+      stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
+      timedOutAt: this.#timedOutAt,
       state: memberState(member),
       role: memberRole(member),
       paused: this.#settings.paused,

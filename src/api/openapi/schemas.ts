@@ -48,6 +48,10 @@ export const nodeStatus = (): z.ZodType =>
       guard: z.string(),
       watchdog: z.string(),
       job: anyObject().nullable(),
+      last_timeout_ms: z
+        .number()
+        .optional()
+        .describe('The time since PostgreSQL last failed to answer the daemon in time.'),
       config_revision: z
         .number()
         .optional()

@@ -204,6 +204,8 @@ export interface StreamAttempts {
   readonly since: number;
   /** Why the daemon's own replication connection to the leader last failed; null if it succeeded. */
   readonly error: string | null;
+  /** The standby gets no WAL beyond `lsn`, from the leader or from the archive, and so serves no reads. */
+  readonly stuck?: { readonly lsn: number; readonly walRemoved: boolean } | undefined;
 }
 
 /** The last sign of life from a walsender's client. */

@@ -26,7 +26,7 @@ import { followTarget, followUpstream } from './cascading.ts';
 import { compareWithLeader, isStranded, lacksWal } from './compare-wal.ts';
 import { startAsCandidate } from './former-primary.ts';
 import { whileDiskFull, whileReplaying } from './obstacles.ts';
-import { describeStandby, whyNotStreaming } from './standby-state.ts';
+import { describeStandby, WAL_REMOVED, whyNotStreaming } from './standby-state.ts';
 
 const SOON_MS = 250;
 /** A leader change interrupts streaming briefly. After this long, the standby is checked for divergence. */
@@ -331,7 +331,7 @@ export function restartOnWrongTimeline(situation: Situation): Decision | null {
   );
 }
 
-/** Reports a standby whose next WAL the leader has removed. It still serves reads but provides no redundancy. */
+/** Reports a standby whose next WAL the leader has removed. It serves no reads and provides no redundancy. */
 function walGone(situation: Situation): Decision | null {
   const { observation, otherLeader } = situation;
   const { stranded } = observation.memory;
@@ -347,7 +347,7 @@ function walGone(situation: Situation): Decision | null {
   return {
     ...decided,
     rule: 'follow.wal-gone',
-    why: `this standby is stuck at ${formatLsn(stranded.lsn)}: ${otherLeader?.name} has removed the WAL that it needs next; reinitialize it, or enable remove_data_directory_on_diverged_timelines`,
+    why: `this standby is stuck at ${formatLsn(stranded.lsn)}: ${otherLeader?.name} ${WAL_REMOVED} it needs next; reinitialize it, or enable remove_data_directory_on_diverged_timelines`,
   };
 }
 

@@ -113,7 +113,7 @@ describe('a standby whose WAL is gone at the leader', () => {
   });
   const stop = given.ended('stop', true, given.stoppedFor('diverged'));
 
-  it('reports it and keeps serving reads', () => {
+  it('reports it and keeps running', () => {
     expect(decide(stuck(false))).toMatchObject({
       rule: 'follow.wal-gone',
       why: expect.stringMatching(
