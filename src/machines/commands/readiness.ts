@@ -49,19 +49,19 @@ export function waitStep(
 }
 
 export const postgresRuns: Condition = async ({ machine: { name, layout } }, { view }) => {
-  const member = view.members.find((one) => one.name === name);
-  if (member?.state === 'running') {
-    if (view.leader?.name === name)
-      return view.config.kind === 'valid' ? null : '/config is not set';
-    if (member.replicationState === 'streaming') return null;
-  }
-  // Only the daemon knows the cause.
+  // The member key outlives a crash, and gives no cause.
   const config = loadClient({ path: layout.tenure, storeUrl: undefined, insecure: false }, {});
   const live = await stateOf(
     { members: new HttpMemberApi(config) },
     { name, apiUrl: config.apiUrl ?? null },
   );
   if (typeof live === 'string') return `the daemon of ${name} does not answer (${live})`;
+  const member = view.members.find((one) => one.name === name);
+  if (member?.state === 'running' && live.state === 'running') {
+    if (view.leader?.name === name)
+      return view.config.kind === 'valid' ? null : '/config is not set';
+    if (member.replicationState === 'streaming') return null;
+  }
   const { job, why } = live.tenure ?? {};
   // The daemon ends a job that makes no progress.
   if (job?.outcome === null)

@@ -1,9 +1,9 @@
-/** What an upgrade does for collations and statistics. */
+/** What an upgrade does for collations, statistics and logical slots. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Lab, type Node, query } from '../../../support/lab/index.ts';
+import { Lab, type Node, query, withLab } from '../../../support/lab/index.ts';
 import { needs } from '../../../support/needs.ts';
 import { tenurectl } from '../site.ts';
-import { NEW, OLD, startUpgradable, UPGRADE } from './site.ts';
+import { NEW, OLD, startUpgradable, succeeds, UPGRADE } from './site.ts';
 
 const ICU = `-it's "icu"`;
 const WORDS = `CREATE TYPE pair AS (word text);
@@ -107,4 +107,31 @@ describe(
       expect(await values(ICU, sql)).toEqual(['parent', 'ranged']);
     });
   },
+);
+
+it(
+  'keeps logical slots through a failed upgrade, and the statistics that pg_upgrade carries over',
+  needs(OLD >= 17 && NEW > OLD, 'an upgrade from PostgreSQL 17 or later', { timeout: 600_000 }),
+  () =>
+    withLab(async (lab) => {
+      const dcs = { postgresql: { parameters: { wal_level: 'logical', autovacuum: 'off' } } };
+      const cluster = await startUpgradable(lab, { nodes: 1, pgbouncer: false, dcs });
+      const node = cluster.node('n1');
+      await node.query(
+        'CREATE VIEW outdated AS TABLE pg_stat_wal; CREATE TABLE t AS SELECT 1 AS id; ANALYZE t',
+      );
+      await node.query("SELECT pg_create_logical_replication_slot('feed', 'test_decoding')");
+      await node.query('INSERT INTO t VALUES (NULL)');
+      const upgrade = [...UPGRADE, '--abandon-logical-slots'];
+      expect((await tenurectl(lab, node, ...upgrade)).output).toContain('the upgrade failed');
+      const changes = await node
+        .query("SELECT data FROM pg_logical_slot_get_changes('feed', NULL, NULL)")
+        .catch(String);
+      expect.soft(changes).toContainEqual({ data: 'table public.t: INSERT: id[integer]:null' });
+      await node.query('DROP VIEW outdated');
+      await succeeds(lab, node, ...upgrade);
+      expect(await node.query("SELECT null_frac FROM pg_stats WHERE tablename = 't'")).toEqual([
+        { null_frac: 0 },
+      ]);
+    }),
 );
