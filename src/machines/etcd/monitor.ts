@@ -1,8 +1,9 @@
 /** The part of tenure-machine that compares the running etcd members, and stops one whose data differ. */
 import type { Cluster } from '../cluster.ts';
+import type { Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import { introduce } from '../protocol.ts';
-import { killEtcd } from '../service/processes.ts';
+import { etcdProcesses, killEtcd } from '../service/processes.ts';
 import { editYaml, readMachine } from '../settings.ts';
 import { differenceFrom, majorityAgainst, type Sample } from './comparison.ts';
 import {
@@ -17,6 +18,8 @@ import {
 import { sampleMembers } from './samples.ts';
 
 const COMPARE_MS = 5000;
+/** How long a running member may fail to serve while the others have a quorum. */
+const STUCK_MS = 20_000;
 
 export class EtcdMonitor {
   /** Machines that another one has named. A machine with an etcd of its own may have forgotten all others. */
@@ -26,6 +29,8 @@ export class EtcdMonitor {
   #comparedAt = Number.NEGATIVE_INFINITY;
   /** The ids of the members that differed in the previous comparison. */
   #suspects: readonly string[] = [];
+  /** When the member is restarted unless it serves. Infinite after that restart, so that a firewall causes no loop. */
+  #restartAt: number | null = null;
 
   constructor(log: Log) {
     this.#log = log;
@@ -55,12 +60,26 @@ export class EtcdMonitor {
       else if (own && majority.includes(own))
         await this.#stopOther(cluster, own, suspect, majority);
     }
+    if (own && (own.learner || own.laterRevision !== null)) this.#restartAt = null;
+    else await this.#restartIfStuck(layout, samples);
     if (own === undefined || wrong.length > 0) return;
     if (own.laterRevision !== null) {
       const down = own.voters.filter((voter) => !samples.some((one) => one.address === voter));
       await Promise.all(down.map((voter) => introduce(cluster.machine, voter, own.voters)));
     }
     if (own.learner || own.laterRevision !== null) await pruneAside(layout, this.#log);
+  }
+
+  /** A member with another Raft log can run without ever serving. Only the check before a start can read its data. */
+  async #restartIfStuck(layout: Layout, samples: readonly Sample[]): Promise<void> {
+    if (this.#restartAt === Number.POSITIVE_INFINITY) return;
+    const quorum = samples.some((one) => one.laterRevision !== null);
+    const stuck = quorum && etcdProcesses(layout.etcd).length > 0;
+    this.#restartAt = stuck ? (this.#restartAt ?? clock.now() + STUCK_MS) : null;
+    if (this.#restartAt === null || clock.now() < this.#restartAt) return;
+    this.#restartAt = Number.POSITIVE_INFINITY;
+    this.#log('restarting etcd to check its data: it does not serve, and the others have a quorum');
+    await killEtcd(layout.etcd);
   }
 
   async #stopOwn(

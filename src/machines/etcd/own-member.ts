@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { removeIfThere } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
-import { killEtcd } from '../service/processes.ts';
+import { killEtcd, processesOf } from '../service/processes.ts';
 import { editYaml, type Machine } from '../settings.ts';
 import {
   faultOf,
@@ -60,6 +60,8 @@ export async function removeFaultyMember(
   if (own === undefined || fault === null) return;
   // A new member has no data until it starts.
   if (own.name === '' && fault.kind === 'missing') return;
+  // While tenure-etcd is stopped, no new member could start, and an operator may be moving the data.
+  if (processesOf(layout, 'etcd').length === 0) return;
   const [other] = voters.filter((one) => one !== address);
   if (other === undefined)
     throw new Error(`${faultText(file, fault)}, and it is the only voter. ${REBUILD_ADVICE}`);

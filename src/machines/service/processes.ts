@@ -35,11 +35,16 @@ export function processesOf(layout: Layout, program: Program): ProcessEntry[] {
   });
 }
 
-/** Kills the etcd that runs with `configFile`, but not its launcher. With SIGTERM it would go on serving for a while. */
-export async function killEtcd(configFile: string): Promise<void> {
-  const found = allProcesses().filter(
+/** The etcd that runs with `configFile`, without its launcher. */
+export function etcdProcesses(configFile: string): ProcessEntry[] {
+  return allProcesses().filter(
     ({ pid, command }) => command.startsWith('etcd') && processArguments(pid).includes(configFile),
   );
+}
+
+/** With SIGTERM, etcd would go on serving for a while. */
+export async function killEtcd(configFile: string): Promise<void> {
+  const found = etcdProcesses(configFile);
   for (const one of found) signalProcess(one, 'SIGKILL');
   for (const end = clock.now() + KILL_MS; found.some(isAlive); await clock.wait(POLL_MS))
     if (clock.now() > end) throw new Error('etcd does not exit after SIGKILL; its disk may hang');
