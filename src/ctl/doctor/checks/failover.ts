@@ -2,19 +2,21 @@
 
 import { NOT_PROMOTABLE } from '../../../core/model/promotion-obstacle.ts';
 import { parseTags } from '../../../core/model/tags.ts';
+import { WAL_REMOVED } from '../../../core/replica/standby-state.ts';
 import type { ClusterStatus, MemberStatus } from '../../../protocol/cluster-status.ts';
-import { NO_REMOTE_STREAM, NO_REPORT_YET } from '../../../protocol/problem-texts.ts';
+import { COMMITS_WAIT, NO_REMOTE_STREAM, NO_REPORT_YET } from '../../../protocol/problem-texts.ts';
 import {
   type Facts,
   type Finding,
   leaderOf,
   mayBePrimary,
   need,
+  problemsOf,
   type Results,
   step,
   whySilent,
 } from '../facts.ts';
-import { askWhy, editLocalFile, tenurectl } from '../remedies.ts';
+import { askWhy, editLocalFile, psql, tenurectl } from '../remedies.ts';
 import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
@@ -162,8 +164,9 @@ function leftDrained(facts: Facts, { name, drained }: MemberStatus): Finding {
 
 function* checkMember(
   facts: Facts,
-  { name, server, stale, state, replication, tags }: MemberStatus,
+  { name, server, stale, state, replication, tags, decisions }: MemberStatus,
 ): Results {
+  for (const cause of problemsOf(facts, name, COMMITS_WAIT)) yield commitsWait(facts, name, cause);
   const leader = leaderOf(facts);
   if (server === null)
     yield {
@@ -180,6 +183,7 @@ function* checkMember(
           ? [askWhy(facts, name)]
           : [step(`Start the daemon on ${name} if it is not running.`), askWhy(facts)],
     };
+  else if (name !== leader && decisions[0]?.why.includes(WAL_REMOVED)) yield walGone(facts, name);
   else if (
     leader !== null &&
     name !== leader &&
@@ -195,6 +199,42 @@ function* checkMember(
       impact: 'It falls behind, and a failover to it loses the commits that it lacks.',
       remedy: [askWhy(facts, name)],
     };
+}
+
+function commitsWait(facts: Facts, name: string, cause: string): Finding {
+  const sessions =
+    "SELECT pid, backend_type, wait_event, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL OR backend_type = 'startup' ORDER BY xact_start";
+  return {
+    id: 'failover.commits-wait',
+    severity: 'error',
+    member: name,
+    problem: `Commits wait for ${name}: ${cause}.`,
+    impact:
+      'With synchronous_commit = remote_apply, a commit returns only when it has been replayed.',
+    remedy: [
+      step(
+        'See what replay waits for; pg_terminate_backend(pid) ends a transaction that blocks it',
+        psql(facts, name, [sessions]),
+      ),
+    ],
+  };
+}
+
+function walGone(facts: Facts, name: string): Finding {
+  return {
+    id: 'failover.wal-gone',
+    severity: 'error',
+    member: name,
+    problem: `The leader has removed the WAL that ${name} needs next.`,
+    impact: 'It cannot catch up or take over, and load balancers send it no reads.',
+    remedy: [
+      step(
+        'Unless restore_command can deliver that WAL, clone it again',
+        tenurectl(facts, 'reinit', [name]),
+      ),
+      step('To keep WAL for longer, raise member_slots_ttl or max_slot_wal_keep_size.'),
+    ],
+  };
 }
 
 function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding {
