@@ -17,7 +17,7 @@ import { parseRequirement, union } from '../sync/quorum.ts';
 import { senderOf } from '../sync/standbys.ts';
 import { keepsCopies } from './ownership.ts';
 
-/** In asynchronous mode, consumers wait this long for a candidate to reconnect. */
+/** In asynchronous mode, consumers wait this long for the candidates to connect to a new primary. */
 const RECONNECT_MS = 3000;
 
 /** The failover slots of this server and, on a standby, of the primary. */
@@ -90,8 +90,9 @@ function streamingCandidates(situation: Situation, sql: SqlFacts): readonly stri
     .filter((member) => {
       if (staysOutOfRace(member.tags)) return false;
       if (senderOf(situation, sql, member) !== null) return !isUnresponsive(situation, sql, member);
-      const lastSeen = standbys[nameKey(member.name)]?.streamingAt ?? primarySince ?? now;
-      return sql.standbySlots?.includes(slotName(member.name)) && now - lastSeen < RECONNECT_MS;
+      const expected =
+        standbys[nameKey(member.name)] === undefined && now - (primarySince ?? now) < RECONNECT_MS;
+      return expected && sql.standbySlots?.includes(slotName(member.name));
     })
     .map(({ name }) => slotName(name));
 }

@@ -288,10 +288,10 @@ export class Configuration {
     return this.failover && (await dataVersion(this.#places)) >= 17 ? this.failover : null;
   }
 
-  /** Also true if a clone or rewind has just brought them from the primary. */
-  async hasFailoverSettings(): Promise<boolean> {
+  /** Includes those that a clone or rewind has just brought from the primary. */
+  async failoverSettings(): Promise<FailoverSettings | null> {
     const text = (await readIfThere(this.#places.conf)) ?? '';
-    return (this.failover ?? failoverSettingsIn(text, false)) !== null;
+    return this.failover ?? failoverSettingsIn(text, true);
   }
 
   /** The operator's own sync_replication_slots for a standby; null if there is none. */

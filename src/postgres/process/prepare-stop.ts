@@ -6,7 +6,7 @@ import { type ProgressMark, ProgressWatch } from '../../base/progress.ts';
 import { nameKey } from '../../core/model/names.ts';
 import type { Parts } from '../parts.ts';
 import type { StopPreparation } from '../postgres.ts';
-import { ACTIVITY, SENDERS } from '../sql/lock-free-views.ts';
+import { ACTIVITY, SENDERS, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import { cpuSteps, diskWaitOf, outputOf } from './activity.ts';
 import { Children } from './children.ts';
 import { waitUntilGone } from './wait-for-exit.ts';
@@ -25,6 +25,8 @@ const AGAIN_MS = 100;
 const READERS = `SELECT pid::text, application_name AS name, datid IS NOT NULL AS logical,
     (sent_lsn - '0/0')::text AS sent, write_lsn::text AS written,
     lower(wait_event) = 'walsenderwaitforwal' AS idle,
+    wait_event = 'WaitForStandbyConfirmation' AS held,
+    EXISTS (SELECT FROM ${SLOTS} s WHERE active_pid = pid AND ${slotFlag('failover')}) AS failover,
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
       ELSE pg_current_wal_flush_lsn() END - '0/0')::text AS available
   FROM ${SENDERS} JOIN ${ACTIVITY} a USING (pid) WHERE sent_lsn IS NOT NULL`;
@@ -41,6 +43,10 @@ export interface Reader {
   readonly written: string;
   /** Its logical walsender waits for WAL, and so is not sending a transaction. */
   readonly idle: boolean;
+  /** It reads from a failover slot. */
+  readonly failover: boolean;
+  /** Its walsender waits for synchronized_standby_slots, and not for the reader. */
+  readonly held: boolean;
 }
 
 /** Never rejects: the stop deals with whatever is left. */
@@ -68,6 +74,8 @@ export async function walReaders(
     availableLsn: Number(row.available ?? 0),
     written: row.written ?? '',
     idle: row.idle === 't',
+    failover: row.failover === 't',
+    held: row.held === 't',
   }));
 }
 
@@ -143,7 +151,7 @@ async function findStalled(
   }
   const stalled: Reader[] = [];
   const settled = (first: Reader, now: Reader | undefined, watch: ProgressWatch): boolean => {
-    if (now === undefined || now.sentLsn >= first.availableLsn) return true;
+    if (now === undefined || now.held || now.sentLsn >= first.availableLsn) return true;
     if (watch.note(markOf(now))) return !first.logical || clock.now() >= catchUpUntil;
     if (watch.expired() === null) return false;
     stalled.push(first);

@@ -34,6 +34,8 @@ export interface Senders {
   readonly candidates: ReadonlySet<number> | null;
   /** The walsenders of logical readers without a backlog. */
   readonly caughtUp: ReadonlySet<number>;
+  /** The walsenders of failover slots. They may wait for a lost standby, and their readers resume on the next primary. */
+  readonly resumable?: ReadonlySet<number>;
 }
 
 /** Must be called before the shutdown, while queries work. Without candidates, no client waits for the shutdown. */
@@ -46,6 +48,7 @@ export async function sendersTo(candidates: readonly string[], parts: Parts): Pr
     const best = Math.max(...found.map(({ sentLsn }) => sentLsn));
     return {
       candidates: pids(found.filter(({ sentLsn }) => best - sentLsn < FAR_BEHIND)),
+      resumable: pids(readers.filter(({ failover }) => failover)),
       caughtUp: pids(
         readers.filter(
           (one) => one.logical && one.idle && one.availableLsn - one.sentLsn < CAUGHT_UP,
@@ -63,6 +66,7 @@ export class StuckSenders {
   readonly #postmaster: ProcessIdentity;
   readonly #candidates: Senders['candidates'];
   readonly #caughtUp: Senders['caughtUp'];
+  readonly #resumable: Senders['resumable'];
   /** When the shutdown last waited for anything but walsenders. */
   #since: number;
   #candidatesReadAt: number;
@@ -71,11 +75,16 @@ export class StuckSenders {
   #checkpointer: { readonly io: ProgressMark; readonly wakeups: number } | null = null;
   readonly #reported = new Set<number>();
 
-  constructor(parts: Parts, postmaster: ProcessIdentity, { candidates, caughtUp }: Senders) {
+  constructor(
+    parts: Parts,
+    postmaster: ProcessIdentity,
+    { candidates, caughtUp, resumable }: Senders,
+  ) {
     this.#parts = parts;
     this.#postmaster = postmaster;
     this.#candidates = candidates;
     this.#caughtUp = caughtUp;
+    this.#resumable = resumable;
     this.#since = parts.clock.now();
     this.#candidatesReadAt = this.#since;
   }
@@ -95,6 +104,8 @@ export class StuckSenders {
     if (!this.#waitsForSenders(glance, children)) this.#since = now;
     const unanswered = this.#idleCaughtUp(children);
     if (now - this.#since < REPLY_MS) return;
+    for (const sender of children.ofKind('walsender'))
+      if (this.#resumable?.has(sender.pid)) signalProcess(sender, 'SIGTERM');
     const overdue = now - this.#since >= SUBSCRIBER_GRACE_MS;
     const candidatesToo = now - Math.max(this.#since, this.#candidatesReadAt) >= CANDIDATE_GRACE_MS;
     const senders = instance

@@ -16,7 +16,7 @@ import {
   slotsOnDisk,
 } from './slot-files.ts';
 import { slotFlags, withSynced } from './slot-state.ts';
-import { usableSlots } from './slot-sync.ts';
+import { syncObstacle, usableSlots } from './slot-sync.ts';
 
 /** Between two restarts for one slot: four times as long each time, up to a day, ms. */
 const FIRST_BACKOFF_MS = 60_000;
@@ -87,6 +87,7 @@ export class SlotCopier {
     const how = { keepMs: QUERY_MS, waitForLogin: planned !== undefined, signal };
     try {
       if (this.#setting('wal_level') !== 'logical') return await this.#removeCopies();
+      await this.#prepareSettings();
       await this.#assignKeeper(upstream);
       const mayCascade = this.#parts.configuration.settings.failoverCopies === 'daemon';
       const primary = planned?.primary ?? (mayCascade ? this.primary : null);
@@ -115,26 +116,53 @@ export class SlotCopier {
     }
   }
 
+  /** Until its first HA cycle, the standby would otherwise run with the primary's settings, or those for former tags. */
+  async #prepareSettings(): Promise<void> {
+    const { configuration } = this.#parts;
+    const { failoverCopies } = configuration.settings;
+    const before = await configuration.failoverSettings();
+    if (before === null || !(await this.#isStopped())) return;
+    configuration.failover = {
+      ...before,
+      synchronize: failoverCopies === 'postgres',
+      feedback: before.feedback || failoverCopies !== undefined,
+      standbySlots: [],
+    };
+  }
+
   /**
    * Sets `synced` on the failover slots that PostgreSQL's worker is to maintain, such as a former primary's, and clears
    * it on the others, which the daemon can then advance or drop.
    */
   async #assignKeeper(upstream: Upstream | null): Promise<void> {
     const { places, configuration } = this.#parts;
-    const { failoverCopies, useSlots, copiedSlots = [] } = configuration.settings;
+    const { failoverCopies, useSlots } = configuration.settings;
     const usersChoice = await configuration.userSyncsSlots();
     if (!useSlots || usersChoice === false || (usersChoice && !failoverCopies)) return;
     for (const name of await slotsOnDisk(places.dataDir)) {
       const state = await readState(places.dataDir, name);
       const flags = slotFlags(state);
       if (flags === null) continue;
-      let synced = flags.failover && failoverCopies === 'postgres';
+      const synced = flags.failover && failoverCopies === 'postgres';
       if (synced === flags.synced || !(await this.#isStopped())) continue;
-      // The worker would drop a permanent slot that the new primary lacks, although it may be the last one.
-      if (synced && upstream !== null && copiedSlots.some((slot) => slot.name === name))
-        synced = (await usableSlots(this.#parts, upstream))?.includes(name) !== false;
+      if (synced && upstream !== null && !(await this.#canSynchronize(name, upstream))) continue;
       await replaceState(places.dataDir, name, withSynced(state, synced));
     }
+  }
+
+  /**
+   * A synced slot retains WAL for ever if the worker cannot log in. The worker would also drop a permanent slot that
+   * the new primary lacks, although it may be the last one.
+   */
+  async #canSynchronize(name: string, primary: Upstream): Promise<boolean> {
+    const permanent = this.#parts.configuration.settings.copiedSlots?.some(
+      (slot) => slot.name === name,
+    );
+    const [obstacle, slots] = await Promise.all([
+      syncObstacle(this.#parts, [primary]),
+      permanent ? usableSlots(this.#parts, primary) : null,
+    ]);
+    return obstacle === null && slots?.includes(name) !== false;
   }
 
   async #copyMissing(primary: Upstream, how: UpstreamQueryOptions): Promise<void> {
@@ -142,20 +170,21 @@ export class SlotCopier {
     const { copiedSlots = [], failoverCopies } = configuration.settings;
     const present = await slotsOnDisk(places.dataDir);
     const missing = copiedSlots.filter(({ name }) => !present.includes(name));
-    const hasFailoverSlots = failoverCopies && (await configuration.hasFailoverSettings());
+    const hasFailoverSlots = failoverCopies && configuration.failover;
     if ((missing.length === 0 && !hasFailoverSlots) || !(await this.#isStopped())) return;
     const { systemIdentifier } = await readControl(this.#parts, places.dataDir, QUERY_MS);
     const source = await primarySlots(this.#parts, primary, systemIdentifier, how);
-    const copiesFailover = (await configuration.userSyncsSlots()) !== false;
     const wanted = source?.slots.filter((row) =>
       row.failover
-        ? copiesFailover && isUsable(row) && !present.includes(row.name)
+        ? isUsable(row) && !present.includes(row.name)
         : missing.some((slot) => slot.name === row.name && isCopyable(row, slot)),
     );
     for (const slot of wanted ?? []) {
       try {
         const state = await this.#fetch(slot.name, primary, how);
         const synced = slot.failover && failoverCopies === 'postgres';
+        const obstacle = synced ? await syncObstacle(this.#parts, [primary]) : null;
+        if (obstacle !== null) throw new PostgresError(obstacle);
         await installCopy(places.dataDir, slot.name, withSynced(state, synced));
         log('info', `copied logical slot ${slot.name} from ${primary.name}`);
       } catch (error) {

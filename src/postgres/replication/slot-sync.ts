@@ -61,14 +61,14 @@ export async function refusedSyncLogin(
   return outcome === 'hba' || outcome === 'refused' ? error : null;
 }
 
-/** Why standbys could not synchronize a new failover slot. Their pg_hba rules stand in for the primary's. */
+/** Why a failover slot could not be synchronized from one of these members. */
 export async function syncObstacle(
   parts: Parts,
-  standbys: readonly Upstream[],
+  members: readonly Upstream[],
 ): Promise<string | null> {
   if ((await parts.configuration.userSyncsSlots()) === false)
     return 'sync_replication_slots is off';
-  const refusals = await Promise.all(standbys.map((standby) => refusedSyncLogin(parts, standby)));
+  const refusals = await Promise.all(members.map((member) => refusedSyncLogin(parts, member)));
   return refusals.find((why) => why !== null) ?? null;
 }
 

@@ -23,6 +23,7 @@ let cluster: Cluster;
 let subscriber: PostgresServer;
 let receiver: Receiver;
 let writer: SteadyWriter;
+let cascading: Node;
 
 async function configure(body: object): Promise<void> {
   const primary = await cluster.waitForPrimary();
@@ -127,12 +128,15 @@ describe(
       expect(cluster.nodes.map((node) => node.postmaster())).toEqual(postmasters);
     });
 
-    it('keeps the slots in switchovers there and back, also that of an idle consumer', async () => {
-      const [primary, standby] = await settled();
+    it('keeps the slots in switchovers there and back, with an idle consumer and a frozen standby', async () => {
+      const [primary, standby, third] = await settled();
       await subscriber.query('ALTER SUBSCRIPTION sub DISABLE');
       await switchOver(primary, standby);
       await settled();
-      await switchOver(standby, primary);
+      const resume = third.freeze();
+      await writer.acknowledges(2, WAIT_MS);
+      await switchOver(standby, primary).finally(resume);
+      expect(saidBy(standby)).not.toMatch(/has stopped reading|read too slowly/);
       await settled();
       expect(await slotFindings(primary)).toEqual([]);
       await subscriber.query('ALTER SUBSCRIPTION sub ENABLE');
@@ -177,6 +181,28 @@ describe(
       await consumersCatchUp();
       lost.configure({ tags: { replicatefrom: other.name } });
       await lost.start();
+      cascading = lost;
+    });
+
+    it('refuses a switchover that would lose a slot, until a restart has copied it', async () => {
+      const primary = await cluster.waitForPrimary();
+      const state = async () =>
+        (await cluster.members())?.find(({ name }) => name === cascading.name)?.state;
+      await expect.poll(state, POLL).toBe('streaming');
+      await primary.query(
+        "SELECT pg_create_logical_replication_slot('late', 'pgoutput', failover => true)",
+      );
+      const post = { method: 'POST', deadlineMs: WAIT_MS };
+      const body = { leader: primary.name, candidate: cascading.name };
+      const refusal = await primary.rest('/switchover', { ...post, body });
+      expect(refusal.text).toContain(`${cascading.name} has no usable copy of failover slot late`);
+      const finding = { id: 'slots.not-synchronized', member: cascading.name };
+      expect(await slotFindings(primary)).toContainEqual(expect.objectContaining(finding));
+      await cascading.rest('/restart', { ...post, body: {} });
+      const copy = "SELECT FROM pg_replication_slots WHERE slot_name = 'late'";
+      expect(await cascading.query(copy)).toHaveLength(1);
+      await primary.query("SELECT pg_drop_replication_slot('late')");
+      await expect.poll(() => cascading.query(copy), POLL).toEqual([]);
     });
 
     it('advances the copies of a cascading standby, and removes everything with the last slot', async () => {

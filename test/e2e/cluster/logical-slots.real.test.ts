@@ -171,7 +171,6 @@ it(
       .poll(() => saidBy(successor), POLL)
       .toMatch(/ERROR: the consumer of logical slot cdc may/);
     await expect.poll(() => saidBy(successor), POLL).toContain('slot sub resumed before the fork');
-    await receiver.stop();
     // The slot may now be ahead of the WAL, where no copy can follow it.
     for (const _ of [1, 2]) await successor.query('SELECT txid_current(), pg_switch_wal()');
     await primary.start();
