@@ -95,10 +95,16 @@ export class Machine {
 export class Machines {
   readonly #network = `tenure-machines-${process.pid}`;
   readonly #machines = new Map<string, Machine>();
+  readonly #subnet: string;
 
-  /** Boots db1, db2 and so on, at the addresses .11, .12 and so on, with the .deb in the user's home directory. */
+  /** @param subnet its own for each test file, because they run side by side */
+  constructor(subnet = SUBNET) {
+    this.#subnet = subnet;
+  }
+
+  /** Boots db1, db2 and so on, at the addresses .11, .12 and so on, with the .deb in the user's home directory. They share /mnt/backups. */
   async boot(count: number): Promise<void> {
-    await docker('network', 'create', '--internal', `--subnet=${SUBNET}0/24`, this.#network);
+    await docker('network', 'create', '--internal', `--subnet=${this.#subnet}0/24`, this.#network);
     const booted = await Promise.allSettled(
       Array.from({ length: count }, (_, index) => this.#boot(index + 1)),
     );
@@ -107,7 +113,7 @@ export class Machines {
 
   async #boot(number: number): Promise<void> {
     const name = `db${number}`;
-    const machine = new Machine(name, `${SUBNET}${10 + number}`, `${this.#network}-${name}`);
+    const machine = new Machine(name, `${this.#subnet}${10 + number}`, `${this.#network}-${name}`);
     await docker(
       'create',
       `--name=${this.#network}-${name}`,
@@ -116,10 +122,13 @@ export class Machines {
       `--ip=${machine.address}`,
       '--cap-add=SYS_ADMIN',
       '--cap-add=NET_ADMIN',
+      // needrestart reads the memory maps of other users' processes.
+      '--cap-add=SYS_PTRACE',
       '--security-opt=seccomp=unconfined',
       '--security-opt=apparmor=unconfined',
       '--cgroupns=private',
       '--tmpfs=/run',
+      `--volume=${this.#network}:/mnt/backups`,
       '--shm-size=1g',
       '--env=container=docker',
       '--stop-signal=SIGRTMIN+3',
@@ -145,6 +154,7 @@ export class Machines {
     const containers = this.all.map(({ name }) => `${this.#network}-${name}`);
     if (containers.length > 0) await docker('rm', '--force', '--volumes', ...containers);
     this.#machines.clear();
+    await docker('volume', 'rm', '--force', this.#network);
     await docker('network', 'rm', this.#network);
   }
 }
