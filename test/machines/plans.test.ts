@@ -147,7 +147,10 @@ it("opens an adopted server's superuser to the network only with a password that
   const roles = { superuser: 'postgres', replication: 'replicator', rewind: 'rewinder' };
   const cluster = { roles, pgbouncer: false, adopted: { hba: [], ident: [] } };
   const remote = (superuser?: string) =>
-    hbaRules(cluster, { superuser }).filter((rule) => rule.startsWith('hostssl postgres'));
+    hbaRules(cluster, { superuser }).filter((rule) =>
+      /^hostssl postgres (?!replicator )/.test(rule),
+    );
   expect(remote()).toEqual(['hostssl postgres rewinder all scram-sha-256']);
   expect(remote('random')).toEqual(['hostssl postgres rewinder,postgres all scram-sha-256']);
+  expect(hbaRules(cluster, {})).toContain('hostssl postgres replicator all scram-sha-256');
 });

@@ -114,7 +114,7 @@ export const dynamicSchema = z.looseObject(
     }),
     slots: slotMap().optional().meta({
       description:
-        'Permanent physical and logical slots, kept on every member that can be promoted. Replicas advance them to their position on the leader. A name without a value is a physical slot. A slot removed from this map is dropped on every member once it is inactive. A replica restarts once to copy a new logical slot. cluster_type (primary or standby) limits a physical slot to that kind of cluster.',
+        'Permanent physical and logical slots, kept on every member that can be promoted. Replicas advance them to their position on the leader. A name without a value is a physical slot. A slot removed from this map is dropped on every member once it is inactive. From PostgreSQL 17 on, a new logical slot is a failover slot; before, each replica restarts once to copy it. cluster_type (primary or standby) limits a physical slot to that kind of cluster.',
     }),
     permanent_slots: slotMap()
       .optional()
