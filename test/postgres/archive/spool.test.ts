@@ -43,7 +43,10 @@ function scene(archive_command: string, recoveryConf = {}) {
   const said: string[] = [];
   const parts = {
     places: { wal, dataDir: join(root, 'data'), stateDir: join(root, "the node's $state") },
-    configuration: { settings: { parameters: { archive_command }, recoveryConf } },
+    configuration: {
+      recoveryCommands: {},
+      settings: { parameters: { archive_command }, recoveryConf },
+    },
     clock: new RealClock(),
     log: (level: string, text: string) => said.push(`${level}: ${text}`),
   } as unknown as Parts;
