@@ -146,8 +146,17 @@ describe('the .deb', () => {
     expect(targets.filter((target) => !existsSync(join(cwd, target)))).toEqual([]);
   });
 
-  it('owns no configuration file and no data', async () => {
+  it('owns no data, and no configuration but its rules for apt and needrestart', async () => {
     const { stdout } = await execa('dpkg-deb', ['--contents', installed('tenure.deb')]);
-    expect(stdout.match(/(?<= )\.\/(?!usr\/)\S+/g)).toEqual(['./etc/', './etc/tenure/']);
+    expect(stdout.match(/(?<= )\.\/(?!usr\/)\S+/g)).toEqual([
+      './etc/',
+      './etc/apt/',
+      './etc/apt/apt.conf.d/',
+      './etc/apt/apt.conf.d/02autoremove-tenure',
+      './etc/needrestart/',
+      './etc/needrestart/conf.d/',
+      './etc/needrestart/conf.d/tenure.conf',
+      './etc/tenure/',
+    ]);
   });
 });
