@@ -1,13 +1,12 @@
-/** Preloaded into a daemon: while the file $SLOW_WHILE exists, its fsyncs are slow. */
-import { existsSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+/** Preloaded into a daemon: while the file $SLOW_WHILE exists, each read of postgresql.conf takes seconds. */
+import { existsSync, promises } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { setTimeout } from 'node:timers/promises';
 
-const handle = await open(import.meta.filename);
-const prototype = Object.getPrototypeOf(handle);
-await handle.close();
-const { sync } = prototype;
-prototype.sync = async function () {
-  if (existsSync(process.env.SLOW_WHILE)) await setTimeout(2500);
-  return await sync.call(this);
+const { readFile } = promises;
+promises.readFile = async (path, ...rest) => {
+  if (String(path).endsWith('/postgresql.conf') && existsSync(process.env.SLOW_WHILE))
+    await setTimeout(2600);
+  return await readFile(path, ...rest);
 };
+syncBuiltinESMExports();
