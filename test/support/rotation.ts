@@ -45,6 +45,14 @@ export const ROTATED_FILES: readonly string[] = [
   'test/ctl/maintenance/upgrade/upgrade.real.test.ts',
   'test/ctl/maintenance/upgrade/layout.real.test.ts',
   'test/ctl/maintenance/drain/backups.real.test.ts',
+  'test/machines/obstacles.real.test.ts',
+  'test/e2e/cluster/failover-slots.real.test.ts',
+  'test/machines/etcd-replacement.real.test.ts',
+  'test/e2e/cluster/unpromotable.real.test.ts',
+  'test/machines/etcd-recovery.real.test.ts',
+  'test/machines/pgbouncer.real.test.ts',
+  'test/e2e/cluster/broken-archive.real.test.ts',
+  'test/e2e/cluster/causes.real.test.ts',
 ];
 
 /**
