@@ -49,6 +49,13 @@ function* situations(): Generator<Observation> {
       outcome: null,
     },
   });
+  yield given.contender({
+    peers: [{ ...given.silent('n3'), told: { claimed: 2, holder: 'n3' } }],
+    memory: given.memory({
+      lastLeader: { name: 'n1', leaseId: '7', tenure: true, modRevision: 5 },
+      leaderlessSince: given.NOW,
+    }),
+  });
   yield* [...standbyCases, ...takeoverCases, ...fastForwardCases, ...unpromotableCases].map(
     ({ observation }) => observation,
   );

@@ -4,6 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isPaused } from '../../core/model/cluster.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { membersOf } from '../member-selection.ts';
+import { stateOf } from '../member-status.ts';
 import { printMembers } from '../member-table.ts';
 import { CtlError, type Session } from '../session.ts';
 import { timestamp } from '../status-commands.ts';
@@ -13,6 +14,7 @@ import { isStandby } from './site.ts';
 /** A member may wait retry_timeout for etcd before it answers. */
 const ANSWER_MS = 15_000;
 const POLL_MS = 1000;
+const GIVE_UP_MINUTES = 10;
 
 export interface RemoteOptions {
   readonly host?: string;
@@ -87,10 +89,12 @@ async function changeRole(
 }
 
 async function untilChanged(
-  { clock, store, terminal }: Session,
+  session: Session,
   change: Change,
   formerLeader: string,
 ): Promise<ClusterView> {
+  const { clock, store, terminal } = session;
+  let last = { mark: '', at: clock.now() };
   for (;;) {
     const view = await store.read().catch(messageOf);
     if (typeof view === 'string') terminal.warn(`Warning: ${view}`);
@@ -99,9 +103,24 @@ async function untilChanged(
       const time = timestamp(clock.wall()).slice(0, 19);
       terminal.say(`${time} ${pending ?? `cluster is successfully ${change.verb}d`}`);
       if (pending === null) return view;
+      // A promotion first replays all WAL, which may take long.
+      const mark = `${pending} ${membersOf(view, 'leader')[0]?.replayLsn}`;
+      if (mark !== last.mark) last = { mark, at: clock.now() };
     }
+    if (clock.now() - last.at >= GIVE_UP_MINUTES * 60_000)
+      throw new CtlError(
+        `the ${change.noun} has made no progress for ${GIVE_UP_MINUTES} minutes: ${await causeOf(session, view)}. It stays configured, and the daemons continue it`,
+      );
     await clock.wait(POLL_MS);
   }
+}
+
+async function causeOf(session: Session, view: ClusterView | string): Promise<string> {
+  if (typeof view === 'string') return view;
+  const [leader] = membersOf(view, 'leader');
+  if (leader === undefined) return 'the cluster has no leader; see tenurectl why';
+  const state = await stateOf(session, leader);
+  return `${leader.name}: ${typeof state === 'string' ? state : (state.tenure?.why ?? leader.state)}`;
 }
 
 /** Null: the change is complete. @throws CtlError it was undone */

@@ -1,5 +1,5 @@
 /** Promotes to a timeline that no other member uses (S6), as fast as PostgreSQL allows (F5). */
-import { stopBlockedSync } from '../replication/slot-sync.ts';
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
@@ -19,6 +19,7 @@ import {
 import { namingFullDisk } from '../probe/full-disk.ts';
 import { terminateConflicts } from '../replication/conflicts.ts';
 import { skipLostWal } from '../replication/logical-promotion.ts';
+import { stopBlockedSync } from '../replication/slot-sync.ts';
 import { sqlState } from '../sql/session.ts';
 import { historyName, writeStubs } from '../wal/history.ts';
 import { recoveryProgress } from './children.ts';

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { dynamicFaults } from '../../../src/config/dynamic-validation.ts';
+import { demoteCluster } from '../../../src/ctl/sites/cluster-role.ts';
 import { type SiteOptions, SiteSwitchover } from '../../../src/ctl/sites/switchover-site.ts';
+import { ManualClock } from '../../store/manual-clock.ts';
 import { diagnostics, known, setting } from '../doctor/facts.ts';
 import { END, type FakeSite, standby, twoSites } from './two-sites.ts';
 
@@ -131,5 +133,25 @@ describe('demote-cluster and promote-cluster', () => {
     expect(a.requests).toEqual([
       'a1 PATCH config {"standby_cluster":{"port":5,"restore_command":"cp"}}',
     ]);
+  });
+
+  it("gives up with the leader's reason", async () => {
+    const [a] = await twoSites('start');
+    await a.change('members/a1', { role: 'primary' });
+    await a.change('config', { standby_cluster: { host: 'b' } });
+    a.reply = () => ({
+      status: 200,
+      text: '{"state":"running","tenure":{"why":"the disk hangs"}}',
+    });
+    const clock = new ManualClock();
+    clock.wait = async () => {
+      clock.advance(60_000);
+      if (clock.now() - start > 3_600_000) throw new Error('still waiting');
+      return undefined as never;
+    };
+    const start = clock.now();
+    await expect(
+      demoteCluster({ ...a.session, clock }, { host: 'b', force: true }),
+    ).rejects.toThrow('no progress for 10 minutes: a1: the disk hangs');
   });
 });

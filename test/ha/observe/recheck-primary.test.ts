@@ -43,7 +43,8 @@ async function outcome({ hangs, forMs, storeMs, back }: Story): Promise<[string,
       ? { diskSilence: { ...DISK_RESPONSIVE, ...silence } }
       : { silence: { ...SERVER_RESPONSIVE, ...silence } }),
   };
-  const sources = { clock, store: { read }, postgres: { observe } } as unknown as Sources;
+  const peers = { ask: async () => [given.peer('n2', 5000)] };
+  const sources = { clock, peers, store: { read }, postgres: { observe } } as unknown as Sources;
   const seen = await beginObservation(sources, frame.settings);
   const lease = { ...frame.lease, deadline: clock.now() + 20_000 };
   return [

@@ -3,6 +3,7 @@ import { parseBoolean } from '../../../config/schema/values.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
+import { describePromotionObstacle } from '../../../core/model/promotion-obstacle.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../../../core/model/settings.ts';
 import { staysOutOfRace } from '../../../core/model/tags.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
@@ -86,10 +87,12 @@ function leaderProblem(facts: DrainFacts): string | null {
   return `no other member could lead: ${reasons.join('; ') || 'there is no standby'}`;
 }
 
-function whyNoSuccessor(facts: DrainFacts, { name, tags }: LiveMember): string {
+function whyNoSuccessor(facts: DrainFacts, { name, tags, tenure }: LiveMember): string {
   const { view } = facts;
   if (isDrained(view, name)) return `${name} is drained`;
   if (staysOutOfRace(tags)) return `${name} has the nofailover tag`;
+  if (tenure?.promotionObstacle)
+    return `${name} ${describePromotionObstacle(tenure.promotionObstacle)}`;
   const outside = synchronousModeIn(view) !== 'off' && !isSynchronous(name, view);
   return (
     whyUnready(facts, name) ??
