@@ -435,6 +435,9 @@ export class Session {
     const logIn = async (): Promise<Client> => {
       const client = await dial.connect(config);
       await welcome?.(client);
+      // The login may have been restarted after the last query of `welcome`.
+      if (client.connection.stream.destroyed)
+        throw new Error('the connection ended during the login');
       if (this.#closed) throw new Error('the session is closed');
       return client;
     };
