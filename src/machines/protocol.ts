@@ -78,6 +78,8 @@ export const statusSchema = z.object({
   applied: z.string().nullable(),
   /** The databases in which its PgBouncer calls the lookup function. Absent: possibly all. */
   lookupDatabases: z.array(z.string()).optional(),
+  /** The revision of `/config` that its duties last followed; `problems` has their failures. Absent: an older release. */
+  configRevision: z.int().optional(),
   problems: z.array(z.string()),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),

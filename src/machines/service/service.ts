@@ -20,6 +20,7 @@ import { clock } from '../programs.ts';
 import { askDatabaseMachine, renewalSchema, type Status } from '../protocol.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
+import { DUTIES, type Duty, type DutyContext } from './duties.ts';
 import { updateHaproxy, updateHosts } from './local-files.ts';
 import { PgBouncerLogins } from './pgbouncer-logins.ts';
 import { processesOf, reload } from './processes.ts';
@@ -56,6 +57,8 @@ class MachineService implements Backend {
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
+  readonly #duties: readonly Duty[];
+  #configRevision = 0;
   #finished = false;
 
   constructor(machine: Machine, request: string, log: (line: string) => void) {
@@ -73,6 +76,14 @@ class MachineService implements Backend {
         : null;
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
+    const context: DutyContext = {
+      cluster: () => this.cluster,
+      log,
+      requestReload: () => {
+        this.#reloadDue = true;
+      },
+    };
+    this.#duties = DUTIES.map((create) => create(context));
   }
 
   introduce(addresses: readonly string[]): void {
@@ -85,6 +96,7 @@ class MachineService implements Backend {
       ready: processesOf(this.#machine.layout, 'etcd').length > 0,
       applied: this.#reloadDue ? null : this.#applied,
       lookupDatabases: this.#logins?.lookupDatabases,
+      configRevision: this.#configRevision,
       problems: [...this.#problems.values()],
     };
   }
@@ -160,8 +172,12 @@ class MachineService implements Backend {
       await this.#attempt('offer this machine to etcd', () => this.#offer());
       await this.#attempt("change etcd's members", () => this.#leadEtcd(snapshot));
     }
-    if (removed) await this.#attempt('leave the cluster', () => this.#leave(snapshot));
-    else await this.#attempt("update this machine's files", () => this.#apply(snapshot));
+    if (removed) return await this.#attempt('leave the cluster', () => this.#leave(snapshot));
+    await this.#attempt("update this machine's files", () => this.#apply(snapshot));
+    for (const duty of this.#duties) await this.#attempt(duty.name, () => duty.follow(snapshot));
+    await this.#attempt('reload', () => this.#reload());
+    const { config } = snapshot.view;
+    if (config.kind === 'valid') this.#configRevision = config.modRevision;
   }
 
   /** A machine whose learner did not start gets one more attempt for each start of this service. */
