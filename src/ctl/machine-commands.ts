@@ -1,6 +1,12 @@
 /** The arguments of the commands that set up and remove machines. src/machines carries them out. */
 import { type Command, Option } from 'commander';
 import { FORMATS, type Format } from './formats.ts';
+import {
+  SETUP_TIMEOUT_SECONDS,
+  timeoutOption,
+  withProcedureOptions,
+} from './maintenance/arguments.ts';
+import type { ProcedureOptions } from './maintenance/procedure.ts';
 
 export interface RootOption {
   readonly root?: string;
@@ -12,6 +18,7 @@ export interface SetupOptions extends RootOption {
   readonly zone?: string;
   readonly memory?: string;
   readonly stopPostgresql?: boolean;
+  readonly timeout?: number;
   readonly dryRun?: boolean;
 }
 
@@ -40,7 +47,7 @@ export interface JoinOptions extends SetupOptions {
 }
 
 export type TokenOptions = RootOption & { readonly uses: string; readonly ttl: string };
-export type RemoveOptions = RootOption & { readonly force?: boolean; readonly dryRun?: boolean };
+export type RemoveOptions = RootOption & ProcedureOptions;
 export type ListingOptions = RootOption & { readonly format: Format };
 
 export interface MachineCommands {
@@ -83,10 +90,8 @@ export function addMachineCommands(program: Command, load: Load): void {
   listing(member, 'list the machines and their etcd members').action(
     async (options: ListingOptions) => (await load()).listMachines(options),
   );
-  local(member, 'remove', 'take a living or dead machine out of the cluster')
+  withProcedureOptions(local(member, 'remove', 'take a living or dead machine out of the cluster'))
     .argument('<name>')
-    .option('--force', 'do not prompt for confirmation')
-    .option(...DRY_RUN)
     .action(async (name: string, options: RemoveOptions) =>
       (await load()).removeMachine(name, options),
     );
@@ -148,5 +153,6 @@ function setup(program: Command, name: string, description: string): Command {
     .option('--zone <zone>', 'the tag zone')
     .option('--memory <size>', "memory to size PostgreSQL for (default: the machine's)")
     .option('--stop-postgresql', "stop Debian's own cluster on PostgreSQL's port; its data stays")
+    .addOption(timeoutOption(SETUP_TIMEOUT_SECONDS))
     .option(...DRY_RUN);
 }

@@ -10,6 +10,7 @@ import { groupCommands } from './help-groups.ts';
 import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import { addMachineCommands, type MachineCommands } from './machine-commands.ts';
+import { seconds, timeoutOption } from './maintenance/arguments.ts';
 import { addDrain } from './maintenance/drain/arguments.ts';
 import {
   type RestartArguments,
@@ -100,8 +101,8 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   });
   addImport(program, commands, seconds);
   addTokens(program, commands);
-  addDrain(program, commands, seconds);
-  addUpgrade(program, commands, seconds);
+  addDrain(program, commands);
+  addUpgrade(program, commands);
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
   addMachineCommands(program, async () => {
@@ -179,13 +180,6 @@ function formatOption(): Option {
 function roleOption(fallback?: Role): Option {
   const option = new Option('-r, --role <role>', 'only members with this role').choices(ROLES);
   return fallback === undefined ? option : option.default(fallback);
-}
-
-function seconds(text: string): number {
-  const value = Number(text);
-  if (text.trim() === '' || !(value > 0))
-    throw new InvalidArgumentError('Expected a positive number of seconds.');
-  return value;
 }
 
 function wholeNumber(least: number, most: number): (text: string) => number {
@@ -322,7 +316,7 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
     .option('--to-config-file <file>', 'configuration file for the target cluster')
     .option('--to-dcs-url <url>', 'address of the etcd of the target cluster')
     .option('--max-lag <MB>', 'refuse if the target is further behind', wholeNumber(0, 1e9), 64)
-    .option('--timeout <seconds>', 'stop waiting after this time', seconds, 300)
+    .addOption(timeoutOption())
     .option('--abandon-logical-slots', 'move although the logical slots of the source are lost')
     .option('--skip-hba-check', 'do not check that pg_hba.conf of the target admits the source')
     .option('--dry-run', 'run the checks and show the next step')

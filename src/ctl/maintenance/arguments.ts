@@ -1,16 +1,26 @@
 /** The options that every maintenance procedure has. */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 
 export const DEFAULT_TIMEOUT_SECONDS = 300;
+/** For `init` and `join`, whose only long step, the clone, does not count. */
+export const SETUP_TIMEOUT_SECONDS = 120;
 
-export function withProcedureOptions(command: Command, seconds: (text: string) => number): Command {
+export function seconds(text: string): number {
+  const value = Number(text);
+  if (text.trim() === '' || !(value > 0))
+    throw new InvalidArgumentError('Expected a positive number of seconds.');
+  return value;
+}
+
+export function timeoutOption(fallback = DEFAULT_TIMEOUT_SECONDS): Option {
+  return new Option('--timeout <seconds>', 'stop when a step makes no progress for this time')
+    .argParser(seconds)
+    .default(fallback);
+}
+
+export function withProcedureOptions(command: Command): Command {
   return command
     .option('--dry-run', 'run the checks and show the plan')
-    .option(
-      '--timeout <seconds>',
-      'stop when a step makes no progress for this time',
-      seconds,
-      DEFAULT_TIMEOUT_SECONDS,
-    )
+    .addOption(timeoutOption())
     .option('--force', 'do not ask for confirmation', false);
 }

@@ -28,6 +28,8 @@ export type Step<State, Action> =
   | (Progress<State> & {
       readonly kind: 'wait';
       readonly advance?: number | string;
+      /** The time does not count, because the awaited work has a limit of its own, as a clone has. */
+      readonly unlimited?: boolean;
       /** Of the job that is waited for. The procedure stops if that job keeps failing. */
       readonly failure?: JobFailure | undefined;
     })
@@ -51,6 +53,10 @@ export interface ProcedureDefinition<Facts, State, Action> {
   readonly command: string;
   /** Null: the procedure needs no confirmation. */
   readonly question: string | null;
+  /** The answer is the cluster's name, because the procedure gives up data. */
+  readonly asksForName?: boolean;
+  /** An unfinished procedure keeps its record, because this one may be what lets it continue. Needs a null `stateSchema`. */
+  readonly keepsOtherRecord?: boolean;
   /** Null: every run is planned anew, because the cluster itself shows what is to be continued. */
   readonly stateSchema: z.ZodType<State> | null;
   /** Asks the members. A failure counts as a wait. */
@@ -59,7 +65,7 @@ export interface ProcedureDefinition<Facts, State, Action> {
   plan(facts: Facts): Plan<State> | Promise<Plan<State>>;
   /** For a run that continues, which shows no plan although the cluster may have changed. */
   warnings?(facts: Facts): readonly string[];
-  /** Pure. */
+  /** Pure. An exception stops the procedure. */
   next(facts: Facts, state: State): Step<State, Action>;
   /** A failure stops the procedure. */
   act(action: Action): Promise<void>;

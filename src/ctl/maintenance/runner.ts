@@ -3,15 +3,13 @@
 import { messageOf } from '../../base/errors.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { procedureLine } from '../../core/model/procedure.ts';
-import { JobFailures } from '../job-failures.ts';
 import { CtlError, type Session } from '../session.ts';
 import { Claim, readWhenIdle, Superseded } from './claim.ts';
 import { causesOf, observeMembers } from './members.ts';
 import type { ProcedureDefinition, ProcedureOptions, Step } from './procedure.ts';
+import { type Ending, followSteps } from './step-loop.ts';
 
-const POLL_MS = 250;
-/** How many recent steps are remembered, so that a return to one of them is not taken for progress. */
-const REMEMBERED_STEPS = 8;
+type Content = Parameters<Claim['record']>[0];
 
 /** Starts the procedure, or continues it if it is recorded. @throws CtlError with the cause, and how to continue */
 export async function runProcedure<Facts, State, Action>(
@@ -45,7 +43,7 @@ export async function runProcedure<Facts, State, Action>(
   };
   process.once('SIGINT', interrupted);
   try {
-    await new Run(session, definition, options, new Claim(session, view), start).run();
+    await new Run(session, definition, options, view, start).run();
   } finally {
     process.off('SIGINT', interrupted);
   }
@@ -86,11 +84,12 @@ function recordedRun<Facts, State, Action>(
 
 /** Shows the plan and asks. @returns the first state */
 async function approve<Facts, State, Action>(
-  { terminal }: Session,
+  session: Session,
   definition: ProcedureDefinition<Facts, State, Action>,
   { dryRun, force }: ProcedureOptions,
   view: ClusterView,
 ): Promise<State> {
+  const { terminal } = session;
   const { state, lines, problems } = await definition.plan(await definition.observe(view));
   if (problems.length > 1) for (const problem of problems) terminal.warn(`  - ${problem}`);
   if (problems.length > 0) {
@@ -98,12 +97,23 @@ async function approve<Facts, State, Action>(
     throw new CtlError(`${cause}. Nothing was changed.`);
   }
   for (const line of lines) terminal.say(line);
-  if (view.procedure !== undefined && view.procedure.title !== definition.title)
+  const { title, question, asksForName, keepsOtherRecord } = definition;
+  if (view.procedure !== undefined && view.procedure.title !== title && !keepsOtherRecord)
     terminal.warn(`Warning: this replaces the record "${procedureLine(view.procedure)}"`);
   if (dryRun) terminal.say('Dry run, nothing was changed.');
-  else if (!force && definition.question !== null && !(await terminal.confirm(definition.question)))
-    throw new CtlError('Aborted. Nothing was changed.');
+  if (dryRun || force || question === null) return state;
+  if (asksForName) await confirmName(session, question);
+  else if (!(await terminal.confirm(question))) throw new CtlError('Aborted. Nothing was changed.');
   return state;
+}
+
+/** @throws CtlError the operator did not type the cluster's name */
+export async function confirmName(
+  { terminal, scope }: Pick<Session, 'terminal' | 'scope'>,
+  question: string,
+): Promise<void> {
+  if ((await terminal.ask(`${question} Type the cluster's name to confirm`)).trim() !== scope)
+    throw new CtlError(`Aborted: the cluster's name is ${scope}. Nothing was changed.`);
 }
 
 class Run<Facts, State, Action> {
@@ -112,6 +122,8 @@ class Run<Facts, State, Action> {
   readonly #timeoutSeconds: number;
   readonly #claim: Claim;
   readonly #startedAt: string;
+  /** The record of another, unfinished procedure, which this run leaves as it is. */
+  readonly #kept: Content | null = null;
   #state: State;
   #withoutReads: string | undefined;
 
@@ -119,13 +131,17 @@ class Run<Facts, State, Action> {
     session: Session,
     definition: ProcedureDefinition<Facts, State, Action>,
     { timeout }: ProcedureOptions,
-    claim: Claim,
+    view: ClusterView,
     { startedAt, state }: Start<State>,
   ) {
     this.#session = session;
     this.#definition = definition;
     this.#timeoutSeconds = timeout;
-    this.#claim = claim;
+    this.#claim = new Claim(session, view);
+    if (definition.keepsOtherRecord && view.procedure && view.procedure.kind !== definition.kind) {
+      const { modRevision: _revision, heartbeat: _heartbeat, ...record } = view.procedure;
+      this.#kept = { ...record, withoutReads: undefined };
+    }
     this.#startedAt = startedAt;
     this.#state = state;
   }
@@ -133,14 +149,14 @@ class Run<Facts, State, Action> {
   async run(): Promise<void> {
     await this.#claim.record(this.#content('starting'));
     const last = await this.#steps().catch(
-      (error: unknown): Step<State, Action> => ({
+      (error: unknown): Ending => ({
         kind: 'stop',
         why: messageOf(error),
         ...(error instanceof Superseded && { abandoned: true }),
       }),
     );
     if (last.kind === 'done') {
-      await this.#claim.release(null);
+      await this.#claim.release(this.#kept);
       this.#session.terminal.say(`Success: ${last.why}`);
       return;
     }
@@ -148,39 +164,28 @@ class Run<Facts, State, Action> {
     const { why } = last;
     const ended = last.kind === 'stop' && last.abandoned === true;
     // The cause matters more than a failure to record it.
-    await this.#claim.release(ended ? null : this.#content(why)).catch(() => undefined);
+    await this.#claim.release(ended ? this.#kept : this.#content(why)).catch(() => undefined);
     throw new CtlError(ended ? why : `${why}. To continue, run: ${this.#definition.command}`);
   }
 
-  /** @returns the step that ends the procedure */
-  async #steps(): Promise<Step<State, Action>> {
-    const { clock, terminal } = this.#session;
-    let [shown, since] = ['', clock.now()];
-    let recent: string[] = [];
-    const failures = new JobFailures();
-    for (;;) {
-      const step = await this.#next();
-      if (step.kind === 'done' || step.kind === 'stop') return step;
-      if (step.why !== shown) terminal.say(step.why);
-      shown = step.why;
-      const position = JSON.stringify([step.why, step.kind === 'wait' && step.advance]);
-      const repeated = position === recent.at(-1);
-      // A wait begins anew after each new action.
-      if (step.kind === 'act' && !repeated) recent = [];
-      if (!recent.includes(position)) {
-        recent = [...recent, position].slice(-REMEMBERED_STEPS);
-        since = clock.now();
-      } else if (clock.now() - since >= this.#timeoutSeconds * 1000)
-        return {
-          kind: 'stop',
-          why: `no progress for ${this.#timeoutSeconds} s: ${step.why}${await this.#causes()}`,
-        };
-      const failing = step.kind === 'wait' ? failures.note(step.failure, clock.now()) : null;
-      if (failing !== null) return { kind: 'stop', why: failing };
-      if (step.kind === 'act') await this.#definition.act(step.action);
-      // The next step follows an action at once, unless that action has had no effect yet.
-      if (step.kind === 'wait' || repeated) await clock.wait(POLL_MS);
-    }
+  async #steps(): Promise<Ending> {
+    const { clock, store, terminal } = this.#session;
+    const [definition, timeout] = [this.#definition, this.#timeoutSeconds];
+    const ending = await followSteps<Facts, State, Action>(
+      {
+        observe: async () => {
+          const view = await store.read();
+          this.#claim.verify(view);
+          return await definition.observe(view);
+        },
+        next: (facts) => definition.next(facts, this.#state),
+        record: (step) => this.#record(step),
+        act: (action) => definition.act(action),
+      },
+      { clock, timeout, show: (why) => terminal.say(why) },
+    );
+    if (ending.kind !== 'stalled') return ending;
+    return { ...ending, why: `no progress for ${timeout} s: ${ending.why}${await this.#causes()}` };
   }
 
   async #causes(): Promise<string> {
@@ -192,27 +197,17 @@ class Run<Facts, State, Action> {
     return causes.length > 0 ? ` (${causes.join('; ')})` : '';
   }
 
-  /** Decides and records the next step. While etcd or the members do not answer, that is a wait. */
-  async #next(): Promise<Step<State, Action>> {
-    try {
-      const view = await this.#session.store.read();
-      this.#claim.verify(view);
-      const step = this.#definition.next(await this.#definition.observe(view), this.#state);
-      if (step.kind === 'done') return step;
-      const state = step.state ?? this.#state;
-      if (step.kind !== 'stop') {
-        const content = { ...this.#content(step.why), state, withoutReads: step.withoutReads };
-        await this.#claim.record(content, step.kind === 'act');
-      }
-      [this.#state, this.#withoutReads] = [state, step.withoutReads];
-      return step;
-    } catch (error) {
-      if (error instanceof Superseded) throw error;
-      return { kind: 'wait', why: `Waiting for the cluster to answer: ${messageOf(error)}` };
+  async #record(step: Exclude<Step<State, Action>, { kind: 'done' }>): Promise<void> {
+    const state = step.state ?? this.#state;
+    if (step.kind !== 'stop') {
+      const content = { ...this.#content(step.why), state, withoutReads: step.withoutReads };
+      await this.#claim.record(this.#kept ?? content, step.kind === 'act');
     }
+    [this.#state, this.#withoutReads] = [state, step.withoutReads];
   }
 
-  #content(progress: string): Parameters<Claim['record']>[0] {
+  #content(progress: string): Content {
+    if (this.#kept !== null) return this.#kept;
     const { kind, title, command } = this.#definition;
     const [startedAt, state, withoutReads] = [this.#startedAt, this.#state, this.#withoutReads];
     return { kind, title, command, startedAt, progress, state, withoutReads };

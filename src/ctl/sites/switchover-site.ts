@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../base/errors.ts';
 import type { EditTools } from '../config-commands.ts';
+import { followSteps } from '../maintenance/step-loop.ts';
 import { printMembers } from '../member-table.ts';
 import { CtlError, type Session } from '../session.ts';
 import { type RemoteOptions, sectionOf } from './cluster-role.ts';
@@ -10,8 +11,6 @@ import { areRelated, nextStep, type SiteStep } from './next-step.ts';
 import { memberConcerns, observeSites, type Sessions, slotsOnPrimary } from './observe.ts';
 import { configConcerns, hostListOf } from './reversed-roles.ts';
 import { configOf, isStandby, type Site, type Sites } from './site.ts';
-
-const POLL_MS = 200;
 
 export interface SiteOptions extends RemoteOptions {
   /** MB. */
@@ -25,6 +24,11 @@ export interface SiteOptions extends RemoteOptions {
 }
 
 type Fields = Readonly<Record<string, unknown>>;
+
+interface RoleChange {
+  readonly kind: 'demote' | 'promote';
+  readonly sites: Sites;
+}
 
 const ADVICE = {
   unchanged: 'Nothing was changed.',
@@ -110,20 +114,22 @@ export class SiteSwitchover {
   async #move(): Promise<void> {
     const { clock, terminal } = this.#sessions.source;
     const { timeout } = this.#options;
-    const deadline = clock.now() + timeout * 1000;
-    let shown = '';
-    for (;;) {
-      const sites = await observeSites(this.#sessions).catch(messageOf);
-      const step: SiteStep =
-        typeof sites === 'string' ? { kind: 'wait', why: sites } : this.#decide(sites);
-      if (describe(step) !== shown) terminal.say(describe(step));
-      shown = describe(step);
-      if (step.kind === 'done') return;
-      const advanced = typeof sites !== 'string' && (await this.#act(step, sites));
-      if (advanced) continue;
-      if (clock.now() >= deadline) throw new CtlError(`timed out after ${timeout} s: ${step.why}`);
-      await clock.wait(POLL_MS);
-    }
+    const { kind, why } = await followSteps<Sites, never, RoleChange>(
+      {
+        observe: () => observeSites(this.#sessions),
+        next: (sites) => {
+          const step = this.#decide(sites);
+          return step.kind === 'demote' || step.kind === 'promote'
+            ? { kind: 'act', why: describe(step), action: { kind: step.kind, sites } }
+            : { kind: step.kind, why: describe(step) };
+        },
+        act: (change) => this.#act(change),
+      },
+      { clock, timeout, show: (line) => terminal.say(line) },
+    );
+    if (kind !== 'done')
+      throw new CtlError(`timed out after ${timeout} s without progress. ${why}`);
+    terminal.say(why);
   }
 
   /** @throws CtlError the move cannot go on */
@@ -141,16 +147,13 @@ export class SiteSwitchover {
     return step;
   }
 
-  /** @returns whether a cluster's role was changed */
-  async #act({ kind }: SiteStep, sites: Sites): Promise<boolean> {
-    if (kind !== 'demote' && kind !== 'promote') return false;
+  async #act({ kind, sites }: RoleChange): Promise<void> {
     const before = this.#phase;
     this.#phase = 'unknown';
     const written = await (kind === 'demote'
       ? replaceConfig(this.#sessions.source, sites.source, this.#demotedConfig(sites))
       : promote(this.#sessions, sites));
     this.#phase = written ? `${kind}d` : before;
-    return written;
   }
 
   #demotedConfig({ source, target }: Sites): Fields {

@@ -26,6 +26,8 @@ export interface Host {
   readonly layout: Layout;
   readonly owner: Account;
   readonly systemd: boolean;
+  /** Seconds that a wait may last without progress. */
+  readonly timeout?: number | undefined;
   /** Does nothing if an ordinary user runs the command, with `--root`. */
   readonly asRoot: AsRoot;
 }
@@ -53,7 +55,7 @@ export async function hostFrom(
       `this machine was removed from its cluster; move ${layout.etc}, ${layout.lib} and its directories in ${layout.databases} away first`,
     );
   const systemd = layout.root === '/' && (await exists('/run/systemd/system'));
-  return { terminal, layout, systemd, owner, asRoot };
+  return { terminal, layout, systemd, owner, asRoot, timeout: options.timeout };
 }
 
 /** @throws Error an option contradicts what an earlier run has set up */

@@ -1,18 +1,23 @@
 /** `tenurectl member list` and `member remove`. */
 
+import { messageOf } from '../../base/errors.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
 import { slotName } from '../../core/model/names.ts';
 import { type Format, printRows } from '../../ctl/formats.ts';
 import type { RemoveOptions } from '../../ctl/machine-commands.ts';
+import type { ProcedureDefinition } from '../../ctl/maintenance/procedure.ts';
+import { runProcedure } from '../../ctl/maintenance/runner.ts';
 import { keeperWarning, switchProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { statusOf } from '../protocol.ts';
 import { type Entry, vacated, withoutMachine } from '../registry.ts';
 import { awaitedLearners, removalProblems } from '../removal-plan.ts';
+import { withSession } from '../session.ts';
+import type { Machine } from '../settings.ts';
 import { isStandby, literal, remoteSql } from '../sql.ts';
 import * as ready from './readiness.ts';
-import { refuseProblems, runSteps, type Step } from './steps.ts';
+import { type Awaited, refuseProblems, stepFor } from './steps.ts';
 
 export async function listMachines(
   terminal: Terminal,
@@ -79,48 +84,88 @@ export async function removeMachine(
     throw new Error(
       `cluster ${scope} has no machine ${name}, only ${machines.map((one) => one.name).join(', ')}`,
     );
-  if (entry !== undefined) {
-    refuseProblems(terminal, await problemsOf(cluster, snapshot, entry));
-    const warning = keeperWarning(snapshot.view, name);
-    if (warning !== null) terminal.warn(`Warning: ${warning}.`);
-    const question = `Remove ${name} (${entry.address}) from cluster ${scope}?`;
-    if (!options.force && !options.dryRun && !(await terminal.confirm(question)))
-      throw new Error('nothing was changed');
-  }
-  const host = { terminal, layout };
-  const steps = [
-    markStep(terminal, cluster, name),
-    ready.waitStep(host, `Wait for ${name} to leave the member list and /sync`, hasLeft(name)),
-    ...(cluster.machine.cluster.own_etcd
-      ? [ready.waitStep(host, 'Wait for etcd', ready.etcdRests, learnerRuns)]
-      : []),
-    ready.waitStep(host, 'Wait until its replication slots are dropped', slotsAreDropped(name)),
-    ready.waitStep(host, 'Wait for the HAProxy of every running machine', ready.machinesAgree),
-  ];
-  if (!(await runSteps(terminal, steps, options.dryRun))) return;
-  const after = await cluster.read();
+  await withSession(cluster.machine, terminal, (session) =>
+    runProcedure(session, removal(terminal, cluster.machine, name, entry), options),
+  );
+  if (options.dryRun) return;
+  const after = await ready.withCluster(layout, (current) => current.read());
   terminal.say(`\n${ready.etcdSummary(after)}`);
   if (after.view.members.length === 1) terminal.say('The primary now has no standby.');
   terminal.say(`Removed ${name} from cluster ${scope}.`);
 }
 
-function markStep(terminal: Terminal, cluster: Cluster, name: string): Step {
+interface RemovalFacts {
+  readonly marked: boolean;
+  readonly awaited: Awaited;
+}
+
+/** @param entry undefined: an earlier run has marked the machine as removed */
+function removal(
+  terminal: Terminal,
+  { layout, scope, cluster: settings }: Machine,
+  name: string,
+  entry: Entry | undefined,
+): ProcedureDefinition<RemovalFacts, null, 'mark'> {
+  const conditions = [
+    hasLeft(name),
+    ...(settings.own_etcd ? [ready.etcdRests, learnerRuns] : []),
+    slotsAreDropped(name),
+    ready.machinesAgree,
+  ];
+  // A replacement may join under the same name before this run ends.
+  let marked = entry === undefined;
   return {
-    title: `Mark ${name} as removed; if it runs, it stops its services and keeps its data`,
-    run: () =>
-      cluster.update(async (snapshot) => {
-        const { registry, members } = snapshot;
-        const entry = registry.machines.find((one) => one.name === name);
-        if (entry === undefined) return registry;
-        // The cluster may have changed while the operator was asked.
-        const pending = members.some((one) => vacated(registry, 'address').includes(one.address));
-        refuseProblems(terminal, [
-          ...(pending ? ['the removal of another machine has not finished'] : []),
-          ...(await problemsOf(cluster, snapshot, entry)),
-        ]);
-        return withoutMachine(registry, entry);
+    kind: 'member-remove',
+    title: `Removing ${name}`,
+    command: `tenurectl member remove ${name}`,
+    question: entry ? `Remove ${name} (${entry.address}) from cluster ${scope}?` : null,
+    keepsOtherRecord: true,
+    stateSchema: null,
+    observe: () =>
+      ready.withCluster(layout, async (cluster) => {
+        const snapshot = await cluster.read();
+        const isListed = snapshot.registry.machines.some((one) => one.name === name);
+        if (isListed) return { marked, awaited: null };
+        const awaited = await ready.firstAwaited(cluster, snapshot, conditions).catch(messageOf);
+        return { marked, awaited };
       }),
+    plan: () =>
+      ready.withCluster(layout, async (cluster) => {
+        const snapshot = await cluster.read();
+        const warning = keeperWarning(snapshot.view, name);
+        const lines = [
+          `${name} leaves etcd, /sync, the replication slots and every HAProxy. If it runs, it stops its services. It keeps its data.`,
+          ...(warning === null ? [] : [`Warning: ${warning}.`]),
+        ];
+        const problems = entry ? await problemsOf(cluster, snapshot, entry) : [];
+        return { state: null, lines, problems };
+      }),
+    next: (facts) => {
+      if (!facts.marked) return { kind: 'act', action: 'mark', why: `Marking ${name} as removed` };
+      if (facts.awaited === null) return { kind: 'done', why: `no running machine uses ${name}` };
+      const step = stepFor(facts.awaited);
+      return { ...step, why: `Waiting: ${step.why}` };
+    },
+    act: async () => {
+      await ready.withCluster(layout, (cluster) => markRemoved(terminal, cluster, name));
+      marked = true;
+    },
   };
+}
+
+async function markRemoved(terminal: Terminal, cluster: Cluster, name: string): Promise<void> {
+  await cluster.update(async (snapshot) => {
+    const { registry, members } = snapshot;
+    const entry = registry.machines.find((one) => one.name === name);
+    if (entry === undefined) return registry;
+    // The cluster may have changed while the operator was asked.
+    const pending = members.some((one) => vacated(registry, 'address').includes(one.address));
+    refuseProblems(terminal, [
+      ...(pending ? ['the removal of another machine has not finished'] : []),
+      ...(await problemsOf(cluster, snapshot, entry)),
+    ]);
+    return withoutMachine(registry, entry);
+  });
 }
 
 const hasLeft =

@@ -29,23 +29,36 @@ export async function withCluster<T>(
   }
 }
 
+/** What the first condition that does not hold waits for. */
+export async function firstAwaited(
+  cluster: Cluster,
+  snapshot: Snapshot,
+  conditions: readonly Condition[],
+): Promise<Awaited> {
+  for (const condition of conditions) {
+    const awaited = await condition(cluster, snapshot);
+    if (awaited !== null) return awaited;
+  }
+  return null;
+}
+
+interface Waiter {
+  readonly terminal: Terminal;
+  readonly layout: Layout;
+  /** Seconds. */
+  readonly timeout?: number | undefined;
+}
+
 /** Waits until all conditions hold for one snapshot. */
 export function waitStep(
-  { terminal, layout }: { readonly terminal: Terminal; readonly layout: Layout },
+  { terminal, layout, timeout }: Waiter,
   title: string,
   ...conditions: readonly Condition[]
 ): Step {
   // Each attempt connects anew, because the certificate may be renewed during a long clone.
   const check = (): Promise<Awaited> =>
-    withCluster(layout, async (cluster) => {
-      const snapshot = await cluster.read();
-      for (const condition of conditions) {
-        const awaited = await condition(cluster, snapshot);
-        if (awaited !== null) return awaited;
-      }
-      return null;
-    });
-  return { title, run: () => waitFor(terminal, check) };
+    withCluster(layout, async (cluster) => firstAwaited(cluster, await cluster.read(), conditions));
+  return { title, run: () => waitFor(terminal, check, timeout) };
 }
 
 export const postgresRuns: Condition = async ({ machine: { name, layout } }, { view }) => {

@@ -1,16 +1,14 @@
 /** A command is a list of steps. Each can be repeated, so running the command again continues it. */
 
 import { messageOf } from '../../base/errors.ts';
-import { type JobFailure, JobFailures } from '../../ctl/job-failures.ts';
+import type { JobFailure } from '../../ctl/job-failures.ts';
+import { SETUP_TIMEOUT_SECONDS } from '../../ctl/maintenance/arguments.ts';
+import type { Step as LoopStep } from '../../ctl/maintenance/procedure.ts';
+import { followSteps } from '../../ctl/maintenance/step-loop.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { clock } from '../programs.ts';
 
-const POLL_MS = 250;
-/** A clone can take hours, and each check may log in to etcd, which hashes the password. */
-const BUSY_POLL_MS = 1000;
 const REPORT_MS = 10_000;
-/** A wait fails when one reason has held for this long in all. */
-const STALL_MS = 120_000;
 
 export interface Step {
   readonly title: string;
@@ -38,37 +36,39 @@ export async function runSteps(
 /** Null: done. Otherwise what is awaited; `busy` marks work that has no time limit, such as a clone. */
 export type Awaited = string | { readonly busy: string } | JobFailure | null;
 
-export async function waitFor(terminal: Terminal, check: () => Promise<Awaited>): Promise<void> {
-  const spentMs = new Map<string, number>();
-  const failures = new JobFailures();
-  let reportedAt = clock.now();
-  let checkedAt = reportedAt;
-  for (;;) {
-    const awaited = await check().catch(messageOf);
-    if (awaited === null) return;
-    const now = clock.now();
-    const {
-      busy,
-      why: reason = busy ?? '',
-      attempt,
-    }: Partial<JobFailure & { busy: string }> = typeof awaited === 'string'
-      ? { why: awaited }
-      : awaited;
-    // Numbers are left out, so that a duration in a message does not count as progress.
-    const kind = reason.replace(/\d+/g, '');
-    if (busy === undefined) spentMs.set(kind, (spentMs.get(kind) ?? 0) + now - checkedAt);
-    checkedAt = now;
-    const repeated = attempt === undefined ? null : failures.note({ attempt, why: reason }, now);
-    if (repeated !== null || (spentMs.get(kind) ?? 0) > STALL_MS)
-      throw new Error(
-        `${repeated ?? reason}. See journalctl -u 'tenure*'; once the cause is removed, run this command again to continue`,
-      );
-    if (now - reportedAt >= REPORT_MS) {
+export function stepFor(awaited: Exclude<Awaited, null>): LoopStep<never, never> {
+  if (typeof awaited === 'string') return { kind: 'wait', why: awaited };
+  return 'busy' in awaited
+    ? { kind: 'wait', why: awaited.busy, unlimited: true }
+    : { kind: 'wait', why: awaited.why, failure: awaited };
+}
+
+/** @param timeout seconds that the wait may last without progress */
+export async function waitFor(
+  terminal: Terminal,
+  check: () => Promise<Awaited>,
+  timeout = SETUP_TIMEOUT_SECONDS,
+): Promise<void> {
+  let [reason, reportedAt] = ['', clock.now()];
+  const next = (awaited: Awaited): LoopStep<never, never> => {
+    if (awaited === null) return { kind: 'done', why: '' };
+    const step = stepFor(awaited);
+    reason = step.why;
+    if (clock.now() - reportedAt >= REPORT_MS) {
       terminal.say(`      waiting: ${reason}`);
-      reportedAt = now;
+      reportedAt = clock.now();
     }
-    await clock.wait(typeof awaited === 'string' ? POLL_MS : BUSY_POLL_MS);
-  }
+    // Numbers are left out, so that a duration in a message does not count as progress.
+    return { ...step, why: reason.replace(/\d+/g, '') };
+  };
+  const { kind, why } = await followSteps(
+    { observe: () => check().catch(messageOf), next, act: async () => undefined },
+    { clock, timeout, show: () => undefined },
+  );
+  if (kind !== 'done')
+    throw new Error(
+      `${kind === 'stalled' ? reason : why}. See journalctl -u 'tenure*'; once the cause is removed, run this command again to continue`,
+    );
 }
 
 /** @throws Error if there are problems, after naming them all */

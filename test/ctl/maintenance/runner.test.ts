@@ -76,6 +76,42 @@ describe('the runner of procedures', () => {
     expect(again.visited).toEqual(['b', 'c']);
   });
 
+  it('stops at once when the next step cannot be decided', async () => {
+    const scene = await Scene.of();
+    const next = () => {
+      throw new TypeError('a defect');
+    };
+    const broken = { ...visits({ visited: [] }), next };
+    expect(await drive(scene, runProcedure(scene.session, broken, OPTIONS))).toBe(
+      'a defect. To continue, run: tenurectl visit',
+    );
+  });
+
+  it("takes only the cluster's name as the consent to lose data", async () => {
+    const [scene, world] = [await Scene.of(), { visited: [] } as World];
+    const lossy = { ...visits(world), asksForName: true };
+    const run = () =>
+      drive(scene, runProcedure(scene.session, lossy, { ...OPTIONS, force: false }));
+    scene.person.answers = ['y', scene.session.scope];
+    expect([await run(), world.visited]).toEqual([expect.stringMatching(/^Aborted/), []]);
+    expect(await run()).toBe('ok');
+  });
+
+  it('keeps the record of an unfinished procedure while a member is removed', async () => {
+    const scene = await Scene.of();
+    const run = (one: ReturnType<typeof visits>) =>
+      drive(scene, runProcedure(scene.session, one, OPTIONS));
+    await run(visits({ visited: [], stuck: 'b' }));
+    const other = { kind: 'other', stateSchema: null, keepsOtherRecord: true };
+    expect(await run({ ...visits({ visited: [], stuck: 'c' }, 'Other'), ...other })).toMatch(
+      /^no progress/,
+    );
+    expect(await run({ ...visits({ visited: [] }, 'Other'), ...other })).toBe('ok');
+    const again = { visited: [] } as World;
+    await run(visits(again));
+    expect(again.visited).toEqual(['b', 'c']);
+  });
+
   it('refuses a second procedure and a cancellation while one runs', async () => {
     const [scene, world] = [await Scene.of(), { visited: [], stuck: 'a' } as World];
     const first = runProcedure(scene.session, visits(world), { ...OPTIONS, timeout: 100 });

@@ -10,13 +10,9 @@ interface Commands {
 
 const load = () => import('./commands.ts');
 
-export function addDrain(
-  program: Command,
-  commands: Commands,
-  seconds: (text: string) => number,
-): void {
+export function addDrain(program: Command, commands: Commands): void {
   const define = (name: string, description: string): Command =>
-    withProcedureOptions(program.command(name), seconds)
+    withProcedureOptions(program.command(name))
       .description(description)
       .usage('[options] [cluster] <member>')
       .argument('<member...>');

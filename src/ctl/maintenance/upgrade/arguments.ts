@@ -18,11 +18,7 @@ function absolutePath(text: string): string {
   throw new InvalidArgumentError('Expected an absolute path.');
 }
 
-export function addUpgrade(
-  program: Command,
-  commands: Commands,
-  seconds: (text: string) => number,
-): void {
+export function addUpgrade(program: Command, commands: Commands): void {
   const upgrading = ['to', 'binDir', 'abandonLogicalSlots'];
   const command = program
     .command('upgrade')
@@ -47,7 +43,7 @@ export function addUpgrade(
     .addOption(
       new Option('--finish', 'delete the data that were kept for a rollback').conflicts(upgrading),
     );
-  withProcedureOptions(command, seconds).action(
+  withProcedureOptions(command).action(
     (cluster: string | undefined, options: UpgradeOptions & { finish?: true }) => {
       if ((options.to ?? options.rollback ?? options.finish) === undefined)
         command.error('error: give --to <version>, --rollback or --finish');
