@@ -2,7 +2,7 @@
 import type { Drain } from '../../../core/model/drain.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import { includesName } from '../../../core/sync/quorum.ts';
-import { type LiveMember, liveMember } from '../members.ts';
+import { isStreaming, type LiveMember, liveMember } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import {
   othersServeReads,
@@ -102,6 +102,15 @@ function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
       state === 'backup' || includesName(names, application),
   );
   if (sender) return wait(`Waiting until ${sender.application_name} no longer copies from ${name}`);
+  const follower = members.find(
+    (one) =>
+      one.tags.replicatefrom === name &&
+      !one.tags.nostream &&
+      one.live.role === 'replica' &&
+      one.live.state === 'running' &&
+      !isStreaming(facts, one),
+  );
+  if (follower) return wait(`Waiting for ${follower.name} to stream from the leader`);
   if (!backup.known) return wait(`Waiting to learn of backup jobs on ${name}: ${backup.why}`);
   if (backup.value) return wait(`Waiting for the backup job to leave ${name}`);
   return endReads(facts);

@@ -77,6 +77,15 @@ describe('a drain of n1', () => {
     ['n1 to run as a standby', { ...moved, live: { n1: { state: 'unknown' } } }, {}],
     ['until n3 no longer copies from n1', sender('n3', 'streaming'), {}],
     ['until pg_basebackup no longer copies from n1', sender('pg_basebackup', 'backup'), {}],
+    [
+      'n3 to stream from the leader',
+      {
+        ...moved,
+        keys: { n3: { tags: { replicatefrom: 'n1' } } },
+        live: { n3: { replication_state: 'in archive recovery' } },
+      },
+      {},
+    ],
     ['backup job to leave n1', { ...moved, facts: { backup: { known: true, value: true } } }, {}],
     ['backup jobs on n1: why', { ...moved, facts: { backup: { known: false, why: 'why' } } }, {}],
     [
