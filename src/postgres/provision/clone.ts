@@ -24,6 +24,7 @@ import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.t
 import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
 import { applyLayout, type Layout, placementOf, readLayout, refuseLeftoverWal } from './layout.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
+import { discardMemberFiles, restoreMemberFiles, saveMemberFiles } from './member-files.ts';
 import { pgbackrestPercent, pgbackrestWarning, runMethod } from './methods.ts';
 import { restoreOwnFiles } from './own-files.ts';
 import { refuseOtherSystem } from './repository-guard.ts';
@@ -75,6 +76,8 @@ export async function cloneServer(
   await refuseInvisibleServer(parts);
   const origin = await originOf(parts, from, signal);
   const layout = await formerLayout(parts);
+  // After an interrupted clone or rewind, the files in the data directory are the source's.
+  if ((await unfinishedIn(parts)) === null) await saveMemberFiles(parts);
   if (oldData === 'keep') await moveAside(parts);
   const request = { parts, ...origin, layout, progress, signal, discard: oldData === 'discard' };
   let failure = new PostgresError(
@@ -95,6 +98,7 @@ export async function cloneServer(
     }
   }
   if (made === undefined) throw failure;
+  await discardMemberFiles(parts);
   await parts.configuration.restoreCopies();
   parts.instance.learnDirectory(places.dataDir);
   progress('removing what was replaced');
@@ -403,6 +407,7 @@ async function makeStandby(
       `clone: the copy has system identifier ${control.systemIdentifier}, ${source === null ? facts.name : 'its source'} ${facts.systemIdentifier}`,
     );
   }
+  await restoreMemberFiles(parts, folder);
   await restoreOwnFiles(await realDataDir(parts.places), folder);
   const auto = join(folder, 'postgresql.auto.conf');
   // Keep the source's group read access, which backups may need.

@@ -30,7 +30,7 @@ const SERVER_FILE =
 
 const LARGEST_COPY_BYTES = 1024 ** 2;
 
-const savedFolder = (dataDir: string): string => `${dataDir}.own-files`;
+export const savedFolder = (dataDir: string): string => `${dataDir}.own-files`;
 
 export async function ownFilesIn(folder: string): Promise<string[]> {
   return (await readdir(folder)).filter(
