@@ -1,8 +1,18 @@
-/** A clone that replaces a data directory keeps the member's own files. */
+/** A clone or rewind keeps the member's own files. */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Lab, type Node, never, noProgress, primary, settings } from '../lab.ts';
+import {
+  caughtUp,
+  granted,
+  Lab,
+  type Node,
+  never,
+  noProgress,
+  primary,
+  settings,
+  standby,
+} from '../lab.ts';
 
 const lab = new Lab();
 let source: Node;
@@ -41,4 +51,19 @@ test('replaces a configuration that PostgreSQL rejects', async () => {
   await clone();
   expect(read('postgresql.auto.conf')).not.toContain('not a setting');
   expect(read('server.key')).toBe('member');
+});
+
+test('keeps them through a rewind', async () => {
+  const old = await primary(lab, 'old', { initdb: ['data-checksums'] });
+  const leader = await standby(lab, 'leader', old);
+  await caughtUp(leader, old);
+  await leader.postgres.promote(2, 10_000, granted);
+  await leader.postgres.checkpoint(20_000);
+  await lab.ask(old, 'CREATE TABLE unreplicated ()');
+  await old.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
+  write(leader, ['server.key'], 'source');
+  write(old, ['server.key', 'root.crt'], 'member');
+  await old.postgres.rewind(leader.upstream, noProgress, never);
+  copy = old;
+  expect(['server.key', 'root.crt'].map(read)).toEqual(['member', 'member']);
 });
