@@ -1,6 +1,6 @@
 /**
- * Keeps a member's configuration, certificates and logs through a clone that replaces its data directory. They wait in
- * the state directory, so that they survive an interrupted clone.
+ * Keeps a member's configuration, certificates and logs through a clone or rewind, which brings the source's. They wait
+ * in the state directory, so that they survive an interruption.
  */
 import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -60,7 +60,7 @@ export async function saveMemberFiles(parts: Parts): Promise<void> {
     await makePrivateFolder(parts.places.stateDir);
     await saveOwnFiles(stemOf(parts), dataDir, await namesToSave(parts, dataDir), parts.log);
   } catch (error) {
-    parts.log('warning', `the clone will not have this member's own files: ${messageOf(error)}`);
+    parts.log('warning', `cannot keep this member's own files: ${messageOf(error)}`);
   }
 }
 

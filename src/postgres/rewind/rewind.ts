@@ -12,6 +12,11 @@ import { NotBegun, PostgresError, type Progress } from '../postgres.ts';
 import { refuseInvisibleServer, removeStalePid } from '../process/start.ts';
 import { killOrphanedProcesses } from '../process/wait-for-exit.ts';
 import type { WorkMarker } from '../provision/markers.ts';
+import {
+  discardMemberFiles,
+  restoreMemberFiles,
+  saveMemberFiles,
+} from '../provision/member-files.ts';
 import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './archive.ts';
@@ -68,14 +73,17 @@ export async function rewindServer(
     await writeStandbySignal(places);
     if (unusable) throw new PostgresError(messageOf(error), { cause: error });
     await markers.end();
+    await discardMemberFiles(parts);
     if (error instanceof RewindFailed || error instanceof NotBegun) throw error;
     throw new NotBegun(`rewind: ${messageOf(error)}`, { cause: error });
   }
   await writeStandbySignal(places);
   await removeSlots(places.dataDir);
+  await restoreMemberFiles(parts, places.dataDir);
   await configuration.restoreCopies();
   await configuration.write({ role: 'standby', upstream: from });
   await markers.end();
+  await discardMemberFiles(parts);
 }
 
 async function rewind(
@@ -92,6 +100,7 @@ async function rewind(
   ]);
   const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
   const correction = await timelineCorrection(parts, control, source);
+  await saveMemberFiles(parts);
   if (signal.aborted) throw new NotBegun('the rewind was cancelled');
   await parts.markers.begin(marker);
   let result: RunResult;
