@@ -54,12 +54,12 @@ export async function witnessOf(
   return publicKey.equals(former.publicKey) ? subject : null;
 }
 
-async function createKey(path: string): Promise<void> {
+export async function createKey(path: string): Promise<void> {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   await writeAtomically(path, String(privateKey.export({ type: 'pkcs8', format: 'pem' })), 0o600);
 }
 
-function requestFor(key: string): Promise<string> {
+export function requestFor(key: string): Promise<string> {
   return output('openssl', 'req', '-new', '-key', key, '-subj', '/CN=tenure');
 }
 
@@ -88,7 +88,7 @@ export async function createAuthority(layout: Layout, scope: string): Promise<vo
   await writeAtomically(layout.caCert, certificate, 0o644);
 }
 
-/** One certificate serves etcd, the REST API and PostgreSQL, as a server and as a client. */
+/** Identifies one machine in etcd, the REST API and tenure-machine, as a server and as a client. */
 export function issue(
   layout: Layout,
   { name, address, witness, request }: Subject,
@@ -126,7 +126,7 @@ interface Signing {
 }
 
 /** Uses `openssl ca` with a throwaway database, because `openssl x509` counts in whole days before version 3.4. */
-async function sign(layout: Layout, signing: Signing): Promise<string> {
+export async function sign(layout: Layout, signing: Signing): Promise<string> {
   const folder = await mkdtemp(join(layout.lib, 'signing-'));
   const file = (name: string): string => join(folder, name);
   const config = `[ca]

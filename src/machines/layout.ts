@@ -31,6 +31,11 @@ export function layoutOf(root: string) {
     cert: join(tls, 'machine.crt'),
     key: join(tls, 'machine.key'),
     request: join(tls, 'machine.csr'),
+    /** The certificate and key of PostgreSQL and PgBouncer. */
+    serverCert: join(tls, 'server.pem'),
+    haproxyClients: join(etc, 'haproxy-clients.acl'),
+    haproxyWorker: join(lib, 'haproxy-former-worker.json'),
+    pgbouncerHba: join(etc, 'pgbouncer-hba.conf'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),
     /** Written by bin/tenure-etcd. */

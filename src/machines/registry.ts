@@ -22,6 +22,8 @@ const entrySchema = z.looseObject({
   ...applicantSchema.shape,
   /** The number of its server in HAProxy. */
   slot: z.int(),
+  /** Its other addresses from which it connects to the cluster's machines. */
+  sources: z.array(z.string()).optional(),
   /** Its etcd member did not start. It gets no other until `join` runs again. */
   etcdFailed: z.boolean().optional(),
 });

@@ -1,6 +1,7 @@
 /** The dynamic configuration: what `/config` holds and `bootstrap.dcs` begins it with. */
 import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
+import { accessSettings } from './access.ts';
 import { sharedPostgresql } from './shared-postgresql.ts';
 import { standbyClusterSchema } from './standby-cluster.ts';
 import { takeoverSettings } from './takeover.ts';
@@ -84,6 +85,7 @@ export const dynamicSchema = z.looseObject(
       .looseObject(
         {
           ...takeoverSettings,
+          ...accessSettings,
           standby_timeout: duration(0.5).optional().meta({
             description:
               'In synchronous mode without synchronous_mode_strict, how long commits wait for the last lost standby before the primary continues alone. Also bounds the wait for a standby in another zone. Minimum 500ms. Default: half of ttl.',

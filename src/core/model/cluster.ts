@@ -290,6 +290,8 @@ export interface ClusterView {
   readonly takeovers?: readonly RecentTakeover[];
   /** Members that were removed for good. No slot is kept for them while they are absent. */
   readonly removedMembers?: readonly string[];
+  /** The addresses from which the machines of `init` and `join` connect. Absent without their registry. */
+  readonly machineAddresses?: readonly string[];
   /** Absent if no member is drained. */
   readonly drained?: readonly DrainedMember[];
   /** The maintenance procedure that is running or unfinished. */

@@ -15,6 +15,7 @@ import type { Layout } from '../layout.ts';
 import { findOwner } from '../programs.ts';
 import type { EtcdFiles } from '../protocol.ts';
 import { type AsRoot, startRootWorker } from '../root/worker.ts';
+import { ensureServerCertificate } from '../server-certificate.ts';
 import { processesOf } from '../service/processes.ts';
 import { type Machine, readMachine, readPasswords, type Settings } from '../settings.ts';
 import { layoutFrom } from './arguments.ts';
@@ -147,6 +148,8 @@ export function writeFilesStep(host: Host, planned: Machine, adopted?: Adopted):
     details: files.map(([path]) => path),
     run: async () => {
       const machine = await readMachine(host.layout);
+      if (!machine.witness && !(await exists(host.layout.serverCert)))
+        await ensureServerCertificate(machine);
       for (const [path, render] of files)
         if (!(await exists(path))) await writeAtomically(path, await render(machine), 0o600);
     },

@@ -45,8 +45,8 @@ auth_query = ${LOOKUP_QUERY}
 admin_users = ${PGBOUNCER_ROLE}
 
 client_tls_sslmode = require
-client_tls_cert_file = ${layout.cert}
-client_tls_key_file = ${layout.key}
+client_tls_cert_file = ${layout.serverCert}
+client_tls_key_file = ${layout.serverCert}
 server_tls_sslmode = verify-ca
 server_tls_ca_file = ${layout.caCert}
 

@@ -1,11 +1,13 @@
 /** The keys of a cluster that `tenurectl init` set up. */
+
+import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import type { Keys } from './keys.ts';
 import type { Report } from './problems.ts';
 
-/** The machines and join tokens. No daemon reads it. */
+/** The machines and join tokens. A daemon reads only the addresses. */
 export function machinesKey({ base }: Keys): string {
   return `${base}/tenure/machines`;
 }
@@ -25,4 +27,11 @@ export function decodeRemoved(
     return { removedMembers: names };
   report(kv.value, 'a JSON list of member names');
   return {};
+}
+
+export function decodeMachines(kv: KeyValue | undefined): Pick<ClusterView, 'machineAddresses'> {
+  const registry = kv && parseJson(kv.value);
+  if (!isObject(registry) || !Array.isArray(registry.machines)) return {};
+  const addresses = registry.machines.filter(isObject).flatMap((one) => [one.address, one.sources]);
+  return { machineAddresses: addresses.flat().filter((one) => typeof one === 'string') };
 }

@@ -21,7 +21,7 @@ import { DecodeCache, sameKeys } from './decode-cache.ts';
 import { decodeDrained } from './drained-keys.ts';
 import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
-import { decodeRemoved, removedKey } from './machine-keys.ts';
+import { decodeMachines, decodeRemoved, machinesKey, removedKey } from './machine-keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
 import { decodeProcedure } from './procedure-key.ts';
@@ -91,6 +91,7 @@ export function decodeView(
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
     ...decodeRemoved(...at(removedKey(keys))),
+    ...decodeMachines(found.get(machinesKey(keys))),
     ...decodeDrained(keys, kvs),
     ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),
     ...decodeUpgrade(...at(keys.upgrade)),
