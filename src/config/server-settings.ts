@@ -34,7 +34,10 @@ export function serverSettings(
   const preferred = backup?.create_replicas && standby === null ? [repositoryMethod(config)] : [];
   return {
     ...shared,
-    parameters: effectiveParameters(dynamic.parameters ?? {}, local.parameters ?? {}, warnings),
+    parameters: {
+      ...effectiveParameters({}, config.tenure.default_parameters ?? {}, warnings),
+      ...effectiveParameters(dynamic.parameters ?? {}, local.parameters ?? {}, warnings),
+    },
     pgHba: local.pg_hba ?? dynamic.pg_hba ?? null,
     pgIdent: local.pg_ident ?? dynamic.pg_ident ?? null,
     recoveryConf: {

@@ -3,9 +3,10 @@
  * recomputes it when one of them changes.
  */
 
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
+import { writeIfChanged } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { isObject } from '../base/objects.ts';
 import { WarnOnce } from '../base/warn-once.ts';
@@ -203,8 +204,8 @@ export class Policy implements PolicySource {
     if (text === '' || state === this.#saved) return;
     const path = join(this.#config.postgresql.data_dir, CACHE_FILE);
     try {
-      await writeFile(`${path}.tenure`, text, { mode: 0o600 });
-      await rename(`${path}.tenure`, path);
+      // Durable, because the bootstrap section would replace a lost copy, with its outdated pg_hba.
+      await writeIfChanged(path, text, 0o600);
       this.#saved = state;
     } catch {
       // The data directory is missing or the disk is full. etcd still has the original.

@@ -13,6 +13,7 @@ import {
   lines,
   oneOf,
   optionalText,
+  postgresSettings,
   safetyMargin,
   text,
   toolOptions,
@@ -183,6 +184,10 @@ export const tenureSchema = z
       state_dir: optionalText('a directory').meta({
         description:
           'Directory for the state files of the daemon. Must be outside data_dir. Default: data_dir with .tenure appended.',
+      }),
+      default_parameters: postgresSettings().optional().meta({
+        description:
+          'PostgreSQL parameters of this member that apply unless /config or postgresql.parameters sets them, such as memory settings.',
       }),
       failsafe_timeout: duration(0.1).optional().meta({
         description:

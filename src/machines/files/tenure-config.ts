@@ -1,5 +1,7 @@
 /** main.yml, the daemon's configuration. */
+
 import { join } from 'node:path';
+import { holdsSecret } from '../../config/shared-keys.ts';
 import { NAMESPACE } from '../cluster.ts';
 import { hostPort, localAddress } from '../layout.ts';
 import { type ClusterSettings, commented, type Machine, type Passwords } from '../settings.ts';
@@ -7,6 +9,16 @@ import { PGBOUNCER_ROLE, poolerUrls } from './pgbouncer-config.ts';
 
 const MB = 1024 * 1024;
 const MAX_CONNECTIONS = 100;
+const NEW_PARAMETERS = {
+  max_connections: MAX_CONNECTIONS,
+  // Otherwise pg_cron logs in to localhost without a password, which no safe pg_hba rule admits.
+  'cron.use_background_workers': 'on',
+  // Parallel queries alone may take eight.
+  max_worker_processes: 16,
+};
+
+export const POSTGRESQL_COMMENT =
+  'Change pg_hba and parameters with tenurectl edit-config. A key set here overrides that on this machine.';
 
 /** What an adopted server keeps. */
 export interface Adopted {
@@ -57,8 +69,18 @@ export function hbaRules(
   ];
 }
 
-function bootstrapSection(adopted: Adopted | undefined): object {
-  const parameters = adopted?.parameters ?? { max_connections: MAX_CONNECTIONS };
+/** The rules of the first machine. Those with a secret stay in its file, and the others go into `/config`. */
+function rulesOf({ cluster }: Machine, passwords: Passwords, place: 'file' | 'cluster'): object {
+  const rules = { pg_hba: hbaRules(cluster, passwords), pg_ident: cluster.adopted?.ident ?? [] };
+  return Object.fromEntries(
+    Object.entries(rules).filter(
+      ([key, lines]) => lines.length > 0 && holdsSecret(key, lines) === (place === 'file'),
+    ),
+  );
+}
+
+function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adopted): object {
+  const parameters = adopted?.parameters ?? NEW_PARAMETERS;
   return {
     dcs: {
       ttl: 30,
@@ -69,6 +91,7 @@ function bootstrapSection(adopted: Adopted | undefined): object {
       postgresql: {
         use_pg_rewind: true,
         use_slots: true,
+        ...rulesOf(machine, passwords, 'cluster'),
         parameters: {
           max_wal_senders: 20,
           max_replication_slots: 20,
@@ -113,14 +136,12 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
       replication: login('replication'),
       rewind: login('rewind'),
     },
-    pg_hba: hbaRules(cluster, passwords),
-    pg_ident: cluster.adopted?.ident.length ? cluster.adopted.ident : undefined,
+    ...(machine.first && rulesOf(machine, passwords, 'file')),
     parameters: {
       unix_socket_directories: adopted?.sockets ?? layout.sockets,
       ssl: 'on',
       ssl_cert_file: layout.cert,
       ssl_key_file: layout.key,
-      ...(cluster.adopted === undefined && memorySettings(machine.memory_bytes)),
     },
     basebackup: [{ checkpoint: 'fast' }],
   };
@@ -144,11 +165,12 @@ export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: A
       protect_reads: true,
     },
     etcd3: machine.etcd3,
-    bootstrap: machine.first ? bootstrapSection(adopted) : undefined,
+    bootstrap: machine.first ? bootstrapSection(machine, passwords, adopted) : undefined,
     postgresql: postgresqlSection(machine, passwords, adopted),
     tags: machine.zone === undefined ? undefined : { zone: machine.zone },
     tenure: {
       guard: 'required',
+      default_parameters: cluster.adopted ? undefined : memorySettings(machine.memory_bytes),
       backup: repository === undefined ? undefined : { repository, port: ports.backup },
       ...(cluster.pgbouncer && {
         poolers: poolerUrls(machine, [address]),
@@ -162,7 +184,7 @@ export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: A
     etcd3: cluster.own_etcd ? 'tenure-machine keeps hosts current.' : 'The external etcd.',
     bootstrap:
       'Used once, to create the cluster. Change these settings with tenurectl edit-config.',
-    postgresql: 'pg_hba replaces pg_hba.conf, and parameters apply to this machine only.',
+    postgresql: POSTGRESQL_COMMENT,
     ...(cluster.pgbouncer && { tenure: 'tenure-machine keeps poolers current.' }),
   });
 }
