@@ -135,6 +135,8 @@ function sum(status, containers, ...reports) {
   const unavailable = read(`${containers}.unavailable`);
   if (unavailable !== undefined) {
     console.log(`container tests: NOT RUN, Docker cannot run here: ${unavailable.trim()}`);
+  } else if (read(`${containers}.machines`) !== undefined) {
+    console.log(`systemd machines: ${count(`${containers}.tutorial`).numPassedTests} passed`);
   } else {
     const { numPassedTests: ran, numPendingTests: skipped } = count(`${containers}.tests`);
     const { numPassedTests: with17 } = count(`${containers}.postgres17`);

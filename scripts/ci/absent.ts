@@ -1,7 +1,7 @@
 /** absent.ts FOLDER SHARE: prints, as a list of `Skip`, the test files that none of the reports in FOLDER has. */
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { filesLeftOut, hasTutorial } from '../../test/support/rotation.ts';
+import { filesLeftOut, isContainerFileLeftOut } from '../../test/support/rotation.ts';
 import type { Skip } from '../../test/support/skips.ts';
 
 const [folder = '', share = ''] = process.argv.slice(2);
@@ -28,8 +28,9 @@ function reasonFor(file: string): string | null {
   const obstacle = read('containers.unavailable').trim();
   if (file.endsWith('.kubernetes.test.ts')) return 'only npm run test:kubernetes runs it';
   if (file.endsWith('.container.test.ts') && obstacle) return `Docker cannot run here: ${obstacle}`;
-  const isTutorial = file.startsWith('test/e2e/containers/tutorial.');
-  const rotated = filesLeftOut(share).includes(file) || (isTutorial && !hasTutorial(share));
+  const rotated = file.endsWith('.container.test.ts')
+    ? isContainerFileLeftOut(file, share)
+    : filesLeftOut(share).includes(file);
   return rotated ? `not in share ${share}` : null;
 }
 

@@ -2,11 +2,12 @@
 # containers.sh TASK... [ARGS]: builds the images and tests them, in a Docker engine of its own (as root, or by
 # sudo without a password) or in the one that answers. ARGS go to vitest in the last task.
 #   tests        test/e2e/containers: the images, docker-compose.yml, the systemd unit, the tutorial
-#   tutorial     only the tutorial's test, which needs one image and the .deb
+#   tutorial     only the tests on systemd machines, which need one image and the .deb; ARGS: which files
 #   bench        scripts/bench-setup on the tutorial's machines; ARGS: its options
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   --no-tutorial  the task tests without the tutorial, its image and the .deb
+#   --debian N   the release on the systemd machines: 13 (default) or 12
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
 # Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FOLDER/NAME the reason is in
@@ -21,10 +22,12 @@ tasks=
 buildkit=
 no_tutorial=
 postgres=
+release=13
 while [ $# -gt 0 ]; do
   case $1 in
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
+    --debian) release=${2:?--debian needs 12 or 13}; shift 2; continue ;;
     tests | tutorial | bench) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
@@ -35,7 +38,12 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--no-tutorial] [tests | tutorial | bench] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+esac
+case $release in
+  12) machine_suite=bookworm ;;
+  13) machine_suite=trixie ;;
+  *) echo "--debian: found \"$release\"; allowed: 12, 13" >&2; exit 2 ;;
 esac
 last=${tasks##* }
 report=${TENURE_TEST_REPORT:-}
@@ -71,7 +79,7 @@ if ! docker info > /dev/null 2>&1; then
     say "starting again as root, for an engine of its own"
     [ -n "$cache" ] || rm -rf "$engine_work"
     exec sudo -n env PATH="$PATH" TENURE_TEST_REPORT="$report" TENURE_CONTAINERS_CACHE="$cache" \
-      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" $buildkit $no_tutorial $tasks "$@"
+      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" --debian "$release" $buildkit $no_tutorial $tasks "$@"
   fi
   why=$(engine_obstacle)
   if [ -n "$why" ]; then
@@ -173,13 +181,30 @@ case $tasks in
   *postgres*) [ "$lab" != lab ] || our_images ;;
 esac
 deb=
+rclone=
 if [ -n "$packaging" ]; then
-  debian_image trixie
+  rclone=$(sh scripts/env/rclone.sh)
+  debian_image "$machine_suite"
   build machine --build-arg BASE="$debian" -f test/e2e/containers/machine.Dockerfile
   wait "$packaging" || { cat "$engine_work/package.log" >&2; exit 1; }
   deb=$PWD/$(tail -n 1 "$engine_work/package.log")
   say "built ${deb##*/}"
 fi
+# The first release with init, from which tutorial.release upgrades.
+previous_deb=
+case $no_tutorial$tasks:$* in
+  --no-tutorial*) ;;
+  *tests*:* | *tutorial: | *tutorial:-* | *tutorial:*release*)
+    previous=$engine_work/previous
+    rm -rf "$previous"
+    mkdir "$previous"
+    git -c safe.directory="$PWD" archive -o "$previous.tar" d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7
+    tar -xf "$previous.tar" -C "$previous"
+    (cd "$previous" && npm run --silent --prefer-offline package) > "$previous.log" 2>&1 || { cat "$previous.log" >&2; exit 1; }
+    previous_deb=$previous/$(tail -n 1 "$previous.log")
+    say "built the earlier release's ${previous_deb##*/}"
+    ;;
+esac
 if [ -n "$own" ]; then
   # From here on, nothing that runs in a container reaches anything outside of this machine.
   engine_stop
@@ -194,12 +219,15 @@ beside_containers() {
   [ -z "$own" ] || set -- nsenter --net="/proc/$engine_pid/ns/net" "$@"
   env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
     TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
-    TENURE_TEST_MACHINE="$images/machine" TENURE_TEST_DEB="$deb" \
-    TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.tests$try}" \
+    TENURE_TEST_MACHINE="$images/machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
+    TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.$task$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"
 }
 run_tests() { beside_containers vitest run --configLoader native --project containers ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
-run_tutorial() { run_tests test/e2e/containers/tutorial "$@"; }
+run_tutorial() {
+  case ${1:--} in -*) set -- test/e2e/containers/tutorial "$@" ;; esac
+  run_tests --no-file-parallelism "$@"
+}
 run_bench() { beside_containers node scripts/bench-setup/main.ts "$@"; }
 # As root, so that unprivileged.sh can copy a checkout that others may not read.
 machine=tenure-$postgres-$$

@@ -73,6 +73,33 @@ export function filesLeftOut(share: string | undefined): readonly string[] {
   return ROTATED_FILES.filter((file) => !taken.includes(file));
 }
 
-export function hasTutorial(share: string): boolean {
-  return share === '1/1' || Number.parseInt(share, 10) % 3 === 0;
+interface MachineTests {
+  readonly debian: 12 | 13;
+  readonly files: readonly string[];
+}
+
+const tutorial = (...parts: string[]): string[] =>
+  parts.map((part) => `test/e2e/containers/tutorial.${part && `${part}.`}container.test.ts`);
+
+/** These shares test systemd machines. The other two test the images, and a selection on PostgreSQL 17. */
+const MACHINE_TESTS: Readonly<Record<string, MachineTests>> = {
+  2: { debian: 13, files: tutorial('change') },
+  3: { debian: 13, files: tutorial('', 'system') },
+  5: { debian: 13, files: tutorial('restore', 'recover') },
+  6: { debian: 12, files: tutorial('', 'release') },
+};
+
+export function machineTestsOf(share: string): MachineTests | undefined {
+  return MACHINE_TESTS[Number.parseInt(share, 10)];
+}
+
+/** Whether another share runs this file of the project `containers`. */
+export function isContainerFileLeftOut(file: string, share: string): boolean {
+  if (share === '1/1') return false;
+  const own = machineTestsOf(share);
+  if (!file.includes('/tutorial.')) return own !== undefined;
+  return (
+    !own?.files.includes(file) &&
+    Object.values(MACHINE_TESTS).some(({ files }) => files.includes(file))
+  );
 }

@@ -4,7 +4,7 @@ import { waitFor } from '../../support/lab/index.ts';
 import { told } from './composed.ts';
 
 /** Reserved for documentation (RFC 5737), so that an engine's route to it hides no real network. */
-export const SUBNET = '198.51.100.';
+const SUBNET = '198.51.100.';
 
 /**
  * systemd gets a cgroup tree of its own. Shared mounts are what it has on a real machine, and what its units need
@@ -95,16 +95,16 @@ export class Machine {
 export class Machines {
   readonly #network = `tenure-machines-${process.pid}`;
   readonly #machines = new Map<string, Machine>();
-  readonly #subnet: string;
+  readonly subnet: string;
 
-  /** @param subnet its own for each test file, because they run side by side */
+  /** @param subnet its own for each test file, because they may run side by side; 198.18.0.0/15 is for tests too */
   constructor(subnet = SUBNET) {
-    this.#subnet = subnet;
+    this.subnet = subnet;
   }
 
   /** Boots db1, db2 and so on, at the addresses .11, .12 and so on, with the .deb in the user's home directory. They share /mnt/backups. */
   async boot(count: number): Promise<void> {
-    await docker('network', 'create', '--internal', `--subnet=${this.#subnet}0/24`, this.#network);
+    await docker('network', 'create', '--internal', `--subnet=${this.subnet}0/24`, this.#network);
     const booted = await Promise.allSettled(
       Array.from({ length: count }, (_, index) => this.#boot(index + 1)),
     );
@@ -113,7 +113,7 @@ export class Machines {
 
   async #boot(number: number): Promise<void> {
     const name = `db${number}`;
-    const machine = new Machine(name, `${this.#subnet}${10 + number}`, `${this.#network}-${name}`);
+    const machine = new Machine(name, `${this.subnet}${10 + number}`, `${this.#network}-${name}`);
     await docker(
       'create',
       `--name=${this.#network}-${name}`,

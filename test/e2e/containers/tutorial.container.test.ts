@@ -1,7 +1,8 @@
 /** The tutorial on Debian machines with systemd and the .deb. Each test builds on the previous one. */
 import { rootCertificates } from 'node:tls';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, guarantee, query, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { expectNoLostRow, primaryBehind, standbys, stopAtFirstFailure } from './cluster-checks.ts';
 import { type Machine, Machines } from './machines.ts';
 import { etcdctl, etcdStatus, etcdVoters, loginAt, Tutorial } from './tutorial.ts';
 
@@ -11,7 +12,6 @@ const machines = new Machines();
 const tutorial = new Tutorial(machines);
 const db = (number: number): Machine => machines.get(`db${number}`);
 let writer: SteadyWriter | undefined;
-let failed = false;
 
 beforeAll(async () => {
   await machines.boot(4);
@@ -21,48 +21,7 @@ afterAll(async () => {
   await writer?.stop();
   await machines.remove();
 });
-beforeEach(({ skip }) => skip(failed, 'an earlier step failed'));
-afterEach(async ({ task }) => {
-  if (task.result?.state !== 'fail') return;
-  failed = true;
-  process.stderr.write(`${tutorial.transcript.slice(-2).join('\n')}\n`);
-  for (const one of machines.all) process.stderr.write(`--- ${one.name}\n${await one.journal()}\n`);
-});
-
-/** The address of the server that port 5000 of a machine leads to, which must be a primary with TLS. */
-async function primaryBehind(machine: Machine): Promise<string> {
-  const [row] = await query<{ address: string }>(
-    await loginAt(machine),
-    `SELECT host(inet_server_addr()) AS address FROM pg_stat_ssl
-     WHERE pid = pg_backend_pid() AND ssl AND NOT pg_is_in_recovery()`,
-  );
-  if (row === undefined) throw new Error(`port 5000 of ${machine.name} leads to no primary`);
-  return row.address;
-}
-
-/** The standbys that stream over TLS and may confirm commits. */
-async function standbys(machine: Machine): Promise<string[]> {
-  const rows = await query<{ name: string }>(
-    await loginAt(machine),
-    `SELECT application_name AS name FROM pg_stat_replication JOIN pg_stat_ssl USING (pid)
-     WHERE ssl AND state = 'streaming' AND sync_state = 'quorum' ORDER BY 1`,
-  );
-  return rows.map(({ name }) => name);
-}
-
-async function expectNoLostRow(machine: Machine, from: SteadyWriter): Promise<void> {
-  await from.acknowledges(20);
-  const acknowledged = from.acknowledged.map(({ id }) => id);
-  const client = await connect(await loginAt(machine));
-  try {
-    const present = await from.ids(client);
-    await guarantee('lost commit', () =>
-      expect(acknowledged.filter((id) => !present.has(id))).toEqual([]),
-    );
-  } finally {
-    await client.end();
-  }
-}
+stopAtFirstFailure(machines, tutorial);
 
 describe('a new cluster', () => {
   it('is created by one command on each machine', async () => {

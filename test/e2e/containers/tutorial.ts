@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { parse } from 'yaml';
 import { CHECKOUT, waitFor } from '../../support/lab/index.ts';
-import { type Machine, type Machines, SUBNET } from './machines.ts';
+import type { Machine, Machines } from './machines.ts';
 import { fill, match, type Step, stepsUnder } from './transcript.ts';
 
 /** These report a state that settles by itself, so a reader would also repeat them. */
@@ -18,27 +18,28 @@ export class Tutorial {
   /** The words that the page shows as `<name>`, from the latest output that had them. */
   readonly values: Record<string, string> = {};
   readonly #machines: Machines;
-  readonly #page = readFileSync(join(CHECKOUT, 'docs/guide/getting-started.md'), 'utf8').replaceAll(
-    '10.0.0.',
-    SUBNET,
-  );
 
   constructor(machines: Machines) {
     this.#machines = machines;
   }
 
+  #steps(heading: string, page = 'getting-started'): Step[] {
+    const text = readFileSync(join(CHECKOUT, `docs/guide/${page}.md`), 'utf8');
+    return stepsUnder(text.replaceAll('10.0.0.', this.#machines.subnet), heading);
+  }
+
   /** The page shows the installation once, for every machine. */
   async install(): Promise<void> {
-    for (const step of stepsUnder(this.#page, 'Install the packages')) {
+    for (const step of this.#steps('Install the packages')) {
       await Promise.all(
         this.#machines.all.map(({ name }) => this.#type({ ...step, machine: name })),
       );
     }
   }
 
-  /** Types the commands under a heading. Each must succeed and print what the page shows. */
-  async follow(heading: string): Promise<void> {
-    for (const step of stepsUnder(this.#page, heading)) {
+  /** Types the commands under a heading of the tutorial or another guide. Each must succeed and print what the page shows. */
+  async follow(heading: string, page?: string): Promise<void> {
+    for (const step of this.#steps(heading, page)) {
       if (!REPORTS.test(step.command)) await this.#type(step);
       else await waitFor(step.command, 150_000, () => this.#type(step), 1000);
     }
