@@ -10,6 +10,7 @@ import { RealClock } from './base/clock.ts';
 import { messageOf } from './base/errors.ts';
 import { become, isRoot, withAccountHint } from './base/users/account.ts';
 import { keptListing, readable } from './base/users/kept-files.ts';
+import type { MachineServices } from './ctl/machine-services.ts';
 import { run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
 import { CtlError, type Globals, type Inputs, NoClusterName, type Session } from './ctl/session.ts';
@@ -138,10 +139,18 @@ async function open(
       localApiUrl,
       inspectEtcd,
       inspectOwnEtcd,
+      services: async () =>
+        path === undefined || storeUrl !== undefined ? null : await servicesOf(path, scope),
       terminal,
       store: config.token === undefined ? store : api.withWritesThroughApi(store, members),
     };
   });
+}
+
+async function servicesOf(path: string, scope: string): Promise<MachineServices | null> {
+  const machine = await (await import('./machines/config-file.ts')).machineWithFile(path);
+  if (machine?.scope !== scope) return null;
+  return (await import('./machines/restarts/client.ts')).machineServices(machine);
 }
 
 /** Undefined: the environment alone. @throws CtlError a file that was named is not there */

@@ -5,6 +5,7 @@ import type { ImportRequest } from '../importer/request.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import type { OwnEtcdFacts } from './doctor/facts.ts';
+import type { MachineServices } from './machine-services.ts';
 
 /** Options of every command. */
 export interface Globals {
@@ -37,6 +38,8 @@ export interface Session {
   readonly inspectEtcd?: () => Promise<readonly EtcdEndpointFacts[]>;
   /** Null: the configuration is not that of a machine whose etcd `init` or `join` set up. */
   readonly inspectOwnEtcd?: () => Promise<OwnEtcdFacts | null>;
+  /** Null: the configuration is not that of a machine that `init` or `join` set up. */
+  readonly services?: () => Promise<MachineServices | null>;
   readonly terminal: Terminal;
 }
 

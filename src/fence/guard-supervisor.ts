@@ -5,11 +5,13 @@
 
 import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
+import { packageFile } from '../base/assets.ts';
 import { type Clock, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../base/proc.ts';
+import { isNewerThan, replacedFilesOf } from '../base/replaced-files.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { GuardFacts } from '../core/model/model.ts';
 import { fenceStages } from '../core/model/timing.ts';
@@ -61,7 +63,7 @@ export class GuardSupervisor implements Guard {
   readonly #failures = new WarnOnce((error, why: string) =>
     this.#options.log('error', `the guard ${why} and could not be replaced: ${error}`),
   );
-  /** True if the adopted guard is from the first release, which does not hold the data directory open. */
+  /** True if the adopted guard runs replaced files, or is from the first release, which holds no directory open. */
   #outdated = false;
 
   constructor(options: GuardSupervisorOptions) {
@@ -82,6 +84,13 @@ export class GuardSupervisor implements Guard {
     const found = await this.#adopt();
     if (found === null) await this.#start();
     else log('info', `took over the guard process ${this.#link?.identity.pid} (${found.state})`);
+    if (this.#link !== null && found !== null && found.state !== 'fired')
+      this.#outdated ||= await within(
+        this.#options.clock,
+        DIRECTORY_MS,
+        'guard',
+        isReplaced(this.#link.identity),
+      ).catch(() => false);
     if (this.#outdated)
       this.#replacing = this.#upgrade().finally(() => {
         this.#replacing = null;
@@ -358,4 +367,10 @@ export class GuardSupervisor implements Guard {
 function isStopped({ pid }: ProcessIdentity): boolean {
   const state = readProcess(pid)?.state;
   return state === 'T' || state === 't';
+}
+
+async function isReplaced(guard: ProcessIdentity): Promise<boolean> {
+  const script = packageFile('bin/tenure-guard');
+  if (script !== null && (await isNewerThan(script, guard))) return true;
+  return (await replacedFilesOf(guard.pid)).length > 0;
 }

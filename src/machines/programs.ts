@@ -10,8 +10,8 @@ export const clock = new RealClock();
 /** Long enough for systemctl to stop a PostgreSQL server. */
 const TIMEOUT_MS = 300_000;
 
-export function findProgram(name: string): string | null {
-  const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/usr/bin'];
+export function findProgram(name: string, searched = process.env.PATH): string | null {
+  const folders = [...(searched ?? '').split(delimiter), '/usr/sbin', '/usr/bin'];
   const paths = folders.filter((folder) => folder.startsWith('/')).map((one) => join(one, name));
   return paths.find(isExecutable) ?? null;
 }

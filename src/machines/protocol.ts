@@ -155,17 +155,23 @@ export async function introduce(
   return (await askPeer(machine, address, '/introduce', { addresses })) !== null;
 }
 
-async function askPeer(
+function askPeer(machine: Machine, address: string, path: string, body: object): Promise<unknown> {
+  return requestPeer(machine, address, path, body, STATUS_MS).catch(() => null);
+}
+
+/** Sends a request with this machine's certificate. @throws Refusal, Error */
+export async function requestPeer(
   { layout, ports }: Machine,
   address: string,
-  path: '/status' | '/introduce',
+  path: string,
   body: object,
+  timeoutMs: number,
 ): Promise<unknown> {
   const [ca, cert, key] = await Promise.all(
     [layout.caCert, layout.cert, layout.key].map((path) => readFile(path)),
   );
   const options = { host: address, port: ports.machine, path, ca, cert, key };
-  return await post(options, body, STATUS_MS).catch(() => null);
+  return await post(options, body, timeoutMs);
 }
 
 /** @throws Refusal the machine denied the request */

@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { parse } from 'yaml';
 import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
@@ -12,6 +13,9 @@ import type { ConnectOptions } from '../support/lab/postgres.ts';
 /** Keeps every port below those that the lab hands out, and away from the usual ones. */
 export const OFFSET = 1100;
 export const PORTS = portsOf({ port_offset: OFFSET });
+
+/** The units' RestartSec. */
+const RESTART_MS = 500;
 
 export interface Outcome {
   readonly code: number | null;
@@ -144,19 +148,19 @@ export class TestMachine {
     await killAllIn(this.layout.root);
   }
 
-  /** Restarts etcd when it exits, as its unit does. */
+  /** Restarts a service that exits, as its unit does. */
   async #start(command: readonly string[]): Promise<void> {
     const name = command[0]?.split('/').at(-1) ?? '';
     const running = await this.#lab.spawn(command, { name, cwd: this.layout.root });
     this.#services.push(running);
     this.#wanted.set(command, running);
     void running.exited
-      .then(async () => {
-        if (
-          name === 'tenure-etcd' &&
-          this.#wanted.get(command) === running &&
-          !existsSync(this.layout.removed)
-        )
+      .then(async ({ code, signal }) => {
+        const clean = code === 0 || code === 143 || signal === 'SIGTERM' || signal === 'SIGINT';
+        const always = name === 'tenure-etcd' || name === 'tenure-pgbouncer';
+        if (always ? code === 3 : clean) return;
+        await setTimeout(RESTART_MS);
+        if (this.#wanted.get(command) === running && !existsSync(this.layout.removed))
           await this.#start(command);
       })
       // The lab refuses to start anything while it closes.

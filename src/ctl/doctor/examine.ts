@@ -9,6 +9,7 @@ import { checkFailover } from './checks/failover.ts';
 import { checkHba } from './checks/hba.ts';
 import { checkPoolers, hasPoolers } from './checks/poolers.ts';
 import { checkRewind } from './checks/rewind.ts';
+import { checkServices } from './checks/services.ts';
 import { checkSettings } from './checks/settings.ts';
 import { checkSlots } from './checks/slots.ts';
 import { checkTiming } from './checks/timing.ts';
@@ -58,6 +59,7 @@ export function examine(facts: Facts): Report {
     ...CHECKS,
     ...((backup || lacksBackups(facts)) && { backup: checkBackup }),
     ...(hasPoolers(facts) && { poolers: checkPoolers }),
+    ...(facts.services && { services: checkServices }),
   };
   for (const [name, check] of Object.entries(checks)) {
     // One reason for a silent member, so that it is listed once.

@@ -4,6 +4,7 @@ import type { Known } from '../../core/model/known.ts';
 import { parseTags, staysOutOfRace } from '../../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
+import type { MachineReport } from '../machine-services.ts';
 
 export interface Facts {
   readonly scope: string;
@@ -17,6 +18,8 @@ export interface Facts {
   readonly members: readonly MemberFacts[];
   /** As measured by tenurectl itself. */
   readonly etcd: readonly EtcdEndpointFacts[];
+  /** Absent: `init` did not set up this machine. */
+  readonly services?: Known<readonly MachineReport[]> | undefined;
   readonly ownEtcd?: Known<OwnEtcdFacts | null> | undefined;
 }
 

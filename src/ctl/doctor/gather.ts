@@ -27,6 +27,7 @@ export async function gather(session: Session, options: readonly string[]): Prom
     (value) => ({ known: true, value }) as const,
     (error: unknown) => unknown(messageOf(error)),
   );
+  const services = askServices(session).catch((error: unknown) => unknown(messageOf(error)));
   const asked = askMembers(session).catch(async (error: unknown) => {
     // An etcd member with other data may be what hides the cluster.
     const found = await own;
@@ -41,7 +42,13 @@ export async function gather(session: Session, options: readonly string[]): Prom
     ...cluster,
     etcd,
     ownEtcd,
+    services: await services,
   };
+}
+
+async function askServices(session: Session): Promise<Facts['services']> {
+  const value = await (await session.services?.())?.list();
+  return value && { known: true, value };
 }
 
 async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'status' | 'members'>> {

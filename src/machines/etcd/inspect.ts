@@ -1,10 +1,9 @@
 /** Collects the facts of `tenurectl doctor` about an etcd that `init` set up. */
-import { dirname, resolve } from 'node:path';
 import type { OwnEtcdFacts } from '../../ctl/doctor/facts.ts';
 import { Cluster } from '../cluster.ts';
-import { layoutOf } from '../layout.ts';
+import { machineWithFile } from '../config-file.ts';
 import { statusOf } from '../protocol.ts';
-import { findMachine, knownVoters } from '../settings.ts';
+import { knownVoters } from '../settings.ts';
 import { differ, majorityAgainst } from './comparison.ts';
 import { describeFault } from './data-directory.ts';
 import { sampleMembers } from './samples.ts';
@@ -12,10 +11,7 @@ import { revokesLiveLeases } from './versions.ts';
 
 /** Null: `configFile` is not that of a machine with its own etcd. */
 export async function inspectOwnEtcd(configFile: string): Promise<OwnEtcdFacts | null> {
-  const folder = dirname(resolve(configFile));
-  const layout = layoutOf(resolve(folder, '../..'));
-  const ours = [layout.tenure, layout.machine].includes(resolve(configFile));
-  const machine = ours ? await findMachine(layout) : null;
+  const machine = await machineWithFile(configFile);
   if (!machine?.cluster.own_etcd) return null;
   const cluster = new Cluster(machine);
   return await inspect(cluster).finally(() => cluster.close());

@@ -4,6 +4,9 @@ import { packageFile } from '../../base/assets.ts';
 import { findProgram } from '../programs.ts';
 import type { Machine } from '../settings.ts';
 
+/** The exit status with which tenure-machine asks to be started again. */
+export const RESTART_STATUS = 75;
+
 export interface Service {
   readonly unit: string;
   readonly command: readonly string[];
@@ -75,7 +78,11 @@ export function servicesOf({
   });
   const machine = service('tenure-machine', [shipped('bin/tenurectl'), 'serve-machine', ...root], {
     unit: ["Description=Tenure's joins, certificates and etcd membership"],
-    service: ['Restart=on-failure'],
+    service: [
+      'Restart=on-failure',
+      `RestartForceExitStatus=${RESTART_STATUS}`,
+      `SuccessExitStatus=${RESTART_STATUS}`,
+    ],
   });
   const daemon: Service = {
     unit: 'tenure@main',

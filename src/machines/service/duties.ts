@@ -1,7 +1,11 @@
 /** What tenure-machine keeps in line with the cluster, besides etcd's membership and the certificate. */
 
 import { serverCertificateDuty } from '../access/certificate-duty.ts';
+import { formerWorkersDuty } from '../restarts/former-workers.ts';
 import type { Duty, DutyContext } from './duty.ts';
 
 /** In the order in which they run. */
-export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [serverCertificateDuty];
+export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
+  formerWorkersDuty,
+  serverCertificateDuty,
+];

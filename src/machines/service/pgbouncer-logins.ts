@@ -4,8 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { writeIfChanged } from '../../base/files.ts';
-import { clientConfig } from '../../postgres/sql/connect.ts';
-import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import type { Cluster } from '../cluster.ts';
@@ -15,7 +14,7 @@ import {
   withCorrections,
   withLookup,
 } from '../files/pgbouncer-config.ts';
-import { parseUsers, withRoles } from '../files/pgbouncer-users.ts';
+import { withRoles } from '../files/pgbouncer-users.ts';
 import { localAddress } from '../layout.ts';
 import {
   ALL_CREDENTIALS,
@@ -25,8 +24,9 @@ import {
 } from '../pgbouncer-lookup.ts';
 import { clock } from '../programs.ts';
 import { statusOf } from '../protocol.ts';
-import { type Machine, readPasswords } from '../settings.ts';
+import type { Machine } from '../settings.ts';
 import { isStandby, localSql } from '../sql.ts';
+import { pgbouncerConnection } from './pgbouncer-connection.ts';
 
 const QUERY_MS = 5000;
 const COPY_MS = 200;
@@ -53,11 +53,19 @@ export class PgBouncerLogins {
   #reloadDue = true;
 
   constructor(machine: Machine, service: Service) {
-    const { address, ports } = machine;
+    const { address, layout, ports } = machine;
     this.#machine = machine;
     this.#service = service;
-    this.#console = this.#connection(address, ports.pgbouncer, 'pgbouncer');
-    this.#primary = this.#connection(localAddress(address), ports.primary, LOOKUP_DATABASE);
+    this.#console = pgbouncerConnection(
+      layout,
+      { host: address, port: ports.pgbouncer },
+      'pgbouncer',
+    );
+    this.#primary = pgbouncerConnection(
+      layout,
+      { host: localAddress(address), port: ports.primary },
+      LOOKUP_DATABASE,
+    );
   }
 
   async run(): Promise<void> {
@@ -157,21 +165,5 @@ export class PgBouncerLogins {
   async #reload(): Promise<void> {
     if (this.#reloadDue) await this.#console.query('RELOAD', QUERY_MS);
     this.#reloadDue = false;
-  }
-
-  #connection(host: string, port: number, database: string): PoolerConnection {
-    const { layout } = this.#machine;
-    return new PoolerConnection(clock, async () => {
-      // After a change of the password, auth_file is current even if passwords.yml is not.
-      const users = parseUsers(await readFile(layout.pgbouncerUsers, 'utf8'));
-      const password = users.get(PGBOUNCER_ROLE) ?? (await readPasswords(layout)).pgbouncer;
-      const user = {
-        username: PGBOUNCER_ROLE,
-        password,
-        sslmode: 'verify-ca',
-        sslrootcert: layout.caCert,
-      };
-      return clientConfig({ host, port }, user, database);
-    });
   }
 }

@@ -70,7 +70,7 @@ function handlesHangup({ pid }: ProcessEntry): boolean {
 }
 
 /** The pid that the daemon records once it has started. */
-async function startedDaemon(layout: Layout): Promise<unknown> {
+export async function startedDaemon(layout: Layout): Promise<unknown> {
   const config = await readDocument(layout.tenure);
   const stateDir =
     config?.getIn(['tenure', 'state_dir']) ?? `${config?.getIn(['postgresql', 'data_dir'])}.tenure`;

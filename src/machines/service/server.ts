@@ -8,6 +8,7 @@ import type * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf } from '../../base/net/http.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
+import { restartRequestSchema } from '../../ctl/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import {
@@ -17,11 +18,14 @@ import {
   type Status,
 } from '../protocol.ts';
 import { Refusal } from '../registry.ts';
+import { restartService } from '../restarts/restart.ts';
+import { runningServices } from '../restarts/running.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 
 const MAX_CONNECTIONS = 64;
 const MAX_BODY_BYTES = 16_384;
 const CLIENT_MS = 5000;
+const PEER_PATHS = ['/status', '/introduce', '/services', '/restart'];
 
 export interface Backend {
   readonly cluster: Cluster;
@@ -42,7 +46,7 @@ export async function listen(backend: Backend): Promise<Server> {
   const { address, layout, ports } = backend.cluster.machine;
   const options = {
     ...(await secureContext(layout)),
-    // Only /status and /introduce need a certificate. A joining machine has none yet.
+    // Only PEER_PATHS need a certificate. A joining machine has none yet.
     requestCert: true,
     rejectUnauthorized: false,
     handshakeTimeout: CLIENT_MS,
@@ -75,10 +79,15 @@ async function answer(backend: Backend, request: IncomingMessage): Promise<objec
     if (data === undefined) throw new Refusal('the request is invalid');
     return data;
   };
-  if (request.url === '/status' || request.url === '/introduce') {
+  if (PEER_PATHS.includes(request.url ?? '')) {
     if (!(request.socket as TLSSocket).authorized)
       throw new Refusal("this request needs a certificate of the cluster's CA");
     if (request.url === '/status') return await backend.status();
+    if (request.url === '/services') return { services: await runningServices(cluster) };
+    if (request.url === '/restart') {
+      const wanted = await body(restartRequestSchema);
+      return { obstacle: await restartService(cluster, wanted.service, backend.log, wanted) };
+    }
     backend.introduce((await body(introductionSchema)).addresses);
     return {};
   }

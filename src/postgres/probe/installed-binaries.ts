@@ -1,7 +1,7 @@
 /** Notices that a package upgrade has replaced the running server's program or one of its libraries. */
 import type { Stats } from 'node:fs';
-import { readFile, stat } from 'node:fs/promises';
-import { basename } from 'node:path';
+import { stat } from 'node:fs/promises';
+import { replacedFilesOf } from '../../base/replaced-files.ts';
 import { type Binaries, isOutdated } from '../../core/model/binaries.ts';
 import { run } from '../exec/run.ts';
 import type { Parts } from '../parts.ts';
@@ -10,8 +10,6 @@ const CHECK_EVERY_MS = 250;
 const VERSION_MS = 30_000;
 /** A program that does not run may only lack a library that is still being installed. */
 const RETRY_MS = 30_000;
-/** They are published in the member key. */
-const MOST_NAMES = 5;
 
 interface Server {
   readonly pid: number;
@@ -60,12 +58,7 @@ export class InstalledBinaries {
       this.#program = null;
       return null;
     });
-    // The kernel hides the mappings of a program that has file capabilities.
-    const maps = await readFile(`/proc/${pid}/maps`, 'utf8').catch((error: unknown) => {
-      if ((error as NodeJS.ErrnoException).code === 'EACCES') return '';
-      throw error;
-    });
-    const binaries = { running, installed, replaced: replacedFiles(maps) };
+    const binaries = { running, installed, replaced: await replacedFilesOf(pid) };
     this.#result = { pid, binaries };
     if (isOutdated(binaries) && JSON.stringify(binaries) !== before)
       this.#wake("PostgreSQL's installed files have changed");
@@ -95,12 +88,4 @@ export class InstalledBinaries {
 
 function identityOf({ dev, ino, size, ctimeMs }: Stats): string {
   return `${dev} ${ino} ${size} ${ctimeMs}`;
-}
-
-/** The deleted files that are mapped as code. Shared memory is listed as deleted too, but is not executable. */
-export function replacedFiles(maps: string): string[] {
-  const lines = maps.matchAll(/^\S+ r-xp \S+ \S+ \d+ +(\/(?!memfd:).*) \(deleted\)$/gm);
-  // dpkg and rpm may rename the old file before they delete it.
-  const names = [...lines].map(([, path = '']) => basename(path).replace(/\.dpkg-\w+$|;\w+$/, ''));
-  return [...new Set(names)].sort().slice(0, MOST_NAMES);
 }

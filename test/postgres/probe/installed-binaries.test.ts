@@ -4,12 +4,10 @@ import { copyFileSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { replacedFiles } from '../../../src/base/replaced-files.ts';
 import { toolCounts } from '../../../src/postgres/exec/run.ts';
 import { Tools } from '../../../src/postgres/exec/tools.ts';
-import {
-  InstalledBinaries,
-  replacedFiles,
-} from '../../../src/postgres/probe/installed-binaries.ts';
+import { InstalledBinaries } from '../../../src/postgres/probe/installed-binaries.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
 it('names the deleted files that are mapped as code', () => {

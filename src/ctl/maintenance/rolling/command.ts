@@ -2,6 +2,7 @@
 import { messageOf } from '../../../base/errors.ts';
 import { shell } from '../../doctor/remedies.ts';
 import { postAndWait } from '../../long-request.ts';
+import type { MachineServices } from '../../machine-services.ts';
 import { REFUSED } from '../../member-commands.ts';
 import { refusalOf } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';
@@ -12,6 +13,8 @@ import { type Action, type Facts, type State, stateSchema } from './model.ts';
 import { nextStep } from './next-step.ts';
 import { Observer } from './observe.ts';
 import { planOf } from './plan.ts';
+import { withRenewals } from './renewal-plan.ts';
+import { titleOf } from './renewals.ts';
 
 const KIND = 'rolling-restart';
 const RETRY_MS = 1000;
@@ -23,8 +26,10 @@ export interface RollingOptions extends ProcedureOptions {
 }
 
 export async function rollingRestart(session: Session, options: RollingOptions): Promise<void> {
-  if (!options.cancel)
-    return await runProcedure(session, new RollingRestart(session, options), options);
+  if (!options.cancel) {
+    const services = (await session.services?.()) ?? null;
+    return await runProcedure(session, new RollingRestart(session, services, options), options);
+  }
   if (!(await cancelProcedure(session, KIND)))
     throw new CtlError('there is no unfinished rolling restart');
   session.terminal.say('Success: the rolling restart was cancelled');
@@ -38,14 +43,16 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
   question: string | null;
   readonly #session: Session;
   readonly #options: RollingOptions;
+  readonly #services: MachineServices | null;
   readonly #observer: Observer;
   readonly #switchOver: SwitchOver;
   #lastRefusal = '';
 
-  constructor(session: Session, options: RollingOptions) {
+  constructor(session: Session, services: MachineServices | null, options: RollingOptions) {
+    this.#services = services;
     this.#session = session;
     this.#options = options;
-    this.#observer = new Observer(session);
+    this.#observer = new Observer(session, services);
     this.#switchOver = switchOverOnce(session);
     this.command = shell('tenurectl', 'restart', '--rolling', session.scope);
     this.question = `Are you sure you want to restart cluster ${session.scope} in this order?`;
@@ -56,7 +63,10 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
   }
 
   async plan({ cluster }: Facts): Promise<ReturnType<typeof planOf>> {
-    const plan = planOf(await this.#observer.settle(cluster), this.#options.pending === true);
+    const pendingOnly = this.#options.pending === true;
+    let plan = planOf(await this.#observer.settle(cluster), pendingOnly);
+    if (this.#services !== null && plan.problems.length === 0)
+      plan = await withRenewals(plan, this.#services, pendingOnly);
     if (plan.idle) this.question = null;
     return plan;
   }
@@ -67,6 +77,7 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
   }
 
   act(action: Action): Promise<void> {
+    if (action.do === 'renew') return this.#renew(action);
     return action.do === 'switchover'
       ? this.#switchOver(action.leader, action.candidate)
       : this.#restart(action.name, action.role);
@@ -74,7 +85,7 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
 
   /** Returns also when the outcome is unknown, or the member refuses for now. */
   async #restart(name: string, role: string): Promise<void> {
-    const { clock, store, terminal } = this.#session;
+    const { store } = this.#session;
     const member = (await store.read()).members.find((one) => one.name === name);
     if (member === undefined) return;
     const answer = await postAndWait(this.#session, member, 'restart', SILENCE_MS, { role }).catch(
@@ -90,6 +101,20 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
     }
     const refusal =
       typeof answer === 'string' ? `${name} does not answer: ${answer}` : refusalOf(name, answer);
+    await this.#pauseAfter(refusal);
+  }
+
+  async #renew(action: Extract<Action, { do: 'renew' }>): Promise<void> {
+    const { address, service, instance } = action;
+    const obstacle = await this.#services?.restart(address, { service, instance });
+    if (!obstacle) return;
+    const refusal = `cannot restart ${titleOf(action)}: ${obstacle.why}`;
+    if (!obstacle.temporary) throw new CtlError(refusal);
+    await this.#pauseAfter(refusal);
+  }
+
+  async #pauseAfter(refusal: string): Promise<void> {
+    const { clock, terminal } = this.#session;
     if (refusal !== this.#lastRefusal) terminal.warn(refusal);
     this.#lastRefusal = refusal;
     await clock.wait(RETRY_MS);

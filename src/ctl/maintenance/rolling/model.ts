@@ -1,11 +1,14 @@
 /** What a rolling restart observes, remembers and does. */
 import { z } from 'zod';
+import { type MachineReport, type RestartRequest, serviceSchema } from '../../machine-services.ts';
 import type { LiveCluster } from '../members.ts';
 import type { Reads } from '../reads.ts';
 import type { Unsteady } from '../steady-health.ts';
 
 export interface Facts {
   readonly cluster: LiveCluster;
+  /** Absent: the command does not run on a machine that `init` or `join` set up. */
+  readonly machines?: readonly MachineReport[] | undefined;
   readonly unsteady: readonly Unsteady[];
   /** The first leader that this command saw. */
   readonly firstLeader: string | null;
@@ -25,7 +28,9 @@ export interface Limits {
 }
 
 const turnSchema = z.object({
-  kind: z.enum(['restart', 'switchover']),
+  kind: z.enum(['restart', 'switchover', 'renew']),
+  /** What is renewed on the machine `name`. `startedAt` is then its instance. */
+  service: serviceSchema.optional(),
   /** The member to restart, or the candidate. */
   name: z.string(),
   /** The leader, and the start time of the member's postmaster, when the turn began. */
@@ -38,7 +43,17 @@ const turnSchema = z.object({
   lowers: z.boolean(),
 });
 
+const renewalSchema = z.object({
+  name: z.string(),
+  service: serviceSchema,
+  instance: z.string(),
+  reason: z.string(),
+});
+
 export const stateSchema = z.object({
+  /** The instances of the machines' services that must be replaced, and why others are not. */
+  renewals: z.array(renewalSchema).optional(),
+  skipped: z.array(z.string()).optional(),
   /** The members at the start. One that loses its key is waited for. */
   members: z.array(z.string()),
   /** Postmasters that must be replaced, whether or not anything is pending. */
@@ -53,8 +68,10 @@ export const stateSchema = z.object({
 });
 
 export type State = z.infer<typeof stateSchema>;
+export type Renewal = z.infer<typeof renewalSchema>;
 export type Turn = z.infer<typeof turnSchema>;
 
 export type Action =
+  | ({ readonly do: 'renew'; readonly name: string; readonly address: string } & RestartRequest)
   | { readonly do: 'restart'; readonly name: string; readonly role: string }
   | { readonly do: 'switchover'; readonly leader: string; readonly candidate: string };

@@ -25,11 +25,23 @@ import {
   standbysOf,
   whyInPlace,
 } from './order.ts';
+import {
+  affectedByRenewal,
+  awaitedService,
+  isRenewed,
+  nextRenewal,
+  outdatedServices,
+  titleOf,
+  uncheckedMachines,
+} from './renewals.ts';
 
 type Next = Step<State, Action>;
 
 export const PAUSED =
   'the cluster is paused, so PostgreSQL would not be started again; run tenurectl resume';
+
+const SERVICES_NEED_MACHINE =
+  "the services are renewed only by sudo tenurectl on one of the cluster's machines";
 
 export function nextStep(facts: Facts, state: State, limits: Limits): Next {
   const { cluster } = facts;
@@ -40,31 +52,43 @@ export function nextStep(facts: Facts, state: State, limits: Limits): Next {
     return wait(cluster, 'Waiting for the change of leader to end');
   if (leader.name !== facts.firstLeader && leader.name !== state.candidate)
     return { kind: 'stop', why: `${leader.name} has become the leader unexpectedly` };
-  const ending = state.turn && endOfTurn(cluster, leader, state, state.turn);
+  if (facts.machines === undefined && state.renewals?.length)
+    return { kind: 'stop', why: SERVICES_NEED_MACHINE };
+  const awaited = awaitedService(facts, state);
+  if (awaited !== null) return wait(cluster, `Waiting: ${awaited}`);
+  const ending = state.turn && endOfTurn(facts, leader, state, state.turn);
   if (ending !== null) return ending;
   const unsettled = awaitMembers(cluster, state);
   if (unsettled !== null) return unsettled;
   const [unstartable] = whyUnstartable(cluster);
   if (unstartable !== undefined) return { kind: 'stop', why: unstartable };
-  const turn = chooseTurn(cluster, leader, state);
-  if (turn === null) return finish(cluster, state);
-  if ('why' in turn) return turn;
-  const { kind, name, leader: led } = state.turn ?? {};
-  if (state.turn !== null && kind === turn.kind && name === turn.name && led === turn.leader)
+  const postgres = chooseTurn(cluster, leader, state);
+  if (postgres !== null && 'why' in postgres) return postgres;
+  const turn = nextRenewal(facts, state, postgres) ?? postgres;
+  if (turn === null) return finish(facts, state);
+  const keys = ['kind', 'name', 'leader', 'service'] as const;
+  if (state.turn !== null && keys.every((key) => state.turn?.[key] === turn[key]))
     return takeTurn(facts, state, { ...turn, withdraws: state.turn.withdraws }, limits);
-  if (facts.returning !== null)
+  // After the restart of its daemon, a standby stays out of the load balancer for that of PostgreSQL.
+  const staysOut =
+    state.turn === null && turn === postgres && view.procedure?.withoutReads === turn.name;
+  if (facts.returning !== null && !staysOut)
     return {
       kind: 'wait',
       why: `Giving reads back to ${facts.returning}`,
       state: { ...state, turn: null },
     };
-  const who = turn.kind === 'switchover' ? leader.name : turn.name;
+  const who = turn.kind === 'switchover' ? leader.name : subjectOf(turn);
   return {
     kind: 'wait',
     why: `Next is ${who} (${turn.reasons.join('; ')})`,
-    state: { ...state, turn },
+    state: { ...state, turn: { ...turn, withdraws: turn.withdraws || staysOut } },
+    ...(staysOut && { withoutReads: turn.name }),
   };
 }
+
+const subjectOf = ({ name, service }: Turn): string =>
+  service ? titleOf({ name, service }) : name;
 
 /** A standby that is out of the load balancer stays out. */
 function wait({ view }: LiveCluster, why: string, advance = 0): Extract<Next, { kind: 'wait' }> {
@@ -73,13 +97,16 @@ function wait({ view }: LiveCluster, why: string, advance = 0): Extract<Next, { 
 }
 
 /** Null: the turn has had no effect yet. */
-function endOfTurn(
-  cluster: LiveCluster,
-  leader: LiveMember,
-  state: State,
-  turn: Turn,
-): Next | null {
-  const { name } = turn;
+function endOfTurn(facts: Facts, leader: LiveMember, state: State, turn: Turn): Next | null {
+  const { cluster } = facts;
+  const { name, service } = turn;
+  if (service !== undefined) {
+    if (!isRenewed(facts, { name, service, instance: turn.startedAt })) return null;
+    const why = `${service === 'haproxy-sessions' ? 'Ended' : 'Renewed'} ${subjectOf(turn)}`;
+    return (
+      awaitMembers(cluster, state) ?? { ...wait(cluster, why), state: { ...state, turn: null } }
+    );
+  }
   if (turn.kind === 'switchover')
     return leader.name === turn.leader
       ? null
@@ -218,6 +245,17 @@ function takeTurn(facts: Facts, before: State, turn: Turn, limits: Limits): Next
       state: { ...before, turn, candidate: name },
       ...withoutReads,
     };
+  if (turn.service !== undefined) {
+    const { service, startedAt: instance } = turn;
+    const address = facts.machines?.find((one) => one.name === name)?.address ?? '';
+    return {
+      kind: 'act',
+      why: `${service === 'haproxy-sessions' ? 'Ending' : 'Renewing'} ${subjectOf(turn)}`,
+      action: { do: 'renew', name, address, service, instance },
+      state: { ...before, turn },
+      ...withoutReads,
+    };
+  }
   // The member refuses if its role has changed by then.
   const role = liveMember(facts.cluster, name)?.live.role ?? '';
   return {
@@ -230,16 +268,20 @@ function takeTurn(facts: Facts, before: State, turn: Turn, limits: Limits): Next
 }
 
 /** The members whose sessions the turn ends. A load balancer closes the reads of a standby that is promoted. */
-export function affectedBy({ kind, name, leader }: Turn): string[] {
+export function affectedBy(cluster: LiveCluster, turn: Turn): string[] {
+  const { kind, name, leader } = turn;
+  if (kind === 'renew') return affectedByRenewal({ cluster }, turn);
   return kind === 'switchover' ? [leader, name] : [name];
 }
 
 function awaitClients({ cluster, reads, backup }: Facts, turn: Turn, limits: Limits): Next | null {
-  const affected = affectedBy(turn);
+  const affected = affectedBy(cluster, turn);
+  const isProxy = turn.service !== undefined && turn.service !== 'daemon';
   // A backup from a standby needs the primary too.
   if (
     backup !== null &&
     !limits.terminate &&
+    !isProxy &&
     [backup.member, turn.leader].some((name) => affected.includes(name))
   )
     return {
@@ -247,6 +289,8 @@ function awaitClients({ cluster, reads, backup }: Facts, turn: Turn, limits: Lim
       why: `Waiting for the backup on ${backup.member}`,
       advance: backup.progress,
     };
+  // The primary's sessions outlast its daemon.
+  if (turn.service === 'daemon' && turn.name === turn.leader) return null;
   for (const name of affected) {
     const found = reads.find((one) => one.name === name);
     if (found === undefined) return wait(cluster, `Checking the sessions on ${name}`);
@@ -257,7 +301,9 @@ function awaitClients({ cluster, reads, backup }: Facts, turn: Turn, limits: Lim
         : found;
     // A busy primary always has a transaction, so only those that were already running are waited for.
     const waiting: ReadsWait | null =
-      name === turn.leader ? transactionWait(seen, watchedMs) : readsWait(seen, turn.withdraws);
+      name === turn.leader || isProxy
+        ? transactionWait(seen, watchedMs)
+        : readsWait(seen, turn.withdraws);
     if (waiting === null) continue;
     const { transaction, ...step } = waiting;
     if (transaction === undefined || watchedMs < limits.timeoutMs) return { kind: 'wait', ...step };
@@ -269,7 +315,9 @@ function awaitClients({ cluster, reads, backup }: Facts, turn: Turn, limits: Lim
   return null;
 }
 
-function finish(cluster: LiveCluster, state: State): Next {
+function finish(facts: Facts, state: State): Next {
+  const { cluster, machines } = facts;
+  const { skipped = [] } = state;
   const members = participants(cluster);
   const left = members.flatMap((member) => {
     const reasons = pendingOn(state, member);
@@ -278,7 +326,9 @@ function finish(cluster: LiveCluster, state: State): Next {
     const cause = late ? ', once it has replayed the WAL up to now' : ', although it was restarted';
     return [`${member.name} needs a restart (${reasons.join('; ')})${cause}`];
   });
-  if (left.length > 0) return { kind: 'stop', why: left.join('; '), abandoned: true };
+  left.push(...outdatedServices(facts));
+  if (left.length > 0)
+    return { kind: 'stop', why: [...left, ...skipped].join('; '), abandoned: true };
   const versions = members.map(({ name, live }) => {
     const version = live.tenure?.binaries?.running;
     return version ? `${name} runs ${version}` : `${name} does not report its installed version`;
@@ -287,6 +337,10 @@ function finish(cluster: LiveCluster, state: State): Next {
   const notes = [
     versions.join(', '),
     ...drained.map(({ name }) => `${name} is drained and was left out`),
+    ...skipped,
+    ...uncheckedMachines(machines ?? []),
+    // Only a cluster that init made has this key.
+    ...(machines === undefined && cluster.view.removedMembers ? [SERVICES_NEED_MACHINE] : []),
   ];
   return { kind: 'done', why: `no restart is pending; ${notes.join('; ')}` };
 }

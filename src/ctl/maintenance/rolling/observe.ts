@@ -1,5 +1,6 @@
 /** Collects the facts of a rolling restart. */
 import type { ClusterView } from '../../../core/model/model.ts';
+import type { MachineServices } from '../../machine-services.ts';
 import { clusterStatusOf } from '../../member-status.ts';
 import type { Session } from '../../session.ts';
 import { type LiveCluster, observeMembers } from '../members.ts';
@@ -17,25 +18,32 @@ const DEFAULT_LOOP_WAIT_SECONDS = 10;
 
 export class Observer {
   readonly #session: Session;
-  readonly #watches: readonly [ReadWatch, ReadWatch];
+  readonly #watches: ReadWatch[] = [];
+  readonly #services: MachineServices | null;
   readonly #health: HealthWatch;
   #firstLeader: string | null = null;
   #withdrawn: { readonly name: string; readonly seenAt: number } | null = null;
 
-  constructor(session: Session) {
+  constructor(session: Session, services: MachineServices | null) {
     this.#session = session;
     this.#health = new HealthWatch(session.clock);
-    this.#watches = [new ReadWatch(session), new ReadWatch(session)];
+    this.#services = services;
   }
 
   async observe(view: ClusterView): Promise<Facts> {
     const { clock } = this.#session;
+    // First, so that the members' answers are not older than the news that a daemon has restarted.
+    const machines = await this.#services?.list();
     const cluster = await observeMembers(this.#session, view);
     this.#firstLeader ??= cluster.leader?.name ?? null;
     const turn = stateSchema.safeParse(view.procedure?.state).data?.turn;
-    const names = turn ? affectedBy(turn) : [];
+    const names = turn ? affectedBy(cluster, turn) : [];
+    while (this.#watches.length < names.length) this.#watches.push(new ReadWatch(this.#session));
+    const steady = cluster.members.filter(
+      (one) => turn?.service !== 'daemon' || one.name !== turn.name,
+    );
     const [backup, ...reads] = await Promise.all([
-      turn ? this.#backup(cluster) : null,
+      names.length > 0 ? this.#backup(cluster) : null,
       ...this.#watches.map((watch, index) => watch.observe(cluster, names[index] ?? null)),
     ]);
     const name = view.procedure?.withoutReads;
@@ -43,7 +51,8 @@ export class Observer {
     const withdrawn = this.#withdrawn;
     return {
       cluster,
-      unsteady: this.#health.observe(cluster),
+      machines,
+      unsteady: this.#health.observe({ ...cluster, members: steady }),
       firstLeader: this.#firstLeader,
       reads: reads.filter((one) => one !== null),
       returning: withdrawn && clock.now() - withdrawn.seenAt < RETURN_MS ? withdrawn.name : null,

@@ -19,11 +19,10 @@ import {
   whyInPlace,
 } from './order.ts';
 
+export type RollingPlan = Plan<State> & { readonly idle: boolean };
+
 /** @param pendingOnly restart only the members with a changed setting or outdated binaries */
-export function planOf(
-  cluster: LiveCluster,
-  pendingOnly: boolean,
-): Plan<State> & { readonly idle: boolean } {
+export function planOf(cluster: LiveCluster, pendingOnly: boolean): RollingPlan {
   const { leader } = cluster;
   const members = participants(cluster);
   const state: State = {
