@@ -40,6 +40,8 @@ export interface RequestDesk {
 export interface Access {
   /** Null: nobody is asked for a password. */
   readonly credentials: { readonly username: string; readonly password: string } | null;
+  /** `restapi.second_password` */
+  readonly secondPassword?: string;
   /** Undefined: the cluster has never had a token. */
   readonly tokens?: readonly StoredToken[] | undefined;
   /** `restapi.protect_reads` */

@@ -136,6 +136,7 @@ export function watchdogOptions({ watchdog }: Pick<Config, 'watchdog'>): {
 /** Who may ask the REST API to change something. */
 export function restAccess({ restapi }: Pick<Config, 'restapi'>): {
   readonly credentials: Credentials | null;
+  readonly secondPassword?: string;
   readonly allowlist: readonly string[] | null;
   readonly includeMembers: boolean;
   readonly protectReads: boolean;
@@ -143,6 +144,7 @@ export function restAccess({ restapi }: Pick<Config, 'restapi'>): {
   const { authentication, allowlist = [], allowlist_include_members: includeMembers } = restapi;
   return {
     credentials: authentication ?? null,
+    ...given('secondPassword', restapi.second_password),
     allowlist: allowlist.length === 0 && !includeMembers ? null : allowlist,
     includeMembers,
     protectReads: restapi.protect_reads,
@@ -231,6 +233,7 @@ export function secretsOf(config: Config): readonly string[] {
   const found = [
     etcd3.password,
     restapi.authentication?.password,
+    restapi.second_password,
     restapi.keyfile_password,
     ctl.authentication?.password,
     ctl.keyfile_password,

@@ -56,6 +56,7 @@ import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
+import { loadedCredentials } from './loaded-credentials.ts';
 import { named } from './loggers.ts';
 import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';
@@ -299,10 +300,7 @@ export class Daemon {
       await Promise.all([this.#runtime.observeAtStartup(), this.#backups.start()]);
       await this.#poolerLoader.configure(this.#local);
       onStarted();
-      const [exit] = await Promise.all([
-        this.#runtime.run(),
-        recordDaemon(this.#config.tenure.state_dir, this.#runtime.status.apiUrl),
-      ]);
+      const [exit] = await Promise.all([this.#runtime.run(), this.#record()]);
       restarts = exit.restarts === true;
       return exit;
     } catch (error) {
@@ -466,10 +464,7 @@ export class Daemon {
         const where = `${addressText({ ...listen, host: listen.host || '*' })} (${tls.rest === null ? 'HTTP' : 'HTTPS'})`;
         named('api', this.#log)('info', `the REST API now listens on ${where}`);
       }
-      if (url !== apiUrl(this.#local)) {
-        this.#store.apiUrl = url;
-        void recordDaemon(this.#config.tenure.state_dir, url);
-      }
+      if (url !== apiUrl(this.#local)) this.#store.apiUrl = url;
       for (const warning of tls.warnings) configLog('warning', warning);
       for (const line of notInForce(this.#config, this.#local, config)) configLog('warning', line);
       this.#local = config;
@@ -481,7 +476,13 @@ export class Daemon {
       this.#policy.reload(config);
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');
+      void this.#record();
     };
+  }
+
+  #record(): Promise<void> {
+    const loaded = loadedCredentials(this.#local, this.#credentials.tls);
+    return recordDaemon(this.#config.tenure.state_dir, apiUrl(this.#local), loaded);
   }
 
   /** A leader in failsafe mode calls the published URLs, and is fenced if one does not answer. */

@@ -10,6 +10,7 @@ import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.t
 import { bootId, identify, readProcess, signalProcess } from '../base/proc.ts';
 import type { Peers } from '../peers/peers.ts';
 import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
+import type { LoadedCredentials } from './loaded-credentials.ts';
 
 const FILE = 'daemon.json';
 /** The boot in which {@link FILE} was written. */
@@ -64,12 +65,20 @@ export async function replacePreviousDaemon(
 }
 
 /** Records this process for the next run, which otherwise could not free the port of a frozen daemon. */
-export async function recordDaemon(stateDir: string, apiUrl: string): Promise<void> {
+export async function recordDaemon(
+  stateDir: string,
+  apiUrl: string,
+  loaded?: LoadedCredentials,
+): Promise<void> {
   const own = identify(process.pid);
   if (own === null) return;
   try {
     await makePrivateFolder(stateDir);
-    await writeAtomically(join(stateDir, FILE), `${JSON.stringify({ ...own, apiUrl })}\n`, 0o600);
+    await writeAtomically(
+      join(stateDir, FILE),
+      `${JSON.stringify({ ...own, apiUrl, loaded })}\n`,
+      0o600,
+    );
     // Written second, so that a crash in between never dates an old record to this boot.
     await writeAtomically(join(stateDir, BOOT_FILE), bootId() ?? '', 0o600);
   } catch {
@@ -85,7 +94,7 @@ async function isOfThisBoot(stateDir: string, clock: Clock): Promise<boolean> {
   try {
     const boot = await readIfThere(join(stateDir, BOOT_FILE));
     if (boot) return boot === bootId();
-    // The first release readRecord no boot.
+    // The first release recorded no boot.
     const { mtimeMs } = await stat(join(stateDir, FILE));
     return clock.wall().getTime() - mtimeMs < uptime() * 1000;
   } catch {

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { Document, parseDocument } from 'yaml';
 import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
+import { valueAt } from '../config/errors.ts';
 import { hostOf, type Layout, type Ports, portsOf } from './layout.ts';
 
 /** Valid in a certificate, a DNS name, etcd's member list and a file name. */
@@ -89,9 +90,30 @@ export async function readMachine(layout: Layout): Promise<Machine> {
   );
 }
 
+/** Where main.yml has each password. */
+export const PASSWORD_KEYS: Readonly<Record<keyof Passwords, string>> = {
+  superuser: 'postgresql.authentication.superuser.password',
+  replication: 'postgresql.authentication.replication.password',
+  rewind: 'postgresql.authentication.rewind.password',
+  api: 'restapi.authentication.password',
+  pgbouncer: 'tenure.pooler_password',
+};
+
+/** The text or number at a dotted path. */
+export function textAt(tree: unknown, key: string): string | undefined {
+  const value = valueAt(tree, key.split('.'));
+  return typeof value === 'string' || typeof value === 'number' ? String(value) : undefined;
+}
+
+/** main.yml takes precedence over passwords.yml, because a password that was changed by hand is only sure to be there. */
 export async function readPasswords(layout: Layout): Promise<Passwords> {
   const passwords = await readYaml(layout.passwords, passwordsSchema);
   if (passwords === null) throw new Error(`${layout.passwords} does not exist`);
+  const config: unknown = (await readDocument(layout.tenure))?.toJS();
+  for (const name of Object.keys(passwords) as (keyof Passwords)[]) {
+    const used = textAt(config, PASSWORD_KEYS[name]);
+    if (used) passwords[name] = used;
+  }
   return passwords;
 }
 
@@ -102,7 +124,7 @@ export function newPasswords(): Required<Passwords> {
 
 export function passwordsText(passwords: Passwords): string {
   return commented(passwords, {
-    '': 'The passwords of the cluster. Joining machines receive them from this file; the daemon reads main.yml.',
+    '': 'The passwords of the cluster. Change them with tenurectl rotate. Those in main.yml take precedence.',
     api: 'The user admin of the REST API and the dashboard.',
   });
 }

@@ -38,10 +38,14 @@ export function bearerOf(authorization = ''): string | undefined {
 }
 
 /** A token is also accepted as the password of any user, for clients that know only Basic authentication. */
-export function loginOf({ credentials, tokens }: Access, authorization?: string): Login | null {
+export function loginOf(access: Access, authorization?: string): Login | null {
+  const { credentials, secondPassword, tokens } = access;
   const sent = credentialsOf(authorization);
-  if (sent !== null && credentials !== null && sameCredentials(sent, credentials))
-    return { user: credentials.username, role: 'member' };
+  if (sent !== null && credentials !== null) {
+    const passwords = [credentials.password, ...(secondPassword ? [secondPassword] : [])];
+    if (passwords.some((password) => sameCredentials(sent, { ...credentials, password })))
+      return { user: credentials.username, role: 'member' };
+  }
   const secret = sent?.password ?? bearerOf(authorization);
   const token = secret === undefined ? undefined : findToken(tokens ?? [], secret);
   return token ? { user: `token:${token.name}`, role: token.role, token: token.name } : null;

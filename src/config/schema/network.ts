@@ -79,6 +79,10 @@ export const restapiSchema = z
         description:
           'HTTP Basic credentials required for write requests. They have the role admin.',
       }),
+      second_password: secret().optional().meta({
+        description:
+          'Also accepted for the user of authentication, so that members can log in to each other while its password changes.',
+      }),
       protect_reads: boolean().default(false).meta({
         description:
           'Require the credentials or a token for every read except the health checks. Needs authentication. Default: off.',
