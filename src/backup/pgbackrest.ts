@@ -1,8 +1,8 @@
 /** Writes pgBackRest's configuration file and runs its commands. */
-import { readFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
-import { makePrivateFolder, writeIfChanged } from '../base/files.ts';
+import { isMissing, makePrivateFolder, writeIfChanged } from '../base/files.ts';
 import { Redactor } from '../base/log/redact.ts';
 import { pgbackrestFile, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
@@ -10,7 +10,9 @@ import {
   type BackupSection,
   FILE_OPTION,
   KEEP_ALL,
+  PASSPHRASE_OPTION,
   SECRET_OPTION,
+  STORED_OPTION,
 } from '../config/schema/backup.ts';
 import { failureOf, type RunRequest, type RunResult } from '../postgres/exec/run.ts';
 import { pgbackrestPercent, pgbackrestWarning } from '../postgres/provision/methods.ts';
@@ -25,7 +27,9 @@ type Extras = Pick<RunRequest, 'env' | 'onLine' | 'timeoutMs' | 'stallMs' | 'kep
 
 export function sectionOf({ tenure }: Config): BackupSection {
   if (tenure.backup === undefined)
-    throw new Error('the configuration has no tenure.backup section');
+    throw new Error(
+      'the configuration has no tenure.backup section; set one with tenurectl edit-config, or restore a lost cluster with tenurectl init --restore-from',
+    );
   return tenure.backup;
 }
 
@@ -54,13 +58,17 @@ export class PgBackRest {
     stanza: string = stanzaOf(config),
   ): Promise<PgBackRest> {
     const section = sectionOf(config);
-    const secrets = await readSecrets(section);
+    const secrets = await readSecrets(config);
+    // Earlier releases ignored a passphrase in option_files without a cipher type, and left the repository unencrypted.
+    const encrypts =
+      PASSPHRASE_OPTION in secrets && (await storedOptions(config)).includes(PASSPHRASE_OPTION);
     const options = {
       'compress-type': 'zst',
       'repo1-bundle': true,
       'start-fast': true,
       'log-level-file': 'off',
       'log-timestamp': false,
+      ...(encrypts && { 'repo1-cipher-type': 'aes-256-cbc' }),
       ...section.options,
       ...secrets,
       'repo1-path': repositoryPath(section),
@@ -189,16 +197,36 @@ function valueText(value: unknown): string {
   return value ? 'y' : 'n';
 }
 
-async function readSecrets(section: BackupSection): Promise<Record<string, string>> {
+async function storedOptions({ tenure: { secrets_dir: folder } }: Config): Promise<string[]> {
+  if (folder === undefined) return [];
+  try {
+    return (await readdir(folder)).filter((name) => STORED_OPTION.test(name)).sort();
+  } catch (error) {
+    if (isMissing(error)) return [];
+    throw new Error(`tenure.secrets_dir: ${messageOf(error)}`);
+  }
+}
+
+/** The file of each option that has one. What the section sets takes precedence over `secrets_dir`. */
+export async function optionFiles(config: Config): Promise<Record<string, unknown>> {
+  const { options = {}, option_files: named } = sectionOf(config);
+  const stored = (await storedOptions(config))
+    .filter((name) => options[name] === undefined)
+    .map((name) => [name, join(String(config.tenure.secrets_dir), name)]);
+  return { ...Object.fromEntries(stored), ...named };
+}
+
+async function readSecrets(config: Config): Promise<Record<string, string>> {
   const secrets: Record<string, string> = {};
-  for (const [name, path] of Object.entries(section.option_files ?? {})) {
-    const key = `tenure.backup.option_files.${name}`;
+  for (const [name, path] of Object.entries(await optionFiles(config))) {
+    const isNamed = sectionOf(config).option_files?.[name] !== undefined;
+    const key = isNamed ? `tenure.backup.option_files.${name}` : `the secret ${name}`;
     const text = await readFile(String(path), 'utf8').catch((error: unknown) => {
       throw new Error(`${key}: ${messageOf(error)}`);
     });
     const isLine = /^\P{Cc}+$/u.test(text.trim());
     // The file is the key or certificate itself, which pgBackRest wants to open.
-    if (FILE_OPTION.test(name) && (!isLine || text.trim().startsWith('{')))
+    if (FILE_OPTION.test(name) && (!isLine || /^(\{|ssh-|ecdsa-)/.test(text.trim())))
       secrets[name] = String(path);
     else if (isLine) secrets[name] = text.trim();
     else throw new Error(`${key}: ${path} must hold one line of text`);

@@ -1,4 +1,6 @@
 /** Compares the repository with what the primary's archiver claims to have stored. Runs on the primary. */
+
+import { stat } from 'node:fs/promises';
 import type { Config } from '../config/config.ts';
 import { DEFAULT_LOGIN_MS, type Session } from '../postgres/sql/session.ts';
 import { type Database, requireCatalog, timelineOf } from './catalog.ts';
@@ -19,6 +21,8 @@ export interface Archiver {
   readonly segment: string | null;
   /** That happened under the present settings. */
   readonly isSinceReload: boolean;
+  /** When that happened, epoch ms. */
+  readonly archivedAt?: number;
   readonly failures: number;
   readonly failedFile: string | null;
 }
@@ -26,7 +30,8 @@ export interface Archiver {
 async function archiverOf(session: Session): Promise<Archiver> {
   const [row] = await session.query(
     `SELECT pg_walfile_name(pg_current_wal_lsn()) AS current, last_archived_wal, last_failed_wal,
-       failed_count, last_archived_time > pg_conf_load_time() AS recent FROM pg_stat_archiver`,
+       failed_count, last_archived_time > pg_conf_load_time() AS recent,
+       extract(epoch FROM last_archived_time) * 1000 AS archived_at FROM pg_stat_archiver`,
     DEFAULT_LOGIN_MS,
   );
   const timeline = timelineOf(String(row?.current));
@@ -36,6 +41,7 @@ async function archiverOf(session: Session): Promise<Archiver> {
     timeline,
     segment: segment !== undefined && timelineOf(segment) === timeline ? segment : null,
     isSinceReload: row?.recent === 't',
+    archivedAt: Number(row?.archived_at),
     failures: Number(row?.failed_count),
     failedFile: row?.last_failed_wal ?? null,
   };
@@ -76,6 +82,8 @@ export async function requireWalInRepository(
     job === undefined ? archiverOf(session) : probe(task, session, job),
   );
   if (archiver === null || (job === undefined && !archiver.isSinceReload)) return;
+  // The repository can change without a reload of PostgreSQL.
+  if (job === undefined && Number(archiver.archivedAt) < (await stat(tool.file)).mtimeMs) return;
   const catalog = await requireCatalog(task, tool);
   const fault =
     missingFromRepository(archiver, catalog, tool.stanza) ??

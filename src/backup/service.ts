@@ -8,7 +8,7 @@ import type { Snapshot } from '../status/status.ts';
 import { type AttemptContext, RunningAttempt } from './attempt.ts';
 import { Coordinator, type LeaderFacts } from './coordinator.ts';
 import { statusOf } from './schedule.ts';
-import { type Attempt, changeAttempt, failAttempt, type State } from './state.ts';
+import { type Attempt, changeAttempt, failAttempt, type State, turnedOff } from './state.ts';
 
 const CYCLE_MS = 1000;
 const RETRY_MS = 5000;
@@ -63,6 +63,16 @@ export class BackupService {
     this.#closed.abort();
     this.#activity?.stop.abort(new Error('its daemon stopped'));
     this.#wake.abort();
+  }
+
+  /** Like {@link close}. The leader also records it, so that no command waits for a job. Never rejects. */
+  async turnOff(): Promise<void> {
+    const { clock, key } = this.#options;
+    this.close();
+    if (this.#leaderFacts() === null) return;
+    await this.#try('record that backups are off', () =>
+      key.update((state) => turnedOff(state, clock.wall().getTime())),
+    );
   }
 
   reload(): void {

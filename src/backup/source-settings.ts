@@ -1,6 +1,7 @@
 /** Decides which of the source's settings a restored cluster takes over. Pure. */
 import { isDeepStrictEqual } from 'node:util';
 import { isObject } from '../base/objects.ts';
+import { sharedBackup, withSharedBackup } from '../config/cluster-backup.ts';
 import { valueAt } from '../config/errors.ts';
 import { overlay, type Tree } from '../config/merge.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
@@ -65,7 +66,8 @@ export function restoredDynamic(source: Tree, bootstrap: Tree): RestoredDynamic 
         return isOwn ? [[key, own]] : [];
       }),
     );
-  const dynamic = filter(source, []);
+  // The source's section may name its stanza, so it is not even kept among the keys that were left out.
+  const dynamic = withSharedBackup(filter(source, []), sharedBackup(bootstrap));
   const overridden = leaves(bootstrap, []).filter(
     (path) => String(valueAt(bootstrap, path)) !== String(valueAt(dynamic, path)),
   );

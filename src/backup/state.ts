@@ -178,6 +178,13 @@ export function endJob(state: State, at: number, ok: boolean, text: string): Sta
   };
 }
 
+export const TURNED_OFF =
+  'backups were turned off on the primary; set tenure.backup with tenurectl edit-config';
+
+export function turnedOff(state: State, at: number): State {
+  return { ...endJob(state, at, false, TURNED_OFF), problem: TURNED_OFF };
+}
+
 /** Like the transitions below, this changes nothing once the attempt has been replaced. */
 export function changeAttempt(state: State, id: string, change: Partial<Attempt>): State {
   if (state.job?.attempt?.id !== id) return state;

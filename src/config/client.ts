@@ -8,7 +8,7 @@ import { isObject } from '../base/objects.ts';
 import { textOf } from '../core/model/text.ts';
 import { postgresqlInForce } from './bin-dir.ts';
 import { peerCredentials } from './component-options.ts';
-import { ConfigError, describeFound } from './errors.ts';
+import { ConfigError, describeFound, valueAt } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
@@ -59,7 +59,7 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     store,
     /** Of a member's own file, unchecked: it says where PostgreSQL is installed. */
     postgresql: () => postgresqlInForce(tree),
-    hasBackupSection: isObject(tree.tenure) && isObject(tree.tenure.backup),
+    hasBackupSection: valueAt(tree, ['tenure', 'backup', 'repository']) !== undefined,
     apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),
     token: config.ctl.token,

@@ -2,6 +2,7 @@
 
 import type { Tree } from './merge.ts';
 import type { Address } from './schema/address.ts';
+import type { BackupSection } from './schema/backup.ts';
 import type { LocalConfig } from './schema/schema.ts';
 
 /** The checked configuration. Keys are those of the file; durations are ms, sizes bytes, folders absolute. */
@@ -12,7 +13,13 @@ export interface Config extends LocalConfig {
     readonly config_dir: string;
     readonly pgpass: string;
   };
-  readonly tenure: LocalConfig['tenure'] & { readonly state_dir: string };
+  readonly tenure: LocalConfig['tenure'] & {
+    readonly state_dir: string;
+    /** As loaded, the local section if it names a repository. `withClusterBackup` adds that of `/config`. */
+    readonly backup?: BackupSection | undefined;
+  };
+  /** `tenure.backup` as written, because its defaults must not override `/config`. */
+  readonly typedBackup?: Tree;
   /** `bootstrap.dcs` as written, without unusable values: it becomes `/config`, so nothing in it may be rounded. */
   readonly bootstrapDynamic: Tree;
   /** `tags` as written, for their order and quoting. */

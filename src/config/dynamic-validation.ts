@@ -12,6 +12,7 @@ import { type Tree, withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
 import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { parseDuration } from './schema/values.ts';
+import { secretFaults } from './secret-faults.ts';
 import { permanentSlots } from './slots.ts';
 import { effectiveTiming, OUR_FLOORS, PATRONI_FLOORS, wantedTiming } from './timing.ts';
 import { plainly } from './unit-conversion.ts';
@@ -33,6 +34,8 @@ export function dynamicFaults(before: Tree, after: Tree, patroni: readonly strin
   // One that is too large already must still take a pause.
   if (size(after) > MAX_BYTES && size(before) <= MAX_BYTES)
     return [`the configuration would be ${TOO_LARGE}`];
+  const secrets = secretFaults(before, after);
+  if (secrets.length > 0) return secrets;
   const asRead = (tree: Tree): Tree => withoutBlankEntries(dynamicSchema, withoutNulls(tree));
   return valueFaults(asRead(before), asRead(after), patroni);
 }

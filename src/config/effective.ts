@@ -8,6 +8,7 @@ import { asksForStandbyCluster, type Settings, synchronousModeOf } from '../core
 import type { CallbackCommands } from '../postgres/exec/callbacks.ts';
 import type { ScriptCommands } from '../postgres/exec/scripts.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
+import { withClusterBackup } from './cluster-backup.ts';
 import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
@@ -38,12 +39,17 @@ export interface Effective {
  * @param dynamic `/config`; null while it is not known: `bootstrap.dcs` stands in
  */
 export function effectiveSettings(
-  config: Config,
+  local: Config,
   dynamic: Tree | null,
   cluster: { readonly allMembersRunTenure: boolean; readonly hasCascade?: boolean },
 ): Effective {
+  const config = withClusterBackup(local, dynamic);
   const read = readDynamic(dynamic ?? initialDynamicConfiguration(config));
   const warnings = [...read.warnings, ...notMasked(config, read)];
+  if (config.typedBackup !== undefined && config.tenure.backup === undefined)
+    warnings.push(
+      'backups are off: neither the local file nor /config sets tenure.backup.repository',
+    );
   const timing = effectiveTiming(wantedTiming(read.values), cluster.allMembersRunTenure);
   warnings.push(...timing.warnings);
   const useSlots = read.postgresql.use_slots ?? true;

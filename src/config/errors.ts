@@ -16,7 +16,8 @@ export class ConfigError extends Error {
 }
 
 /** Last part of a path that names a secret: its value never appears in a message. */
-const SECRET_NAME = /password|passphrase|secret|token(?!s$)|^auth$/i;
+const SECRET_NAME =
+  /password|passphrase|secret(?!s_dir$)|token(?!s$)|^auth$|^repo\d-.*-(key|pass)$/i;
 
 export function isSecretPath(path: readonly PropertyKey[]): boolean {
   return path.some((part) => SECRET_NAME.test(String(part)));

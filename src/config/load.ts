@@ -4,9 +4,10 @@ import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { isObject } from '../base/objects.ts';
 import { INITDB_OWN } from '../postgres/exec/tool-options.ts';
+import { readBackupSection } from './cluster-backup.ts';
 import type { Config } from './config.ts';
 import { methodSections } from './custom-methods.ts';
-import { ConfigError, faultLine } from './errors.ts';
+import { ConfigError, faultLine, valueAt } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
@@ -101,6 +102,8 @@ function completed(
     );
   }
   const bootstrap = isObject(tree.bootstrap) ? tree.bootstrap : {};
+  const backup = valueAt(tree, ['tenure', 'backup']);
+  const { backup: _partial, ...tenure } = local.tenure;
   return {
     ...local,
     restapi: { ...local.restapi, connect_address: restapi },
@@ -111,7 +114,12 @@ function completed(
       config_dir: resolve(local.postgresql.config_dir ?? dataDirectory),
       pgpass: resolve(local.postgresql.pgpass ?? join(environment.HOME ?? homedir(), 'pgpass')),
     },
-    tenure: { ...local.tenure, state_dir: stateDirectory },
+    tenure: {
+      ...tenure,
+      state_dir: stateDirectory,
+      ...(isObject(backup) && { backup: readBackupSection(backup) }),
+    },
+    ...(isObject(backup) && { typedBackup: backup }),
     typedTags: isObject(tree.tags) ? tree.tags : {},
     bootstrapDynamic: isObject(bootstrap.dcs) ? bootstrap.dcs : {},
   };

@@ -96,6 +96,9 @@ async function replaceConfig(
   const misread: string[] = [];
   const parse: EditTools['parse'] = (yaml, source) => tools.parse(yaml, source, misread);
   const after = tools.plain(await changed(session, { ...tools, parse }, options, before));
+  // Before anything that could repeat a value.
+  const secrets = (await import('../config/secret-faults.ts')).secretFaults(before, after);
+  if (secrets.length > 0) throw new CtlError(secrets.join('; '));
   warn(misread);
   const newText = yamlText(after);
   if (text === newText) {

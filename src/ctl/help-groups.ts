@@ -14,7 +14,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Control failover:': ['switchover', 'failover', 'pause', 'resume', 'flush'],
   'Maintain and upgrade:': ['restart', 'drain', 'undrain', 'upgrade', 'reinit'],
-  'Configure:': ['show-config', 'edit-config', 'reload', 'token'],
+  'Configure:': ['show-config', 'edit-config', 'reload', 'secret', 'token'],
   'Back up and import:': ['backup', 'import'],
   'Manage standby clusters:': ['switchover-site', 'promote-cluster', 'demote-cluster'],
   'Set up and remove:': ['init', 'join', 'join-token', 'member', 'serve-machine', 'remove'],

@@ -46,6 +46,12 @@ export interface JoinOptions extends SetupOptions {
   readonly witness?: boolean;
 }
 
+export interface SecretOptions extends RootOption {
+  readonly file?: string;
+  readonly secretsFile?: string;
+  readonly force?: boolean;
+}
+
 export type TokenOptions = RootOption & { readonly uses: string; readonly ttl: string };
 export type RemoveOptions = RootOption & ProcedureOptions;
 export type ListingOptions = RootOption & { readonly format: Format };
@@ -56,6 +62,9 @@ export interface MachineCommands {
   createToken(options: TokenOptions): Promise<void>;
   listTokens(options: ListingOptions): Promise<void>;
   revokeToken(id: string, options: RootOption): Promise<void>;
+  setSecrets(names: readonly string[], options: SecretOptions): Promise<void>;
+  listSecrets(options: ListingOptions): Promise<void>;
+  removeSecrets(names: readonly string[], options: SecretOptions): Promise<void>;
   listMachines(options: ListingOptions): Promise<void>;
   removeMachine(name: string, options: RemoveOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
@@ -69,6 +78,7 @@ const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anythi
 
 export function addMachineCommands(program: Command, load: Load): void {
   addInit(program, load);
+  addSecrets(program, load);
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
     .option('--token <token>', 'the join token')
@@ -106,6 +116,33 @@ export function addMachineCommands(program: Command, load: Load): void {
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')
     .action(async (options: RootOption) => (await load()).serveRoot(options));
+}
+
+function addSecrets(program: Command, load: Load): void {
+  const secret = program.command('secret').description('manage secrets, such as the keys for S3');
+  const force = ['--force', 'go on although backups would fail, or need the former value'] as const;
+  local(secret, 'set', 'store secrets on every database machine, from a prompt or standard input')
+    .argument('[names...]')
+    .option('--file <file>', 'read the value from this file; one line each for several names')
+    .addOption(
+      new Option(
+        '--secrets-file <file>',
+        'read lines of NAME=VALUE; - for standard input',
+      ).conflicts('file'),
+    )
+    .option(...force)
+    .action(async (names: string[], options: SecretOptions) =>
+      (await load()).setSecrets(names, options),
+    );
+  listing(secret, 'list the names of the secrets').action(async (options: ListingOptions) =>
+    (await load()).listSecrets(options),
+  );
+  local(secret, 'remove', 'delete secrets on every database machine')
+    .argument('<names...>')
+    .option(...force)
+    .action(async (names: string[], options: SecretOptions) =>
+      (await load()).removeSecrets(names, options),
+    );
 }
 
 function addInit(program: Command, load: Load): void {

@@ -8,6 +8,7 @@ import type { BackupStatus } from '../protocol/backup-status.ts';
 import type { StatusSource } from '../status/status.ts';
 import { keysOf } from '../store/codec/keys.ts';
 import type { KeyValueStore } from '../store/keyvalue.ts';
+import type { Policy } from './policy.ts';
 
 const FIRST_WRITE_MS = 5000;
 
@@ -22,29 +23,38 @@ export interface BackupsOptions {
 
 export class Backups {
   readonly #options: BackupsOptions;
+  readonly #policy: Policy;
   #config: Config;
   #wanted = false;
   #closed = false;
   #service: BackupService | null = null;
 
-  constructor(options: BackupsOptions) {
+  constructor(options: BackupsOptions, policy: Policy) {
+    this.#policy = policy;
     this.#options = options;
     this.#config = options.config;
   }
 
   /** Waits only if the first HA cycle may need pgBackRest's configuration for a clone. Never rejects. */
   async start(): Promise<void> {
-    const { config, clock } = this.#options;
-    const started = this.apply(config);
-    if (config.tenure.backup?.create_replicas)
-      await within(clock, FIRST_WRITE_MS, 'pgbackrest.conf', started).catch(() => undefined);
+    const follow = (): Promise<void> | null => {
+      const applied = this.apply();
+      return this.#wanted && this.#config.tenure.backup?.create_replicas ? applied : null;
+    };
+    this.#policy.onDynamicChange = follow;
+    const started = follow();
+    if (started !== null)
+      await within(this.#options.clock, FIRST_WRITE_MS, 'pgbackrest.conf', started).catch(
+        () => undefined,
+      );
   }
 
   /** Never rejects. */
-  async apply(config: Config): Promise<void> {
+  async apply(): Promise<void> {
+    const { config } = this.#policy;
     this.#wanted = config.tenure.backup !== undefined && !this.#closed;
     if (!this.#wanted) {
-      this.#service?.close();
+      if (!this.#closed) void this.#service?.turnOff();
       this.#service = null;
       return;
     }

@@ -169,7 +169,7 @@ export class Daemon {
       exclusiveWork: (observation) => this.#upgrades.see(observation),
     });
     const { status } = this.#runtime;
-    this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log });
+    this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log }, this.#policy);
     this.#poolerLoader = this.#newPoolerLoader();
     this.#tokens = this.#newTokens();
     this.#upgrades = this.#newUpgrades();
@@ -177,7 +177,7 @@ export class Daemon {
 
   #newUpgrades(): Upgrades {
     return new Upgrades({
-      config: () => this.#local,
+      config: () => this.#policy.config,
       postgres: this.#postgres,
       store: this.#store,
       nodeState: this.#nodeState,
@@ -472,8 +472,8 @@ export class Daemon {
       allowedNetworks(this.#operator().access(), null);
       await this.#poolerLoader.configure(config);
       this.#postgres.requestReload();
-      void this.#backups.apply(config);
       this.#policy.reload(config);
+      void this.#backups.apply();
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');
       void this.#record();

@@ -10,6 +10,7 @@ import { writeIfChanged } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { isObject } from '../base/objects.ts';
 import { WarnOnce } from '../base/warn-once.ts';
+import { keepBackupSection, withClusterBackup } from '../config/cluster-backup.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
 import {
   type Config,
@@ -59,6 +60,9 @@ export class Policy implements PolicySource {
   #settings: Settings;
   #server: ServerSettings;
   #scripts: Effective['scripts'];
+  #announced: Promise<void> | null = null;
+  /** Called when `/config` has changed. The HA cycle waits briefly for the promise that it may return. */
+  onDynamicChange: () => Promise<void> | null = () => null;
 
   constructor(config: Config, log: Log) {
     this.#config = config;
@@ -71,6 +75,11 @@ export class Policy implements PolicySource {
     this.#settings = effective.settings;
     this.#server = effective.server;
     this.#scripts = effective.scripts;
+  }
+
+  /** The local configuration, with the `tenure.backup` that is in force. */
+  get config(): Config {
+    return withClusterBackup(this.#config, this.#usable);
   }
 
   get settings(): Settings {
@@ -140,7 +149,9 @@ export class Policy implements PolicySource {
     const writes = [
       this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null),
       this.#drained.save(this.#maintenance.drained.includes(this.#config.name) ? '' : null),
+      this.#announced,
     ].filter((write) => write !== null);
+    this.#announced = null;
     return writes.length === 0 ? null : Promise.all(writes).then(() => undefined);
   }
 
@@ -215,9 +226,15 @@ export class Policy implements PolicySource {
   #apply(): boolean {
     const before = JSON.stringify([this.#settings, this.#server]);
     const kept: string[] = [];
+    const former = this.#usable;
     this.#usable =
       this.#dynamic &&
-      keepUsable(this.#usable, keepStandbySection(this.#usable, this.#dynamic, kept), kept);
+      [keepStandbySection, keepBackupSection, keepUsable].reduce(
+        (next, keep) => keep(former, next, kept),
+        this.#dynamic,
+      );
+    if (JSON.stringify(former) !== JSON.stringify(this.#usable))
+      this.#announced = this.onDynamicChange();
     const effective = this.effectiveWith(this.#usable);
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     const settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);

@@ -7,9 +7,10 @@ import { parseJson } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { drainedKey } from '../store/codec/drained-keys.ts';
 import { type Keys, keysOf } from '../store/codec/keys.ts';
-import { machinesKey, removedKey } from '../store/codec/machine-keys.ts';
+import { machinesKey, removedKey, secretsKey } from '../store/codec/machine-keys.ts';
 import { decodeView } from '../store/codec/view.ts';
 import { EtcdAdmin, type EtcdMember, type EtcdReading } from '../store/etcd/admin.ts';
+import type { KeyValue } from '../store/keyvalue.ts';
 import { describeFault, REBUILD_ADVICE } from './etcd/data-directory.ts';
 import type { EtcdState } from './etcd-plan.ts';
 import { hostOf, hostPort, httpsUrl } from './layout.ts';
@@ -25,6 +26,8 @@ export interface Snapshot {
   readonly view: ClusterView;
   readonly registry: Registry;
   readonly registryRevision: number;
+  /** Encrypted; see `openSecrets`. */
+  readonly secrets?: KeyValue | undefined;
   /** Empty with an external etcd. */
   readonly members: readonly (EtcdMember & { readonly address: string })[];
   /** The addresses of etcd's voters. */
@@ -98,6 +101,7 @@ export class Cluster {
       view: decodeView(this.#keys, revision, kvs),
       registry,
       registryRevision: stored?.modRevision ?? 0,
+      secrets: kvs.find(({ key }) => key === secretsKey(this.#keys)),
       members,
       voters,
       membership: JSON.stringify([servers, voters]),

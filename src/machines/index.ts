@@ -1,6 +1,7 @@
 /** The commands that set up and remove machines. */
 
 import { become, isRoot, serviceAccount } from '../base/users/account.ts';
+import { keepFiles } from '../base/users/kept-files.ts';
 import { controllerOf } from '../base/users/path-control.ts';
 import type { MachineCommands, RootOption } from '../ctl/machine-commands.ts';
 import type { Terminal } from '../ctl/session.ts';
@@ -14,6 +15,8 @@ import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
 import { prepareEtcd } from './etcd/prepare.ts';
 import { MAX_MACHINES } from './registry.ts';
 import { serveRootTasks } from './root/worker.ts';
+import { changeSecrets, listSecrets, refuseWitness } from './secrets/commands.ts';
+import { filesOfSecretsFile, readValues } from './secrets/input.ts';
 import { serveMachine } from './service/service.ts';
 
 export function machineCommands(terminal: Terminal): MachineCommands {
@@ -32,6 +35,22 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     },
     listTokens: (options) => on(options, (one) => listTokens(terminal, one, options.format)),
     revokeToken: (id, options) => on(options, (one) => revokeToken(terminal, one, id)),
+    setSecrets: async (names, options) => {
+      if (isRoot()) {
+        const owner = controllerOf([layoutFrom(options).machine]) ?? serviceAccount();
+        keepFiles([options.file, ...(await filesOfSecretsFile(options.secretsFile))], owner);
+      }
+      await on(options, async (cluster) => {
+        refuseWitness(cluster);
+        const values = await readValues(terminal, names, options, process.stdin.isTTY);
+        await changeSecrets(terminal, cluster, values, options.force === true);
+      });
+    },
+    listSecrets: (options) => on(options, (one) => listSecrets(terminal, one, options.format)),
+    removeSecrets: (names, options) => {
+      const changes = new Map(names.map((name) => [name, null]));
+      return on(options, (one) => changeSecrets(terminal, one, changes, options.force === true));
+    },
     listMachines: (options) => on(options, (one) => listMachines(terminal, one, options.format)),
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),

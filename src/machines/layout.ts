@@ -17,6 +17,7 @@ export function layoutOf(root: string) {
     machine: join(etc, 'machine.yml'),
     tenure: join(etc, 'main.yml'),
     passwords: join(etc, 'passwords.yml'),
+    secrets: join(etc, 'secrets'),
     etcd: join(etc, 'etcd.yml'),
     haproxy: join(etc, 'haproxy.cfg'),
     pgbouncer: join(etc, 'pgbouncer.ini'),

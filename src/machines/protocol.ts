@@ -11,6 +11,7 @@ import type { Address } from '../config/schema/address.ts';
 import { DATABASE_UNIT, fingerprintOf } from './certificates.ts';
 import { hostPort } from './layout.ts';
 import { applicantSchema, MAX_MACHINES, Refusal } from './registry.ts';
+import { secretsSchema } from './secrets/secrets.ts';
 import {
   addressSchema,
   clusterSchema,
@@ -59,6 +60,7 @@ export const admissionSchema = z.object({
   etcdFiles: etcdFilesSchema,
   caKey: z.string().optional(),
   passwords: passwordsSchema.optional(),
+  secrets: secretsSchema.optional(),
 });
 
 /** The present certificate identifies the machine while etcd, and so the registry, is down. */
@@ -80,6 +82,8 @@ export const statusSchema = z.object({
   lookupDatabases: z.array(z.string()).optional(),
   /** The revision of `/config` that its duties last followed; `problems` has their failures. Absent: an older release. */
   configRevision: z.int().optional(),
+  /** Which state of the secrets its files have; see `versionOf`. Earlier releases omit it. */
+  secrets: z.string().optional(),
   problems: z.array(z.string()),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),

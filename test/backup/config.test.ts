@@ -15,7 +15,7 @@ const server = (...args: Parameters<typeof load>) =>
   effectiveSettings(load(...args), {}, { allMembersRunTenure: true }).server;
 
 it.each([
-  [{ repository: 's3://bucket' }, 'an absolute path'],
+  [{ repository: 'ftp://bucket' }, 'an absolute path'],
   [{ stanza: '../other' }, 'letters, digits'],
   [{ schedule: { start: 'Son 01:00' } }, 'a time in UTC'],
   [{ options: { 'pg1-path': '/data' } }, 'Tenure controls pg1-path'],

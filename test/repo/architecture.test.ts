@@ -62,7 +62,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['protocol types'],
   dashboard: ['protocol types'],
   daemon: Object.keys(LIBRARY),
-  machines: [...SHARED, 'config', 'ctl', 'postgres', 'store'],
+  machines: [...SHARED, 'backup', 'config', 'ctl', 'postgres', 'store'],
   'agent.ts': [...Object.keys(LIBRARY), 'daemon'],
   'cli.ts': [...Object.keys(LIBRARY), 'daemon', 'machines'],
 };

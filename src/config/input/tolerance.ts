@@ -113,6 +113,8 @@ function repairOf(path: Path, value: unknown, allowed: string): Repair | null {
   // Without the value, the member might create a second primary or follow another server.
   if (name.startsWith('bootstrap.dcs.standby_cluster'))
     return path.length === 3 && isOff(value) ? UNSET : null;
+  // Without the value, backups might go to another place, or unencrypted.
+  if (name.startsWith('bootstrap.dcs.tenure.backup')) return null;
   if (name.startsWith('bootstrap.dcs.')) {
     // As in /config a list is taken whole or not at all: the order of pg_hba decides who gets in.
     const index = path.findIndex((part) => typeof part === 'number');

@@ -8,6 +8,9 @@ const START = 'a time in UTC with an optional weekday, in quotes: "01:00" or "Su
 const PATH = 'an absolute path';
 const STANZA = 'letters, digits, _ and -';
 
+const REPOSITORY = `${PATH}, or s3://, gcs:// or azure:// with a bucket and a path`;
+
+export const DEFAULT_PORT = 8432;
 export const FETCH_TIMEOUT_MS = 5000;
 /** pgBackRest's highest retention. */
 export const KEEP_ALL = 9_999_999;
@@ -15,6 +18,10 @@ export const STANZA_NAME = /^[\w-]+$/;
 export const SECRET_OPTION = /-(key|key-secret|token|pass|passphrase)$/;
 /** Options whose value is the name of a file. With a key type of token, repo1-gcs-key is a secret instead. */
 export const FILE_OPTION = /-file$|^repo1-gcs-key$/;
+export const PASSPHRASE_OPTION = 'repo1-cipher-pass';
+/** The options that a file of the same name in `tenure.secrets_dir` sets. */
+export const STORED_OPTION =
+  /^repo1-(cipher-pass|(s3|gcs|azure|sftp|storage)-([a-z-]+-)?(key|key-secret|key-id|token|passphrase|account|file))$/;
 const OWN_OPTION =
   /^(stanza|config.*|pg\d*-.*|repo1-path|repo1-retention-full|backup-standby|tls-server-.*|lock-path|spool-path|log-level-(console|stderr)|link-(all|map)|tablespace-map.*|recovery-option)$/;
 
@@ -27,11 +34,23 @@ export function parseStart(value: string): number | null {
   return day * DAY_MS + (Number(hours) * 60 + Number(minutes)) * 60_000;
 }
 
+/** Null: not a URL such as s3://bucket/path. */
+export function parseBucket(
+  url: string,
+): { readonly path: string; readonly options: Readonly<Record<string, string>> } | null {
+  const [, type, bucket = '', path = '/'] =
+    /^(s3|gcs|azure):\/\/([\w.-]+)(\/[^\p{Cc}?]*)?$/u.exec(url) ?? [];
+  if (type === undefined) return null;
+  const option = type === 'azure' ? 'repo1-azure-container' : `repo1-${type}-bucket`;
+  return { path, options: { 'repo1-type': type, [option]: bucket } };
+}
+
 function matching(allowed: string, isValid: (value: string) => boolean) {
   return text(allowed).refine(isValid, { error: allowed }).meta({ allowed });
 }
 
-const path = () => matching(PATH, (value) => /^\/\P{Cc}*$/u.test(value));
+const isAbsolute = (value: string): boolean => /^\/\P{Cc}*$/u.test(value);
+const path = () => matching(PATH, isAbsolute);
 
 function optionFault(name: string, value: unknown, inFile: boolean): string | null {
   if (!/^[a-z][a-z\d-]*$/.test(name)) return 'names are written like repo1-s3-bucket';
@@ -40,7 +59,7 @@ function optionFault(name: string, value: unknown, inFile: boolean): string | nu
     return `${name} is not supported: use repo1, without a repository host`;
   const isPath = FILE_OPTION.test(name) && String(value).startsWith('/');
   if (!inFile && !isPath && SECRET_OPTION.test(name))
-    return `${name} is a secret: use option_files`;
+    return `${name} is a secret: use option_files or tenurectl secret set`;
   if (typeof value === 'object' || !/^\P{Cc}+$/u.test(String(value)))
     return `${name} needs one line of text`;
   return inFile && !String(value).startsWith('/') ? `${name} needs ${PATH}` : null;
@@ -68,8 +87,11 @@ const interval = (what: string, days: number) =>
 export const backupSchema = z
   .looseObject(
     {
-      repository: path().meta({
-        description: 'A directory that all members mount, or the path inside a bucket.',
+      repository: matching(
+        REPOSITORY,
+        (value) => isAbsolute(value) || parseBucket(value) !== null,
+      ).meta({
+        description: 'A directory that all members mount, or a place in object storage.',
       }),
       stanza: matching(STANZA, (value) => STANZA_NAME.test(value))
         .optional()
@@ -101,9 +123,9 @@ export const backupSchema = z
       from_replica: boolean().default(true).meta({
         description: 'Take backups from a healthy replica if there is one. Default: on.',
       }),
-      port: integer(1, 65_535).default(8432).meta({
+      port: integer(1, 65_535).default(DEFAULT_PORT).meta({
         description:
-          "Port of pgBackRest's TLS server, which runs on the primary during a backup from a replica. Default: 8432.",
+          "Port of pgBackRest's TLS server, which runs on the primary during a backup from a replica. Default: 8432. With the repository from /config, it moves as far as the REST port is from 8008.",
       }),
       create_replicas: boolean().default(false).meta({
         description:
@@ -121,5 +143,15 @@ export const backupSchema = z
     { error: 'a map' },
   )
   .meta({ description: 'Backups and WAL archiving with pgBackRest.' });
+
+export const localBackupSchema = backupSchema.partial({ repository: true }).meta({
+  description:
+    'Overrides single keys of tenure.backup in /config. With another repository, it replaces that section.',
+});
+
+export const secretsDirSchema = path().meta({
+  description:
+    'A directory with one file for each secret. A file that is named like a secret option of pgBackRest, such as repo1-s3-key, sets that option.',
+});
 
 export type BackupSection = z.output<typeof backupSchema>;

@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
 import { accessSettings } from './access.ts';
+import { backupSchema } from './backup.ts';
 import { sharedPostgresql } from './shared-postgresql.ts';
 import { standbyClusterSchema } from './standby-cluster.ts';
 import { takeoverSettings } from './takeover.ts';
@@ -85,6 +86,7 @@ export const dynamicSchema = z.looseObject(
       .looseObject(
         {
           ...takeoverSettings,
+          backup: backupSchema.optional(),
           ...accessSettings,
           standby_timeout: duration(0.5).optional().meta({
             description:

@@ -1,6 +1,6 @@
 /** Local sections other than `postgresql`. */
 import * as z from 'zod';
-import { backupSchema } from './backup.ts';
+import { localBackupSchema, secretsDirSchema } from './backup.ts';
 import { dynamicSchema } from './dynamic.ts';
 import { poolerKeys } from './poolers.ts';
 import { unsupported, withoutEffect } from './unsupported-keys.ts';
@@ -215,7 +215,8 @@ export const tenureSchema = z
         description:
           'Maximum duration of each replica creation method, even if it makes progress. Default: no limit.',
       }),
-      backup: backupSchema.optional(),
+      backup: localBackupSchema.optional(),
+      secrets_dir: secretsDirSchema.optional(),
       ...poolerKeys,
       guard: oneOf('required', 'off').default('required').meta({
         description:

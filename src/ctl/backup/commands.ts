@@ -4,22 +4,31 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { PgBackRest } from '../../backup/pgbackrest.ts';
 import { restoreCluster } from '../../backup/restore.ts';
-import { stateSchema } from '../../backup/state.ts';
+import { stateSchema, TURNED_OFF } from '../../backup/state.ts';
 import { StateKey } from '../../backup/state-key.ts';
 import { parseTarget } from '../../backup/target.ts';
 import type { Task } from '../../backup/task.ts';
 import { RealClock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { isObject } from '../../base/objects.ts';
 import { type ClientOptions, loadClient } from '../../config/client.ts';
+import {
+  cachedDynamic,
+  sharedBackup,
+  withClusterBackup,
+  withSharedBackup,
+} from '../../config/cluster-backup.ts';
 import type { Config } from '../../config/config.ts';
 import type { Environment } from '../../config/input/file-variables.ts';
 import { readSource } from '../../config/input/read.ts';
 import { loadTree } from '../../config/load.ts';
-import { overlay } from '../../config/merge.ts';
+import { overlay, type Tree } from '../../config/merge.ts';
 import { STANZA_NAME } from '../../config/schema/backup.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
 import type { Progress } from '../../postgres/postgres.ts';
 import type { RecoveryFault } from '../../protocol/backup-status.ts';
 import { type Keys, keysOf } from '../../store/codec/keys.ts';
+import { machinesKey, removedKey, secretsKey } from '../../store/codec/machine-keys.ts';
 import { EtcdKeyValueStore } from '../../store/etcd/etcd.ts';
 import type { Format } from '../formats.ts';
 import { NoClusterName, type Terminal } from '../session.ts';
@@ -60,7 +69,10 @@ export class Commands implements BackupCommands {
   async request(cluster: string | undefined, options: JobOptions): Promise<void> {
     checkName('backup label', options.backup);
     const key = new StateKey(...this.#etcd(cluster));
-    if (loadClient(this.#options, this.#env).hasBackupSection) await awaitSetup(this.#task, key);
+    const { hasBackupSection } = loadClient(this.#options, this.#env);
+    if (hasBackupSection || sharedBackup(await this.#dynamicOf(cluster)))
+      await awaitSetup(this.#task, key);
+    else if ((await key.read())?.problem === TURNED_OFF) throw new Error(TURNED_OFF);
     this.#terminal.say(await requestJob(this.#task, key, options));
   }
 
@@ -102,7 +114,10 @@ export class Commands implements BackupCommands {
       );
     await this.#withRepository(async (tool, config) => {
       const [etcd, keys] = this.#etcd(config.scope);
-      if ((await etcd.range(keys.prefix, { timeoutMs: ETCD_MS })).kvs.length > 0)
+      // tenure-machine writes these again after `tenurectl remove`.
+      const ofMachines = [machinesKey(keys), removedKey(keys), secretsKey(keys)];
+      const { kvs } = await etcd.range(keys.prefix, { timeoutMs: ETCD_MS });
+      if (kvs.some(({ key }) => !ofMachines.includes(key)))
         throw new Error(
           `cluster ${config.scope} already exists in etcd; restore with the configuration file of a new cluster`,
         );
@@ -132,7 +147,32 @@ export class Commands implements BackupCommands {
           `Start Tenure on this member, then on the other members of ${config.scope}.`,
         ].join('\n'),
       );
-    });
+    }, from);
+  }
+
+  /** Null: the cluster has no `/config`, or etcd does not answer. */
+  async #dynamicOf(cluster: string | undefined): Promise<Tree | null> {
+    try {
+      const [etcd, keys] = this.#etcd(cluster);
+      const { reads } = await etcd.transact([], [{ get: keys.config }], [], {
+        timeoutMs: GLANCE_MS,
+      });
+      const value = parseJson(reads[0]?.value ?? '');
+      return isObject(value) ? value : null;
+    } catch {
+      return null;
+    }
+  }
+
+  /** A new cluster without a section of its own gets that of its source, apart from the stanza. */
+  async #withSection(local: Config, source: string | undefined): Promise<Config> {
+    const dynamic =
+      (await this.#dynamicOf(local.scope)) ?? (await cachedDynamic(local).catch(() => null));
+    const config = withClusterBackup(local, dynamic);
+    if (config.tenure.backup !== undefined || source === undefined) return config;
+    const { stanza: _stanza, ...section } = sharedBackup(await this.#dynamicOf(source)) ?? {};
+    const bootstrapDynamic = withSharedBackup(local.bootstrapDynamic, section);
+    return withClusterBackup({ ...local, bootstrapDynamic }, null);
   }
 
   #etcd(cluster: string | undefined): [EtcdKeyValueStore, Keys] {
@@ -142,13 +182,17 @@ export class Commands implements BackupCommands {
     return [new EtcdKeyValueStore(store, this.#task.clock), keysOf(namespace, name)];
   }
 
-  async #withRepository(work: (tool: PgBackRest, config: Config) => Promise<void>): Promise<void> {
+  async #withRepository(
+    work: (tool: PgBackRest, config: Config) => Promise<void>,
+    restoredFrom?: string,
+  ): Promise<void> {
     const source = readSource(this.#options.path, this.#env);
     if (source.tree.postgresql === undefined)
       throw new Error(
         "this command reads the repository and needs a member's configuration file; use -c FILE",
       );
-    const { config } = loadTree({ ...source, tree: overlay(PLACEHOLDERS, source.tree) }, this.#env);
+    const local = loadTree({ ...source, tree: overlay(PLACEHOLDERS, source.tree) }, this.#env);
+    const config = await this.#withSection(local.config, restoredFrom);
     // The secrets and an unfinished restore must be removed before the process ends.
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
       process.once(signal, () => this.#stop.abort(new Error(`interrupted by ${signal}`)));

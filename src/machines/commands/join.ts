@@ -22,6 +22,7 @@ import {
   offerSchema,
 } from '../protocol.ts';
 import { parseToken, Refusal, type Token, withEtcdFailed } from '../registry.ts';
+import { writeLocalSecrets } from '../secrets/files.ts';
 import { findMachine, type Machine, machineOf, passwordsText, settingsText } from '../settings.ts';
 import { identityFrom, invalid } from './arguments.ts';
 import {
@@ -211,6 +212,7 @@ function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
     await writeAtomically(layout.cert, admission.certificate, 0o600);
     if (caKey) await writeAtomically(layout.caKey, caKey, 0o600);
     if (passwords) await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
+    await writeLocalSecrets(layout, admission.secrets ?? []);
     const etcd3 = await installEtcdFiles(machine, admission.etcd3, admission.etcdFiles);
     // An interrupted init may have left this file.
     await removeIfThere(layout.foundEtcd);

@@ -170,6 +170,7 @@ export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: A
     tags: machine.zone === undefined ? undefined : { zone: machine.zone },
     tenure: {
       guard: 'required',
+      secrets_dir: layout.secrets,
       default_parameters: cluster.adopted ? undefined : memorySettings(machine.memory_bytes),
       backup: repository === undefined ? undefined : { repository, port: ports.backup },
       ...(cluster.pgbouncer && {

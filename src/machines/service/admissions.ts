@@ -12,6 +12,7 @@ import { isReachable } from '../network.ts';
 import { clock } from '../programs.ts';
 import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
+import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
 import { readDatabaseFacts } from './database-facts.ts';
 
@@ -94,6 +95,7 @@ export async function admitMachine(cluster: Cluster, application: Application): 
   const secrets = !applicant.witness && {
     caKey: await readFile(layout.caKey, 'utf8'),
     passwords: await readPasswords(layout),
+    secrets: (await openSecrets(layout, await cluster.read())).secrets,
   };
   const { cacert, cert, key, ...login } = etcd3;
   const etcdFiles = settings.own_etcd ? {} : await readEtcdFiles({ cacert, cert, key });

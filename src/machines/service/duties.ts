@@ -2,10 +2,12 @@
 
 import { serverCertificateDuty } from '../access/certificate-duty.ts';
 import { formerWorkersDuty } from '../restarts/former-workers.ts';
+import { secretsDuty } from '../secrets/duty.ts';
 import type { Duty, DutyContext } from './duty.ts';
 
 /** In the order in which they run. */
 export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
+  secretsDuty,
   formerWorkersDuty,
   serverCertificateDuty,
 ];

@@ -19,6 +19,8 @@ import { httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import { askDatabaseMachine, renewalSchema, type Status } from '../protocol.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
+import { readLocalSecrets } from '../secrets/files.ts';
+import { versionOf } from '../secrets/secrets.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { DUTIES } from './duties.ts';
 import type { Duty, DutyContext } from './duty.ts';
@@ -98,6 +100,7 @@ class MachineService implements Backend {
       applied: this.#reloadDue ? null : this.#applied,
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
+      secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       problems: [...this.#problems.values()],
     };
   }

@@ -17,6 +17,11 @@ export function removedKey({ base }: Keys): string {
   return `${base}/tenure/removed`;
 }
 
+/** The encrypted values of `tenurectl secret`. No daemon reads it. */
+export function secretsKey({ base }: Keys): string {
+  return `${base}/tenure/secrets`;
+}
+
 export function decodeRemoved(
   kv: KeyValue | undefined,
   report: Report,

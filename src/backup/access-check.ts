@@ -1,0 +1,107 @@
+/** Whether this member can use its repository. Nothing is written there. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import { readIfThere } from '../base/files.ts';
+import { repositoryPath } from '../config/backup.ts';
+import type { Config } from '../config/config.ts';
+import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { readCatalog } from './catalog.ts';
+import { optionOf, PgBackRest, sectionOf } from './pgbackrest.ts';
+import { isFormerSystem } from './stanza.ts';
+import { compareRelease } from './supported-versions.ts';
+import { runChild, type Task } from './task.ts';
+
+const LIMIT_MS = 8000;
+/** Seconds. pgBackRest retries for this long before it reports the cause. */
+const IO_TIMEOUT = 2;
+
+export interface AccessOptions {
+  /** The cluster has backups, so a member that sees no stanza does not share the repository. */
+  readonly expectsStanza?: boolean;
+  readonly limitMs?: number;
+}
+
+/** Null: the repository is usable, or backups are off. Never rejects. */
+export async function backupProblem(
+  clock: Clock,
+  config: Config,
+  { expectsStanza = false, limitMs = LIMIT_MS }: AccessOptions = {},
+): Promise<string | null> {
+  if (config.tenure.backup === undefined) return null;
+  const stop = new AbortController();
+  const task = { clock, signal: stop.signal, progress: () => undefined };
+  // A program that waits for a dead mount may not end, so it is not awaited.
+  const late = clock.wait(limitMs, stop.signal).then(() => noAnswer(limitMs));
+  return await Promise.race([examine(task, config, expectsStanza), late])
+    .catch(messageOf)
+    .finally(() => stop.abort());
+}
+
+export const noAnswer = (limitMs: number): string =>
+  `the backup repository does not answer within ${limitMs / 1000} s`;
+
+async function examine(task: Task, config: Config, expectsStanza: boolean): Promise<string | null> {
+  const { data_dir: dataDir } = config.postgresql;
+  const major = await readIfThere(join(dataDir, 'PG_VERSION'));
+  const local =
+    (await programProblem(task, major === null ? null : Number(major))) ??
+    (await directoryProblem(task, config));
+  if (local !== null) return local;
+  return await withTool(withIoTimeout(config, IO_TIMEOUT), async (tool) => {
+    const catalog = await readCatalog(task, tool);
+    if (catalog === null)
+      return expectsStanza
+        ? `the backup repository has no stanza ${tool.stanza} here; all members must mount the same one`
+        : null;
+    // A member that is still being cloned has no control file.
+    const own = await readControlHeader(dataDir).catch(() => null);
+    const isOwn = own === null || catalog.systemIdentifier === Number(own.systemIdentifier);
+    if (isOwn || expectsStanza || isFormerSystem(config, catalog)) return null;
+    return `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`;
+  });
+}
+
+/** @param major PostgreSQL's version, if it is known */
+export async function programProblem(task: Task, major: number | null): Promise<string | null> {
+  try {
+    const { stdout } = await runChild(task, { file: 'pgbackrest', args: ['version'] });
+    return major === null ? null : compareRelease(stdout, major);
+  } catch (error) {
+    if (!messageOf(error).includes('not installed')) throw error;
+    return 'pgbackrest is not installed; install the package pgbackrest';
+  }
+}
+
+export function isDirectoryRepository(config: Config): boolean {
+  return ['posix', 'cifs'].includes(optionOf(sectionOf(config), 'repo1-type') ?? 'posix');
+}
+
+/** A child process asks, because a dead mount would block a thread of the daemon for ever. */
+export async function directoryProblem(task: Task, config: Config): Promise<string | null> {
+  if (!isDirectoryRepository(config)) return null;
+  const path = repositoryPath(sectionOf(config));
+  const { exitCode } = await runChild(task, { file: 'test', args: ['-d', path, '-a', '-w', path] });
+  return exitCode === 0 ? null : `${path} is not a directory that PostgreSQL's user can write to`;
+}
+
+export function withIoTimeout(config: Config, seconds: number): Config {
+  const section = sectionOf(config);
+  const backup = { ...section, options: { ...section.options, 'io-timeout': seconds } };
+  return { ...config, tenure: { ...config.tenure, backup } };
+}
+
+/** Runs pgBackRest with a temporary configuration file, and so leaves the daemon's alone. */
+export async function withTool<T>(
+  config: Config,
+  work: (tool: PgBackRest) => Promise<T>,
+): Promise<T> {
+  const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
+  try {
+    return await work(await PgBackRest.open(config, folder));
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}

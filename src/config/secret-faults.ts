@@ -1,0 +1,33 @@
+/** Finds secrets that a change would put into `/config`, which viewers and witnesses can read. */
+import { isObject } from '../base/objects.ts';
+import { valueAt } from './errors.ts';
+import type { Tree } from './merge.ts';
+import { FILE_OPTION, SECRET_OPTION } from './schema/backup.ts';
+
+/** One line for each, without its value. Keys that are misplaced or misspelled count too. */
+export function secretFaults(before: Tree, after: Tree): string[] {
+  const below = (value: unknown, path: readonly string[]): string[] => {
+    if (isObject(value))
+      return Object.entries(value).flatMap(([key, inner]) => below(inner, [...path, key]));
+    if (value === null || JSON.stringify(value) === JSON.stringify(valueAt(before, path)))
+      return [];
+    const name = secretAt(path, typeof value === 'string' ? value : JSON.stringify(value));
+    if (name === null) return [];
+    return [
+      `${path.join('.')} holds a secret, and /config is not private: use tenurectl secret set ${name}, or name a file in tenure.backup.option_files`,
+    ];
+  };
+  return ['tenure', 'backup'].flatMap((key) => below(after[key], [key]));
+}
+
+function secretAt(path: readonly string[], text: string): string | null {
+  if (!path.includes('backup')) return null;
+  const name = (path.at(-1) ?? '').toLowerCase().replaceAll('_', '-');
+  if (/^\w+:\/\/.*:.*@/.test(text)) return 'repo1-s3-key repo1-s3-key-secret';
+  const mayBePath = path.at(-2) === 'option_files' || FILE_OPTION.test(name);
+  if (mayBePath && text.startsWith('/')) return null;
+  if (SECRET_OPTION.test(name) || /secret|pass(word|phrase)/.test(name)) return name;
+  if (text.includes('PRIVATE KEY-----')) return name;
+  // Options that were written as a list or as one text.
+  return /repo1-[a-z\d-]+-(key|secret|token|pass)(?=["=:])/.exec(text)?.[0] ?? null;
+}

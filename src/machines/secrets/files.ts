@@ -1,0 +1,47 @@
+/** This machine's copy of the secrets: one file for each, and a record of what Tenure has written. */
+import { chmod } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  makePrivateFolder,
+  readIfThere,
+  removeIfThere,
+  writeAtomically,
+  writeIfChanged,
+} from '../../base/files.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { Layout } from '../layout.ts';
+import { type Secrets, secretsSchema, secretValue } from './secrets.ts';
+
+type Place = Pick<Layout, 'etc' | 'secrets'>;
+
+/** Not inside the directory, which an operator of an earlier release may have made for root alone. */
+const recordFile = ({ etc }: Place): string => join(etc, 'secrets.json');
+
+/** A damaged record counts as empty. The files stay, and etcd has the original. */
+export async function readLocalSecrets(layout: Place): Promise<Secrets> {
+  const text = await readIfThere(recordFile(layout));
+  return secretsSchema.safeParse(parseJson(text ?? '')).data ?? [];
+}
+
+/**
+ * Content that the operator put there is never lost, because it may be the only copy of a passphrase.
+ * @returns whether a file changed
+ */
+export async function writeLocalSecrets(layout: Place, secrets: Secrets): Promise<boolean> {
+  if (secrets.length === 0) return false;
+  const before = await readLocalSecrets(layout);
+  await makePrivateFolder(layout.secrets);
+  let changed = false;
+  for (const { name, value, at } of secrets) {
+    const path = join(layout.secrets, name);
+    const found = await readIfThere(path);
+    const isForeign = found !== null && found !== secretValue(before, name);
+    if (found === value && isForeign) await chmod(path, 0o600);
+    if (found === value || (value === null && isForeign)) continue;
+    if (isForeign) await writeAtomically(`${path}.replaced-${at}`, found, 0o600);
+    await (value === null ? removeIfThere(path) : writeAtomically(path, value, 0o600));
+    changed = true;
+  }
+  await writeIfChanged(recordFile(layout), JSON.stringify(secrets), 0o600);
+  return changed;
+}
