@@ -12,6 +12,16 @@ const REPORTS = /tenurectl (list|doctor)$/;
 /** Printed only while a step takes long, or with some versions of etcd. */
 const OCCASIONAL = /^( +waiting:|Warning: etcd) .*$/gm;
 
+/** The page shows doctor on Debian 13, and says that it also warns about Debian 12's etcd. */
+function withoutOldEtcd(output: string): string {
+  const rest = output.replace(/^WARNING etcd\.version\n.*etcd 3\.4\.23 .*\n(?: .*\n)+/m, '');
+  if (rest === output) return output;
+  return rest.replace(
+    /(\d+) warnings?,/,
+    (_all, count) => `${count - 1} warning${count === '2' ? '' : 's'},`,
+  );
+}
+
 export class Tutorial {
   /** Every command so far, with its output. */
   readonly transcript: string[] = [];
@@ -48,7 +58,7 @@ export class Tutorial {
   async #type(step: Step): Promise<true> {
     const output = await this.#machines.get(step.machine).run(fill(step.command, this.values));
     this.transcript.push(`${step.machine}$ ${step.command}\n${output}`);
-    const values = match(step, output.replace(OCCASIONAL, ''));
+    const values = match(step, withoutOldEtcd(output).replace(OCCASIONAL, ''));
     if (values === undefined) {
       throw new Error(
         `${step.machine}$ ${step.command}\n${output}\n\nbut the page shows:\n${step.output.join('\n')}`,
