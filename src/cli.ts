@@ -62,7 +62,8 @@ const wiring: Wiring = {
     const { EDITOR: editor } = env;
     return {
       parse: parseYaml,
-      warnings: async (before, after) => {
+      warnings: async (before, after, checked) => {
+        if (checked) return dynamicWarnings(before, after);
         const { parametersOf } = await import('./config/unusable-parameters.ts');
         const { rejectedParameters } = await import('./preflight/parameter-check.ts');
         const rejected = await rejectedParameters(parametersOf(after, before), localPostgresql());
@@ -139,6 +140,10 @@ async function open(
       localApiUrl,
       inspectEtcd,
       inspectOwnEtcd,
+      machineProgress: async () =>
+        path === undefined || storeUrl !== undefined
+          ? null
+          : (await import('./machines/shared-config/progress.ts')).machineProgress(path, scope),
       services: async () =>
         path === undefined || storeUrl !== undefined ? null : await servicesOf(path, scope),
       terminal,

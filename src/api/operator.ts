@@ -13,6 +13,7 @@ import type {
 import type { ProcedureWrite } from '../core/model/procedure.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { ConfigChange, ConfigCheck } from '../protocol/config-check.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { EtcdVoter } from '../protocol/etcd-voters.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
@@ -106,6 +107,14 @@ export interface Operator {
     after: Readonly<Record<string, unknown>>,
     cluster: ClusterView,
   ) => readonly string[];
+  /** Tries a change of `/config` against the members' machines. */
+  readonly configChecks?: {
+    here(change: ConfigChange): Promise<ConfigCheck>;
+    everywhere(
+      change: ConfigChange,
+      cluster: ClusterView,
+    ): Promise<Pick<ConfigCheck, 'problems' | 'warnings'>>;
+  };
   /** One line for each part of a change that is accepted, but will not take effect. */
   readonly configWarnings?: (
     before: Readonly<Record<string, unknown>>,

@@ -50,6 +50,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   // The configuration names commands that run as postgres.
   'PUT /config': 'admin',
   'PUT /api/db/keys/config': 'admin',
+  'POST /api/db/config/check': 'admin',
   'PUT /api/db/keys/upgrade': 'admin',
   'POST /api/db/upgrade/check': 'admin',
   // These can discard committed transactions.

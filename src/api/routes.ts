@@ -5,9 +5,11 @@
  * Patroni treats HEAD and OPTIONS of `/patroni`, `/cluster` and the like as health checks of
  * unknown names, hence 503; here HEAD is GET without the body, as HTTP has it.
  */
+
 import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
 import { STATUS_ROUTES } from './cluster-status.ts';
+import { CONFIG_CHECK_ROUTE } from './config-check.ts';
 import { dashboardRoutes } from './dashboard/routes.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
@@ -279,6 +281,7 @@ export const ROUTES: readonly Route[] = [
     handle: putConfig,
     responses: CONFIG_CHANGE,
   },
+  CONFIG_CHECK_ROUTE,
   DIAGNOSTICS_ROUTE,
   ...TOKEN_ROUTES,
   ...KEY_ROUTES,

@@ -22,6 +22,8 @@ export interface Config extends LocalConfig {
   readonly typedBackup?: Tree;
   /** `bootstrap.dcs` as written, without unusable values: it becomes `/config`, so nothing in it may be rounded. */
   readonly bootstrapDynamic: Tree;
+  /** The file, folder or variable that it was read from, for messages. */
+  readonly source?: string;
   /** `tags` as written, for their order and quoting. */
   readonly typedTags?: Tree;
   /** Bad values outside `bootstrap` that cost a warning only, one line each. */

@@ -53,6 +53,7 @@ export function loadTree(source: Source, environment: Environment): Loaded {
   if (complete === null || faults.length > 0) throw new ConfigError(source.name, faults);
   const config: Config = {
     ...complete,
+    source: source.name,
     tolerated: parsed.warnings
       .map(([fault]) => fault)
       .filter((fault) => !fault.startsWith('bootstrap.')),

@@ -1,6 +1,8 @@
 /** The keys that both a member's file and `/config` can set, each with its value. The file takes precedence. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { isObject } from '../base/objects.ts';
+import type { Config } from './config.ts';
 import { replicaMethodNames } from './custom-methods.ts';
 import { renamedPostgresql } from './input/former-names.ts';
 import { type Tree, withoutNulls } from './merge.ts';
@@ -31,6 +33,24 @@ export function sharedPostgresqlKeys({ postgresql }: { readonly postgresql?: unk
   );
 }
 
+/** The values below `prefix` that are not maps, by dotted key. */
+export function leavesOf(prefix: string, value: unknown): Tree {
+  if (!isObject(value)) return value == null ? {} : { [prefix]: value };
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, inner]) =>
+      Object.entries(leavesOf(`${prefix}.${name}`, inner)),
+    ),
+  );
+}
+
+/** The keys of a member's own file that `/config` can set too. */
+export function ownKeysOf(config: Config): string[] {
+  return Object.keys({
+    ...sharedPostgresqlKeys(config),
+    ...leavesOf('tenure.backup', config.typedBackup),
+  });
+}
+
 function entriesOf(key: string, value: unknown): [string, unknown][] {
   if (value === undefined || value === '' || isDeepStrictEqual(value, [])) return [];
   if (!isObject(value) || parameterOf(`${key}.name`) === undefined) return [[key, value]];
@@ -38,6 +58,18 @@ function entriesOf(key: string, value: unknown): [string, unknown][] {
     `${key}.${name.toLowerCase()}`,
     typeof one === 'boolean' || typeof one === 'number' ? settingText(one) : one,
   ]);
+}
+
+/** Undefined removes the key, and with it each map that becomes empty. A parameter may be written in any case. */
+export function withKey(tree: Tree, key: string, value: unknown): Tree {
+  const put = (map: Tree, [name = '', ...rest]: readonly string[]): Tree => {
+    const below = map[name];
+    const inner = rest.length > 0 ? put(isObject(below) ? below : {}, rest) : null;
+    const next = inner === null ? value : Object.keys(inner).length > 0 ? inner : undefined;
+    const others = Object.entries(map).filter(([one]) => one.toLowerCase() !== name.toLowerCase());
+    return Object.fromEntries(next === undefined ? others : [...others, [name, next]]);
+  };
+  return put(tree, pathOf(key));
 }
 
 export function changedKeys(before: Tree, after: Tree): string[] {

@@ -5,11 +5,13 @@ import { structuredPatch } from 'diff';
 import { messageOf } from '../base/errors.ts';
 import { isObject } from '../base/objects.ts';
 import { readable } from '../base/users/kept-files.ts';
+import { valueAt } from '../config/errors.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { merge } from '../protocol/merge-patch.ts';
+import { editedList, LIST_EDITS } from './config/list-edits.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 import { limitedText } from './terminal.ts';
@@ -20,8 +22,12 @@ type Fields = Readonly<Record<string, unknown>>;
 export interface EditTools {
   /** YAML as the daemons read it. @throws Error naming `source` and what is wrong */
   readonly parse: (text: string, source: string, warnings?: string[]) => Fields;
-  /** One line for each part of a change that can be stored, but will not take effect. */
-  readonly warnings?: (before: Fields, after: Fields) => Promise<readonly string[]>;
+  /** One line for each part of a change that can be stored, but will not take effect. `checked`: a member has tried the parameters. */
+  readonly warnings?: (
+    before: Fields,
+    after: Fields,
+    checked: boolean,
+  ) => Promise<readonly string[]>;
   /** One line for each new value that Tenure could not use. `patroni`: members that run Patroni. */
   readonly faults: (before: Fields, after: Fields, patroni: readonly string[]) => readonly string[];
   /** The same without units, as every Patroni reads it. */
@@ -42,6 +48,13 @@ export interface EditOptions {
   readonly apply?: string;
   /** A file that takes the place of what there is. */
   readonly replace?: string;
+  /** KEY=ITEM, for a list. */
+  readonly add?: readonly string[];
+  readonly append?: readonly string[];
+  readonly remove?: readonly string[];
+  /** False: a failed check on a member is only a warning. */
+  readonly check?: boolean;
+  readonly wait?: boolean;
   readonly force: boolean;
 }
 
@@ -113,8 +126,13 @@ async function replaceConfig(
     ...demotionFaults(before, after, view.members),
   ];
   if (faults.length > 0) throw new CtlError(faults.join('; '));
+  const { checkMembers, reportRollout } = await import('./config/rollout.ts');
+  const change = { before, after };
+  const checks =
+    ours.length > 0 ? await checkMembers(session, view, change, options.check !== false) : null;
+  const checked = [...(checks?.values() ?? [])].some((check) => typeof check !== 'string');
   // Patroni knows keys that Tenure does not.
-  if (ours.length > 0 || patroni.length === 0) warn(await tools.warnings?.(before, after));
+  if (ours.length > 0 || patroni.length === 0) warn(await tools.warnings?.(before, after, checked));
   if ((options.apply === '-' || options.replace === '-') && !options.force) {
     terminal.say('Use --force option to apply changes');
     return false;
@@ -124,6 +142,8 @@ async function replaceConfig(
   if (!(await store.replaceConfig(after, modRevision)))
     throw new CtlError('Config modification aborted due to concurrent changes');
   terminal.say('Configuration changed');
+  if (checks !== null && options.wait !== false)
+    await reportRollout(session, change, checks, options.quiet === true);
   return true;
 }
 
@@ -150,7 +170,7 @@ function showDifference({ terminal }: Session, before: string, after: string): v
   }
 }
 
-/** In this order, as patronictl does: replace, apply, single values; without any of them an editor. */
+/** In this order, as patronictl does: replace, apply, single values, list items; without any of them an editor. */
 async function changed(
   { scope, terminal }: Session,
   tools: EditTools,
@@ -170,7 +190,12 @@ async function changed(
     ...options.set,
     ...options.pg.map((pair) => `postgresql.parameters.${pair.trim()}`),
   ];
-  if (apply === undefined && replace === undefined && pairs.length === 0) {
+  const items = LIST_EDITS.flatMap((edit) => {
+    const given = options[edit] ?? [];
+    // Several items that are put first keep their order.
+    return (edit === 'add' ? given.toReversed() : given).map((pair) => ({ edit, pair }));
+  });
+  if (apply === undefined && replace === undefined && pairs.length + items.length === 0) {
     const text = await tools.edit(yamlText(before), scope);
     return Object.keys(before).length === 0
       ? tools.parse(text, 'the edited text')
@@ -188,7 +213,22 @@ async function changed(
     values = merge(values, patch);
   }
   for (const pair of pairs) values = withPair(values, pair, tools.parse);
+  for (const { edit, pair } of items) values = withItem(values, edit, pair);
   return values;
+}
+
+/** The item is text, not YAML, so that a pg_hba rule needs no further quotes. */
+function withItem(values: Fields, edit: (typeof LIST_EDITS)[number], pair: string): Fields {
+  const [, key, item] = /^\s*([\w.-]{1,100})\s*=\s*(\S.*)$/.exec(pair) ?? [];
+  if (key === undefined || item === undefined)
+    throw new CtlError(
+      `--${edit} needs KEY=ITEM in one line, such as postgresql.pg_hba='host all bob all reject'`,
+    );
+  const keys = keysOf(key);
+  if (keys.length >= MAX_DEPTH) throw new CtlError(`${keys[0]} would be ${TOO_DEEP}`);
+  const managed = valueAt(values, ['postgresql', 'pg_hba']) !== undefined;
+  const list = valueAt(values, keys) ?? undefined;
+  return withValue(values, keys, editedList({ key, list, managed }, edit, item));
 }
 
 /** Permanent slots that are named without a value. */

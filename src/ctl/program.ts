@@ -489,6 +489,16 @@ function addConfiguration(program: Command, commands: Commands): void {
     .option('-q, --quiet', 'do not show the diff')
     .option('-s, --set <key=value>', 'set a key; can be repeated', several, [])
     .option('-p, --pg <key=value>', 'set a PostgreSQL parameter; can be repeated', several, [])
+    .option(
+      '--add <key=item>',
+      'put an item first in a list, such as postgresql.pg_hba; can be repeated',
+      several,
+      [],
+    )
+    .option('--append <key=item>', 'put an item last in a list; can be repeated', several, [])
+    .option('--remove <key=item>', 'take an item out of a list; can be repeated', several, [])
+    .option('--no-check', "store the change even if a member's check fails")
+    .option('--no-wait', 'do not wait for the members to apply the change')
     .option('--apply <file>', 'merge a YAML file into the configuration; - for standard input')
     .option('--replace <file>', 'replace the configuration with a YAML file; - for standard input')
     .option(...FORCE)

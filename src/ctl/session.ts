@@ -1,9 +1,11 @@
 /** What a command is given to work with. Only src/cli.ts knows what is behind it. */
+
 import type { Clock } from '../base/clock.ts';
 import type { Member } from '../core/model/model.ts';
 import type { ImportRequest } from '../importer/request.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { ClusterStore } from '../store/cluster.ts';
+import type { MachineProgress } from './config/machine-progress.ts';
 import type { OwnEtcdFacts } from './doctor/facts.ts';
 import type { MachineServices } from './machine-services.ts';
 
@@ -40,6 +42,8 @@ export interface Session {
   readonly inspectOwnEtcd?: () => Promise<OwnEtcdFacts | null>;
   /** Null: the configuration is not that of a machine that `init` or `join` set up. */
   readonly services?: () => Promise<MachineServices | null>;
+  /** Null: the configuration is not that of a machine that `init` or `join` set up. */
+  readonly machineProgress?: () => Promise<readonly MachineProgress[] | null>;
   readonly terminal: Terminal;
 }
 

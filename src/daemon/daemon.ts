@@ -54,6 +54,7 @@ import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
 import { moveEtcdLeader, readVoters } from '../store/etcd/voters.ts';
 import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
+import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
 import { loadedCredentials } from './loaded-credentials.ts';
@@ -404,6 +405,14 @@ export class Daemon {
         const names = patroni.map(({ name }) => name).filter((name) => name !== this.#config.name);
         return [...dynamicFaults(before, after, names), ...demotionFaults(before, after, members)];
       },
+      configChecks: configChecker(
+        () => ({
+          config: this.#local,
+          parts: this.#postgres.parts,
+          cluster: this.#runtime.status.snapshot().cluster,
+        }),
+        () => this.#credentials.access.peers,
+      ),
       configWarnings: dynamicWarnings,
       settingsBy: (config) => this.#policy.effectiveWith(config).settings,
       plainConfig: plainly,

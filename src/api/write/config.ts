@@ -53,19 +53,24 @@ async function replace(operator: Operator, values: Fields, expected?: number): P
   const before = config.kind === 'valid' ? config.values : {};
   const modRevision = config.kind === 'absent' ? 0 : config.modRevision;
   if (expected !== undefined && expected !== modRevision) return failed('config_changed');
-  return write(operator, cluster, before, values, modRevision);
+  return write(operator, cluster, before, values, modRevision, expected === undefined);
 }
 
+/** @param askMembers false if the caller is `tenurectl`, which has asked them */
 async function write(
   operator: Operator,
   cluster: ClusterView,
   before: Fields,
   wanted: Fields,
   modRevision: number,
+  askMembers = true,
 ): Promise<Reply> {
   const after = operator.plainConfig(wanted);
   if (cluster.config.kind === 'valid' && equal(before, after)) return reply(200, after);
-  const faults = operator.checkConfig(before, after, cluster);
+  const invalid = operator.checkConfig(before, after, cluster);
+  const checks = askMembers && invalid.length === 0 ? operator.configChecks : undefined;
+  const found = await checks?.everywhere({ before, after }, cluster);
+  const faults = found?.problems ?? invalid;
   if (faults.length > 0)
     return reply(400, { error: 'invalid_config', message: faults.join('\n'), faults });
   let written: boolean;
@@ -76,7 +81,11 @@ async function write(
   }
   if (!written) return failed('config_changed');
   operator.hint('/config was changed');
-  return reply(200, after, operator.configWarnings?.(before, after).join('; '));
+  const warnings = [
+    ...(operator.configWarnings?.(before, after) ?? []),
+    ...(found?.warnings ?? []),
+  ];
+  return reply(200, after, warnings.join('; '));
 }
 
 /** The order of keys says nothing. */

@@ -551,7 +551,7 @@ function changedValues(settings: ServerSettings, change: (values: Values) => Val
 }
 
 /** Role-specific settings override the common ones. */
-function settingsOf(
+export function settingsOf(
   settings: ServerSettings,
   role: 'primary' | 'standby',
   standbyLeader?: RoleSettings,

@@ -2,8 +2,10 @@
  * Finds out why a postmaster exited early (field D61). It writes to the daemon's own output, which can be read back
  * only if that is a file. The server's log file and a dry run of the configuration are the other sources.
  */
+
 import { open, readFile, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
+import { trialStart } from '../conf/trial-start.ts';
 import { lastLines, run } from '../exec/run.ts';
 import type { Places } from '../options.ts';
 import type { Parts } from '../parts.ts';
@@ -48,6 +50,9 @@ export async function explainExit(
     timeoutMs: DRY_RUN_MS,
   });
   if (dry.exitCode !== 0 && dry.stderr !== '') return lastLines(dry.stderr);
+  // It also finds errors in pg_hba.conf and the TLS files, and a lack of memory.
+  const trial = await trialStart(parts, parts.configuration.settings).catch(() => null);
+  if (trial?.failures.length) return `: ${trial.failures.join('; ')}`;
   return output === '' ? ": see PostgreSQL's log" : lastLines(output);
 }
 

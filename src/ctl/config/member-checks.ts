@@ -1,0 +1,67 @@
+/** Asks the members whether a change of `/config` works on their machines. */
+import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '../../base/errors.ts';
+import { valueAt } from '../../config/errors.ts';
+import type { Member } from '../../core/model/model.ts';
+import {
+  type ConfigChange,
+  type ConfigCheck,
+  configCheckSchema,
+} from '../../protocol/config-check.ts';
+import { fieldsOf } from '../member-status.ts';
+import { lacksRoute, refusalOf } from '../refusals.ts';
+import type { MemberApi } from '../session.ts';
+
+/** By member. A text says why the member made no check. */
+export type MemberChecks = ReadonlyMap<string, ConfigCheck | string>;
+
+export const OLDER_DAEMON = 'it runs an older Tenure';
+
+export function changes({ before, after }: ConfigChange, ...path: readonly string[]): boolean {
+  return !isDeepStrictEqual(valueAt(before, path), valueAt(after, path));
+}
+
+/** Other changes, such as a pause, must not wait for a member that is down. */
+export function dependsOnMachines(change: ConfigChange): boolean {
+  return (
+    change.without !== undefined ||
+    changes(change, 'postgresql') ||
+    changes(change, 'tenure', 'backup')
+  );
+}
+
+export async function checkOn(
+  api: MemberApi,
+  member: Member,
+  change: ConfigChange,
+  timeoutMs: number,
+): Promise<ConfigCheck | string> {
+  if (member.tenure === null) return 'it runs Patroni';
+  const answer = await api
+    .send(member, 'POST', 'api/db/config/check', timeoutMs, change)
+    .catch(messageOf);
+  if (typeof answer === 'string') return answer;
+  if (lacksRoute(answer)) return OLDER_DAEMON;
+  return configCheckSchema().safeParse(fieldsOf(answer.text)).data ?? refusalOf('it', answer);
+}
+
+/** Each text once, after the names of the members that it applies to. */
+export function byMembers(texts: readonly (readonly [member: string, text: string])[]): string[] {
+  const names = new Map<string, string[]>();
+  for (const [member, text] of texts) names.set(text, [...(names.get(text) ?? []), member]);
+  return [...names].map(([text, members]) => `${members.join(', ')}: ${text}`);
+}
+
+export function findingsOf(
+  checks: MemberChecks,
+  kind: 'problems' | 'rejected' | 'warnings',
+): string[] {
+  return byMembers(
+    [...checks].flatMap(([member, check]) => {
+      if (typeof check !== 'string') return check[kind].map((text) => [member, text] as const);
+      return kind === 'warnings'
+        ? [[member, `the change was not checked there: ${check}`] as const]
+        : [];
+    }),
+  );
+}

@@ -1,0 +1,125 @@
+/** Says where a stored change of `/config` applies, and what is left to do. Pure. */
+import { slotName } from '../../core/model/names.ts';
+import type { ConfigChange } from '../../protocol/config-check.ts';
+import type { State } from '../member-status.ts';
+import type { MachineProgress } from './machine-progress.ts';
+import { byMembers, changes, type MemberChecks, OLDER_DAEMON } from './member-checks.ts';
+
+/** The keys under `tenure` that tenure-machine acts on. */
+const MACHINE_KEYS = ['backup', 'pgbouncer', 'client_networks', 'dns_names'];
+
+export interface Rollout {
+  readonly change: ConfigChange;
+  readonly checks: MemberChecks;
+  readonly revision: number;
+  readonly members: readonly {
+    readonly name: string;
+    /** The first releases do not report the revision that they have applied. */
+    readonly confirms: boolean;
+    /** A text says why the member did not answer. Null: it runs Patroni. */
+    readonly state: State | string | null;
+  }[];
+  /** Null: the command does not run on a machine of `init` or `join`. */
+  readonly machines: readonly MachineProgress[] | null;
+  /** The members' slots that the leader retains. Without `machines`, they show who is away. */
+  readonly slots: readonly string[];
+}
+
+function concernedMachines({ change, machines }: Rollout): readonly MachineProgress[] {
+  return MACHINE_KEYS.some((key) => changes(change, 'tenure', key)) ? (machines ?? []) : [];
+}
+
+/** The members and machines that answer, but have not taken up the change. */
+export function awaited(rollout: Rollout): string[] {
+  const { members, revision } = rollout;
+  const daemons = members.filter(
+    ({ state, confirms }) =>
+      confirms && typeof state !== 'string' && (state?.tenure?.config_revision ?? 0) < revision,
+  );
+  const services = concernedMachines(rollout).filter(
+    ({ status }) => status?.configRevision !== undefined && status.configRevision < revision,
+  );
+  return [...daemons, ...services].map(({ name }) => name);
+}
+
+export function rolloutLines(rollout: Rollout): { applied: string[]; remarks: string[] } {
+  const { members, machines, slots, change } = rollout;
+  const late = awaited(rollout);
+  const away =
+    machines?.map(({ name }) => name).filter((name) => !members.some((one) => one.name === name)) ??
+    slots.filter((slot) => !members.some(({ name }) => slotName(name) === slot));
+  const remarks = [
+    ...members.flatMap(({ name, state }) => {
+      const texts = late.includes(name)
+        ? ['has not applied the change yet; see tenurectl why']
+        : daemonRemarks(state);
+      const answers = state !== null && typeof state !== 'string';
+      return [
+        ...texts,
+        ...(answers ? [...checkRemarks(rollout, name), ...machineRemarks(rollout, name)] : []),
+      ].map((text) => [name, text] as const);
+    }),
+    ...away.map(
+      (name) =>
+        [
+          name,
+          'is off, so the change was not checked there; it applies when the member returns',
+        ] as const,
+    ),
+  ];
+  const done = members.filter(({ name }) => !remarks.some(([one]) => one === name));
+  const unasked =
+    machines === null &&
+    MACHINE_KEYS.some((key) => key !== 'backup' && changes(change, 'tenure', key));
+  if (unasked)
+    for (const { name } of done.splice(0))
+      remarks.push([
+        name,
+        'tenure-machine applies the change; run tenurectl member list on a machine to see its problems',
+      ]);
+  return {
+    applied: done.length > 0 ? [`Applied on ${done.map(({ name }) => name).join(', ')}`] : [],
+    remarks: byMembers(remarks),
+  };
+}
+
+function daemonRemarks(state: State | string | null): string[] {
+  if (state === null) return ['runs Patroni, which applies the change within loop_wait'];
+  if (typeof state === 'string')
+    return [`does not answer (${state}); the change applies when the member returns`];
+  if (state.state !== 'running')
+    return ['PostgreSQL is not running; the change applies when it starts'];
+  if (state.tenure?.config_revision === undefined)
+    return ['has not confirmed the change, and applies it within loop_wait'];
+  const pending = Object.keys(state.pending_restart_reason ?? {}).join(', ') || 'some settings';
+  return state.pending_restart
+    ? [`a restart is needed for ${pending}; run tenurectl restart --rolling --pending`]
+    : [];
+}
+
+function checkRemarks({ checks, change }: Rollout, name: string): string[] {
+  const check = checks.get(name);
+  if (check === undefined) return [];
+  if (check === OLDER_DAEMON && changes(change, 'tenure', 'backup'))
+    return [
+      'runs an older Tenure, which ignores tenure.backup in the dynamic configuration; upgrade it',
+    ];
+  if (typeof check === 'string') return ['its own file may override the change'];
+  return [
+    ...check.overrides.map(({ key, by }) => `${key} is overridden by ${by}`),
+    ...check.rejected,
+    ...check.problems,
+  ];
+}
+
+function machineRemarks(rollout: Rollout, name: string): readonly string[] {
+  const machine = concernedMachines(rollout).find((one) => one.name === name);
+  if (machine === undefined) return [];
+  if (machine.status === null)
+    return ['tenure-machine does not answer; it applies its part of the change when it runs'];
+  if (machine.status.configRevision === undefined)
+    return [
+      'tenure-machine is of an older release and ignores the change; upgrade Tenure and restart that service',
+    ];
+  return machine.status.problems;
+}

@@ -1,0 +1,111 @@
+/** What `edit-config` does around its write: it asks the members first, and then reports where the change applies. */
+import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '../../base/errors.ts';
+import { changedKeys, holdsSecret, sharedPostgresqlKeys } from '../../config/shared-keys.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import type { ConfigChange } from '../../protocol/config-check.ts';
+import { stateOf } from '../member-status.ts';
+import { CtlError, type Session } from '../session.ts';
+import { checkOn, dependsOnMachines, findingsOf, type MemberChecks } from './member-checks.ts';
+import { awaited, type Rollout, rolloutLines } from './rollout-report.ts';
+
+const CHECK_MS = 60_000;
+const WAIT_MS = 30_000;
+const POLL_MS = 250;
+
+/** @throws CtlError a member could not work with the change, and `refuse` is set */
+export async function checkMembers(
+  session: Session,
+  view: ClusterView,
+  change: ConfigChange,
+  refuse: boolean,
+): Promise<MemberChecks> {
+  if (!dependsOnMachines(change)) return new Map();
+  const asked = view.members.map(async (member) => {
+    // A machine that has just lost power is given up after seconds, and a slow check is not.
+    const state = member.tenure === null ? null : await stateOf(session, member);
+    const check =
+      typeof state === 'string' ? state : await checkOn(session.members, member, change, CHECK_MS);
+    return [member.name, check] as const;
+  });
+  const checks = new Map(await Promise.all(asked));
+  const faults = [...findingsOf(checks, 'rejected'), ...findingsOf(checks, 'problems')];
+  if (refuse && faults.length > 0)
+    throw new CtlError(`${faults.join('; ').replace(/\.$/, '')}. Nothing was changed.`);
+  for (const line of [...faults, ...findingsOf(checks, 'warnings'), ...keyWarnings(change)])
+    session.terminal.warn(`Warning: ${line}`);
+  return checks;
+}
+
+function keyWarnings({ before, after }: ConfigChange): string[] {
+  const values = sharedPostgresqlKeys(after);
+  return changedKeys(sharedPostgresqlKeys(before), values).flatMap((key) => {
+    if (values[key] === undefined)
+      return /^postgresql\.pg_(hba|ident)$/.test(key)
+        ? `without ${key}, each member keeps the rules that it has now`
+        : [];
+    return holdsSecret(key, values[key])
+      ? `${key} seems to hold a secret, and viewers can read the dynamic configuration`
+      : [];
+  });
+}
+
+/** Never fails, because the change is stored. */
+export async function reportRollout(
+  session: Session,
+  change: ConfigChange,
+  checks: MemberChecks,
+  quiet: boolean,
+): Promise<void> {
+  const { terminal } = session;
+  try {
+    const rollout = await waitForRollout(session, change, checks);
+    const { applied, remarks } = rolloutLines(rollout);
+    if (quiet) for (const line of remarks) terminal.warn(line);
+    else for (const line of [...applied, ...remarks]) terminal.say(line);
+  } catch (error) {
+    terminal.warn(`Warning: cannot tell where the change applies: ${messageOf(error)}`);
+  }
+}
+
+async function waitForRollout(
+  session: Session,
+  change: ConfigChange,
+  checks: MemberChecks,
+): Promise<Rollout> {
+  const { clock, store } = session;
+  const deadline = clock.now() + WAIT_MS;
+  const view = await store.read();
+  if (
+    view.config.kind !== 'valid' ||
+    !isDeepStrictEqual(view.config.values, JSON.parse(JSON.stringify(change.after)))
+  )
+    throw new CtlError('the configuration has been changed again');
+  const known = {
+    change,
+    checks,
+    revision: view.config.modRevision,
+    slots: view.status.retainSlots,
+  };
+  let members: Rollout['members'] = [];
+  for (;;) {
+    const asked = view.members.map(async (member, index) => {
+      const last = members[index]?.state;
+      const state =
+        member.tenure === null
+          ? null
+          : typeof last === 'string'
+            ? last
+            : await stateOf(session, member);
+      return { name: member.name, confirms: Boolean(member.tenure?.maintenance), state };
+    });
+    const [answers, machines = null] = await Promise.all([
+      Promise.all(asked),
+      session.machineProgress?.(),
+    ]);
+    members = answers;
+    const rollout = { ...known, members, machines };
+    if (awaited(rollout).length === 0 || clock.now() >= deadline) return rollout;
+    await clock.wait(POLL_MS);
+  }
+}
