@@ -10,7 +10,7 @@ import type { Task } from './task.ts';
 
 /** Not a fault: it is a step of the setup. */
 export const RESTART_PENDING =
-  'archive_mode takes effect with a restart; run tenurectl restart with --pending';
+  'archive_mode takes effect with a restart; run tenurectl restart with --pending and --rolling';
 
 const RETRY_MS = 10_000;
 const POLL_MS = 200;

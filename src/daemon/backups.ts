@@ -5,12 +5,15 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Config } from '../config/index.ts';
 import type { BackupStatus } from '../protocol/backup-status.ts';
+import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { StatusSource } from '../status/status.ts';
 import { keysOf } from '../store/codec/keys.ts';
 import type { KeyValueStore } from '../store/keyvalue.ts';
 import type { Policy } from './policy.ts';
 
 const FIRST_WRITE_MS = 5000;
+/** Below the time for which `tenurectl doctor` waits. */
+const DIAGNOSIS_MS = 4500;
 
 export interface BackupsOptions {
   /** The configuration at the daemon's start. */
@@ -102,6 +105,20 @@ export class Backups {
       closed.signal,
     ).run();
     await work.configure();
+  }
+
+  async diagnose(): Promise<Diagnostics['backup']> {
+    if (!this.#wanted) return { enabled: false, problem: { known: true, value: null } };
+    const { backupProblem, noAnswer } = await import('../backup/access-check.ts');
+    const value = await backupProblem(this.#options.clock, this.#config, {
+      expectsStanza: Boolean(this.status()?.last),
+      limitMs: DIAGNOSIS_MS,
+    });
+    const isLate = value === noAnswer(DIAGNOSIS_MS);
+    return {
+      enabled: true,
+      problem: isLate ? { known: false, why: value } : { known: true, value },
+    };
   }
 
   status(): BackupStatus | undefined {

@@ -420,6 +420,7 @@ export class Daemon {
       agree: (request) => this.#runtime.failsafe.agree(request),
       pools: () => this.#poolerLoader.poolers?.pools(),
       diagnose: diagnoser({
+        backups: () => this.#backups.diagnose(),
         poolers: () => this.#poolerLoader.poolers?.diagnostics(),
         clock: this.#clock,
         local: () => this.#local,

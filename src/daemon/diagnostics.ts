@@ -29,6 +29,7 @@ interface Sources {
   readonly policy: Policy;
   readonly credentials: Credentials;
   readonly postgres: DiagnosticsReader;
+  readonly backups?: () => Promise<Diagnostics['backup']>;
   readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
@@ -50,6 +51,7 @@ async function collect({
   policy,
   credentials,
   postgres,
+  backups,
   poolers: readPoolers,
 }: Sources): Promise<Diagnostics> {
   const snapshot = status.snapshot();
@@ -57,8 +59,9 @@ async function collect({
   const others = (cluster?.members ?? [])
     .filter((member) => member.name !== name)
     .flatMap((member) => upstreamOf(member) ?? []);
-  const [server, etcd, poolers] = await Promise.all([
+  const [server, backup, etcd, poolers] = await Promise.all([
     postgres.read(others),
+    backups?.(),
     inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
     readPoolers?.(),
   ]);
@@ -75,6 +78,7 @@ async function collect({
     samplePasswords: samplePasswordKeys(local()),
     certificates: loadedCertificates(credentials.tls, local()),
     ...server,
+    backup,
     etcd,
     poolers,
   };

@@ -228,6 +228,8 @@ export function diagnosticsSchema() {
     ),
     /** Older daemons omit it. */
     logicalSlots: known(logicalSlots()).optional(),
+    /** Whether `tenure.backup` is in force, and why the repository cannot be used. Older daemons omit it. */
+    backup: z.object({ enabled: z.boolean(), problem: known(text()) }).optional(),
     etcd: z.array(endpoint()),
     poolers: z.array(z.object({ address: z.string(), result: known(pooler()) })).optional(),
   });

@@ -8,7 +8,7 @@ import { type Lab, waitFor } from '../support/lab/index.ts';
 /** Set by scripts/env/test.sh. Without it, the repository is a directory. */
 export const RCLONE = process.env.TENURE_LAB_RCLONE;
 
-const SECRETS = {
+export const SECRETS = {
   's3-key': 'lab-access-key',
   's3-secret': 'lab-secret-key',
   'backup-passphrase': 'passphrase of the repository',

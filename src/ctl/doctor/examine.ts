@@ -2,6 +2,7 @@
 import { checkApi } from './checks/api.ts';
 import { checkArchive } from './checks/archive.ts';
 import { backupAges, backupOf, checkBackup, lacksBackups } from './checks/backup.ts';
+import { wantsBackups } from './checks/backup-members.ts';
 import { checkCertificates } from './checks/certificates.ts';
 import { checkCollations } from './checks/collations.ts';
 import { checkEtcd } from './checks/etcd.ts';
@@ -57,7 +58,7 @@ export function examine(facts: Facts): Report {
   const backup = backupOf(facts);
   const checks = {
     ...CHECKS,
-    ...((backup || lacksBackups(facts)) && { backup: checkBackup }),
+    ...((backup || wantsBackups(facts) || lacksBackups(facts)) && { backup: checkBackup }),
     ...(hasPoolers(facts) && { poolers: checkPoolers }),
     ...(facts.services && { services: checkServices }),
   };

@@ -6,6 +6,7 @@ import {
 } from '../../../protocol/backup-status.ts';
 import { diagnosticsOf, type Facts, leaderOf, type Results, statusOf, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
+import { checkBackupMembers, wantsBackups } from './backup-members.ts';
 
 const TASKS = [
   {
@@ -73,7 +74,8 @@ export function backupAges({ last, verified, recovery }: BackupStatus, now: numb
 }
 
 export function* checkBackup(facts: Facts): Results {
-  if (lacksBackups(facts))
+  yield* checkBackupMembers(facts);
+  if (lacksBackups(facts) && !wantsBackups(facts))
     yield {
       id: 'backup.not-configured',
       // Not an error, because snapshots or dumps may protect the cluster.
@@ -81,7 +83,7 @@ export function* checkBackup(facts: Facts): Results {
       member: null,
       problem: 'tenure.backup is not set, and the primary archives no WAL.',
       impact: 'Standbys repeat a wrong DELETE or DROP, and there is no earlier state to restore.',
-      remedy: [step('Set tenure.backup on every member; see "Backups" in the manual.')],
+      remedy: [step('Set tenure.backup with tenurectl edit-config; see "Backups" in the manual.')],
     };
   const backup = backupOf(facts);
   if (backup === undefined) return;
@@ -92,7 +94,7 @@ export function* checkBackup(facts: Facts): Results {
       member: null,
       problem: `Retention is not set: ${backup.retentionWarning}.`,
       impact: 'The repository grows without limit.',
-      remedy: [step('Set tenure.backup.retention on every member, and reload.')],
+      remedy: [step('Set tenure.backup.retention with tenurectl edit-config.')],
     };
   yield* checkRecovery(facts, backup);
   for (const { task, ids, command, impact } of TASKS) {
