@@ -1,4 +1,4 @@
-/** Writes what is generated below docs/. Tests keep it up to date. */
+/** Writes what is generated below docs/ and deploy/. Tests keep it up to date. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { metricsMarkdown } from '../../src/api/metrics/documentation.ts';
@@ -7,12 +7,14 @@ import {
   configurationSchemaText,
 } from '../../src/config/schema/documentation.ts';
 import { rulesMarkdown } from '../../src/core/documentation.ts';
+import { HAPROXY_FILES } from './haproxy-files.ts';
 
 const DOCUMENTS = {
   'docs/reference/rules.md': rulesMarkdown,
   'docs/reference/configuration.md': configurationMarkdown,
   'docs/configuration.schema.json': configurationSchemaText,
   'docs/reference/metrics.md': metricsMarkdown,
+  ...HAPROXY_FILES,
 };
 
 for (const [name, text] of Object.entries(DOCUMENTS)) {

@@ -3,12 +3,11 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { listen, Scene } from '../../api/operating.ts';
 import { postgres, primary, primarySql, replica } from '../../api/snapshots.ts';
 import { Authority } from '../../support/lab/certificates.ts';
-import { type Backend, DEPLOYED_CONFIG, HAProxy } from '../../support/lab/haproxy.ts';
+import { type Backend, HAProxy } from '../../support/lab/haproxy.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -186,15 +185,3 @@ it.each([false, true])(
     expect(await proxy.up('primary')).toEqual([]);
   },
 );
-
-it('the containers have the same checks and rules', () => {
-  const rules = (file: string): unknown =>
-    readFileSync(file, 'utf8')
-      .replace(/ resolvers docker .*/, '')
-      .match(
-        /^ +(default-server|option|http-|tcp-|use-server|force-persist|maxconn).*|agent-send .*/gm,
-      );
-  expect(rules(join(DEPLOYED_CONFIG, '../../containers/haproxy.cfg'))).toEqual(
-    rules(DEPLOYED_CONFIG),
-  );
-});
