@@ -1,5 +1,5 @@
 /** What `tenure.client_networks` and `tenure.dns_names` mean for a cluster. The daemon and tenure-machine both follow it. */
-import { networkOf } from '../base/net/networks.ts';
+import { ALL_NETWORKS, networkOf, subtract } from '../base/net/networks.ts';
 import { isObject } from '../base/objects.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
@@ -42,15 +42,41 @@ const INSTEAD: Readonly<Record<AccessKey, string>> = {
   dns_names: 'put the names into your own certificates',
 };
 
-/** One line for each of these keys that a change sets in a cluster whose proxies and certificates are the operator's. */
+/** The keys that are set and not in force. Without a registry, the proxies and certificates are the operator's. */
+export function ignoredAccessKeys(
+  dynamic: Tree,
+  { machineAddresses }: Pick<ClusterView, 'machineAddresses'>,
+): { readonly key: AccessKey; readonly why: string }[] {
+  return (['client_networks', 'dns_names'] as const).flatMap((key) => {
+    const list = accessList(dynamic, key);
+    if (list !== null && machineAddresses === undefined)
+      return {
+        key,
+        why: `tenure.${key} works only in a cluster of tenurectl init; ${INSTEAD[key]}`,
+      };
+    return list === undefined
+      ? { key, why: `tenure.${key} is invalid, so its previous value applies` }
+      : [];
+  });
+}
+
+/** Refuses a change that sets one of these keys in a hand-written cluster. */
 export function accessFaults(
   before: Tree,
   after: Tree,
-  { machineAddresses }: Pick<ClusterView, 'machineAddresses'>,
+  view: Pick<ClusterView, 'machineAddresses'>,
 ): string[] {
-  if (machineAddresses !== undefined) return [];
-  return (['client_networks', 'dns_names'] as const)
-    .filter((key) => written(after, key) !== undefined)
-    .filter((key) => JSON.stringify(written(after, key)) !== JSON.stringify(written(before, key)))
-    .map((key) => `tenure.${key} works only in a cluster of tenurectl init; ${INSTEAD[key]}`);
+  return ignoredAccessKeys(after, view)
+    .filter(({ key }) => accessList(after, key) !== undefined)
+    .filter(({ key }) => accessList(after, key)?.join() !== accessList(before, key)?.join())
+    .map(({ why }) => why);
+}
+
+export function narrowingWarnings(before: Tree, after: Tree): string[] {
+  const admitted = (tree: Tree): readonly string[] =>
+    accessList(tree, 'client_networks') ?? ALL_NETWORKS;
+  if (subtract(admitted(before), admitted(after)).length === 0) return [];
+  return [
+    'tenure.client_networks also applies to standby clusters and logical subscribers. Open sessions stay; tenurectl doctor names the direct ones that could not connect again.',
+  ];
 }

@@ -5,6 +5,7 @@ import { isObject } from '../base/objects.ts';
 import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
+import { narrowingWarnings } from './access.ts';
 import { readDynamic } from './dynamic.ts';
 import { describeFound, mayHoldSecret, pathText } from './errors.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
@@ -43,7 +44,10 @@ export function dynamicFaults(before: Tree, after: Tree, patroni: readonly strin
 /** What a change adds that is stored but will not take effect. It is not refused: scripts keep their own keys there. */
 export function dynamicWarnings(before: Tree, after: Tree): string[] {
   const known = new Set(warningsOf(before));
-  return warningsOf(after).filter((line) => !known.has(line));
+  return [
+    ...warningsOf(after).filter((line) => !known.has(line)),
+    ...narrowingWarnings(before, after),
+  ];
 }
 
 function warningsOf(tree: Tree): string[] {

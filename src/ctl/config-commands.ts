@@ -5,6 +5,7 @@ import { structuredPatch } from 'diff';
 import { messageOf } from '../base/errors.ts';
 import { isObject } from '../base/objects.ts';
 import { readable } from '../base/users/kept-files.ts';
+import { accessFaults } from '../config/access.ts';
 import { valueAt } from '../config/errors.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
@@ -124,6 +125,7 @@ async function replaceConfig(
   const faults = [
     ...(ours.length === 0 ? [] : tools.faults(before, after, patroni)),
     ...demotionFaults(before, after, view.members),
+    ...accessFaults(before, after, view),
   ];
   if (faults.length > 0) throw new CtlError(faults.join('; '));
   const { checkMembers, reportRollout } = await import('./config/rollout.ts');

@@ -29,6 +29,9 @@ export interface InitOptions extends SetupOptions {
   readonly certificateLifetime: string;
   readonly portOffset: string;
   readonly pgbouncer?: boolean;
+  /** Both are separated by commas. */
+  readonly clientNetworks?: string;
+  readonly dnsName?: string;
   readonly backupRepository?: string;
   readonly adopt?: boolean;
   readonly dsn?: string;
@@ -56,7 +59,22 @@ export type TokenOptions = RootOption & { readonly uses: string; readonly ttl: s
 export type RemoveOptions = RootOption & ProcedureOptions;
 export type ListingOptions = RootOption & { readonly format: Format };
 
+export const DRIVERS = ['libpq', 'sqlalchemy', 'jdbc', 'node-postgres', 'tenure-client'] as const;
+export type Driver = (typeof DRIVERS)[number];
+
+export interface ConnectionOptions extends RootOption {
+  readonly driver?: Driver;
+  readonly user?: string;
+  readonly dbname?: string;
+  readonly replicas?: boolean;
+  readonly pgbouncer?: boolean;
+  readonly direct?: boolean;
+  readonly host?: string;
+  readonly caFile?: string;
+}
+
 export interface MachineCommands {
+  connection(options: ConnectionOptions): Promise<void>;
   init(options: InitOptions): Promise<void>;
   join(host: string, options: JoinOptions): Promise<void>;
   createToken(options: TokenOptions): Promise<void>;
@@ -78,6 +96,7 @@ const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anythi
 
 export function addMachineCommands(program: Command, load: Load): void {
   addInit(program, load);
+  addConnection(program, load);
   addSecrets(program, load);
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
@@ -145,6 +164,32 @@ function addSecrets(program: Command, load: Load): void {
     );
 }
 
+/** Lets an option be repeated. */
+function joined(value: string, before: string | undefined): string {
+  return before === undefined ? value : `${before},${value}`;
+}
+
+function addConnection(program: Command, load: Load): void {
+  local(program, 'connection', 'print the connection settings for applications')
+    .addOption(
+      new Option('--driver <name>', 'print only the text for this driver').choices(DRIVERS),
+    )
+    .option('-U, --user <name>', 'the role (default: the superuser)')
+    .option('--dbname <name>', 'the database', 'postgres')
+    .option('--replicas', 'connect to a replica')
+    .addOption(
+      new Option('--pgbouncer', 'connect through PgBouncer').conflicts(['replicas', 'direct']),
+    )
+    .option('--direct', "bypass the proxies, so that pg_hba sees the client's address")
+    .option(
+      '--host <list>',
+      'names or addresses (default: tenure.dns_names, or the machines)',
+      joined,
+    )
+    .option('--ca-file <path>', 'where the client keeps its copy of ca.crt')
+    .action(async (options: ConnectionOptions) => (await load()).connection(options));
+}
+
 function addInit(program: Command, load: Load): void {
   const external = (flags: string, text: string): Option =>
     new Option(flags, `with --etcd: ${text}`);
@@ -154,6 +199,16 @@ function addInit(program: Command, load: Load): void {
     .option('--token-ttl <duration>', 'how long that token is valid', '1h')
     .option('--certificate-lifetime <duration>', "lifetime of the machines' certificates", '90d')
     .option('--port-offset <number>', 'add this to every port, on all machines', '0')
+    .option(
+      '--client-networks <list>',
+      'networks that may connect, or none (default: the private networks)',
+      joined,
+    )
+    .option(
+      '--dns-name <name>',
+      'a name under which clients reach the machines; can be repeated',
+      joined,
+    )
     .option('--pgbouncer', 'run PgBouncer on every database machine')
     .option(
       '--backup-repository <directory>',

@@ -10,6 +10,7 @@ import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
 import { AddressCache } from '../base/net/dns.ts';
 import { SingleFlight } from '../base/single-flight.ts';
+import { accessFaults } from '../config/access.ts';
 import {
   apiUrl,
   type Config,
@@ -400,10 +401,15 @@ export class Daemon {
       snapshot: () => this.#runtime.status.snapshot(),
       onChange: (listener) => this.#runtime.status.onChange(listener),
       hint: (why) => this.#runtime.hint(why),
-      checkConfig: (before, after, { members }) => {
+      checkConfig: (before, after, view) => {
+        const { members } = view;
         const patroni = members.filter((member) => member.tenure === null && member.leaseId);
         const names = patroni.map(({ name }) => name).filter((name) => name !== this.#config.name);
-        return [...dynamicFaults(before, after, names), ...demotionFaults(before, after, members)];
+        return [
+          ...dynamicFaults(before, after, names),
+          ...demotionFaults(before, after, members),
+          ...accessFaults(before, after, view),
+        ];
       },
       configChecks: configChecker(
         () => ({

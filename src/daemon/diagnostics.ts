@@ -2,6 +2,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import { certificateDates } from '../base/net/certificates.ts';
+import { accessList, ignoredAccessKeys, machineNetworks } from '../config/access.ts';
 import { readDynamic } from '../config/dynamic.ts';
 import {
   type Config,
@@ -78,9 +79,20 @@ async function collect({
     samplePasswords: samplePasswordKeys(local()),
     certificates: loadedCertificates(credentials.tls, local()),
     ...server,
+    access: accessOf(snapshot),
     backup,
     etcd,
     poolers,
+  };
+}
+
+function accessOf({ cluster }: Snapshot): Diagnostics['access'] {
+  if (cluster?.config.kind !== 'valid') return undefined;
+  const { values } = cluster.config;
+  return {
+    clients: accessList(values, 'client_networks')?.slice() ?? null,
+    machines: cluster.machineAddresses ? machineNetworks(cluster) : null,
+    ignored: ignoredAccessKeys(values, cluster),
   };
 }
 

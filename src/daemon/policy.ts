@@ -10,6 +10,7 @@ import { writeIfChanged } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { isObject } from '../base/objects.ts';
 import { WarnOnce } from '../base/warn-once.ts';
+import { accessFaults } from '../config/access.ts';
 import { keepBackupSection, withClusterBackup } from '../config/cluster-backup.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
 import {
@@ -24,6 +25,12 @@ import type { ClusterView } from '../core/model/model.ts';
 import { asksForStandbyCluster, type Settings } from '../core/model/settings.ts';
 import type { PolicySource } from '../ha/policy-source.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
+import {
+  admittedNetworks,
+  nextRestriction,
+  parseRestriction,
+  type Restriction,
+} from './client-networks.ts';
 import {
   maintenanceOf,
   NO_MAINTENANCE,
@@ -43,6 +50,8 @@ export class Policy implements PolicySource {
   readonly #standby: StateFile;
   /** Exists while this member is drained, so that it takes no reads after a reboot without etcd. */
   readonly #drained: StateFile;
+  readonly #restricted: StateFile;
+  #restriction: Restriction | null = null;
   #maintenance = NO_MAINTENANCE;
   #cloneHold: { readonly wanted: string | null; applied: boolean } = {
     wanted: null,
@@ -71,6 +80,7 @@ export class Policy implements PolicySource {
       new StateFile(join(config.tenure.state_dir, name), (text) => log('warning', text));
     this.#standby = stateFile('standby-cluster.json');
     this.#drained = stateFile('drained');
+    this.#restricted = stateFile('client-networks.json');
     const effective = effectiveSettings(config, null, { allMembersRunTenure: true });
     this.#settings = effective.settings;
     this.#server = effective.server;
@@ -120,6 +130,8 @@ export class Policy implements PolicySource {
   /** Loads the `/config` cached by the previous run. It overrides the bootstrap section until etcd answers. */
   async loadCache(): Promise<void> {
     // An unreadable state_dir is reported below.
+    this.#restriction = parseRestriction(await this.#restricted.load().catch(() => null));
+    if (this.#restriction !== null) this.#apply();
     if ((await this.#drained.load().catch(() => null)) !== null) {
       this.#maintenance = { ...NO_MAINTENANCE, drained: [this.#config.name] };
       this.#apply();
@@ -149,6 +161,7 @@ export class Policy implements PolicySource {
     const writes = [
       this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null),
       this.#drained.save(this.#maintenance.drained.includes(this.#config.name) ? '' : null),
+      this.#restricted.save(this.#restriction && JSON.stringify(this.#restriction)),
       this.#announced,
     ].filter((write) => write !== null);
     this.#announced = null;
@@ -183,13 +196,19 @@ export class Policy implements PolicySource {
     );
     const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : this.#dynamic;
     const maintenance = maintenanceOf(cluster, this.#config.name);
+    const restriction = nextRestriction(this.#restriction, cluster);
     const same =
+      JSON.stringify(restriction) === JSON.stringify(this.#restriction) &&
       this.#cloneHold.applied &&
       (dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic)) &&
       JSON.stringify(maintenance) === JSON.stringify(this.#maintenance);
     const cascade = cluster.members.some(({ tags }) => tags.replicatefrom === this.#config.name);
     if (tenure === this.#allMembersRunTenure && cascade === this.#hasCascade && same) return false;
     this.#hasCascade = cascade;
+    this.#restriction = restriction;
+    if (restriction === null)
+      for (const fault of accessFaults({}, dynamic ?? {}, cluster))
+        this.#warnings.warn(`/config ${fault}`);
     this.#maintenance = maintenance;
     this.#cloneHold.applied = true;
     this.#allMembersRunTenure = tenure;
@@ -239,7 +258,10 @@ export class Policy implements PolicySource {
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     const settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);
     this.#settings = withCloneHold(settings, this.#cloneHold.wanted);
-    this.#server = effective.server;
+    const { hosts } = this.#config.postgresql.listen;
+    this.#server = this.#restriction
+      ? { ...effective.server, admittedNetworks: admittedNetworks(this.#restriction, hosts) }
+      : effective.server;
     this.#scripts = effective.scripts;
     return JSON.stringify([this.#settings, this.#server]) !== before;
   }

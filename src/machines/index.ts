@@ -12,6 +12,7 @@ import { join } from './commands/join.ts';
 import { listMachines, removeMachine } from './commands/members.ts';
 import { withCluster } from './commands/readiness.ts';
 import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
+import { printConnection } from './connection/command.ts';
 import { prepareEtcd } from './etcd/prepare.ts';
 import { MAX_MACHINES } from './registry.ts';
 import { serveRootTasks } from './root/worker.ts';
@@ -33,6 +34,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
       const ttlMs = durationFrom('--ttl', options.ttl, 1);
       await on(options, (cluster) => createToken(terminal, cluster, { uses, ttlMs }));
     },
+    connection: (options) => on(options, (one) => printConnection(terminal, one, options)),
     listTokens: (options) => on(options, (one) => listTokens(terminal, one, options.format)),
     revokeToken: (id, options) => on(options, (one) => revokeToken(terminal, one, id)),
     setSecrets: async (names, options) => {

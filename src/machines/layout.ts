@@ -35,7 +35,6 @@ export function layoutOf(root: string) {
     /** The certificate and key of PostgreSQL and PgBouncer. */
     serverCert: join(tls, 'server.pem'),
     haproxyClients: join(etc, 'haproxy-clients.acl'),
-    haproxyWorker: join(lib, 'haproxy-former-worker.json'),
     pgbouncerHba: join(etc, 'pgbouncer-hba.conf'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),

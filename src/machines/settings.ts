@@ -44,6 +44,10 @@ const settingsSchema = z.object({
   zone: z.string().optional(),
   memory_bytes: z.number().positive(),
   bin_dir: z.string().optional(),
+  /** The options of `init` with which `/config` begins. */
+  access: z
+    .partialRecord(z.enum(['client_networks', 'dns_names']), z.array(z.string()).optional())
+    .optional(),
   peers: z.array(addressSchema),
   etcd3: etcdSchema,
   cluster: clusterSchema,
@@ -136,6 +140,7 @@ export function settingsText({ layout, ports: _ports, ...settings }: Machine): s
     { ...settings, ctl },
     {
       '': 'This machine, for tenurectl and the service tenure-machine. Restart that service after a change.',
+      access: 'As given to init. Change the lists with tenurectl edit-config.',
       peers: 'The other machines. Kept current by tenure-machine.',
       etcd3: 'With own_etcd, hosts is kept current by tenure-machine.',
       cluster: 'Passed on to the machines that join through this one.',

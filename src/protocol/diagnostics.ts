@@ -58,6 +58,31 @@ const hba = () =>
       }),
     ),
     invalidLines: z.array(z.number()),
+    /** How many of the first rules come from `tenure.client_networks`. Absent: none. */
+    networkRules: z.number().optional(),
+    /** Some of the open sessions from addresses that those rules reject. */
+    excludedSessions: z
+      .array(z.object({ address: z.string(), user: z.string(), replicates: z.boolean() }))
+      .optional(),
+  });
+
+const setting = () =>
+  z.object({
+    value: z.string(),
+    alterSystem: z.boolean(),
+    needsRestart: z.boolean(),
+    /** Set in `parameters_primary` or `parameters_replica`, so it differs on purpose. */
+    byRole: z.boolean(),
+  });
+
+const access = () =>
+  z.object({
+    /** `tenure.client_networks`. */
+    clients: names().nullable(),
+    /** The machines of `init` and `join`, as networks. Null in a hand-written cluster. */
+    machines: names().nullable(),
+    /** The keys under `tenure` that are not in force. */
+    ignored: z.array(z.object({ key: z.string(), why: z.string() })),
   });
 
 const login = () =>
@@ -164,13 +189,6 @@ export function diagnosticsSchema() {
     }),
   );
   const ranges = z.array(z.tuple([z.number(), z.number(), z.number()]));
-  const setting = z.object({
-    value: z.string(),
-    alterSystem: z.boolean(),
-    needsRestart: z.boolean(),
-    /** Set in `parameters_primary` or `parameters_replica`, so it differs on purpose. */
-    byRole: z.boolean(),
-  });
   const mismatch = z.object({ database: z.string(), recorded: z.string(), actual: z.string() });
   return z.object({
     scope: z.string(),
@@ -186,8 +204,10 @@ export function diagnosticsSchema() {
     /** Those of the REST API and for etcd, as the daemon has loaded them. */
     certificates,
     postgresCertificates: known(certificates),
-    settings: known(z.record(z.string(), setting)),
+    settings: known(z.record(z.string(), setting())),
     hba: known(hba()),
+    /** Older daemons omit it, and so does one that has not read `/config`. */
+    access: access().optional(),
     /** From this member to every other one. */
     logins: known(z.array(login())),
     rewind: known(

@@ -2,6 +2,7 @@
 import type { PublicKeys } from '../protocol/public-keys.ts';
 import { drainedKey } from './codec/drained-keys.ts';
 import { keysOf, memberName } from './codec/keys.ts';
+import { decodeMachines, machinesKey } from './codec/machine-keys.ts';
 import type { KeyValueStore } from './keyvalue.ts';
 
 /** A request may wait for two reads, and `tenurectl` waits 5 s. */
@@ -41,5 +42,17 @@ export async function readPublicKeys(
     memberName(keys, key) !== null ||
     key.startsWith(drainedKey(keys, '')) ||
     PUBLIC.some((name) => keys[name] === key);
-  return { namespace, scope, revision, kvs: kvs.filter(({ key }) => isPublic(key)) };
+  // The registry also holds the hashes of join tokens.
+  const addresses = kvs
+    .filter(({ key }) => key === machinesKey(keys))
+    .map((kv) => {
+      const machines = decodeMachines(kv).machineAddresses?.map((address) => ({ address }));
+      return { ...kv, value: JSON.stringify({ machines }) };
+    });
+  return {
+    namespace,
+    scope,
+    revision,
+    kvs: [...kvs.filter(({ key }) => isPublic(key)), ...addresses],
+  };
 }

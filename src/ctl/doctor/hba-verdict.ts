@@ -55,3 +55,7 @@ function matchesAddress(network: string, address: string): Answer {
   list.addSubnet(base, Number(bits), family);
   return isIP(base) === isIP(address) && list.check(address, family);
 }
+
+export function ruleText({ type, databases, users, address, method }: HbaRule): string {
+  return [type, databases.join(), users.join(), address, method].filter(Boolean).join(' ');
+}

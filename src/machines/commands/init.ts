@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { createEmpty, exists, writeAtomically } from '../../base/files.ts';
 import type { InitOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { accessFrom } from '../access/options.ts';
 import { createAuthority, ensureRequest, issue } from '../certificates.ts';
 import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { hostPort, portsOf } from '../layout.ts';
@@ -98,6 +99,7 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
 async function resume(host: Host, machine: Machine, options: InitOptions): Promise<Beginning> {
   const { cluster } = machine;
   const wanted = clusterFrom(host, options, undefined);
+  const access = accessFrom(options);
   refuseOtherOptions(machine, 'init', {
     '--scope': [options.scope, machine.scope],
     '--name': [options.name, machine.name],
@@ -105,6 +107,8 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
     '--zone': [options.zone, machine.zone],
     '--pgbouncer': [wanted.pgbouncer, cluster.pgbouncer],
     '--backup-repository': [wanted.backup_repository, cluster.backup_repository],
+    '--client-networks': [access.client_networks?.join(), machine.access?.client_networks?.join()],
+    '--dns-name': [access.dns_names?.join(), machine.access?.dns_names?.join()],
     '--etcd': [wanted.own_etcd, cluster.own_etcd],
     '--port-offset': [wanted.port_offset, cluster.port_offset],
     '--certificate-lifetime': [wanted.certificate_seconds, cluster.certificate_seconds],
@@ -154,6 +158,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     first: true,
     witness: false,
     bin_dir: postgres?.binDir ?? adoption?.server.binDir ?? undefined,
+    access: accessFrom(options),
     peers: [],
     etcd3: external?.etcd3 ?? { hosts: [ownHost], protocol: 'https' },
     cluster,

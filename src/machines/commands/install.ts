@@ -1,15 +1,16 @@
 /** The steps that `init` and `join` share: directories, files and services. */
-import { chmod, mkdir, readFile } from 'node:fs/promises';
+import { chmod, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exists, writeAtomically } from '../../base/files.ts';
 import { type Account, become, isRoot } from '../../base/users/account.ts';
 import { keepFiles } from '../../base/users/kept-files.ts';
 import type { SetupOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { haproxyClientsText, onlyItself, pgbouncerHbaText } from '../access/client-files.ts';
 import { etcdConfig } from '../files/etcd-config.ts';
-import { HAPROXY_SAMPLE, haproxyConfig } from '../files/haproxy-config.ts';
+import { haproxyConfig } from '../files/haproxy-config.ts';
 import { PGBOUNCER_ROLE, pgbouncerConfig } from '../files/pgbouncer-config.ts';
-import { servicesOf, shipped } from '../files/services.ts';
+import { servicesOf } from '../files/services.ts';
 import { type Adopted, tenureConfig } from '../files/tenure-config.ts';
 import type { Layout } from '../layout.ts';
 import { findOwner } from '../programs.ts';
@@ -119,11 +120,9 @@ function filesOf(
       layout.tenure,
       async (one) => tenureConfig(one, await readPasswords(layout), adopted),
     ],
-    [
-      !witness,
-      layout.haproxy,
-      async (one) => haproxyConfig(one, await readFile(shipped(HAPROXY_SAMPLE), 'utf8')),
-    ],
+    [!witness, layout.haproxy, haproxyConfig],
+    [!witness, layout.haproxyClients, (one) => haproxyClientsText(onlyItself(one))],
+    [!witness, layout.pgbouncerHba, (one) => pgbouncerHbaText(onlyItself(one))],
     [
       !witness && !first && cluster.adopted !== undefined,
       layout.baseConf,

@@ -6,9 +6,11 @@ import { jobFailureOf } from '../../ctl/job-failures.ts';
 import { stateOf } from '../../ctl/member-status.ts';
 import { HttpMemberApi } from '../../ctl/rest.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { RESTRICT_CLIENTS } from '../access/client-duties.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
+import { connectionSummary } from '../connection/command.ts';
 import { describeChange, nextEtcdChange } from '../etcd-plan.ts';
-import { hostPort, httpsUrl, type Layout, localAddress } from '../layout.ts';
+import { httpsUrl, type Layout, localAddress } from '../layout.ts';
 import { findProgram, output } from '../programs.ts';
 import { statusOf } from '../protocol.ts';
 import { readMachine } from '../settings.ts';
@@ -144,6 +146,11 @@ function whyNotPrimary(proxy: string, sql: Sql): Promise<string | null> {
 }
 
 export const proxyReachesPrimary: Condition = async ({ machine }) => {
+  // A new machine's proxies admit no client until tenure-machine has applied the list.
+  const status = await statusOf(machine, machine.address);
+  if (status?.configRevision === 0) return 'tenure-machine has not applied /config yet';
+  const problem = status?.problems.find((one) => one.includes(RESTRICT_CLIENTS));
+  if (problem !== undefined) return problem;
   const sql = await remoteSql(machine, localAddress(machine.address), machine.ports.primary);
   return await whyNotPrimary('HAProxy', sql);
 };
@@ -173,11 +180,7 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   const role = witness ? 'a witness' : leads ? 'the primary' : 'a streaming standby';
   terminal.say(`\n${name} is ${role} of cluster ${scope}.\n${etcdSummary(snapshot)}`);
   if (witness) return;
-  const databases = snapshot.registry.machines.filter((one) => !one.witness);
-  const url = (port: number): string =>
-    `postgresql://${settings.roles.superuser}@${databases.map((one) => hostPort(one.address, port)).join(',')}/postgres?sslmode=verify-ca&sslrootcert=${layout.caCert}`;
-  terminal.say(`\n  Connect:    ${url(ports.primary)}`);
-  if (settings.pgbouncer) terminal.say(`  PgBouncer:  ${url(ports.pgbouncer)}`);
+  terminal.say(`\n${connectionSummary(cluster.machine, snapshot)}`);
   terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
   terminal.say(`  Passwords:  ${layout.passwords}`);
   if (settings.pgbouncer) await warnOfOldPgBouncer(terminal);

@@ -1,19 +1,20 @@
 /**
- * haproxy.cfg, derived from the sample in deploy/haproxy. Machines take and leave a fixed set of server slots, so that
+ * The haproxy.cfg of `init` and `join`. Machines take and leave a fixed set of server slots, so that
  * HAProxy needs no reload: after one, the old process stops its checks and would keep sessions on a lost primary.
  */
-import { hostPort, localAddress } from '../layout.ts';
+import { localAddress } from '../layout.ts';
 import { type Entry, MAX_MACHINES } from '../registry.ts';
 import type { Machine } from '../settings.ts';
-
-export const HAPROXY_SAMPLE = 'deploy/haproxy/haproxy.cfg';
-const BACKENDS = ['leader', 'primary', 'replicas'] as const;
+import {
+  BACKENDS,
+  type Backend,
+  HAPROXY_DEFAULTS,
+  haproxyText,
+  indented,
+  serverTarget,
+} from './haproxy-template.ts';
 
 type Server = Pick<Entry, 'slot' | 'name' | 'address' | 'witness'>;
-
-const begin = (backend: string): string =>
-  `    # BEGIN ${backend}: tenure-machine rewrites these lines. Put options into default-server.\n`;
-const END = '    # END\n';
 
 function slotsOf(machines: readonly Server[]): [id: string, server: Server | undefined][] {
   return Array.from({ length: MAX_MACHINES }, (_, index) => [
@@ -22,61 +23,65 @@ function slotsOf(machines: readonly Server[]): [id: string, server: Server | und
   ]);
 }
 
-/** The sample with this machine's ports and TLS, and no server yet. */
-export function haproxyConfig(machine: Machine, sample: string): string {
+function serverLines(machine: Machine, backend: Backend, machines: readonly Server[]): string[] {
+  const lines = slotsOf(machines).map(([id, server]) => {
+    const { address } = server ?? machine;
+    const host = address.includes(':') ? `[${address}]` : address;
+    const target = serverTarget(backend, id, machine.ports);
+    return `server ${id} ${host}:${target} ${server ? `# ${server.name}` : 'disabled'}`;
+  });
+  const begin = `# BEGIN ${backend}: tenure-machine rewrites these lines. Put options into default-server.`;
+  return [begin, ...lines, '# END'];
+}
+
+/** With this machine's ports and TLS, and no server yet. */
+export function haproxyConfig(machine: Machine): string {
   const { address, layout, ports } = machine;
   const local = localAddress(address);
   const anywhere = local === address ? address : address.includes(':') ? '::' : '*';
   const tls = `check-ssl verify required ca-file ${layout.caCert}`;
-  const options = {
-    leader: `    # A check's TLS handshake must end within both of these, even on a busy primary. A failover does not
-    # wait for them, because the new primary answers its pending check at once.
-    timeout connect 1s
-    default-server ${tls} inter 1s\n`,
-    primary: '',
-    replicas: `    # Each check is a TLS handshake, so these are less frequent than the defaults.
-    timeout connect 1s
-    default-server ${tls} inter 1s downinter 500ms\n`,
+  const checks = {
+    leader: [
+      "# A check's TLS handshake must end within both of these, even on a busy primary. A failover does not",
+      '# wait for them, because the new primary answers its pending check at once.',
+      'timeout connect 1s',
+      `default-server ${tls} inter 1s`,
+    ],
+    primary: [],
+    replicas: [
+      '# Each check is a TLS handshake, so these are less frequent than the defaults.',
+      'timeout connect 1s',
+      `default-server ${tls} inter 1s downinter 500ms`,
+    ],
   };
-  const backends = [...BACKENDS];
-  const text = sample
-    .replace(
-      /^(#.*\n)+/,
-      `# Port ${ports.primary} is the primary, port ${ports.replicas} any replica.\n# After a change, run: systemctl reload tenure-haproxy\n`,
-    )
+  const text = haproxyText({
+    ...HAPROXY_DEFAULTS,
     // HAProxy runs in the foreground, where it prints the same events itself.
-    .replace(/^ +log (stdout|global).*\n/gm, '')
-    .replace(/^global\n/m, `$&    stats socket ${layout.haproxySocket} mode 600 level admin\n`)
-    .replace(/bind (?:\*|127\.0\.0\.1):(5000|5001|7000|7001)\n/g, (_line, port: string) => {
-      const host = Number(port) < 7000 ? anywhere : local;
-      return `bind ${host}:${Number(port) + machine.cluster.port_offset}\n`;
-    })
-    .replace(/agent-addr \S+ agent-port \d+/, `agent-addr ${local} agent-port ${ports.agent}`)
-    .replace(/(?: {4}server node\d .*\n)+/g, () => {
-      const backend = backends.shift() ?? 'primary';
-      return `${options[backend]}${begin(backend)}${END}`;
-    });
-  return withServers(machine, text, []);
+    logs: false,
+    binds: {
+      primary: `${anywhere}:${ports.primary}`,
+      replicas: `${anywhere}:${ports.replicas}`,
+      stats: `${local}:${ports.stats}`,
+    },
+    agent: { host: local, port: ports.agent },
+    adminSocket: layout.haproxySocket,
+    clientsFile: layout.haproxyClients,
+    servers: (backend) => [...checks[backend], ...serverLines(machine, backend, [])],
+  });
+  return `# Port ${ports.primary} is the primary, port ${ports.replicas} any replica.
+# After a change, run: systemctl reload tenure-haproxy
+
+${text}`;
 }
 
 /** Replaces the server lines, and keeps the rest of the file. */
 export function withServers(machine: Machine, text: string, machines: readonly Server[]): string {
-  const { ports } = machine;
   let result = text;
   for (const backend of BACKENDS) {
-    const lines = slotsOf(machines).map(([id, server]) => {
-      const host = server?.address ?? machine.address;
-      const target = {
-        leader: `${hostPort(host, ports.rest)} check`,
-        primary: `${hostPort(host, ports.postgres)} agent-check agent-send "GET /${id} HTTP/1.0\\n\\n"`,
-        replicas: `${hostPort(host, ports.postgres)} check port ${ports.rest}`,
-      }[backend];
-      return `    server ${id} ${target} ${server ? `# ${server.name}` : 'disabled'}\n`;
-    });
-    const block = new RegExp(`^ *# BEGIN ${backend}\\b[^]*?# END\\n`, 'm');
+    const block = new RegExp(`^ *# BEGIN ${backend}\\b[^]*?# END$`, 'm');
     if (!block.test(result))
       throw new Error(`${machine.layout.haproxy} lacks the lines "# BEGIN ${backend}" and "# END"`);
-    result = result.replace(block, () => `${begin(backend)}${lines.join('')}${END}`);
+    result = result.replace(block, () => indented(serverLines(machine, backend, machines)));
   }
   return result;
 }

@@ -36,9 +36,12 @@ listen_addr = ${address}
 listen_port = ${ports.pgbouncer}
 unix_socket_dir =
 
+; That file asks for scram-sha-256, and rejects the clients outside tenure.client_networks.
+auth_type = hba
+auth_hba_file = ${layout.pgbouncerHba}
+
 ; Clients log in with their PostgreSQL passwords. tenure-machine adds auth_dbname or, before
 ; PgBouncer 1.19, copies the roles to auth_file. It does neither if you change these settings.
-auth_type = scram-sha-256
 auth_file = ${layout.pgbouncerUsers}
 auth_user = ${PGBOUNCER_ROLE}
 auth_query = ${LOOKUP_QUERY}

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { holdsSecret } from '../../config/shared-keys.ts';
+import { initialAccess } from '../access/options.ts';
 import { NAMESPACE } from '../cluster.ts';
 import { hostPort, localAddress } from '../layout.ts';
 import { type ClusterSettings, commented, type Machine, type Passwords } from '../settings.ts';
@@ -87,7 +88,12 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
       loop_wait: 10,
       retry_timeout: 10,
       synchronous_mode: 'quorum',
-      tenure: { takeover_after: '1s', standby_timeout: '2s', hang_timeout: '10s' },
+      tenure: {
+        takeover_after: '1s',
+        standby_timeout: '2s',
+        hang_timeout: '10s',
+        ...initialAccess(machine),
+      },
       postgresql: {
         use_pg_rewind: true,
         use_slots: true,
@@ -140,8 +146,8 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
     parameters: {
       unix_socket_directories: adopted?.sockets ?? layout.sockets,
       ssl: 'on',
-      ssl_cert_file: layout.cert,
-      ssl_key_file: layout.key,
+      ssl_cert_file: layout.serverCert,
+      ssl_key_file: layout.serverCert,
     },
     basebackup: [{ checkpoint: 'fast' }],
   };

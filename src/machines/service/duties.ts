@@ -1,6 +1,11 @@
 /** What tenure-machine keeps in line with the cluster, besides etcd's membership and the certificate. */
 
 import { serverCertificateDuty } from '../access/certificate-duty.ts';
+import {
+  haproxyClientsDuty,
+  pgbouncerClientsDuty,
+  sourceAddressesDuty,
+} from '../access/client-duties.ts';
 import { formerWorkersDuty } from '../restarts/former-workers.ts';
 import { secretsDuty } from '../secrets/duty.ts';
 import type { Duty, DutyContext } from './duty.ts';
@@ -10,4 +15,7 @@ export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
   secretsDuty,
   formerWorkersDuty,
   serverCertificateDuty,
+  sourceAddressesDuty,
+  haproxyClientsDuty,
+  pgbouncerClientsDuty,
 ];

@@ -1,17 +1,15 @@
 /** Brings this machine's files and its HAProxy in line with the cluster's membership. */
 import { readFile } from 'node:fs/promises';
-import { connect } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { writeIfChanged } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { serverCommands, withServers } from '../files/haproxy-config.ts';
 import { poolerUrls } from '../files/pgbouncer-config.ts';
 import { editYaml, type Machine } from '../settings.ts';
+import { askHaproxy } from './haproxy-socket.ts';
 import { processesOf } from './processes.ts';
 
-const HAPROXY_MS = 5000;
 /** HAProxy's answers to a successful `set server`. */
-const ACCEPTED = /^$|^no need to change|^IP changed|^nothing changed/;
+const ACCEPTED = /^no need to change|^IP changed|^nothing changed/;
 
 /** @returns whether the daemon's file changed */
 export async function updateHosts(cluster: Cluster, snapshot: Snapshot): Promise<boolean> {
@@ -34,9 +32,5 @@ export async function updateHaproxy(machine: Machine, { registry }: Snapshot): P
   const before = await readFile(layout.haproxy, 'utf8');
   await writeIfChanged(layout.haproxy, withServers(machine, before, registry.machines), 0o600);
   if (processesOf(layout, 'haproxy').length === 0) return;
-  const socket = connect({ path: layout.haproxySocket, timeout: HAPROXY_MS });
-  socket.on('timeout', () => socket.destroy(new Error('HAProxy does not answer')));
-  socket.write(`${serverCommands(registry.machines).join(';')}\n`);
-  const refused = (await text(socket)).split('\n').find((line) => !ACCEPTED.test(line));
-  if (refused !== undefined) throw new Error(`HAProxy answered: ${refused}`);
+  await askHaproxy(layout, serverCommands(registry.machines), ACCEPTED);
 }

@@ -7,6 +7,7 @@ import { signalProcess } from '../../base/proc.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { sqlState } from '../sql/session.ts';
+import { rejectLinesIn, withRejectLines } from './client-networks.ts';
 import { GATE_LINK, gateFileIn } from './conffile.ts';
 import { readSetting } from './conftext.ts';
 import { gateLines, type HbaFiles, quoteUser } from './hba.ts';
@@ -25,7 +26,11 @@ const QUERY_MS = 2000;
 const OPEN_MS = 3000;
 
 const files: HbaFiles = {
-  text: async (path) => await readFile(path, 'utf8').catch(() => null),
+  text: async (path) =>
+    await readFile(path, 'utf8').then(
+      (text) => withRejectLines(text, []),
+      () => null,
+    ),
   names: async (folder) => {
     const names = await readdir(folder).catch(() => []);
     return names
@@ -66,7 +71,14 @@ export async function createGate({ places, options }: Parts, own: string): Promi
   await rm(closed, { recursive: true, force: true });
   await mkdir(join(closed, RULES), { recursive: true, mode: 0o700 });
   await symlink(dirname(own), join(closed, USER_LINK));
-  const text = ['# Written by Tenure: until standbys have confirmed everything.', ...lines, ''];
+  // The block keeps its markers, so that a machine that joins meanwhile can be admitted.
+  const rejected = rejectLinesIn(await readFile(own, 'utf8'));
+  const text = [
+    ...rejected,
+    '# Written by Tenure: until standbys have confirmed everything.',
+    ...lines,
+    '',
+  ];
   await writeAtomically(join(closed, RULES, basename(own)), text.join('\n'), 0o600);
   await point(link, join(CLOSED_DIRECTORY, RULES));
   return join(link, basename(own));

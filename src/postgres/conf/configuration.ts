@@ -4,6 +4,7 @@ import { readdir } from 'node:fs/promises';
 import { release } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '../../base/errors.ts';
 import { exists, isMissing, readIfThere, syncFile } from '../../base/files.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
 import type { FailoverSettings } from '../../core/model/logical-slots.ts';
@@ -19,6 +20,7 @@ import { dataVersion } from '../sql/connect.ts';
 import { primaryConninfo, writePgpass } from '../sql/conninfo.ts';
 import { type RequiredSettings, readControlHeader } from '../wal/controlfile.ts';
 import { removeOverrides } from './auto-conf.ts';
+import { rejectLines, updateRejectLines } from './client-networks.ts';
 import {
   type Controlled,
   controlledSettings,
@@ -107,6 +109,7 @@ export class Configuration {
   readonly #passwords: SerialQueue;
   readonly #validator: SettingsValidator;
   #settings = DEFAULTS;
+  #rejectLines: readonly string[] = [];
   /** The last settings of a standby cluster. Its leader keeps them until it is promoted, and so replays the whole archive. */
   #standby: ServerSettings | null = null;
   #required: RequiredSettings | null = null;
@@ -147,6 +150,7 @@ export class Configuration {
     );
     if (!isDeepStrictEqual(placed, this.#settings)) this.#validator.forget();
     this.#settings = placed;
+    this.#rejectLines = rejectLines(placed.admittedNetworks);
     if (placed.standbyLeader !== undefined) this.#standby = placed;
   }
 
@@ -270,14 +274,35 @@ export class Configuration {
     const changed = await writeFiles(this.#places, {
       conf: withFailoverSettings(valid, await this.#failoverFor(before), settings.synchronous),
       customConf: this.#options.customConf ?? null,
-      pgHba: settings.pgHba,
+      pgHba: settings.pgHba && [...this.#rejectLines, ...settings.pgHba],
       pgIdent: settings.pgIdent,
       durable,
     });
     if (validateNow) this.#revalidateAll = false;
     if (!durable) this.#needsSync ||= changed;
     else await this.syncConf();
-    return changed || cleaned;
+    return (await this.#restrictOtherFiles(settings, gateFile)) || changed || cleaned;
+  }
+
+  /** Applies `tenure.client_networks` to the rules that `writeFiles` does not write: the operator's file, and a closed gate's. */
+  async #restrictOtherFiles(
+    { parameters, pgHba }: ServerSettings,
+    gateFile: string | null,
+  ): Promise<boolean> {
+    const own = parameters.hba_file ?? (pgHba === null ? this.#places.hba : null);
+    let changed = false;
+    for (const path of [own, gateFile].filter((one) => one !== null)) {
+      try {
+        if (await updateRejectLines(path, this.#rejectLines)) changed = true;
+      } catch (error) {
+        // A file that belongs to root must not prevent a promotion.
+        if (this.#rejectLines.length > 0)
+          this.#warnings.warn(
+            `hba_file: cannot apply tenure.client_networks to ${path}: ${(error as NodeJS.ErrnoException).code ?? messageOf(error)}`,
+          );
+      }
+    }
+    return changed;
   }
 
   async #failoverFor(before: string): Promise<FailoverSettings | null> {

@@ -1,8 +1,10 @@
 /** A member's pg_hba rules as the primary. Options and error texts are left out: both can hold an LDAP or RADIUS secret. */
 import { isIP, SocketAddress } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
+import { readIfThere } from '../../base/files.ts';
 import type { HbaFacts, HbaRule } from '../../protocol/diagnostics.ts';
 import { isGateClosed } from '../conf/client-gate.ts';
+import { rejectLinesIn } from '../conf/client-networks.ts';
 import { fieldsOf, TYPES } from '../conf/hba.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
@@ -29,7 +31,10 @@ export async function readHba({ places, configuration }: Parts, select: Select):
     FROM pg_hba_file_rules`);
   if (!standby && (await isGateClosed(places.conf)))
     throw new PostgresError('the client gate is closed, so temporary pg_hba rules are in force');
-  const { pgHba, byRole, parameters } = configuration.settings;
+  const { pgHba, byRole, parameters, admittedNetworks } = configuration.settings;
+  const rejecting = admittedNetworks
+    ? parseRules(rejectLinesIn((await readIfThere(file)) ?? ''))
+    : [];
   const asPrimary = parameters.hba_file === undefined ? (byRole?.primary.pgHba ?? pgHba) : null;
   const changesOnPromotion =
     standby && asPrimary !== null && !isDeepStrictEqual(asPrimary, byRole?.replica.pgHba ?? pgHba);
@@ -38,10 +43,26 @@ export async function readHba({ places, configuration }: Parts, select: Select):
     key: asPrimary && (asPrimary === pgHba ? 'pg_hba' : 'pg_hba_primary'),
     changesOnPromotion,
     rules: changesOnPromotion
-      ? parseRules(asPrimary)
+      ? [...rejecting, ...parseRules(asPrimary)]
       : rules.map(({ netmask, ...rule }) => ({ ...rule, address: cidr(rule.address, netmask) })),
     invalidLines: invalid,
+    ...(admittedNetworks && {
+      networkRules: rejecting.length,
+      excludedSessions: await sessionsOutside(admittedNetworks, select),
+    }),
   };
+}
+
+async function sessionsOutside(
+  networks: readonly string[],
+  select: Select,
+): Promise<HbaFacts['excludedSessions']> {
+  const { sessions } = await select<{ sessions: HbaFacts['excludedSessions'] }>(`
+    SELECT coalesce(json_agg(s), '[]') AS sessions FROM (
+      SELECT DISTINCT host(client_addr) AS address, usename AS user, backend_type = 'walsender' AS replicates
+      FROM pg_stat_activity WHERE usename IS NOT NULL AND NOT client_addr <<= ANY ('{${networks.join()}}'::inet[])
+      ORDER BY 3 DESC, 1, 2 LIMIT 10) s`);
+  return sessions;
 }
 
 /** Configured lines, in the form that pg_hba_file_rules gives them. */

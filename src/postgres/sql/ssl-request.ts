@@ -5,7 +5,7 @@
 import { createConnection, type Socket } from 'node:net';
 
 /** An SSLRequest: length 8, code 80877103. */
-const TLS_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 47]);
+export const TLS_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 47]);
 
 /**
  * Has no timeout; the caller destroys the socket to cancel.

@@ -14,8 +14,9 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { admits, anyOf } from '../hba-verdict.ts';
+import { admits, anyOf, ruleText } from '../hba-verdict.ts';
 import { editConfig, editLocalFile, identifier, psql, RELOAD_SQL, shell } from '../remedies.ts';
+import { checkAccess, listAddress } from './access.ts';
 
 /** Differences that are listed. */
 const SHOWN = 5;
@@ -27,6 +28,7 @@ export function* checkHba(facts: Facts): Results {
     yield* checkLogins(facts, member);
     const hba = yield* need(name, member.hba);
     if (hba === null) continue;
+    yield* checkAccess(facts, name, hba);
     if (hba.invalidLines.length > 0)
       yield {
         id: 'hba.invalid',
@@ -201,6 +203,8 @@ function repairAccount(
 function addRule(facts: Facts, source: Diagnostics, login: LoginAttempt): Step[] {
   const { target, purpose, user, sslmode, hasPassword } = login;
   const address = clientAddress(facts, source, login);
+  const listing = isIP(address) === 0 ? null : listAddress(facts, address);
+  if (listing !== null) return [listing];
   const tls = /^(require|verify)/.test(sslmode);
   const passwordMethod =
     settingOf(source, 'password_encryption') === 'md5' ? 'md5' : 'scram-sha-256';
@@ -239,18 +243,21 @@ interface Rules {
 }
 
 /** Without the rules for replication and pg_rewind, which may name other machines on each member. */
-function clientRules(facts: Facts, { policy }: Diagnostics, { rules }: HbaFacts): string[] {
+function clientRules(
+  facts: Facts,
+  { policy }: Diagnostics,
+  { rules, networkRules }: HbaFacts,
+): string[] {
   const hosts = facts.members.map((member) => statusOf(facts, member.name)?.host);
   const isPeerRule = (users: readonly string[], address: string): boolean =>
     users.join() === policy.rewindUser && hosts.includes(address.replace(/\/(32|128)$/, ''));
   return rules
+    .slice(networkRules)
     .filter(
       ({ databases, users, address }) =>
         databases.join() !== 'replication' && !isPeerRule(users, address),
     )
-    .map(({ type, databases, users, address, method }) =>
-      [type, databases.join(), users.join(), address, method].filter(Boolean).join(' '),
-    );
+    .map(ruleText);
 }
 
 function* compareRules(facts: Facts, reference: Rules, own: Rules): Results {
