@@ -1,0 +1,24 @@
+/** Names the command that installs something on this system. */
+import { readFileSync } from 'node:fs';
+
+export type System = 'debian' | 'redhat' | 'other';
+
+export function systemOf(osRelease: string): System {
+  const ids = osRelease.match(/^ID(_LIKE)?=.*/gm)?.join(' ') ?? '';
+  if (/\b(debian|ubuntu)\b/.test(ids)) return 'debian';
+  return /\b(rhel|fedora|centos)\b/.test(ids) ? 'redhat' : 'other';
+}
+
+export function thisSystem(): System {
+  try {
+    return systemOf(readFileSync('/etc/os-release', 'utf8'));
+  } catch {
+    return 'other';
+  }
+}
+
+/** @param redhat the package's name in Red Hat's or the PostgreSQL project's RPM repository */
+export function installAdvice(debian: string, redhat = debian, system = thisSystem()): string {
+  if (system === 'other') return `install the equivalent of Debian's package ${debian}`;
+  return system === 'debian' ? `apt install ${debian}` : `dnf install ${redhat}`;
+}

@@ -1,0 +1,39 @@
+/** The packages that provide PostgreSQL, its extensions and locales. */
+import { installAdvice, thisSystem } from '../../base/packages.ts';
+import { NEWEST_VERSION } from '../exec/tools.ts';
+
+const CONTRIB =
+  `adminpack amcheck auth_delay auto_explain autoinc basic_archive bloom btree_gin btree_gist citext cube
+  dblink dict_int dict_xsyn earthdistance file_fdw fuzzystrmatch hstore insert_username intagg intarray isn lo ltree
+  moddatetime pageinspect passwordcheck pg_buffercache pg_freespacemap pg_prewarm pg_stat_statements pg_surgery pg_trgm
+  pg_visibility pg_walinspect pgcrypto pgrowlocks pgstattuple postgres_fdw refint seg sslinfo tablefunc tcn
+  test_decoding tsm_system_rows tsm_system_time unaccent uuid-ossp xml2`.split(/\s+/);
+
+export function serverAdvice(version: number | null, system = thisSystem()): string {
+  const debian = version === null ? 'postgresql' : `postgresql-${version}`;
+  return installAdvice(debian, `postgresql${version ?? NEWEST_VERSION}-server`, system);
+}
+
+/** For an extension or a library. An unknown one gets the name that the repositories' convention suggests. */
+export function moduleAdvice(name: string, version: number, system = thisSystem()): string {
+  const advice = (debian: string, redhat: string): string =>
+    installAdvice(`postgresql-${debian}`, redhat, system);
+  if (!/^[\w-]+$/.test(name)) return 'copy it from another machine';
+  if (CONTRIB.includes(name)) return advice(`${version}`, `postgresql${version}-contrib`);
+  const language = /plperl|plpython3|pltcl/.exec(name)?.[0];
+  if (language) return advice(`${language}-${version}`, `postgresql${version}-${language}`);
+  if (name.startsWith('postgis')) return advice(`${version}-postgis-3`, `postgis3X_${version}`);
+  if (name === 'vector') return advice(`${version}-pgvector`, `pgvector_${version}`);
+  const short = /^pg_(cron|partman|repack|squeeze)/.exec(name)?.[1];
+  if (short) return advice(`${version}-${short}`, `pg_${short}_${version}`);
+  return `try ${advice(`${version}-${name.replaceAll('_', '-')}`, `${name}_${version}`)}`;
+}
+
+export function localeAdvice(locale: string, system = thisSystem()): string {
+  const install = installAdvice(
+    'locales-all',
+    `glibc-langpack-${/^[a-z]+/.exec(locale)?.[0] ?? 'en'}`,
+    system,
+  );
+  return system === 'debian' ? `${install}, or add it with dpkg-reconfigure locales` : install;
+}
