@@ -34,6 +34,9 @@ const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stde
 /** The `postgresql` section of the configuration file, once a session is open. */
 let localPostgresql: () => unknown = () => undefined;
 
+/** The configuration file whose etcd did not answer the last request. */
+let unansweredFile: string | undefined;
+
 const wiring: Wiring = {
   terminal,
   open,
@@ -118,7 +121,10 @@ async function open(
   localPostgresql = config.postgresql;
   const scopes = clusters.length > 0 ? clusters : [config.scope];
   const clock = new RealClock();
-  const etcd = new EtcdKeyValueStore(config.store, clock);
+  const onCall = (_kind: string, outcome: string): void => {
+    unansweredFile = outcome === 'answered' || storeUrl !== undefined ? undefined : path;
+  };
+  const etcd = new EtcdKeyValueStore({ ...config.store, onCall }, clock);
   const members = new HttpMemberApi(config);
   return scopes.map((scope) => {
     if (scope === null) throw new NoClusterName();
@@ -140,6 +146,10 @@ async function open(
       localApiUrl,
       inspectEtcd,
       inspectOwnEtcd,
+      inspectRotation: async () =>
+        path === undefined || storeUrl !== undefined
+          ? null
+          : (await import('./machines/rotation/inspect.ts')).inspectRotation(path, scope),
       machineProgress: async () =>
         path === undefined || storeUrl !== undefined
           ? null
@@ -180,6 +190,14 @@ function lineOf(error: unknown): string {
   return `Error: ${message.replace(/:\n\s*/, ': ').replace(/\n\s*/g, '; ')}`;
 }
 
+/** A machine that missed a rotation would otherwise show only TLS errors. */
+async function warnIfLockedOut(path: string): Promise<void> {
+  const machine = await (await import('./machines/config-file.ts')).machineWithFile(path);
+  const why =
+    machine && (await (await import('./machines/rotation/missed.ts')).whyLockedOut(machine));
+  if (why) terminal.warn(`Cause: ${why}`);
+}
+
 async function main(): Promise<number> {
   try {
     return await run(process.argv.slice(2), wiring);
@@ -192,6 +210,7 @@ async function main(): Promise<number> {
 }
 
 void main().then(async (code) => {
+  if (unansweredFile !== undefined) await warnIfLockedOut(unansweredFile).catch(() => undefined);
   const lost = await terminal.lost();
   // Whoever reads no more, as `head` does, has what it wanted.
   process.exit(lost === null || lost.code === 'EPIPE' ? code : code || 1);

@@ -14,7 +14,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'version',
   ],
   'Control failover:': ['switchover', 'failover', 'pause', 'resume', 'flush'],
-  'Maintain and upgrade:': ['restart', 'drain', 'undrain', 'upgrade', 'reinit'],
+  'Maintain and upgrade:': ['restart', 'drain', 'undrain', 'upgrade', 'reinit', 'rotate'],
   'Configure:': ['show-config', 'edit-config', 'reload', 'secret', 'token'],
   'Back up and import:': ['backup', 'import'],
   'Manage standby clusters:': ['switchover-site', 'promote-cluster', 'demote-cluster'],

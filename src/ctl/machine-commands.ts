@@ -57,6 +57,10 @@ export interface SecretOptions extends RootOption {
 
 export type TokenOptions = RootOption & { readonly uses: string; readonly ttl: string };
 export type RemoveOptions = RootOption & ProcedureOptions;
+export type RotateOptions = RemoveOptions & {
+  readonly finish?: boolean;
+  readonly passwords?: boolean;
+};
 export type ListingOptions = RootOption & { readonly format: Format };
 
 export const DRIVERS = ['libpq', 'sqlalchemy', 'jdbc', 'node-postgres', 'tenure-client'] as const;
@@ -85,6 +89,7 @@ export interface MachineCommands {
   removeSecrets(names: readonly string[], options: SecretOptions): Promise<void>;
   listMachines(options: ListingOptions): Promise<void>;
   removeMachine(name: string, options: RemoveOptions): Promise<void>;
+  rotate(options: RotateOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
   prepareEtcd(options: RootOption): Promise<void>;
   serveRoot(options: RootOption): Promise<void>;
@@ -98,6 +103,7 @@ export function addMachineCommands(program: Command, load: Load): void {
   addInit(program, load);
   addConnection(program, load);
   addSecrets(program, load);
+  addRotate(program, load);
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
     .option('--token <token>', 'the join token')
@@ -188,6 +194,21 @@ function addConnection(program: Command, load: Load): void {
     )
     .option('--ca-file <path>', 'where the client keeps its copy of ca.crt')
     .action(async (options: ConnectionOptions) => (await load()).connection(options));
+}
+
+function addRotate(program: Command, load: Load): void {
+  const command = local(
+    program,
+    'rotate',
+    "replace Tenure's passwords, the machines' keys and the CA",
+  )
+    .option('--passwords', 'replace only the passwords')
+    .addOption(
+      new Option('--finish', 'end the period in which both CAs are valid').conflicts('passwords'),
+    );
+  withProcedureOptions(command).action(async (options: RotateOptions) =>
+    (await load()).rotate(options),
+  );
 }
 
 function addInit(program: Command, load: Load): void {

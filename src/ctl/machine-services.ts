@@ -34,6 +34,8 @@ export const restartRequestSchema = z.object({
   service: serviceSchema,
   /** The request has no effect on another instance, so it can be repeated. */
   instance: z.string(),
+  /** The addresses of machines that are off. etcd restarts although it lacks a quorum without them meanwhile. */
+  off: z.array(z.string()).optional(),
   dryRun: z.boolean().optional(),
 });
 

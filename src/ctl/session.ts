@@ -6,7 +6,7 @@ import type { ImportRequest } from '../importer/request.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import type { MachineProgress } from './config/machine-progress.ts';
-import type { OwnEtcdFacts } from './doctor/facts.ts';
+import type { OwnEtcdFacts, RotationFacts } from './doctor/facts.ts';
 import type { MachineServices } from './machine-services.ts';
 
 /** Options of every command. */
@@ -44,6 +44,8 @@ export interface Session {
   readonly services?: () => Promise<MachineServices | null>;
   /** Null: the configuration is not that of a machine that `init` or `join` set up. */
   readonly machineProgress?: () => Promise<readonly MachineProgress[] | null>;
+  /** Null: as for `services`. */
+  readonly inspectRotation?: () => Promise<RotationFacts | null>;
   readonly terminal: Terminal;
 }
 

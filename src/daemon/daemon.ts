@@ -25,6 +25,7 @@ import {
   restOptions,
   watchdogOptions,
 } from '../config/index.ts';
+import { loadedCredentials } from '../config/loaded-credentials.ts';
 import { addressText } from '../config/schema/address.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
@@ -58,7 +59,6 @@ import { Backups } from './backups.ts';
 import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
-import { loadedCredentials } from './loaded-credentials.ts';
 import { named } from './loggers.ts';
 import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';

@@ -73,11 +73,15 @@ export async function ensureRequest({ key, request }: Layout): Promise<string> {
   return await readFile(request, 'utf8');
 }
 
-export async function createAuthority(layout: Layout, scope: string): Promise<void> {
+export async function createAuthority(
+  layout: Layout,
+  scope: string,
+  name = 'Tenure CA',
+): Promise<void> {
   await createKey(layout.caKey);
   const certificate = await sign(layout, {
     request: await requestFor(layout.caKey),
-    subject: `/O=${scope}/CN=Tenure CA`,
+    subject: `/O=${scope}/CN=${name}`,
     seconds: CA_SECONDS,
     issuer: ['-selfsign'],
     extensions: [

@@ -16,6 +16,8 @@ import { printConnection } from './connection/command.ts';
 import { prepareEtcd } from './etcd/prepare.ts';
 import { MAX_MACHINES } from './registry.ts';
 import { serveRootTasks } from './root/worker.ts';
+import { rotate } from './rotation/command.ts';
+import { explainLockout } from './rotation/missed.ts';
 import { changeSecrets, listSecrets, refuseWitness } from './secrets/commands.ts';
 import { filesOfSecretsFile, readValues } from './secrets/input.ts';
 import { serveMachine } from './service/service.ts';
@@ -24,7 +26,9 @@ export function machineCommands(terminal: Terminal): MachineCommands {
   const on = (options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> => {
     const layout = layoutFrom(options);
     if (isRoot()) become(controllerOf([layout.machine]) ?? serviceAccount());
-    return withCluster(layout, work);
+    return withCluster(layout, (cluster) =>
+      work(cluster).catch((error: unknown) => explainLockout(cluster.machine, error)),
+    );
   };
   return {
     init: (options) => init(options, terminal),
@@ -56,6 +60,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     listMachines: (options) => on(options, (one) => listMachines(terminal, one, options.format)),
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),
+    rotate: (options) => on(options, (one) => rotate(terminal, one.machine, options)),
     serveRoot: (options) => serveRootTasks(layoutFrom(options)),
     prepareEtcd: async (options) => {
       if (isRoot()) throw new Error('run tenure-etcd as postgres, not as root');

@@ -36,6 +36,9 @@ export function layoutOf(root: string) {
     serverCert: join(tls, 'server.pem'),
     haproxyClients: join(etc, 'haproxy-clients.acl'),
     pgbouncerHba: join(etc, 'pgbouncer-hba.conf'),
+    /** The CA and the key that `rotate --finish` changes to. */
+    nextTls: join(tls, 'next'),
+    rotation: join(etc, 'rotation.json'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),
     /** Written by bin/tenure-etcd. */

@@ -2,6 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import * as z from 'zod';
 import { slotName } from '../core/model/names.ts';
+import { progressSchema, rotationSchema } from './rotation/record.ts';
 import { addressSchema, NAME } from './settings.ts';
 
 /** HAProxy has this many server slots. */
@@ -26,10 +27,12 @@ const entrySchema = z.looseObject({
   sources: z.array(z.string()).optional(),
   /** Its etcd member did not start. It gets no other until `join` runs again. */
   etcdFailed: z.boolean().optional(),
+  rotation: progressSchema.optional(),
 });
 
 export const registrySchema = z.looseObject({
   machines: z.array(entrySchema),
+  rotation: rotationSchema.optional(),
   tokens: z.array(z.looseObject({ hash: z.string(), expires: z.number(), uses: z.int() })),
   removed: z.array(z.looseObject({ id: z.string(), name: z.string(), address: z.string() })),
 });

@@ -91,7 +91,8 @@ it.each([
 it('hides later values from a machine that has only the former CA', async () => {
   const { db1, db2 } = site();
   const next = newKey();
-  writeFileSync(join(db1.layout.tls, 'ca-next.key'), next);
+  mkdirSync(db1.layout.nextTls);
+  writeFileSync(join(db1.layout.nextTls, 'ca.key'), next);
   await resealSecrets(db1.cluster, next);
   await db1.set({ key: 'new' });
   expect(await db1.round()).toEqual({ key: 'new' });

@@ -20,6 +20,7 @@ export interface Facts {
   readonly etcd: readonly EtcdEndpointFacts[];
   /** Absent: `init` did not set up this machine. */
   readonly services?: Known<readonly MachineReport[]> | undefined;
+  readonly rotation?: Known<RotationFacts | null> | undefined;
   readonly ownEtcd?: Known<OwnEtcdFacts | null> | undefined;
 }
 
@@ -78,6 +79,14 @@ export interface Unchecked {
 
 /** @typeParam T what the generator returns besides */
 export type Results<T = void> = Generator<Finding | Unchecked, T>;
+
+export interface RotationFacts {
+  /** Both CAs are valid. */
+  readonly open: boolean;
+  /** The command that continues it. */
+  readonly unfinished: string | null;
+  readonly lockedOut: readonly { readonly name: string; readonly remedy: string }[];
+}
 
 export const step = (text: string, command: string | null = null): Step => ({ text, command });
 

@@ -28,6 +28,10 @@ export async function gather(session: Session, options: readonly string[]): Prom
     (error: unknown) => unknown(messageOf(error)),
   );
   const services = askServices(session).catch((error: unknown) => unknown(messageOf(error)));
+  const rotation = session.inspectRotation?.().then(
+    (value) => ({ known: true, value }) as const,
+    (error: unknown) => unknown(messageOf(error)),
+  );
   const asked = askMembers(session).catch(async (error: unknown) => {
     // An etcd member with other data may be what hides the cluster.
     const found = await own;
@@ -42,6 +46,7 @@ export async function gather(session: Session, options: readonly string[]): Prom
     ...cluster,
     etcd,
     ownEtcd,
+    rotation: await rotation,
     services: await services,
   };
 }

@@ -91,6 +91,7 @@ export async function removeMachine(
   const after = await ready.withCluster(layout, (current) => current.read());
   terminal.say(`\n${ready.etcdSummary(after)}`);
   if (after.view.members.length === 1) terminal.say('The primary now has no standby.');
+  terminal.say(`${name} still has valid credentials. To lock it out, run: tenurectl rotate`);
   terminal.say(`Removed ${name} from cluster ${scope}.`);
 }
 

@@ -22,7 +22,7 @@ const RETURN_MS = 120_000;
 const REGISTRY_MS = 10_000;
 const POLL_MS = 250;
 /** How earlier releases refuse a request that they do not know. */
-const UNKNOWN_REQUEST = /no such request|admits no machines/;
+export const UNKNOWN_REQUEST = /no such request|admits no machines/;
 
 const reportSchema = z.object({ services: z.array(runningServiceSchema) });
 const answerSchema = z.object({ obstacle: obstacleSchema.nullable() });
@@ -72,6 +72,7 @@ export async function restartAndWait(
   machine: Machine,
   address: string,
   service: ServiceName,
+  off: string[] = [],
 ): Promise<void> {
   const services = machineServices(machine);
   let instance: string | undefined;
@@ -85,7 +86,7 @@ export async function restartAndWait(
     instance ??= now?.instance;
     if (instance === undefined || (now === undefined && service === 'haproxy-sessions')) return;
     if (now?.instance === instance) {
-      const obstacle = await services.restart(address, { service, instance });
+      const obstacle = await services.restart(address, { service, instance, off });
       why = obstacle?.why ?? why;
       if (obstacle?.temporary === false) break;
     } else if (now?.ready) return;

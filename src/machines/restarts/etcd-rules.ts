@@ -9,6 +9,7 @@ export function whyEtcdMustRun(
   state: EtcdState,
   address: string,
   ttlSeconds: number,
+  off: readonly string[] = [],
 ): string | null {
   const voters = state.members.filter(({ learner }) => !learner);
   const others = voters.filter((one) => one.address !== address);
@@ -19,6 +20,8 @@ export function whyEtcdMustRun(
       : `it is the only voter, and a ttl below ${LEAST_TTL_SECONDS} s could run out during its restart`;
   const down = others.filter(({ healthy }) => !healthy).map((one) => one.address);
   if (2 * (others.length - down.length) > voters.length) return null;
+  const isAccepted = down.length > 0 && down.every((one) => off.includes(one));
+  if (isAccepted && ttlSeconds >= LEAST_TTL_SECONDS) return null;
   const cause = down.length > 0 ? `its member on ${down.join(', ')} is down` : 'it has two voters';
   return `etcd would lose its quorum, because ${cause}`;
 }

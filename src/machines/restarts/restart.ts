@@ -35,7 +35,7 @@ export async function restartService(
   cluster: Cluster,
   service: ServiceName,
   log: Log,
-  { instance, dryRun = false }: Partial<RestartRequest> = {},
+  { instance, dryRun = false, off = [] }: Partial<RestartRequest> = {},
 ): Promise<Obstacle | null> {
   if (busy) return { why: 'another restart is in progress', temporary: true };
   const found = processOf(cluster.machine.layout, service);
@@ -46,7 +46,7 @@ export async function restartService(
       throw new Error(`it would not start again: ${messageOf(cause)}`, { cause });
     });
     const why =
-      service === 'etcd' ? await releaseEtcd(cluster, dryRun, log).catch(messageOf) : null;
+      service === 'etcd' ? await releaseEtcd(cluster, dryRun, off, log).catch(messageOf) : null;
     if (why !== null) return { why, temporary: true };
     if (dryRun) return null;
     log(`${service === 'haproxy-sessions' ? 'ending' : 'restarting'} ${SERVICE_TITLES[service]}`);
@@ -84,7 +84,12 @@ async function verifyStart(
 }
 
 /** Moves etcd's leadership away. @returns why this member must keep running */
-async function releaseEtcd(cluster: Cluster, dryRun: boolean, log: Log): Promise<string | null> {
+async function releaseEtcd(
+  cluster: Cluster,
+  dryRun: boolean,
+  off: readonly string[],
+  log: Log,
+): Promise<string | null> {
   const { address } = cluster.machine;
   const snapshot = await cluster.read();
   const observed = await cluster.observeEtcd(snapshot);
@@ -99,7 +104,7 @@ async function releaseEtcd(cluster: Cluster, dryRun: boolean, log: Log): Promise
   const state = { ...observed, members };
   const { config } = snapshot.view;
   const ttl = (config.kind === 'valid' && Number(config.values.ttl)) || DEFAULT_TTL_SECONDS;
-  const why = whyEtcdMustRun(state, address, ttl);
+  const why = whyEtcdMustRun(state, address, ttl, off);
   const successor = leaderDuringRestart(state, address);
   if (why !== null || dryRun || successor === undefined) return why;
   await cluster.etcd.moveLeader(cluster.etcdUrl(address), successor.id);

@@ -1,10 +1,11 @@
 /** Reads and changes the key `tenure/secrets`. Only database machines can, because it takes a CA's private key. */
-import { readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readFile } from 'node:fs/promises';
+import { readIfThere } from '../../base/files.ts';
 import { keysOf } from '../../store/codec/keys.ts';
 import { secretsKey } from '../../store/codec/machine-keys.ts';
 import { type Cluster, NAMESPACE, type Snapshot } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
+import { nextLayout } from '../rotation/authority-files.ts';
 import { readLocalSecrets } from './files.ts';
 import { keyIdOf, seal, sealingKeyId, unseal } from './sealing.ts';
 import { merged, type Secrets, versionOf } from './secrets.ts';
@@ -21,9 +22,10 @@ export interface OpenedSecrets {
 }
 
 /** There are two while the CA is being replaced. */
-async function authorityKeys({ tls }: Layout): Promise<string[]> {
-  const names = (await readdir(tls)).filter((name) => /^ca\b.*\.key$/.test(name));
-  return await Promise.all(names.map((name) => readFile(join(tls, name), 'utf8')));
+async function authorityKeys(layout: Layout): Promise<string[]> {
+  // In this order, a key that moves from one file to the other is not missed.
+  const next = await readIfThere(nextLayout(layout).caKey);
+  return [next, await readIfThere(layout.caKey)].filter((key) => key !== null);
 }
 
 export function isSealedWith({ secrets }: Pick<Snapshot, 'secrets'>, caKey: string): boolean {

@@ -8,10 +8,13 @@ import { keeperWarning, upgradeProblem } from '../../ctl/maintenance/upgrade/in-
 import { issue, type Subject, witnessOf } from '../certificates.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { oldestVersion } from '../etcd/versions.ts';
+import type { Layout } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { clock } from '../programs.ts';
 import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
+import { COMMANDS, unfinished } from '../rotation/record.ts';
+import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
 import { readDatabaseFacts } from './database-facts.ts';
@@ -25,6 +28,8 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
   const registry = admit(snapshot.registry, secret, applicant, clock.wall().getTime());
   if (applicant.witness && !cluster.machine.cluster.own_etcd)
     throw new Refusal('a witness only runs etcd, and this cluster uses an external one');
+  if (unfinished(registry.rotation) === 'finish')
+    throw new Refusal(`the CA is being replaced; complete that with ${COMMANDS.finish}`);
   const upgrading = applicant.witness ? null : upgradeProblem(snapshot.view);
   if (upgrading !== null) throw new Refusal(upgrading);
   if (keeperWarning(snapshot.view, applicant.name) !== null)
@@ -128,22 +133,23 @@ export async function renew(
   renewal: RenewalRequest,
 ): Promise<{ certificate: string }> {
   const { layout, cluster: settings } = cluster.machine;
-  const subject = await subjectOf(cluster, renewal);
-  if (subject === null) throw new Refusal('this machine does not belong to the cluster');
-  return { certificate: await issue(layout, subject, settings.certificate_seconds) };
-}
-
-/** etcd may need the witness for its quorum. Then `peers` in machine.yml stands in for the registry. */
-async function subjectOf(
-  cluster: Cluster,
-  { request, certificate }: RenewalRequest,
-): Promise<Subject | null> {
+  const { request, certificate = '' } = renewal;
+  const sign = async (signer: Layout, subject: Subject | null) => {
+    if (subject === null) throw new Refusal('this machine does not belong to the cluster');
+    return { certificate: await issue(signer, subject, settings.certificate_seconds) };
+  };
+  let registry: Registry;
   try {
-    const { registry } = await within(clock, REGISTRY_MS, 'etcd', cluster.read());
-    return registry.machines.find((one) => one.request === request) ?? null;
+    ({ registry } = await within(clock, REGISTRY_MS, 'etcd', cluster.read()));
   } catch (error) {
-    if (certificate === undefined) throw error;
-    const { layout, peers } = await readMachine(cluster.machine.layout);
-    return await witnessOf(layout, certificate, request, peers);
+    if (certificate === '') throw error;
+    // etcd may need the witness for its quorum. Then `peers` in machine.yml stands in for the registry.
+    const { peers } = await readMachine(layout);
+    return await sign(layout, await witnessOf(layout, certificate, request, peers));
   }
+  const entry = registry.machines.find((one) =>
+    [one.request, one.rotation?.request].includes(request),
+  );
+  if (entry === undefined) return await sign(layout, null);
+  return await sign(await signerFor(layout, registry, entry, request), { ...entry, request });
 }

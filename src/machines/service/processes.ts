@@ -71,9 +71,13 @@ function handlesHangup({ pid }: ProcessEntry): boolean {
 
 /** The pid that the daemon records once it has started. */
 export async function startedDaemon(layout: Layout): Promise<unknown> {
+  return (await daemonRecord(layout)).pid;
+}
+
+export async function daemonRecord(layout: Layout): Promise<Readonly<Record<string, unknown>>> {
   const config = await readDocument(layout.tenure);
   const stateDir =
     config?.getIn(['tenure', 'state_dir']) ?? `${config?.getIn(['postgresql', 'data_dir'])}.tenure`;
   const record = parseJson((await readIfThere(join(String(stateDir), 'daemon.json'))) ?? '');
-  return isObject(record) ? record.pid : null;
+  return isObject(record) ? record : {};
 }

@@ -20,15 +20,17 @@ import {
 import { Refusal } from '../registry.ts';
 import { restartService } from '../restarts/restart.ts';
 import { runningServices } from '../restarts/running.ts';
+import type { Report } from '../rotation/record.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 
 const MAX_CONNECTIONS = 64;
 const MAX_BODY_BYTES = 16_384;
 const CLIENT_MS = 5000;
-const PEER_PATHS = ['/status', '/introduce', '/services', '/restart'];
+const PEER_PATHS = ['/status', '/introduce', '/services', '/restart', '/rotation'];
 
 export interface Backend {
   readonly cluster: Cluster;
+  readonly rotation: { report(): Promise<Report> };
   status(): Promise<Status>;
   introduce(addresses: readonly string[]): void;
   log(line: string): void;
@@ -83,6 +85,7 @@ async function answer(backend: Backend, request: IncomingMessage): Promise<objec
     if (!(request.socket as TLSSocket).authorized)
       throw new Refusal("this request needs a certificate of the cluster's CA");
     if (request.url === '/status') return await backend.status();
+    if (request.url === '/rotation') return await backend.rotation.report();
     if (request.url === '/services') return { services: await runningServices(cluster) };
     if (request.url === '/restart') {
       const wanted = await body(restartRequestSchema);

@@ -8,7 +8,7 @@ import type { Server } from 'node:https';
 import { messageOf } from '../../base/errors.ts';
 import { exists, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
-import { isRenewalDue, issue } from '../certificates.ts';
+import { isRenewalDue } from '../certificates.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
 import { describeFault } from '../etcd/data-directory.ts';
 import { EtcdMonitor } from '../etcd/monitor.ts';
@@ -17,8 +17,11 @@ import { repairEtcdFile } from '../etcd/repair.ts';
 import { describeChange, type EtcdChange, nextEtcdChange } from '../etcd-plan.ts';
 import { httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
-import { askDatabaseMachine, renewalSchema, type Status } from '../protocol.ts';
+import type { Status } from '../protocol.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
+import { RotationFollower } from '../rotation/follower.ts';
+import { deleteNextKeys } from '../rotation/local-state.ts';
+import { explainLockout } from '../rotation/missed.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
@@ -27,6 +30,7 @@ import type { Duty, DutyContext } from './duty.ts';
 import { updateHaproxy, updateHosts } from './local-files.ts';
 import { PgBouncerLogins } from './pgbouncer-logins.ts';
 import { processesOf, reload } from './processes.ts';
+import { obtainCertificate } from './renewal.ts';
 import { type Backend, listen, secureContext } from './server.ts';
 
 const ROUND_MS = 500;
@@ -40,8 +44,7 @@ const RETIRE_MS = 30_000;
 export async function serveMachine(layout: Layout, log: (line: string) => void): Promise<void> {
   const machine = await readMachine(layout);
   const seated = (await readDocument(layout.etcd))?.has('initial-cluster');
-  if (!(await exists(layout.removed)) || seated)
-    await new MachineService(machine, await readFile(layout.request, 'utf8'), log).run();
+  if (!(await exists(layout.removed)) || seated) await new MachineService(machine, log).run();
   log(`${machine.name} was removed from cluster ${machine.scope}`);
 }
 
@@ -49,7 +52,8 @@ class MachineService implements Backend {
   cluster: Cluster;
   readonly log: (line: string) => void;
   readonly #machine: Machine;
-  readonly #request: string;
+  readonly rotation: RotationFollower;
+  #server: Server | undefined;
   readonly #problems = new Map<string, string>();
   #applied: string | null = null;
   /** True at first, because the previous run may have ended between a write and its reload. */
@@ -64,9 +68,13 @@ class MachineService implements Backend {
   #configRevision = 0;
   #finished = false;
 
-  constructor(machine: Machine, request: string, log: (line: string) => void) {
+  constructor(machine: Machine, log: (line: string) => void) {
     this.#machine = machine;
-    this.#request = request;
+    this.rotation = new RotationFollower(machine, {
+      cluster: () => this.cluster,
+      log,
+      loadCertificates: () => this.#loadCertificates(),
+    });
     this.log = log;
     this.#logins =
       machine.cluster.pgbouncer && !machine.witness
@@ -107,6 +115,7 @@ class MachineService implements Backend {
 
   async run(): Promise<void> {
     const server = await listen(this);
+    this.#server = server;
     this.log(`listening on port ${this.#machine.ports.machine}`);
     const { layout, cluster } = this.#machine;
     const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
@@ -114,7 +123,7 @@ class MachineService implements Backend {
     while (!this.#finished) {
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
-      await this.#attempt('renew the certificate', () => this.#renew(server));
+      await this.#attempt('renew the certificate', () => this.#renew());
       await this.#attempt('read the cluster', async () => this.#follow(await this.#read()));
       await this.#attempt('reload', () => this.#reload());
       await clock.wait(ROUND_MS);
@@ -143,7 +152,8 @@ class MachineService implements Backend {
       const { address, peers, cluster } = await readMachine(this.#machine.layout);
       if (cluster.own_etcd)
         this.cluster.useAddresses([address, ...peers, ...this.#monitor.introduced]);
-      throw error;
+      await this.#attempt('follow the rotation', () => this.rotation.catchUp());
+      return await explainLockout({ ...this.#machine, peers }, error);
     }
   }
 
@@ -161,13 +171,15 @@ class MachineService implements Backend {
 
   async #follow(snapshot: Snapshot): Promise<void> {
     const machine = this.#machine;
-    const request = this.#request;
+    const request = await this.rotation.requestIn(snapshot.registry);
     const removed = isRemoved(snapshot.registry, request);
     if (!removed && !snapshot.registry.machines.some((one) => one.request === request)) {
       // This is the first machine, or etcd has lost the registry.
       await this.cluster.update(({ registry }) => withMachine(registry, { ...machine, request }));
       return;
     }
+    // First, because the other work may wait for machines that are down.
+    await this.#attempt('follow the rotation', () => this.rotation.follow(snapshot, request));
     if (machine.cluster.own_etcd) {
       await this.#attempt('update etcd.yml', () => updateEtcdFile(machine, snapshot, this.log));
       await this.#attempt("replace this machine's etcd member", () =>
@@ -238,35 +250,25 @@ class MachineService implements Backend {
     else await cluster.etcd.remove(url, id);
   }
 
-  async #renew(server: Server): Promise<void> {
+  async #renew(): Promise<void> {
     const { layout, cluster } = this.#machine;
     const seconds = cluster.certificate_seconds;
     if (clock.now() - this.#renewedAt < RENEWAL_PAUSE_MS) return;
     if (!isRenewalDue(await readFile(layout.cert, 'utf8'), seconds, clock.wall())) return;
-    const machine = await readMachine(layout);
-    const certificate = machine.witness
-      ? await this.#requestRenewal(machine)
-      : await issue(layout, { ...machine, request: this.#request }, seconds);
+    const certificate = await obtainCertificate(await readMachine(layout), layout);
     await writeAtomically(layout.cert, certificate, 0o600);
-    this.#reloadDue = true;
-    server.setSecureContext(await secureContext(layout));
-    const former = this.cluster;
-    this.cluster = new Cluster(machine);
-    clock.after(RETIRE_MS, () => former.close());
+    await this.#loadCertificates();
     this.#renewedAt = clock.now();
     this.log('renewed the certificate');
   }
 
-  async #requestRenewal({ layout, peers, ports }: Machine): Promise<string> {
-    const ca = await readFile(layout.caCert, 'utf8');
-    const body = { request: this.#request, certificate: await readFile(layout.cert, 'utf8') };
-    const asked = peers.map((host) =>
-      askDatabaseMachine({ host, port: ports.machine }, ca, '/renew', body, renewalSchema),
-    );
-    const { certificate } = await Promise.any(asked).catch(({ errors }: AggregateError) => {
-      throw new Error(errors.map(messageOf).join('; '));
-    });
-    return certificate;
+  async #loadCertificates(): Promise<void> {
+    const { layout } = this.#machine;
+    this.#reloadDue = true;
+    this.#server?.setSecureContext(await secureContext(layout));
+    const former = this.cluster;
+    this.cluster = new Cluster(await readMachine(layout));
+    clock.after(RETIRE_MS, () => former.close());
   }
 
   /** Stops the services for good, and gives up the CA's key. The data directory stays. */
@@ -275,6 +277,7 @@ class MachineService implements Backend {
     if (!(await exists(layout.removed)))
       await writeAtomically(layout.removed, `${name} was removed from ${scope}.\n`, 0o644);
     await rm(layout.caKey, { force: true });
+    await deleteNextKeys(layout);
     const running = (['tenure', 'haproxy', 'pgbouncer'] as const).flatMap((program) =>
       processesOf(layout, program),
     );

@@ -11,8 +11,10 @@ import {
   step,
 } from '../facts.ts';
 import { psql, RELOAD_SQL, tenurectl } from '../remedies.ts';
+import { checkRotation } from './rotation.ts';
 
 export function* checkCertificates(facts: Facts): Results {
+  yield* checkRotation(facts);
   const members = yield* diagnosed(facts);
   const replace = (name: string, setting: string): Step =>
     step(

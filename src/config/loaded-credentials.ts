@@ -1,6 +1,7 @@
 /** Digests of the certificates and passwords in force. With them, tenure-machine confirms that a reload took effect. */
 import { createHash } from 'node:crypto';
-import type { Config, TlsInForce } from '../config/index.ts';
+import type { Config } from './config.ts';
+import type { TlsInForce } from './tls.ts';
 
 /** By configuration key. */
 export type LoadedCredentials = Readonly<Record<string, string>>;

@@ -1,0 +1,51 @@
+/** rotation.json: how far this machine has followed, and the secrets that it does not use yet. */
+import { rm } from 'node:fs/promises';
+import * as z from 'zod';
+import { readIfThere, writeIfChanged } from '../../base/files.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { Layout } from '../layout.ts';
+import { passwordsSchema } from '../settings.ts';
+
+const stateSchema = z.object({
+  /** The newest rotation whose secrets have arrived. */
+  received: z.int().default(0),
+  /** The rotation whose passwords are in the files. */
+  used: z.int().default(0),
+  applied: z.string().optional(),
+  delivery: z.object({ id: z.int(), publicKey: z.string(), privateKey: z.string() }).optional(),
+  /** Until they are in the files. */
+  passwords: passwordsSchema.optional(),
+  /** Until it is retired. Absent on a machine that joined with the new passwords. */
+  formerApiPassword: z.string().optional(),
+  /** The registry may still know this machine by its previous key. */
+  formerRequest: z.string().optional(),
+});
+
+type State = z.infer<typeof stateSchema>;
+
+/** Only tenure-machine writes the file. */
+export class LocalState {
+  readonly #path: string;
+  #cached: State | undefined;
+
+  constructor(layout: Layout) {
+    this.#path = layout.rotation;
+  }
+
+  async read(): Promise<State> {
+    this.#cached ??= stateSchema.safeParse(parseJson((await readIfThere(this.#path)) ?? '{}')).data;
+    if (this.#cached === undefined) throw new Error(`${this.#path} is damaged; delete it`);
+    return this.#cached;
+  }
+
+  async update(change: Partial<State>): Promise<void> {
+    const state = { ...(await this.read()), ...change };
+    await writeIfChanged(this.#path, `${JSON.stringify(state)}\n`, 0o600);
+    this.#cached = state;
+  }
+}
+
+/** For a machine that leaves its cluster. */
+export async function deleteNextKeys(layout: Layout): Promise<void> {
+  await rm(layout.nextTls, { recursive: true, force: true });
+}

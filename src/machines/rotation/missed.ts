@@ -1,0 +1,44 @@
+/** Finds out, without etcd, whether the cluster changed to a new CA while this machine was off. */
+import { readFile } from 'node:fs/promises';
+import { connect } from 'node:tls';
+import type { Machine } from '../settings.ts';
+import { certificatesIn, generationOf } from './authority-files.ts';
+
+const HANDSHAKE_MS = 2000;
+
+/** What the other machines' services present. Each has proved to hold the key, but no issuer is verified. */
+export async function peerCertificates({ peers, ports }: Machine): Promise<string[]> {
+  const presented = (host: string): Promise<string[]> =>
+    new Promise((resolve) => {
+      const options = { host, port: ports.machine, timeout: HANDSHAKE_MS };
+      const socket = connect({ ...options, rejectUnauthorized: false });
+      const end = (certificate?: string): void => {
+        socket.destroy();
+        resolve(certificate === undefined ? [] : [certificate]);
+      };
+      socket.on('secureConnect', () => end(socket.getPeerX509Certificate()?.toString()));
+      for (const event of ['error', 'timeout', 'close']) socket.on(event, () => end());
+    });
+  return (await Promise.all(peers.map(presented))).flat();
+}
+
+export function rejoinAdvice(name: string): string {
+  return `run tenurectl member remove ${name} on another machine, then tenurectl leave on ${name}, and join it again`;
+}
+
+/** Null: no other machine shows a newer CA than this one knows. Only a message may depend on it. */
+export async function whyLockedOut(machine: Machine): Promise<string | null> {
+  const { layout, scope, name } = machine;
+  const newest = (certificates: readonly string[]): number =>
+    Math.max(0, ...certificates.map((one) => generationOf(one, scope) ?? 0));
+  const known = certificatesIn(await readFile(layout.caCert, 'utf8'));
+  return newest(await peerCertificates(machine)) > newest(known)
+    ? `cluster ${scope} replaced its CA without ${name}; ${rejoinAdvice(name)}`
+    : null;
+}
+
+/** Rethrows a failure to use the cluster, with the lockout as its message if there is one. */
+export async function explainLockout(machine: Machine, cause: unknown): Promise<never> {
+  const why = await whyLockedOut(machine).catch(() => null);
+  throw why === null ? cause : new Error(why, { cause });
+}

@@ -1,0 +1,113 @@
+/** The checks and the plan of `tenurectl rotate`, and what the operator is told afterwards. Pure. */
+import type { Plan } from '../../ctl/maintenance/procedure.ts';
+import type { Layout } from '../layout.ts';
+import type { Facts } from './facts.ts';
+import { rejoinAdvice } from './missed.ts';
+import { isLockedOut, removedHolderProblem, type State } from './next-step.ts';
+import { COMMANDS, type Mode, unfinished } from './record.ts';
+
+export interface Setting {
+  readonly layout: Pick<Layout, 'caCert' | 'passwords'>;
+  /** The roles whose passwords Tenure made. */
+  readonly roles: readonly string[];
+  readonly superuser: string;
+  /** Wall-clock ms. */
+  readonly now: number;
+}
+
+export function planOf(mode: Mode, facts: Facts, setting: Setting): Plan<State> {
+  const { rotation, machines } = facts;
+  const phase = rotation?.authority?.phase;
+  // Applications may already have the new CA, so only a removed machine that has its key is a reason for another.
+  const isOpen = mode === 'all' && phase === 'open' && facts.removedHolders.length === 0;
+  const continues = mode === 'finish' || unfinished(rotation) === mode || isOpen;
+  const ids = machines.map(({ report }) => (report !== 'off' && 'id' in report ? report.id : 0));
+  const last = rotation?.id ?? 0;
+  const state = {
+    id: continues ? last : Math.max(setting.now, Math.max(last, ...ids) + 1),
+    lockedOut: machines.filter(isLockedOut).map(({ name }) => name),
+  };
+  const problems = problemsOf(mode, facts);
+  if (continues && unfinished(rotation) === null && (isOpen || phase === 'done'))
+    return {
+      state,
+      problems,
+      lines: ['An earlier run has completed this step; nothing is replaced again.'],
+    };
+  const steps = mode === 'finish' ? finishLines(setting) : startLines(mode, facts, setting);
+  return {
+    state,
+    problems,
+    lines: [...steps, ...etcdLines(mode, facts), ...offLines(mode, facts)],
+  };
+}
+
+function problemsOf(mode: Mode, facts: Facts): string[] {
+  const { rotation, machines, obstacles } = facts;
+  const begun = unfinished(rotation);
+  if (begun !== null && begun !== mode)
+    return [`a rotation was interrupted; continue it first with ${COMMANDS[begun]}`];
+  if (mode === 'finish' && rotation?.authority === undefined)
+    return [`there is no new CA to change to; run ${COMMANDS.all} first`];
+  const exposed = mode === 'finish' ? removedHolderProblem(facts) : null;
+  return [
+    ...obstacles,
+    ...(exposed === null ? [] : [exposed]),
+    ...machines.flatMap(({ name, report }) => {
+      if (report === 'off') return [];
+      return ('error' in report ? [report.error] : report.obstacles).map(
+        (one) => `${name}: ${one}`,
+      );
+    }),
+  ];
+}
+
+function startLines(mode: Mode, facts: Facts, { layout, roles, superuser }: Setting): string[] {
+  return [
+    `Replaces the password of the REST API, and those of the roles ${roles.join(', ')}.`,
+    'The network sessions of these roles end. PostgreSQL and the replication between the members keep running.',
+    roles.includes(superuser)
+      ? `Applications that log in as ${superuser} need the new password at once. It will be in ${layout.passwords}.`
+      : `The password of ${superuser} stays, because Tenure did not make it.`,
+    'A standby cluster or another client that uses these roles needs their new passwords.',
+    ...facts.lateStandbys.map(
+      (name) =>
+        `${name} replays WAL late, and accepts the previous passwords until it replays the change.`,
+    ),
+    ...(mode === 'all'
+      ? [`Creates a new CA. The present one stays valid until ${COMMANDS.finish}.`]
+      : []),
+    'Revokes all join tokens.',
+  ];
+}
+
+function finishLines({ layout }: Setting): string[] {
+  return [
+    'Gives every machine a new key, with a certificate of the new CA, and removes the previous CA.',
+    `Applications that lack the present ${layout.caCert} can then open no verified connection. Open ones stay.`,
+    'Revokes all join tokens.',
+  ];
+}
+
+function etcdLines(mode: Mode, { machines }: Facts): string[] {
+  const voters = machines.filter(({ voter }) => voter);
+  if (mode === 'passwords' || voters.length === 0) return [];
+  const running = voters.filter(({ report }) => report !== 'off');
+  return 2 * (running.length - 1) > voters.length
+    ? ['Restarts etcd on one machine at a time, which keeps its quorum.']
+    : [
+        'Restarts etcd, which has no voter to spare. For some seconds, the primary serves but no failover is possible.',
+      ];
+}
+
+export function offLines(mode: Mode, { machines }: Facts): string[] {
+  return machines
+    .filter(({ report }) => report === 'off')
+    .map(({ name, prepared }) => {
+      if (mode === 'finish' && !prepared)
+        return `${name} is off and lacks the new CA, so it cannot return: ${rejoinAdvice(name)}.`;
+      const limit =
+        mode === 'all' ? ` before ${COMMANDS.finish}, and must otherwise join again` : '';
+      return `${name} is off. It catches up if it returns${limit}.`;
+    });
+}

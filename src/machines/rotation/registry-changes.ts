@@ -1,0 +1,54 @@
+/** How a rotation reads and changes the machines' entries. */
+import { fingerprintOf } from '../certificates.ts';
+import { type Entry, type Registry, sha256 } from '../registry.ts';
+import { type Secrets, seal } from './envelope.ts';
+import type { Authority, Progress } from './record.ts';
+
+export function awaitsSecrets({ rotation }: Registry, entry: Entry): boolean {
+  const delivery = entry.rotation?.delivery;
+  if (entry.witness || delivery === undefined) return false;
+  return delivery.id === rotation?.id && delivery.envelope === undefined;
+}
+
+/** Gives the secrets to every machine that awaits them. */
+export function withEnvelopes(registry: Registry, secrets: Secrets): Registry {
+  const { rotation } = registry;
+  const served: string[] = [];
+  const machines = registry.machines.map((entry) => {
+    const asked = entry.rotation?.delivery;
+    if (asked === undefined || !awaitsSecrets(registry, entry)) return entry;
+    served.push(sha256(entry.request));
+    const delivery = { ...asked, envelope: seal(secrets, asked.key) };
+    return { ...entry, rotation: { ...entry.rotation, delivery } };
+  });
+  if (rotation?.authority?.phase !== 'open') return { ...registry, machines };
+  const holders = [...new Set([...rotation.authority.holders, ...served])];
+  const authority = { ...rotation.authority, holders };
+  return { ...registry, machines, rotation: { ...rotation, authority } };
+}
+
+export function withProgress(registry: Registry, request: string, change: Progress): Registry {
+  const machines = registry.machines.map((entry) =>
+    entry.request === request ? { ...entry, rotation: { ...entry.rotation, ...change } } : entry,
+  );
+  return { ...registry, machines };
+}
+
+/** Identifies a machine by its new key. */
+export function withNewRequest(registry: Registry, former: string, request: string): Registry {
+  const machines = withProgress(registry, former, { request: undefined }).machines.map((entry) =>
+    entry.request === former ? { ...entry, request } : entry,
+  );
+  return { ...registry, machines };
+}
+
+/** Whether the machine can change to the new CA by itself, even if it is off now. */
+export function isPrepared(entry: Entry, { certificate }: Authority): boolean {
+  return entry.rotation?.authority === fingerprintOf(certificate);
+}
+
+/** The removed machines that have the key of a CA which is not in use yet. */
+export function removedHolders({ rotation, removed }: Registry): string[] {
+  const holders = rotation?.authority?.phase === 'open' ? rotation.authority.holders : [];
+  return removed.filter(({ id }) => holders.includes(id)).map(({ name }) => name);
+}

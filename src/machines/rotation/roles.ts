@@ -1,0 +1,75 @@
+/** A rotation's work in this machine's PostgreSQL. */
+import type { Member } from '../../core/model/model.ts';
+import { slotName } from '../../core/model/names.ts';
+import { isHeldBack } from '../../core/model/replay-obstacle.ts';
+import type { Snapshot } from '../cluster.ts';
+import { localAddress } from '../layout.ts';
+import { isReachable } from '../network.ts';
+import { rolePasswords, rotationOfRoles, setRolePasswords } from '../role-passwords.ts';
+import { isStandby, literal, localSql } from '../sql.ts';
+import type { Context } from './context.ts';
+
+/** Such a standby learns of new passwords much later. */
+export function replaysLate(member: Member): boolean {
+  return isHeldBack(member.tenure?.replay) || member.tags.nostream;
+}
+
+/**
+ * Gives the leader's roles the rotation's passwords, and does so again if a failover, a restore or the rollback of an
+ * upgrade has undone that. A password that the operator has set since is left alone.
+ */
+export function roleKeeper({
+  machine,
+  state,
+  log,
+}: Context): (snapshot: Snapshot) => Promise<void> {
+  let checked = '';
+  return async ({ view, registry }) => {
+    const { used } = await state.read();
+    const own = view.members.find(({ name }) => name === machine.name);
+    if (used === 0 || view.leader?.name !== machine.name || own?.state !== 'running') {
+      checked = '';
+      return;
+    }
+    const data = JSON.stringify([used, own.role, own.timeline, view.initialize, view.upgrade]);
+    if (data === checked) return;
+    const sql = await localSql(machine);
+    const found = (await isStandby(sql)) ? used : await rotationOfRoles(machine, sql);
+    // A later rotation in the data is one that this machine has yet to follow, or another cluster's.
+    if (found < used || (found > used && used === registry.rotation?.id)) {
+      await setRolePasswords(machine, sql, used);
+      log("set the passwords of Tenure's roles");
+    }
+    checked = data;
+  };
+}
+
+/**
+ * Ends the network sessions of Tenure's roles, which may have logged in with a previous password. Only the members'
+ * replication, clones and rewinds continue.
+ * @returns what must happen first, or null
+ */
+export async function endSessions(
+  { machine, state, log }: Context,
+  { view, registry }: Snapshot,
+): Promise<string | null> {
+  if (!(await isReachable(machine.address, machine.ports.postgres))) return null;
+  const sql = await localSql(machine);
+  const late = view.members.some((one) => one.name === machine.name && replaysLate(one));
+  if (!late && (await rotationOfRoles(machine, sql)) < (await state.read()).used)
+    return 'its PostgreSQL has not received the new passwords';
+  const list = (values: Iterable<string>): string => [...values].map(literal).join(', ');
+  const names = registry.machines.map(({ name }) => name);
+  const addresses = registry.machines.map(({ address }) => address);
+  // Machines on loopback addresses all connect from this one.
+  if (localAddress(machine.address) === machine.address) addresses.push('127.0.0.1');
+  const ended = await sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity a
+    WHERE client_addr IS NOT NULL AND usename IN (${list((await rolePasswords(machine)).keys())})
+    AND NOT EXISTS (SELECT FROM pg_replication_slots
+      WHERE active_pid = a.pid AND slot_name IN (${list(names.map(slotName))}))
+    AND NOT (client_addr IN (${list(addresses)}) AND usename <> ${literal(machine.cluster.roles.superuser)}
+      AND (application_name IN (${list([...names, 'pg_basebackup', 'pg_rewind'])})
+        OR application_name LIKE '%slotsync worker'))`);
+  log(`ended ${ended.length} sessions of Tenure's roles`);
+  return null;
+}
