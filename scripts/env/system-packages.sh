@@ -22,6 +22,8 @@ missing() {
   for package in $also; do
     case $package in
       iproute2) program=ip ;;
+      default-jdk-headless) program=javac ;;
+      libpostgresql-jdbc-java) [ -e /usr/share/java/postgresql.jar ] || echo "$package"; continue ;;
       pg_cron)
         for version in $found; do [ -e "/usr/lib/postgresql/$version/lib/pg_cron.so" ] || echo "postgresql-$version-cron"; done
         continue ;;
@@ -54,6 +56,7 @@ why() {
     postgresql-*-cron) echo "pg_cron, whose jobs an imported or restored copy must not run on its source" ;;
     pgloader) echo "pgloader, which imports SQLite databases" ;;
     python3-django | python3-psycopg2) echo "Django and its driver, which are tested on an imported database" ;;
+    python3-sqlalchemy | libpostgresql-jdbc-java | default-jdk-headless) echo "with which the printed connection settings are tested" ;;
     spin) echo "Spin, which checks the model of a takeover" ;;
     gcc | libc6-dev) echo "the C compiler that Spin needs" ;;
     wrk) echo "wrk, with which the bench asks for health checks" ;;

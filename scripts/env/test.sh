@@ -12,6 +12,7 @@ else
   sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader python3-django python3-psycopg2 zsh
   # Its package is named after the version of PostgreSQL, which must be installed first.
   sh scripts/env/system-packages.sh pg_cron
+  sh scripts/env/system-packages.sh python3-sqlalchemy libpostgresql-jdbc-java default-jdk-headless
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
