@@ -22,6 +22,8 @@ import { startAgain, takeLauncherVariables } from './daemon/launcher.ts';
 import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
+import type { BeforeCycle } from './ha/runtime.ts';
+import { layoutWithDaemonFile } from './machines/layout.ts';
 import { PostgresError } from './postgres/postgres.ts';
 import { leaveRoot, validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
 
@@ -64,13 +66,24 @@ async function main(): Promise<number> {
     process.stderr.write(`tenure: ${messageOf(error)}\n`);
     return 1;
   }
+  const beforeCycle = options['validate-config'] ? undefined : await checkMachine(path);
   const loaded = readConfig(path, options['validate-config'] !== true);
   if (loaded === null) return 1;
-  if (!options['validate-config']) return serve(path, loaded, notifySocket);
+  if (!options['validate-config']) return serve(path, loaded, notifySocket, beforeCycle);
   return await validate(path, loaded, {
     print: options.print ?? false,
     ignorePorts: options['ignore-listen-port'] ?? false,
   });
+}
+
+/** Only on a machine of `init` or `join`. A recovery may change the configuration meanwhile, so it is read afterwards. */
+async function checkMachine(path: string | undefined): Promise<BeforeCycle | undefined> {
+  const layout = path === undefined ? null : layoutWithDaemonFile(path);
+  if (layout === null) return undefined;
+  const { DaemonCheck } = await import('./machines/recovery/daemon-check.ts');
+  const check = new DaemonCheck(layout, (line) => process.stderr.write(`tenure: ${line}\n`));
+  await check.beforeStart();
+  return (seen, loopWaitMs) => check.beforeCycle(seen, loopWaitMs);
 }
 
 type Options = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
@@ -115,6 +128,7 @@ async function serve(
   path: string | undefined,
   loaded: Loaded & { readonly problem?: string },
   notifySocket: number | null,
+  beforeCycle: BeforeCycle | undefined,
 ): Promise<number> {
   const { config, warnings, problem } = loaded;
   const logging = logOptions(config.log);
@@ -139,7 +153,7 @@ async function serve(
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
     { event: 'daemon.started' },
   );
-  const daemon = createDaemon(config, log, logger.mask);
+  const daemon = createDaemon(config, log, logger.mask, beforeCycle);
   if (daemon === null) {
     await logger.close();
     return 1;
@@ -203,9 +217,14 @@ function openLog({ file, ...others }: LogOptions): RootLogger {
 }
 
 /** Logs a fatal configuration problem, such as a missing binary, and returns null. */
-function createDaemon(config: Config, log: Log, mask: (text: string) => string): Daemon | null {
+function createDaemon(
+  config: Config,
+  log: Log,
+  mask: (text: string) => string,
+  beforeCycle: BeforeCycle | undefined,
+): Daemon | null {
   try {
-    return new Daemon(config, log, mask);
+    return new Daemon(config, log, mask, beforeCycle);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof PostgresError)) throw error;
     log('critical', error.message, { event: 'daemon.failed' });

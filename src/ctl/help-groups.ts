@@ -13,7 +13,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'query',
     'version',
   ],
-  'Control failover:': ['switchover', 'failover', 'pause', 'resume', 'flush'],
+  'Control failover:': ['switchover', 'failover', 'pause', 'resume', 'flush', 'recover'],
   'Maintain and upgrade:': ['restart', 'drain', 'undrain', 'upgrade', 'reinit', 'rotate'],
   'Configure:': ['show-config', 'edit-config', 'reload', 'secret', 'token'],
   'Back up and import:': ['backup', 'import'],

@@ -7,6 +7,7 @@ import {
   withProcedureOptions,
 } from './maintenance/arguments.ts';
 import type { ProcedureOptions } from './maintenance/procedure.ts';
+import { addRecover, addSetAddress, type RecoveryCommands } from './recovery-commands.ts';
 
 export interface RootOption {
   readonly root?: string;
@@ -77,7 +78,7 @@ export interface ConnectionOptions extends RootOption {
   readonly caFile?: string;
 }
 
-export interface MachineCommands {
+export interface MachineCommands extends RecoveryCommands {
   connection(options: ConnectionOptions): Promise<void>;
   init(options: InitOptions): Promise<void>;
   join(host: string, options: JoinOptions): Promise<void>;
@@ -130,6 +131,11 @@ export function addMachineCommands(program: Command, load: Load): void {
     .action(async (name: string, options: RemoveOptions) =>
       (await load()).removeMachine(name, options),
     );
+  addSetAddress(local(member, 'set-address', 'give this machine a new address'), load);
+  addRecover(
+    local(program, 'recover', "bring the cluster back after the loss of etcd's quorum"),
+    load,
+  );
   local(program, 'serve-machine', 'run the service tenure-machine').action(
     async (options: RootOption) => (await load()).serve(options),
   );

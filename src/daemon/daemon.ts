@@ -36,6 +36,7 @@ import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
 import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
+import type { BeforeCycle } from '../ha/runtime.ts';
 import { Runtime } from '../ha/runtime.ts';
 import { Monitor } from '../monitor/monitor.ts';
 import { HttpPeers } from '../peers/peers.ts';
@@ -99,7 +100,12 @@ export class Daemon {
   #api: RestListener | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
-  constructor(config: Config, baseLog: Log, mask?: (text: string) => string) {
+  constructor(
+    config: Config,
+    baseLog: Log,
+    mask?: (text: string) => string,
+    beforeCycle?: BeforeCycle,
+  ) {
     const log = this.#withPosition(baseLog);
     const clock = this.#clock;
     this.#config = config;
@@ -167,6 +173,7 @@ export class Daemon {
       log: named('ha', log),
       measures: this.#measures,
       poolers: () => this.#poolerLoader.poolers,
+      beforeCycle,
       onSeen: () => this.#onObserved(),
       exclusiveWork: (observation) => this.#upgrades.see(observation),
     });

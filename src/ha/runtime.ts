@@ -75,7 +75,14 @@ export interface RuntimeOptions {
   /** Called in every HA cycle that finds this cluster's data directory. */
   readonly onSeen?: () => Promise<void>;
   readonly exclusiveWork?: LoopOptions['exclusiveWork'];
+  /** Awaited before anything is done with an observation. */
+  readonly beforeCycle?: BeforeCycle | undefined;
 }
+
+export type BeforeCycle = (
+  seen: Pick<PartialObservation, 'cluster' | 'postgres'>,
+  loopWaitMs: number,
+) => Promise<void>;
 
 export class Runtime {
   readonly status: Status;
@@ -375,6 +382,8 @@ export class Runtime {
     cluster,
     postgres,
   }: Pick<PartialObservation, 'cluster' | 'postgres'>): Promise<string | null> {
+    const { beforeCycle, policy } = this.#options;
+    if (beforeCycle) await beforeCycle({ cluster, postgres }, policy.settings.loopWaitMs);
     this.#callbacks.see(postgres, this.#jobs.state, {
       holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
       standbyCluster: this.#options.policy.settings.standbyCluster,

@@ -24,6 +24,7 @@ const UPDATE_ATTEMPTS = 10;
 
 export interface Snapshot {
   readonly view: ClusterView;
+  readonly kvs: readonly KeyValue[];
   readonly registry: Registry;
   readonly registryRevision: number;
   /** Encrypted; see `openSecrets`. */
@@ -99,6 +100,7 @@ export class Cluster {
     const servers = registry.machines.map(({ slot, name, address }) => [slot, name, address]);
     return {
       view: decodeView(this.#keys, revision, kvs),
+      kvs,
       registry,
       registryRevision: stored?.modRevision ?? 0,
       secrets: kvs.find(({ key }) => key === secretsKey(this.#keys)),

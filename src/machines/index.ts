@@ -14,6 +14,8 @@ import { withCluster } from './commands/readiness.ts';
 import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
 import { printConnection } from './connection/command.ts';
 import { prepareEtcd } from './etcd/prepare.ts';
+import { recover } from './recovery/command.ts';
+import { setAddress } from './recovery/set-address.ts';
 import { MAX_MACHINES } from './registry.ts';
 import { serveRootTasks } from './root/worker.ts';
 import { rotate } from './rotation/command.ts';
@@ -61,6 +63,8 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),
     rotate: (options) => on(options, (one) => rotate(terminal, one.machine, options)),
+    recover: (options) => recover(options, terminal),
+    setAddress: (address, options) => setAddress(address, options, terminal),
     serveRoot: (options) => serveRootTasks(layoutFrom(options)),
     prepareEtcd: async (options) => {
       if (isRoot()) throw new Error('run tenure-etcd as postgres, not as root');

@@ -1,6 +1,6 @@
 /** Where a machine keeps its files, and which ports it uses. */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 
 export type Layout = ReturnType<typeof layoutOf>;
 
@@ -55,6 +55,12 @@ export function layoutOf(root: string) {
 export function machineConfigFile({ machine, tenure }: Layout): string | undefined {
   if (!existsSync(machine)) return undefined;
   return existsSync(tenure) ? tenure : machine;
+}
+
+/** Null: `path` is not the main.yml of a machine that `init` or `join` set up. */
+export function layoutWithDaemonFile(path: string): Layout | null {
+  const layout = layoutOf(resolve(path, '../../..'));
+  return layout.tenure === resolve(path) && existsSync(layout.machine) ? layout : null;
 }
 
 export const DEFAULT_PORTS = {

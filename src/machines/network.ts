@@ -22,3 +22,9 @@ export function occupy(host: string, port: number): Promise<Server | string> {
     server.listen({ host, port }, () => resolve(server));
   });
 }
+
+export async function isOwnAddress(address: string): Promise<boolean> {
+  const result = await occupy(address, 0);
+  if (typeof result !== 'string') result.close();
+  return result !== 'EADDRNOTAVAIL';
+}

@@ -179,7 +179,7 @@ export async function requestPeer(
 }
 
 /** @throws Refusal the machine denied the request */
-function post(options: RequestOptions, body: object, timeoutMs: number): Promise<unknown> {
+export function post(options: RequestOptions, body: object, timeoutMs: number): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(timeoutMs);
     const fail = (error: unknown): void =>

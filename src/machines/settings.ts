@@ -16,6 +16,8 @@ export const clusterSchema = z.object({
   postgres_port: z.int().optional(),
   certificate_seconds: z.number().positive(),
   own_etcd: z.boolean(),
+  /** When `tenurectl recover` last replaced that etcd, in epoch ms. */
+  recovered_at: z.number().optional(),
   pgbouncer: z.boolean(),
   /** Printed join commands have --stop-postgresql, because the first machine had Debian's cluster too. */
   stop_postgresql: z.boolean().optional(),

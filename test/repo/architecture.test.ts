@@ -63,7 +63,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   dashboard: ['protocol types'],
   daemon: Object.keys(LIBRARY),
   machines: [...SHARED, 'backup', 'config', 'ctl', 'postgres', 'store'],
-  'agent.ts': [...Object.keys(LIBRARY), 'daemon'],
+  'agent.ts': [...Object.keys(LIBRARY), 'daemon', 'machines'],
   'cli.ts': [...Object.keys(LIBRARY), 'daemon', 'machines'],
 };
 

@@ -37,7 +37,7 @@ export function durationFrom(option: string, text: string, leastSeconds: number)
   throw invalid(option, text, `a duration from ${leastSeconds}s to 3650d, such as 30min or 2h`);
 }
 
-function addressFrom(text: string): string {
+export function addressFrom(text: string): string {
   if (isIP(text) === 0 || text.includes('%') || /^[0:.]+$/.test(text))
     throw invalid('--address', text, 'an IP address of this machine');
   // etcd reports an IPv6 address in its shortest form.

@@ -18,7 +18,7 @@ const ASIDE = '.aside-';
 const KEPT_ASIDE = 5;
 
 export const REBUILD_ADVICE =
-  'If a majority of the voters is lost for good, follow "If etcd has lost its quorum for good" in docs/guide/machines.md';
+  'If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine';
 
 export type Log = (line: string) => void;
 

@@ -2,6 +2,8 @@
  * Runs before every start of etcd, with or without tenure-machine. It is the only place that founds a cluster, and it
  * holds back a member whose data are missing, damaged or not current.
  */
+
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
@@ -10,6 +12,8 @@ import type { EtcdMember } from '../../store/etcd/admin.ts';
 import { Cluster } from '../cluster.ts';
 import { hostPort, httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
+import { readHold, waitWhileHeld } from '../recovery/hold.ts';
+import { findExclusion, stopForGood } from '../recovery/left-out.ts';
 import { editYaml, knownVoters, type Machine, readMachine } from '../settings.ts';
 import type { Sample } from './comparison.ts';
 import {
@@ -38,7 +42,24 @@ const DATA_PANIC = /tocommit|with committed entry|\bpage\b|freelist|bolt/;
 
 /** @returns whether etcd may start. False: something has changed, and the launcher begins again. */
 export async function prepareEtcd(layout: Layout, log: Log): Promise<boolean> {
+  const launcher = process.ppid;
+  const isOver = (): boolean => process.ppid !== launcher || existsSync(layout.removed);
+  await waitWhileHeld(layout, log, (hold) => hold.allowsEtcd === true || isOver());
+  if (process.ppid !== launcher) return false;
   const machine = await readMachine(layout);
+  // At the same time, because both wait for machines that are down.
+  const [ready, exclusion] = await Promise.all([prepareData(machine, log), findExclusion(machine)]);
+  if (exclusion !== null) {
+    log(exclusion.message);
+    await stopForGood(machine, exclusion);
+    return false;
+  }
+  const hold = await readHold(layout);
+  return ready && (hold === null || hold.time === machine.cluster.recovered_at);
+}
+
+async function prepareData(machine: Machine, log: Log): Promise<boolean> {
+  const { layout } = machine;
   await repairEtcdFile(layout, log);
   await makePrivateFolder(layout.lib).catch((error: unknown) => {
     throw new Error(`${messageOf(error)}; run install -d -o postgres -m 700 ${layout.lib}`);

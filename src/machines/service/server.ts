@@ -11,16 +11,20 @@ import { parseJson } from '../../core/model/input-limits.ts';
 import { restartRequestSchema } from '../../ctl/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
+import { isOwnAddress } from '../network.ts';
 import {
   applicationSchema,
   introductionSchema,
   renewalRequestSchema,
   type Status,
 } from '../protocol.ts';
+import { isRecoveryRequest, type ReadBody } from '../recovery/requests.ts';
+import type { RecoveryWatch } from '../recovery/watch.ts';
 import { Refusal } from '../registry.ts';
 import { restartService } from '../restarts/restart.ts';
 import { runningServices } from '../restarts/running.ts';
 import type { Report } from '../rotation/record.ts';
+import type { Machine } from '../settings.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 
 const MAX_CONNECTIONS = 64;
@@ -30,6 +34,7 @@ const PEER_PATHS = ['/status', '/introduce', '/services', '/restart', '/rotation
 
 export interface Backend {
   readonly cluster: Cluster;
+  readonly recovery: RecoveryWatch;
   readonly rotation: { report(): Promise<Report> };
   status(): Promise<Status>;
   introduce(addresses: readonly string[]): void;
@@ -44,8 +49,19 @@ export async function secureContext(layout: Layout): Promise<SecureContextOption
   return { ca, cert: `${cert}${ca}`, key };
 }
 
-export async function listen(backend: Backend): Promise<Server> {
-  const { address, layout, ports } = backend.cluster.machine;
+export function listen(backend: Backend): Promise<Server> {
+  return listenWith(backend.cluster.machine, backend.log, (request, body) =>
+    isRecoveryRequest(request)
+      ? backend.recovery.answer(request, body)
+      : answer(backend, request, body),
+  );
+}
+
+export async function listenWith(
+  { address, layout, ports }: Machine,
+  log: Backend['log'],
+  handle: (request: IncomingMessage, body: ReadBody) => Promise<object>,
+): Promise<Server> {
   const options = {
     ...(await secureContext(layout)),
     // Only PEER_PATHS need a certificate. A joining machine has none yet.
@@ -58,29 +74,32 @@ export async function listen(backend: Backend): Promise<Server> {
   };
   const server = createServer(options, (request, response) => {
     response.setHeader('connection', 'close');
-    answer(backend, request).then(
+    handle(request, (schema) => readBody(request, schema)).then(
       (body) => response.end(JSON.stringify(body)),
       (error: unknown) => {
         const refused = error instanceof Refusal;
         const from = `${request.socket.remoteAddress}: ${messageOf(error)}`;
-        backend.log(`${refused ? 'refused' : 'could not answer'} a request from ${from}`);
+        log(`${refused ? 'refused' : 'could not answer'} a request from ${from}`);
         response.writeHead(refused ? 403 : 503).end(messageOf(error));
       },
     );
   });
   server.maxConnections = MAX_CONNECTIONS;
-  await once(server.listen(ports.machine, address), 'listening');
+  // A machine that has got a new address must still be reachable for tenurectl recover.
+  const host = (await isOwnAddress(address)) ? address : undefined;
+  await once(server.listen(ports.machine, host), 'listening');
   return server;
 }
 
-async function answer(backend: Backend, request: IncomingMessage): Promise<object> {
+async function readBody<T>(request: IncomingMessage, schema: z.ZodType<T>): Promise<T> {
+  const small = Number(request.headers['content-length']) <= MAX_BODY_BYTES;
+  const data = small ? schema.safeParse(parseJson(await bodyOf(request))).data : undefined;
+  if (data === undefined) throw new Refusal('the request is invalid');
+  return data;
+}
+
+async function answer(backend: Backend, request: IncomingMessage, body: ReadBody): Promise<object> {
   const { cluster } = backend;
-  const body = async <T>(schema: z.ZodType<T>): Promise<T> => {
-    const small = Number(request.headers['content-length']) <= MAX_BODY_BYTES;
-    const data = small ? schema.safeParse(parseJson(await bodyOf(request))).data : undefined;
-    if (data === undefined) throw new Refusal('the request is invalid');
-    return data;
-  };
   if (PEER_PATHS.includes(request.url ?? '')) {
     if (!(request.socket as TLSSocket).authorized)
       throw new Refusal("this request needs a certificate of the cluster's CA");

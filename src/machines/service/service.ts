@@ -18,6 +18,8 @@ import { describeChange, type EtcdChange, nextEtcdChange } from '../etcd-plan.ts
 import { httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import type { Status } from '../protocol.ts';
+import { serveWhileHeld } from '../recovery/held-service.ts';
+import { RecoveryWatch } from '../recovery/watch.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { RotationFollower } from '../rotation/follower.ts';
 import { deleteNextKeys } from '../rotation/local-state.ts';
@@ -42,6 +44,7 @@ const RETIRE_MS = 30_000;
 
 /** Runs until the machine is removed from its cluster. */
 export async function serveMachine(layout: Layout, log: (line: string) => void): Promise<void> {
+  await serveWhileHeld(layout, log);
   const machine = await readMachine(layout);
   const seated = (await readDocument(layout.etcd))?.has('initial-cluster');
   if (!(await exists(layout.removed)) || seated) await new MachineService(machine, log).run();
@@ -61,6 +64,7 @@ class MachineService implements Backend {
   #pending: { readonly text: string; readonly since: number } | null = null;
   readonly #stopping = new Set<number>();
   readonly #monitor: EtcdMonitor;
+  readonly recovery: RecoveryWatch;
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
@@ -87,6 +91,7 @@ class MachineService implements Backend {
         : null;
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
+    this.recovery = new RecoveryWatch(machine, log);
     const context: DutyContext = {
       cluster: () => this.cluster,
       log,
@@ -118,6 +123,7 @@ class MachineService implements Backend {
     this.#server = server;
     this.log(`listening on port ${this.#machine.ports.machine}`);
     const { layout, cluster } = this.#machine;
+    const watching = this.recovery.run(() => this.#finished);
     const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
     const logins = this.#logins?.run();
     while (!this.#finished) {
@@ -129,6 +135,7 @@ class MachineService implements Backend {
       await clock.wait(ROUND_MS);
     }
     await monitoring;
+    await watching;
     await logins;
     server.close();
     this.cluster.close();
@@ -170,6 +177,7 @@ class MachineService implements Backend {
   }
 
   async #follow(snapshot: Snapshot): Promise<void> {
+    await this.#attempt("keep a copy of etcd's keys", () => this.recovery.follow(snapshot));
     const machine = this.#machine;
     const request = await this.rotation.requestIn(snapshot.registry);
     const removed = isRemoved(snapshot.registry, request);

@@ -124,6 +124,21 @@ export async function runCommand(
   path: string,
 ): Promise<void> {
   const { places, clock } = parts;
+  await runInDataDirectory(
+    { places, clock, stallMs: timeoutsOf(parts).stallMs },
+    setting,
+    command,
+    path,
+  );
+}
+
+/** @throws PostgresError */
+export async function runInDataDirectory(
+  { places, clock, stallMs }: Pick<Parts, 'places' | 'clock'> & { readonly stallMs: number },
+  setting: string,
+  command: string,
+  path: string,
+): Promise<void> {
   const cwd = await realpath((await exists(places.dataDir)) ? places.dataDir : dirname(path));
   const name = basename(path);
   const folder = await open(dirname(path));
@@ -142,7 +157,7 @@ export async function runCommand(
       args: ['-c', command.replace(/%./g, (placeholder) => values[placeholder] ?? placeholder)],
       cwd,
       clock,
-      stallMs: timeoutsOf(parts).stallMs,
+      stallMs,
       own: true,
       // pgBackRest has one asynchronous worker for a stanza, and PostgreSQL's archiver needs it.
       env: command.includes('--spool-path') ? {} : { PGBACKREST_ARCHIVE_ASYNC: 'n' },

@@ -173,6 +173,12 @@ export class EtcdAdmin {
     );
   }
 
+  async setPeerUrl(url: string, ID: string, peerUrl: string): Promise<void> {
+    await this.#send(url, (client, deadline) =>
+      client.cluster.memberUpdate({ ID, peerURLs: [peerUrl] }, deadline),
+    );
+  }
+
   async promote(url: string, ID: string): Promise<void> {
     await this.#send(url, (client, deadline) => client.cluster.memberPromote({ ID }, deadline));
   }

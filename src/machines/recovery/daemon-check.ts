@@ -1,0 +1,85 @@
+/**
+ * The daemon's part in a recovery. It waits while the machine is held. Before it acts on etcd after a start or an
+ * outage, it asks the other machines whether the cluster was recovered without this one: two lost machines that return
+ * together have a quorum of the old etcd. A machine that does not answer delays it by about a second.
+ */
+import { existsSync } from 'node:fs';
+import { messageOf } from '../../base/errors.ts';
+import type { Observation } from '../../core/model/model.ts';
+import { hostOf, type Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { readMachine } from '../settings.ts';
+import { waitWhileHeld } from './hold.ts';
+import { findExclusion, stopForGood } from './left-out.ts';
+import { daemonConfig, instanceOf } from './local-server.ts';
+
+/** A shorter outage, such as an election of etcd, must not delay a failover. No recovery fits into it. */
+const OUTAGE_MS = 5000;
+const BACKGROUND_MS = 5000;
+
+type Seen = Pick<Observation, 'cluster' | 'postgres'>;
+
+export class DaemonCheck {
+  readonly #layout: Layout;
+  readonly #log: (line: string) => void;
+  /** When etcd last answered, or the other machines were asked at the start. */
+  #currentAt = Number.NEGATIVE_INFINITY;
+  #askedAt = Number.NEGATIVE_INFINITY;
+  #hasRead = false;
+  /** Never settles, so that the HA loop does nothing more. */
+  #stopping: Promise<never> | null = null;
+
+  constructor(layout: Layout, log: (line: string) => void) {
+    this.#layout = layout;
+    this.#log = log;
+  }
+
+  async beforeStart(): Promise<void> {
+    await waitWhileHeld(this.#layout, this.#log, () => existsSync(this.#layout.removed)).catch(
+      (error: unknown) => this.#log(messageOf(error)),
+    );
+    // A server that outlived its daemon may be the primary, whose lease cannot wait.
+    const runs = this.#serverRuns();
+    await this.#ask(() => !runs);
+    if (!runs) this.#currentAt = clock.now();
+  }
+
+  async beforeCycle({ cluster, postgres: { sql } }: Seen, loopWaitMs: number): Promise<void> {
+    const now = clock.now();
+    const wasAway = now - this.#currentAt > OUTAGE_MS + (this.#hasRead ? loopWaitMs : 0);
+    const serves = sql.known && !sql.value.inRecovery;
+    if (cluster.known && wasAway && !serves) await this.#ask(() => true);
+    else if (now - this.#askedAt >= BACKGROUND_MS) {
+      const present = cluster.known
+        ? cluster.value.members.map(({ apiUrl }) => hostOf(apiUrl ?? ''))
+        : [];
+      void this.#ask((address) => wasAway || !present.includes(address));
+    }
+    this.#hasRead ||= cluster.known;
+    if (cluster.known) this.#currentAt = clock.now();
+    await this.#stopping;
+  }
+
+  #serverRuns(): boolean {
+    try {
+      return instanceOf(daemonConfig(this.#layout)).findPostmaster() !== null;
+    } catch {
+      // The daemon reports an unusable configuration itself.
+      return false;
+    }
+  }
+
+  /** Never rejects: no failover may depend on machine.yml. */
+  async #ask(wanted: (address: string) => boolean): Promise<void> {
+    this.#askedAt = clock.now();
+    const machine = await readMachine(this.#layout).catch(() => null);
+    if (!machine?.cluster.own_etcd) return;
+    const exclusion = await findExclusion(machine, machine.peers.filter(wanted));
+    if (exclusion === null) return;
+    this.#log(exclusion.message);
+    // An orderly exit would write to etcd and to the archive.
+    const exit = (): never => process.exit(0);
+    this.#stopping ??= stopForGood(machine, exclusion).then(exit, exit);
+    await this.#stopping;
+  }
+}

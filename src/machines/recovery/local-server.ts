@@ -1,0 +1,59 @@
+/** Finds and stops this machine's PostgreSQL without its daemon. */
+import { join } from 'node:path';
+import { createEmpty, exists, fileMode } from '../../base/files.ts';
+import { isAlive, signalProcess } from '../../base/proc.ts';
+import { type Config, lastGood, loadConfig } from '../../config/index.ts';
+import { Instance } from '../../postgres/process/instance.ts';
+import type { Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { type Program, processesOf } from '../service/processes.ts';
+
+const POLL_MS = 25;
+/** A longer restartpoint is not worth waiting for: the next start replays the same WAL. */
+const FAST_MS = 5000;
+const KILL_MS = 10_000;
+
+/** The configuration that the daemon would start with. */
+export function daemonConfig({ tenure }: Layout): Config {
+  try {
+    return loadConfig(tenure, {}).config;
+  } catch (error) {
+    const former = lastGood(tenure, {});
+    if (former === null) throw error;
+    return former.config;
+  }
+}
+
+export function instanceOf({ postgresql }: Config): Instance {
+  const instance = new Instance(['postgres'], () => new Set());
+  instance.learnDirectory(postgresql.data_dir);
+  return instance;
+}
+
+/** The service's unit starts it again. */
+export async function killService(layout: Layout, program: Program): Promise<void> {
+  const found = processesOf(layout, program).filter(({ pid }) => pid !== process.pid);
+  for (const one of found) signalProcess(one, 'SIGKILL');
+  await within(KILL_MS, () => !found.some(isAlive));
+}
+
+/** Stops the daemon too. A killed primary neither commits nor archives anything more. */
+export async function stopServer(layout: Layout, mode: 'fast' | 'kill'): Promise<void> {
+  const config = daemonConfig(layout);
+  const { data_dir: dataDir } = config.postgresql;
+  const instance = instanceOf(config);
+  await killService(layout, 'tenure');
+  const postmaster = instance.findPostmaster();
+  if (mode === 'fast' && postmaster !== null && signalProcess(postmaster, 'SIGINT'))
+    await within(FAST_MS, () => !isAlive(postmaster));
+  if (!(await within(KILL_MS, () => instance.kill(postmaster) === 0)))
+    throw new Error('PostgreSQL does not exit after SIGKILL; its disk may hang');
+  if (await exists(join(dataDir, 'PG_VERSION')))
+    await createEmpty(join(dataDir, 'standby.signal'), await fileMode(dataDir));
+}
+
+async function within(ms: number, holds: () => boolean): Promise<boolean> {
+  for (const end = clock.now() + ms; !holds(); await clock.wait(POLL_MS))
+    if (clock.now() > end) return false;
+  return true;
+}

@@ -1,0 +1,90 @@
+/** The keys with which the new etcd begins. Pure. */
+import { isOpen } from '../../core/model/upgrade.ts';
+import { recordedTimeline } from '../../core/timeline/reservations.ts';
+import { encodeFailover } from '../../store/codec/codecs.ts';
+import { drainedKey } from '../../store/codec/drained-keys.ts';
+import { keysOf } from '../../store/codec/keys.ts';
+import { machinesKey, removedKey } from '../../store/codec/machine-keys.ts';
+import { encodeReservations } from '../../store/codec/tenure-keys.ts';
+import { NAMESPACE } from '../cluster.ts';
+import { type Registry, sha256, vacated, withMachine, withoutMachine } from '../registry.ts';
+import { replaceAddresses } from './addresses.ts';
+import { KEPT_NOTICES, type Notice, noticesIn, type Signed } from './notice.ts';
+import type { Plan } from './plan-text.ts';
+
+/** The lost machines may have been promoted unseen, or may be when they return (rule S6). */
+const SKIPPED_TIMELINES = 10;
+
+export function noticeOf({ own, survivors, lost }: Plan, now: number): Notice {
+  const earlier = survivors.flatMap(({ recoveredAt, hold }) => [recoveredAt, hold?.time ?? 0]);
+  return {
+    time: Math.max(now, Math.max(...earlier) + 1),
+    primary: { name: own.name, address: own.address },
+    kept: survivors.map(({ request, former, address }) => ({
+      id: sha256(request),
+      former,
+      address,
+    })),
+    lost: lost.map(({ id, address }) => ({ id, address })),
+  };
+}
+
+/** As in a manual failover, the named member is promoted whatever it may lack. */
+export const failoverTo = (candidate: string): string =>
+  encodeFailover({ leader: null, candidate, scheduledAt: null });
+
+/** Every key is kept, also one that this release does not know, except those about the lost leadership. */
+export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
+  const { scope, own, survivors, lost, view, data } = plan;
+  const keys = keysOf(NAMESPACE, scope);
+  const dropped = [
+    ...[keys.leader, keys.elected, keys.sync, keys.failsafe, keys.handover, keys.floor],
+    ...[keys.unconfirmed, keys.bootstrap],
+    ...lost.map(({ name }) => drainedKey(keys, name)),
+    ...(canUpgradeContinue(plan) ? [] : [keys.upgrade]),
+  ];
+  const kept = Object.entries(plan.keys?.values ?? {}).filter(([key]) => !dropped.includes(key));
+  const { pause: _pause, ...config } = view.config.kind === 'valid' ? view.config.values : {};
+  const registry = newRegistry(plan, notice);
+  return {
+    ...Object.fromEntries(kept),
+    [keys.initialize]: data.system,
+    [keys.config]: replaceAddresses(JSON.stringify(config), survivors),
+    [keys.timeline]: newReservations(plan),
+    [keys.failover]: failoverTo(own.name),
+    // Keeps the member a standby until the command has seen it replay the archive.
+    [drainedKey(keys, own.name)]: '{}',
+    [machinesKey(keys)]: JSON.stringify(registry),
+    [removedKey(keys)]: JSON.stringify(vacated(registry, 'name')),
+  };
+}
+
+/** Otherwise the members would wait for a lost source, or put aside the only data that are left. */
+function canUpgradeContinue({ view: { upgrade }, data, own }: Plan): boolean {
+  if (upgrade?.phase === 'switched' || upgrade?.phase === 'finished')
+    return upgrade.target.system === data.system;
+  return !isOpen(upgrade) || (upgrade.source === own.name && upgrade.phase === 'converting');
+}
+
+function newReservations({ view, data, archive, verdict, own, settings }: Plan): string {
+  const claims = view.timelines?.claims ?? [];
+  const known = Math.max(recordedTimeline(view) ?? 0, data.timeline, archive?.timeline ?? 0);
+  const used = known + (verdict.holdsAll === 'yes' ? 0 : SKIPPED_TIMELINES);
+  const isNeeded = used > (claims.at(-1)?.[0] ?? 0) && !settings.standbyCluster;
+  return encodeReservations(isNeeded ? [...claims, [used, own.name]] : claims);
+}
+
+function newRegistry({ registry: before, survivors }: Plan, notice: Signed): Registry {
+  const survivorOf = (name: string) => survivors.find((one) => one.name === name);
+  const left = before.machines
+    .filter(({ name }) => !survivorOf(name))
+    .reduce(withoutMachine, before);
+  const machines = left.machines.map(({ etcdFailed: _failed, ...entry }) => ({
+    ...entry,
+    address: survivorOf(entry.name)?.address ?? entry.address,
+  }));
+  const recoveries = [...noticesIn(before), notice].slice(-KEPT_NOTICES);
+  return survivors
+    .filter(({ name }) => !machines.some((one) => one.name === name))
+    .reduce<Registry>(withMachine, { ...left, machines, recoveries });
+}

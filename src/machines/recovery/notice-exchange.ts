@@ -1,0 +1,89 @@
+/** Asks another machine for the notices of recoveries, or gives it one. */
+import { connect } from 'node:net';
+import { bodyOf, exchange } from '../../base/net/http.ts';
+import { loadClient } from '../../config/client.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import { keysOf } from '../../store/codec/keys.ts';
+import { machinesKey } from '../../store/codec/machine-keys.ts';
+import { EtcdAdmin } from '../../store/etcd/admin.ts';
+import { NO_NAMES } from '../../store/etcd/endpoint.ts';
+import { httpsUrl } from '../layout.ts';
+import { clock } from '../programs.ts';
+import type { Machine } from '../settings.ts';
+import { noticesSchema, type Signed } from './notice.ts';
+
+/** All that a dead machine adds to a start. It allows for one lost SYN. */
+const CONNECT_MS = 1200;
+const ANSWER_MS = 3000;
+
+export function portState(
+  host: string,
+  port: number,
+  timeout = CONNECT_MS,
+): Promise<'open' | 'closed' | 'silent'> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, timeout });
+    const end = (state: 'open' | 'closed' | 'silent'): void => {
+      socket.destroy();
+      resolve(state);
+    };
+    // On a busy machine the timer can run before the event of a connection that is already established.
+    socket.on('connect', () => end('open')).on('timeout', () => setImmediate(end, 'silent'));
+    socket.on('error', ({ code }: NodeJS.ErrnoException) =>
+      end(code === 'ECONNREFUSED' ? 'closed' : 'silent'),
+    );
+  });
+}
+
+/** The peer is not verified: notices are signed, and hold no secret. Null: its tenure-machine does not answer. */
+export async function exchangeNotices(
+  { ports }: Machine,
+  address: string,
+  recoveries: readonly Signed[],
+): Promise<Signed[] | null> {
+  const request = {
+    url: new URL('/recoveries', httpsUrl(address, ports.machine)),
+    tls: { insecure: true, names: NO_NAMES },
+    sent: { method: 'POST', body: JSON.stringify({ recoveries }), credentials: null },
+  };
+  return await exchange(request, ANSWER_MS, bodyOf).then(parseNotices, () => null);
+}
+
+/** Asks the machine's etcd if its tenure-machine is down. Never rejects. */
+export async function askNotices(machine: Machine, address: string): Promise<Signed[]> {
+  if ((await portState(address, machine.ports.machine)) === 'silent') return [];
+  return (
+    (await exchangeNotices(machine, address, [])) ??
+    (await readEtcdAt(machine, address))?.notices ??
+    []
+  );
+}
+
+/** Null: the etcd member at `address` has no quorum, or does not answer. */
+export async function readEtcdAt(
+  { layout, ports, scope }: Machine,
+  address: string,
+): Promise<{ readonly notices: Signed[]; readonly hasElected: boolean } | null> {
+  let etcd: EtcdAdmin | undefined;
+  try {
+    const { store, namespace } = loadClient(
+      { path: layout.machine, storeUrl: undefined, insecure: false },
+      {},
+    );
+    const keys = keysOf(namespace, scope);
+    etcd = new EtcdAdmin({ ...store, urls: [httpsUrl(address, ports.etcdClient)] }, clock);
+    const { kvs } = await etcd.read(keys.prefix, false);
+    return {
+      notices: parseNotices(kvs.find(({ key }) => key === machinesKey(keys))?.value ?? ''),
+      hasElected: kvs.some(({ key }) => key === keys.elected),
+    };
+  } catch {
+    return null;
+  } finally {
+    etcd?.close();
+  }
+}
+
+function parseNotices(text: string): Signed[] {
+  return noticesSchema.safeParse(parseJson(text)).data?.recoveries ?? [];
+}

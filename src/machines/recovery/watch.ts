@@ -1,0 +1,169 @@
+/**
+ * The part of tenure-machine that deals with recoveries. It stops a machine that was left out, tells lost machines that
+ * return, and moves a held survivor to the new etcd.
+ */
+import type { IncomingMessage } from 'node:http';
+import { messageOf } from '../../base/errors.ts';
+import type { Snapshot } from '../cluster.ts';
+import type { Log } from '../etcd/data-directory.ts';
+import { RESTART_STATUS } from '../files/services.ts';
+import { isOwnAddress } from '../network.ts';
+import { clock } from '../programs.ts';
+import { type Machine, readMachine } from '../settings.ts';
+import { recoveryFiles, writeJson } from './files.ts';
+import { type Hold, readHold, releaseHold } from './hold.ts';
+import { KeyCopy } from './kept-keys.ts';
+import { type Exclusion, exclusionAmong, findExclusion, stopForGood } from './left-out.ts';
+import { contentOf, localNotices, noticesIn } from './notice.ts';
+import { exchangeNotices, portState, readEtcdAt } from './notice-exchange.ts';
+import { answerRecovery, type ReadBody } from './requests.ts';
+import { switchEtcd } from './switch.ts';
+
+const HELD_MS = 100;
+const TICK_MS = 1000;
+const ASK_MS = 3000;
+/** For this long, the addresses of lost machines are tried. Afterwards those machines have to ask. */
+const TELL_MS = 30 * 86_400_000;
+
+export class RecoveryWatch {
+  readonly #machine: Machine;
+  readonly #log: Log;
+  readonly #copy = new KeyCopy();
+  #requests = 0;
+  #savedNotices = '[]';
+  /** When a read last showed the member key of every database machine. */
+  #completeAt = Number.NEGATIVE_INFINITY;
+  #stopping: Promise<never> | null = null;
+
+  constructor(machine: Machine, log: Log) {
+    this.#machine = machine;
+    this.#log = log;
+  }
+
+  async answer(request: IncomingMessage, body: ReadBody): Promise<object> {
+    this.#requests++;
+    try {
+      return await answerRecovery(this.#machine.layout, request, body, (found) =>
+        this.#stop(found),
+      );
+    } finally {
+      // The answer has yet to be sent.
+      clock.after(HELD_MS, () => this.#requests--);
+    }
+  }
+
+  /** Comes first in a round: a machine that was left out must not act on either etcd. */
+  async follow(snapshot: Snapshot): Promise<void> {
+    const { registry, view } = snapshot;
+    const machine = this.#machine;
+    const recoveries = noticesIn(registry);
+    await this.#stop(await exclusionAmong(machine, recoveries));
+    if (
+      registry.machines.every(
+        (one) => one.witness || view.members.some(({ name }) => name === one.name),
+      )
+    )
+      this.#completeAt = clock.now();
+    if (recoveries.length > 0 && JSON.stringify(recoveries) !== this.#savedNotices) {
+      await writeJson(recoveryFiles(machine.layout).notices, { recoveries });
+      this.#savedNotices = JSON.stringify(recoveries);
+    }
+    if (machine.cluster.own_etcd && !machine.witness) await this.#copy.save(machine, snapshot);
+  }
+
+  /** Beside the ordinary rounds. The service starts again when the machine is held, or its address comes or goes. */
+  async run(isFinished: () => boolean): Promise<void> {
+    const { layout, address } = this.#machine;
+    const hadAddress = await isOwnAddress(address);
+    if (!hadAddress)
+      this.#log(
+        `this machine no longer has the address ${address}; see "New addresses" in docs/guide/restoring.md`,
+      );
+    this.#exchange(isFinished);
+    await this.#repeat(TICK_MS, isFinished, async () => {
+      const isHeld = (await readHold(layout)) !== null;
+      if (!isHeld && (await isOwnAddress(address)) === hadAddress) return;
+      if (this.#requests > 0 || this.#stopping !== null) return;
+      this.#log(
+        `starting again, because ${isHeld ? 'a command holds this machine' : 'its addresses have changed'}`,
+      );
+      process.exit(RESTART_STATUS);
+    });
+  }
+
+  /** In place of the ordinary rounds, until the hold ends. */
+  async runWhileHeld(): Promise<void> {
+    let released = false;
+    this.#exchange(() => released);
+    await this.#repeat(
+      HELD_MS,
+      () => released,
+      async () => {
+        const hold = await readHold(this.#machine.layout);
+        released = hold === null;
+        if (hold !== null && hold.by !== this.#machine.name) await this.#followRecovery(hold);
+      },
+    );
+  }
+
+  /** The old etcd's data stay until the new one has elected a primary, in case that machine is lost too. */
+  async #followRecovery(hold: Hold): Promise<void> {
+    const machine = await readMachine(this.#machine.layout);
+    const others = hold.survivors.filter(({ name }) => name !== machine.name);
+    const readings = await Promise.all(others.map(({ address }) => readEtcdAt(machine, address)));
+    const notices = readings.flatMap((one) => (one?.hasElected ? one.notices.map(contentOf) : []));
+    const notice = notices.find((one) => one?.time === hold.time);
+    if (notice === undefined) return await clock.wait(TICK_MS / 2);
+    await switchEtcd(machine, hold, notice, this.#log);
+    await releaseHold(machine.layout, hold.time);
+    this.#log(`following the cluster that was recovered on ${hold.by}`);
+  }
+
+  #exchange(isFinished: () => boolean): void {
+    const { layout, cluster } = this.#machine;
+    if (!cluster.own_etcd) return;
+    void this.#repeat(TICK_MS, isFinished, () => this.#tellLostMachines());
+    void this.#repeat(ASK_MS, isFinished, async () => {
+      if (clock.now() - this.#completeAt >= ASK_MS)
+        await this.#stop(await findExclusion(await readMachine(layout)));
+    });
+  }
+
+  /** They may know none of the present addresses, or may never have stopped. */
+  async #tellLostMachines(): Promise<void> {
+    const { layout, ports } = this.#machine;
+    const notices = await localNotices(layout);
+    await this.#stop(await exclusionAmong(this.#machine, notices));
+    for (const signed of notices) {
+      const { time = 0, lost = [] } = contentOf(signed) ?? {};
+      if (lost.length === 0 || clock.wall().getTime() - time > TELL_MS) continue;
+      const { address: own, peers } = await readMachine(layout);
+      const vacant = lost.filter(({ address }) => address !== own && !peers.includes(address));
+      await Promise.all(
+        vacant.map(async ({ address }) => {
+          if ((await portState(address, ports.machine)) === 'open')
+            await exchangeNotices(this.#machine, address, [signed]);
+        }),
+      );
+    }
+  }
+
+  /** Does not resolve once the machine is stopping. */
+  async #stop(exclusion: Exclusion | null): Promise<void> {
+    if (exclusion !== null && this.#stopping === null) {
+      this.#log(exclusion.message);
+      const exit = (): never => process.exit(0);
+      this.#stopping = stopForGood(this.#machine, exclusion).then(exit, exit);
+    }
+    await this.#stopping;
+  }
+
+  /** Logs a failure once. Never rejects. */
+  async #repeat(ms: number, isFinished: () => boolean, work: () => Promise<void>): Promise<void> {
+    for (let last = ''; !isFinished(); await clock.wait(ms)) {
+      const failure = await work().then(() => '', messageOf);
+      if (failure !== '' && failure !== last) this.#log(`cannot follow a recovery: ${failure}`);
+      last = failure;
+    }
+  }
+}

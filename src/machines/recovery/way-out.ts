@@ -1,0 +1,38 @@
+/** What to tell the operator of a machine on which a command finds no etcd or no primary. */
+import { exists, readIfThere } from '../../base/files.ts';
+import { isOwnAddress } from '../network.ts';
+import type { Machine } from '../settings.ts';
+import { recoveryFiles } from './files.ts';
+import { holdText, readHold } from './hold.ts';
+
+const RESTORE =
+  'If no database machine is left with its data, run tenurectl init --restore-from on a new one.';
+
+export async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<string> {
+  const { layout, address, cluster, name } = machine;
+  const removal = await readIfThere(layout.removed);
+  if (removal !== null) return removal.trim();
+  const hold = await readHold(layout);
+  if (hold !== null) return `${holdText(hold)}.`;
+  if (await exists(recoveryFiles(layout).record))
+    return `${holdText({ command: 'recover', by: name })}.`;
+  if (!(await isOwnAddress(address)))
+    return `This machine no longer has the address ${address}. Run tenurectl member set-address or, if etcd has no quorum, tenurectl recover --address.`;
+  if (missing === 'primary')
+    return `If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;
+  if (!cluster.own_etcd)
+    return 'If etcd is lost for good, follow "Replacing your own etcd" in docs/guide/restoring.md.';
+  return `If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine. ${RESTORE}`;
+}
+
+/** Adds the way out to an error message that is about etcd or the leader. Commands wrap these errors as text. */
+export async function withWayOut(machine: Machine | null, message: string): Promise<string> {
+  const noEtcd = /etcd does not answer|\betcd: (read|no answer)/.test(message);
+  if (
+    machine === null ||
+    message.includes('tenurectl recover') ||
+    !(noEtcd || /has no leader/.test(message))
+  )
+    return message;
+  return `${message.replace(/\.$/, '')}. ${await wayOut(machine, noEtcd ? 'etcd' : 'primary')}`;
+}
