@@ -18,7 +18,16 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Configure:': ['show-config', 'edit-config', 'reload', 'secret', 'token'],
   'Back up and import:': ['backup', 'import'],
   'Manage standby clusters:': ['switchover-site', 'promote-cluster', 'demote-cluster'],
-  'Set up and remove:': ['init', 'join', 'join-token', 'member', 'serve-machine', 'remove'],
+  'Set up and remove:': [
+    'init',
+    'join',
+    'join-token',
+    'member',
+    'leave',
+    'update-services',
+    'serve-machine',
+    'remove',
+  ],
   'Get help:': ['completion', 'help'],
 };
 

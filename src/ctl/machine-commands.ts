@@ -17,6 +17,7 @@ export interface SetupOptions extends RootOption {
   readonly name?: string;
   readonly address?: string;
   readonly zone?: string;
+  readonly dataDir?: string;
   readonly memory?: string;
   readonly stopPostgresql?: boolean;
   readonly timeout?: number;
@@ -62,6 +63,7 @@ export type RotateOptions = RemoveOptions & {
   readonly finish?: boolean;
   readonly passwords?: boolean;
 };
+export type LeaveOptions = RemoveOptions & { readonly local?: boolean };
 export type ListingOptions = RootOption & { readonly format: Format };
 
 export const DRIVERS = ['libpq', 'sqlalchemy', 'jdbc', 'node-postgres', 'tenure-client'] as const;
@@ -93,6 +95,8 @@ export interface MachineCommands extends RecoveryCommands {
   rotate(options: RotateOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
   prepareEtcd(options: RootOption): Promise<void>;
+  leave(options: LeaveOptions): Promise<void>;
+  updateServices(): Promise<void>;
   serveRoot(options: RootOption): Promise<void>;
 }
 
@@ -102,6 +106,7 @@ const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anythi
 
 export function addMachineCommands(program: Command, load: Load): void {
   addInit(program, load);
+  addServiceCommands(program, load);
   addConnection(program, load);
   addSecrets(program, load);
   addRotate(program, load);
@@ -217,6 +222,18 @@ function addRotate(program: Command, load: Load): void {
   );
 }
 
+function addServiceCommands(program: Command, load: Load): void {
+  withProcedureOptions(
+    local(program, 'leave', 'take this machine out of service, and keep its data'),
+  )
+    .option('--local', 'do not ask or tell the cluster, even if it needs this machine')
+    .action(async (options: LeaveOptions) => (await load()).leave(options));
+  program
+    .command('update-services')
+    .description("update this machine's units after an upgrade with npm")
+    .action(async () => (await load()).updateServices());
+}
+
 function addInit(program: Command, load: Load): void {
   const external = (flags: string, text: string): Option =>
     new Option(flags, `with --etcd: ${text}`);
@@ -269,6 +286,12 @@ function setup(program: Command, name: string, description: string): Command {
   return local(program, name, description)
     .option('--name <name>', 'name of this member (default: the host name)')
     .option('--address <ip>', 'address at which the other machines reach this one')
+    .addOption(
+      new Option(
+        '--data-dir <directory>',
+        "PostgreSQL's data directory (default: /var/lib/postgresql/SCOPE)",
+      ).conflicts(['adopt', 'witness']),
+    )
     .option('--zone <zone>', 'the tag zone')
     .option('--memory <size>', "memory to size PostgreSQL for (default: the machine's)")
     .option('--stop-postgresql', "stop Debian's own cluster on PostgreSQL's port; its data stays")

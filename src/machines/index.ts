@@ -14,9 +14,11 @@ import { withCluster } from './commands/readiness.ts';
 import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
 import { printConnection } from './connection/command.ts';
 import { prepareEtcd } from './etcd/prepare.ts';
+import { leave } from './leaving/command.ts';
 import { recover } from './recovery/command.ts';
 import { setAddress } from './recovery/set-address.ts';
 import { MAX_MACHINES } from './registry.ts';
+import { updateServices } from './root/units.ts';
 import { serveRootTasks } from './root/worker.ts';
 import { rotate } from './rotation/command.ts';
 import { explainLockout } from './rotation/missed.ts';
@@ -65,6 +67,15 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     rotate: (options) => on(options, (one) => rotate(terminal, one.machine, options)),
     recover: (options) => recover(options, terminal),
     setAddress: (address, options) => setAddress(address, options, terminal),
+    leave: (options) => leave(options, terminal),
+    updateServices: async () => {
+      if (!isRoot()) throw new Error('run this as root');
+      terminal.say(
+        (await updateServices(layoutFrom({})))
+          ? 'The units are up to date. Once all machines have this release, run: sudo tenurectl restart --rolling --pending'
+          : 'tenure-machine is not enabled here; nothing was changed.',
+      );
+    },
     serveRoot: (options) => serveRootTasks(layoutFrom(options)),
     prepareEtcd: async (options) => {
       if (isRoot()) throw new Error('run tenure-etcd as postgres, not as root');

@@ -22,6 +22,9 @@ export function layoutOf(root: string) {
     haproxy: join(etc, 'haproxy.cfg'),
     pgbouncer: join(etc, 'pgbouncer.ini'),
     pgbouncerUsers: join(etc, 'pgbouncer-users.txt'),
+    /** Keeps tenure-pgbouncer from starting PgBouncer. */
+    pgbouncerOff: join(etc, 'pgbouncer.off'),
+    left: join(etc, 'left.json'),
     baseConf: join(etc, 'postgresql.base.conf'),
     /** Exists on a machine that was removed from its cluster, and keeps the services from starting. */
     removed: join(etc, 'removed'),

@@ -2,8 +2,10 @@
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { RealClock } from '../base/clock.ts';
+import { installAdvice } from '../base/packages.ts';
 import { type Account, currentAccount, findAccount, isRoot } from '../base/users/account.ts';
 import { runOrThrow } from '../postgres/exec/run.ts';
+import { NEWEST_VERSION } from '../postgres/exec/tools.ts';
 
 export const clock = new RealClock();
 
@@ -34,5 +36,7 @@ export async function output(file: string, ...args: readonly string[]): Promise<
 export function findOwner(): Account {
   const owner = isRoot() ? findAccount('postgres') : currentAccount();
   if (owner !== null) return owner;
-  throw new Error('the user postgres does not exist: apt install postgresql-common');
+  throw new Error(
+    `the user postgres does not exist: ${installAdvice('postgresql-common', `postgresql${NEWEST_VERSION}-server`)}`,
+  );
 }

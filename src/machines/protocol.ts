@@ -10,6 +10,7 @@ import { bodyOf } from '../base/net/http.ts';
 import type { Address } from '../config/schema/address.ts';
 import { DATABASE_UNIT, fingerprintOf } from './certificates.ts';
 import { hostPort } from './layout.ts';
+import { needsSchema } from './needs.ts';
 import { applicantSchema, MAX_MACHINES, Refusal } from './registry.ts';
 import { secretsSchema } from './secrets/secrets.ts';
 import {
@@ -40,6 +41,8 @@ export const offerSchema = z.object({
   postgresVersion: z.int(),
   /** The size of the default tablespace. Absent: unknown. */
   databaseBytes: z.number().optional(),
+  /** Absent for a witness, and from an earlier release. */
+  needs: needsSchema.optional(),
   /** Describes an open major upgrade. */
   upgrade: z.string().optional(),
   etcdVersion: z.string().nullable(),

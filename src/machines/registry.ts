@@ -117,7 +117,7 @@ export function withMachine(registry: Registry, applicant: Applicant): Registry 
   const { machines } = registry;
   const { name, address, witness, request } = applicant;
   if (isRemoved(registry, request))
-    throw new Refusal('this machine was removed from the cluster; delete its /etc/tenure first');
+    throw new Refusal('this machine was removed from the cluster; run sudo tenurectl leave first');
   // Names that differ only in case or punctuation would share a replication slot.
   const other = machines.find(
     (one) =>

@@ -46,6 +46,7 @@ const settingsSchema = z.object({
   zone: z.string().optional(),
   memory_bytes: z.number().positive(),
   bin_dir: z.string().optional(),
+  data_dir: z.string().optional(),
   /** The options of `init` with which `/config` begins. */
   access: z
     .partialRecord(z.enum(['client_networks', 'dns_names']), z.array(z.string()).optional())

@@ -96,6 +96,10 @@ export const dynamicSchema = z.looseObject(
             description:
               'How long the PostgreSQL server or the data disk of the leader may be unresponsive before the leader kills PostgreSQL and releases the leader key. Minimum 3s. Default: ttl, and at least 10s.',
           }),
+          pgbouncer: boolean().optional().meta({
+            description:
+              'Run PgBouncer on every database machine that tenurectl init or join has set up. Other members ignore it. Default: each machine stays as it is.',
+          }),
           synchronous_cross_zone: boolean().optional().meta({
             description:
               'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',

@@ -87,7 +87,7 @@ const placement = {
   }),
   bin_dir: optionalText('a directory').meta({
     description:
-      'Directory of the PostgreSQL programs. Default: search PATH, then /usr/lib/postgresql.',
+      'Directory of the PostgreSQL programs. Default: search PATH, then /usr/lib/postgresql/N/bin and /usr/pgsql-N/bin.',
   }),
   bin_name: binaryNames,
   custom_conf: optionalText('a file').meta({

@@ -2,14 +2,20 @@
 import { readdir, realpath } from 'node:fs/promises';
 import type { Server } from 'node:net';
 import { dirname } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
 import { exists, isMissing } from '../../base/files.ts';
+import { installAdvice } from '../../base/packages.ts';
 import { NEWEST_VERSION, OLDEST_VERSION, parseVersion, Tools } from '../../postgres/exec/tools.ts';
+import { serverAdvice } from '../../postgres/requirements/packages.ts';
 import { joinProblem, versionWarnings } from '../etcd/versions.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
 import { hostPort, localAddress } from '../layout.ts';
+import { isAside } from '../leaving/files.ts';
+import { formerServerProblems, pathsToSetAside } from '../leaving/former-data.ts';
 import { occupy } from '../network.ts';
 import { findProgram, output } from '../programs.ts';
 import type { Machine } from '../settings.ts';
+import { dataDirProblems } from './data-directory.ts';
 import type { DebianCluster } from './debian.ts';
 import type { Host } from './install.ts';
 
@@ -47,7 +53,7 @@ export async function programProblems(
   const checks = names.map(async (name) => {
     const { package: source, flag, least } = PROGRAMS[name];
     const path = findProgram(name);
-    if (path === null) return `${name} is not installed: apt install ${source}`;
+    if (path === null) return `${name} is not installed: ${installAdvice(source, name)}`;
     const version = minorOf(await output(path, flag).catch(() => ''));
     const [major = 0, minor = 0] = version.split('.').map(Number);
     if (!(major > least[0] || (major === least[0] && minor >= least[1])))
@@ -70,7 +76,7 @@ export async function warnAboutEtcd({ cluster }: Machine, { terminal }: Host): P
 export async function findPostgres(
   wanted: number | null,
 ): Promise<{ readonly binDir?: string; readonly problems: string[] }> {
-  const install = `apt install postgresql${wanted === null ? '' : `-${wanted}`}`;
+  const install = serverAdvice(wanted);
   const tools = new Tools();
   if (tools.missing(['postgres'], wanted).length > 0)
     return { problems: [`PostgreSQL${wanted ? ` ${wanted}` : ''} is not installed: ${install}`] };
@@ -86,7 +92,7 @@ export async function findPostgres(
 
 async function hasEntries(path: string): Promise<boolean> {
   try {
-    return (await readdir(path)).some((name) => name !== 'lost+found');
+    return (await readdir(path)).some((name) => name !== 'lost+found' && !isAside(name));
   } catch (error) {
     if (isMissing(error)) return await exists(path);
     throw error;
@@ -96,17 +102,26 @@ async function hasEntries(path: string): Promise<boolean> {
 /** Nothing that exists is ever overwritten or reused, apart from the keys of an interrupted attempt. */
 export async function fileProblems(
   machine: Machine,
-  { owner, systemd, asRoot }: Host,
+  { owner, systemd, asRoot, hasRoot, terminal }: Host,
+  withRepository = true,
 ): Promise<string[]> {
   const { layout, cluster, witness } = machine;
   const adopts = machine.first && cluster.adopted !== undefined;
   const paths = [layout.tenure, layout.etcd, layout.haproxy, layout.pgbouncer, layout.etcdData];
   if (!witness && !adopts) paths.push(dataDirOf(machine), `${dataDirOf(machine)}.tenure`);
   if (!(await exists(layout.key))) paths.push(layout.tls, layout.passwords);
-  const problems: string[] = [];
-  for (const path of paths)
-    if (await hasEntries(path)) problems.push(`${path} already exists; move it away`);
-  const repository = witness ? undefined : cluster.backup_repository;
+  const problems = dataDirProblems(machine, owner.name, hasRoot);
+  if (!witness && !adopts) problems.push(...(await formerServerProblems(machine)));
+  if (machine.data_dir !== undefined) terminal.say(`The data directory is ${machine.data_dir}.`);
+  const vacated = await pathsToSetAside(machine);
+  for (const path of paths) {
+    const found = await hasEntries(path).catch(messageOf);
+    if (typeof found === 'string') problems.push(`${owner.name} cannot read ${path} (${found})`);
+    else if (found && vacated.includes(path))
+      terminal.say(`The former data in ${path} will be set aside.`);
+    else if (found) problems.push(`${path} already exists; move it away`);
+  }
+  const repository = witness || !withRepository ? undefined : cluster.backup_repository;
   const isWritable = (path: string): Promise<unknown> =>
     output('test', '-d', path, '-a', '-w', path).catch(() => false);
   if (repository !== undefined && (await isWritable(repository)) === false)

@@ -29,6 +29,7 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
+import { dataDirFrom, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, externalEtcdProblems } from './external-etcd.ts';
 import {
@@ -104,8 +105,9 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
     '--scope': [options.scope, machine.scope],
     '--name': [options.name, machine.name],
     '--address': [options.address, machine.address],
+    '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
     '--zone': [options.zone, machine.zone],
-    '--pgbouncer': [wanted.pgbouncer, cluster.pgbouncer],
+    '--pgbouncer': [options.pgbouncer, cluster.pgbouncer],
     '--backup-repository': [wanted.backup_repository, cluster.backup_repository],
     '--client-networks': [access.client_networks?.join(), machine.access?.client_networks?.join()],
     '--dns-name': [access.dns_names?.join(), machine.access?.dns_names?.join()],
@@ -157,6 +159,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ...identity,
     first: true,
     witness: false,
+    data_dir: dataDirFrom(options.dataDir, host.layout, scope),
     bin_dir: postgres?.binDir ?? adoption?.server.binDir ?? undefined,
     access: accessFrom(options),
     peers: [],
@@ -203,7 +206,7 @@ function secretsStep(
     title: "Create the cluster's CA, this machine's certificate and the passwords",
     details: [layout.tls, layout.passwords, layout.machine],
     run: async () => {
-      await createDirectories(host);
+      await createDirectories(host, machine);
       await create();
     },
   };
@@ -215,7 +218,10 @@ function poolerStep(machine: Machine): Step {
     run: async () => {
       const sql = await localSql(machine);
       if (await isStandby(sql)) return;
-      await ensureRole(sql, PGBOUNCER_ROLE, (await readPasswords(machine.layout)).pgbouncer);
+      const { pgbouncer: password } = await readPasswords(machine.layout);
+      const ensure = (): Promise<void> => ensureRole(sql, PGBOUNCER_ROLE, password);
+      // tenure-machine may create the role at the same moment.
+      await ensure().catch(ensure);
     },
   };
 }

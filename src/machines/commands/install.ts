@@ -1,6 +1,6 @@
 /** The steps that `init` and `join` share: directories, files and services. */
 import { chmod, mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { exists, writeAtomically } from '../../base/files.ts';
 import { type Account, become, isRoot } from '../../base/users/account.ts';
 import { keepFiles } from '../../base/users/kept-files.ts';
@@ -13,6 +13,8 @@ import { PGBOUNCER_ROLE, pgbouncerConfig } from '../files/pgbouncer-config.ts';
 import { servicesOf } from '../files/services.ts';
 import { type Adopted, tenureConfig } from '../files/tenure-config.ts';
 import type { Layout } from '../layout.ts';
+import { setFormerDataAside } from '../leaving/former-data.ts';
+import { readLeaveRecord } from '../leaving/record.ts';
 import { findOwner } from '../programs.ts';
 import type { EtcdFiles } from '../protocol.ts';
 import { type AsRoot, startRootWorker } from '../root/worker.ts';
@@ -28,6 +30,7 @@ export interface Host {
   readonly layout: Layout;
   readonly owner: Account;
   readonly systemd: boolean;
+  readonly hasRoot: boolean;
   /** Seconds that a wait may last without progress. */
   readonly timeout?: number | undefined;
   /** Does nothing if an ordinary user runs the command, with `--root`. */
@@ -38,7 +41,7 @@ export interface Host {
  * Makes this process the owner for good, before it reads anything that the owner controls.
  * @param files named on the command line, and perhaps readable only for root
  */
-export async function hostFrom(
+export async function becomeOwner(
   options: SetupOptions,
   terminal: Terminal,
   files: readonly (string | undefined)[],
@@ -47,17 +50,23 @@ export async function hostFrom(
   if (layout.root === '/' && !isRoot())
     throw new Error('run this as root, or name a directory of your own with --root');
   const owner = findOwner();
-  const asRoot: AsRoot = isRoot() ? startRootWorker(layout) : async () => undefined;
+  const hasRoot = isRoot();
+  const asRoot: AsRoot = hasRoot ? startRootWorker(layout) : async () => undefined;
   if (isRoot()) {
     keepFiles(files, owner);
     become(owner);
   }
-  if (await exists(layout.removed))
-    throw new Error(
-      `this machine was removed from its cluster; move ${layout.etc}, ${layout.lib} and its directories in ${layout.databases} away first`,
-    );
   const systemd = layout.root === '/' && (await exists('/run/systemd/system'));
-  return { terminal, layout, systemd, owner, asRoot, timeout: options.timeout };
+  return { terminal, layout, systemd, owner, hasRoot, asRoot, timeout: options.timeout };
+}
+
+/** For `init` and `join`. */
+export async function hostFrom(...args: Parameters<typeof becomeOwner>): Promise<Host> {
+  const host = await becomeOwner(...args);
+  const record = await readLeaveRecord(host.layout);
+  if (record === null ? await exists(host.layout.removed) : !record.finished)
+    throw new Error('this machine was removed from its cluster; run sudo tenurectl leave first');
+  return host;
 }
 
 /** @throws Error an option contradicts what an earlier run has set up */
@@ -83,10 +92,16 @@ export function stopDebianSteps(host: Host, clusters: readonly DebianCluster[]):
   }));
 }
 
-export async function createDirectories({ layout, asRoot }: Host): Promise<void> {
+export async function createDirectories(
+  { layout, asRoot, systemd, terminal }: Host,
+  machine: Machine,
+): Promise<void> {
+  const folder = machine.data_dir === undefined ? null : dirname(machine.data_dir);
   await asRoot('createDirectories');
+  await asRoot('prepareDataFolder', { folder, systemd });
+  await setFormerDataAside(machine, (line) => terminal.say(`      ${line}`));
   process.umask(0o022);
-  for (const path of [layout.tls, layout.lib, layout.databases, layout.sockets])
+  for (const path of [layout.tls, layout.lib, folder ?? layout.databases, layout.sockets])
     await mkdir(path, { recursive: true });
   await chmod(layout.lib, 0o700);
 }
@@ -161,7 +176,9 @@ export function startStep(
 ): Step {
   const { witness, cluster } = machine;
   const services = servicesOf(machine);
-  const units = services.map(({ unit }) => unit);
+  const units = services
+    .map(({ unit }) => unit)
+    .filter((unit) => cluster.pgbouncer || unit !== 'tenure-pgbouncer');
   if (systemd)
     return {
       title: `Start ${units.join(', ')}`,

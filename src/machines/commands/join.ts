@@ -9,7 +9,6 @@ import { type Address, parseAddress } from '../../config/schema/address.ts';
 import type { JoinOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { ensureRequest, fingerprintOf } from '../certificates.ts';
-import { dataDirOf } from '../files/tenure-config.ts';
 import { DEFAULT_PORTS, hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { clock } from '../programs.ts';
@@ -33,8 +32,8 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
+import { dataDirFrom, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
-import { spaceProblems } from './disk-space.ts';
 import {
   createDirectories,
   type Host,
@@ -45,6 +44,7 @@ import {
   stopDebianSteps,
   writeFilesStep,
 } from './install.ts';
+import { needProblems, withPresentBackup } from './need-checks.ts';
 import * as ready from './readiness.ts';
 import { refuseProblems, runSteps, type Step } from './steps.ts';
 
@@ -102,6 +102,7 @@ async function resume(machine: Machine, token: Token, options: JoinOptions) {
     "cluster's token": [token.fingerprint, fingerprintOf(await readFile(machine.layout.caCert))],
     '--name': [options.name, machine.name],
     '--address': [options.address, machine.address],
+    '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
     '--zone': [options.zone, machine.zone],
     '--witness': [options.witness === true, machine.witness],
   });
@@ -151,6 +152,7 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
     ...identity,
     first: false,
     witness,
+    data_dir: dataDirFrom(options.dataDir, host.layout, offer.scope),
     bin_dir: postgres?.binDir,
     peers: [],
     etcd3: { hosts: [], protocol: 'https' },
@@ -158,7 +160,7 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
   });
   const debian = witness ? [] : await debianClusters(layout, machine.ports.postgres);
   const { servers, listening, problems } = await occupyPorts(
-    machine,
+    withPresentBackup(machine, offer),
     !debian.some(({ online }) => online),
   );
   const tested = await ask(contact, '/inspect', { applicant, listening }, offerSchema).finally(
@@ -168,11 +170,11 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
   );
   refuseProblems(host.terminal, [
     ...(postgres?.problems ?? []),
-    ...(await programProblems(machine, offer.etcdVersion)),
+    ...(await programProblems(withPresentBackup(machine, offer), offer.etcdVersion)),
     ...(options.stopPostgresql ? [] : debianProblems(debian, machine)),
     ...problems,
-    ...(await fileProblems(machine, host)),
-    ...(witness ? [] : await spaceProblems(dataDirOf(machine), offer.databaseBytes)),
+    ...(await fileProblems(machine, host, offer.needs === undefined)),
+    ...(witness ? [] : await needProblems(machine, offer, host)),
     ...clocks,
     ...(await networkProblems(tested, address.host, machine.address)),
   ]);
@@ -223,7 +225,7 @@ function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
     title: `Join cluster ${machine.scope} as ${name} (${address}), and get a certificate`,
     details: [layout.tls, ...(witness ? [] : [layout.passwords]), layout.machine],
     run: async () => {
-      await createDirectories(host);
+      await createDirectories(host, machine);
       await apply();
     },
   };

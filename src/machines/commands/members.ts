@@ -48,14 +48,21 @@ export async function listMachines(
   );
 }
 
-async function problemsOf(cluster: Cluster, snapshot: Snapshot, entry: Entry): Promise<string[]> {
+export async function problemsOf(
+  cluster: Cluster,
+  snapshot: Snapshot,
+  entry: Entry,
+): Promise<string[]> {
   const { machine } = cluster;
   const { view } = snapshot;
   const upgrading = entry.witness ? null : switchProblem(view);
   if (upgrading !== null) return [upgrading];
   const { members, primary } = await cluster.observeEtcd(snapshot);
   const values = view.config.kind === 'valid' ? view.config.values : {};
-  const sql = primary === null ? null : await remoteSql(machine, primary, machine.ports.postgres);
+  const sql =
+    primary === null || entry.witness
+      ? null
+      : await remoteSql(machine, primary, machine.ports.postgres);
   return removalProblems({
     ...entry,
     leader: view.leader?.name ?? null,
@@ -75,7 +82,9 @@ export async function removeMachine(
 ): Promise<void> {
   const { layout, scope, witness, name: own } = cluster.machine;
   if (witness || name === own)
-    throw new Error(`run this on a database machine${witness ? '' : ` other than ${name}`}`);
+    throw new Error(
+      `run this on a database machine${witness ? '' : ` other than ${name}`}${name === own ? ', or run sudo tenurectl leave here' : ''}`,
+    );
   const snapshot = await cluster.read();
   const { machines } = snapshot.registry;
   const entry = machines.find((one) => one.name === name);
@@ -154,7 +163,11 @@ function removal(
   };
 }
 
-async function markRemoved(terminal: Terminal, cluster: Cluster, name: string): Promise<void> {
+export async function markRemoved(
+  terminal: Terminal,
+  cluster: Cluster,
+  name: string,
+): Promise<void> {
   await cluster.update(async (snapshot) => {
     const { registry, members } = snapshot;
     const entry = registry.machines.find((one) => one.name === name);

@@ -1,11 +1,17 @@
 /** The services of a machine, as command lines and as systemd units. */
 import { join } from 'node:path';
 import { packageFile } from '../../base/assets.ts';
+import type { Layout } from '../layout.ts';
 import { findProgram } from '../programs.ts';
 import type { Machine } from '../settings.ts';
 
 /** The exit status with which tenure-machine asks to be started again. */
 export const RESTART_STATUS = 75;
+
+/** The launcher takes PgBouncer's place while that is turned off. */
+const LAUNCHER_RESTART = 'Restart=always\nRestartPreventExitStatus=3\nSuccessExitStatus=3';
+
+const quoted = (word: string): string => (/\s/.test(word) ? `"${word}"` : word);
 
 export interface Service {
   readonly unit: string;
@@ -36,7 +42,7 @@ StartLimitIntervalSec=0
 Type=exec
 User=postgres
 Group=postgres
-ExecStart=${command.map((word) => (/\s/.test(word) ? `"${word}"` : word)).join(' ')}
+ExecStart=${command.map(quoted).join(' ')}
 ${lines.service.join('\n')}
 RestartSec=500ms
 NoNewPrivileges=yes
@@ -52,7 +58,7 @@ WantedBy=multi-user.target
 /** Root writes the units, so no text from machine.yml may reach them. */
 export interface ServiceChoice {
   readonly witness: boolean;
-  readonly cluster: { readonly own_etcd: boolean; readonly pgbouncer: boolean };
+  readonly cluster: { readonly own_etcd: boolean };
 }
 
 /** In the order in which they start. */
@@ -105,19 +111,33 @@ ${unlessRemoved}
       'SuccessExitStatus=143',
     ],
   });
-  const pgbouncer = service('tenure-pgbouncer', [program('pgbouncer'), layout.pgbouncer], {
-    unit: ['Description=PgBouncer for Tenure', unlessRemoved],
-    service: [
-      'ExecReload=/bin/kill -HUP $MAINPID',
-      '# SIGINT and then SIGTERM end every version at once, and cleanly.',
-      'ExecStop=-/bin/kill -INT $MAINPID',
-      'Restart=on-failure',
-    ],
-  });
+  const pgbouncer = service(
+    'tenure-pgbouncer',
+    [shipped('bin/tenure-pgbouncer'), layout.pgbouncer],
+    {
+      unit: ['Description=PgBouncer for Tenure', unlessRemoved],
+      service: [
+        'ExecReload=/bin/kill -HUP $MAINPID',
+        '# SIGINT and then SIGTERM end every version at once, and cleanly.',
+        'ExecStop=-/bin/kill -INT $MAINPID',
+        LAUNCHER_RESTART,
+      ],
+    },
+  );
   return [
     ...(cluster.own_etcd ? [etcd] : []),
     machine,
-    ...(witness ? [] : [daemon, haproxy]),
-    ...(!witness && cluster.pgbouncer ? [pgbouncer] : []),
+    ...(witness ? [] : [daemon, haproxy, pgbouncer]),
   ];
+}
+
+/** Brings PgBouncer's unit of an earlier release up to date. A command that the operator has changed stays. */
+export function withLauncher(unit: string, { pgbouncer }: Layout): string {
+  // SIGQUIT kills PgBouncer uncleanly before 1.23.
+  const text = unit.replace(/^KillSignal=SIGQUIT$/m, () => 'ExecStop=-/bin/kill -INT $MAINPID');
+  const former = `\nExecStart=${findProgram('pgbouncer')} ${pgbouncer}\n`;
+  if (!text.includes(former)) return text;
+  return text
+    .replace(former, () => `\nExecStart=${quoted(shipped('bin/tenure-pgbouncer'))} ${pgbouncer}\n`)
+    .replace(/^Restart=on-failure$/m, LAUNCHER_RESTART);
 }

@@ -31,8 +31,12 @@ export interface Adopted {
   readonly parameters: Readonly<Record<string, unknown>>;
 }
 
-export function dataDirOf({ layout, scope }: Pick<Machine, 'layout' | 'scope'>): string {
-  return join(layout.databases, scope);
+export function dataDirOf({
+  layout,
+  scope,
+  data_dir,
+}: Pick<Machine, 'layout' | 'scope' | 'data_dir'>): string {
+  return data_dir ?? join(layout.databases, scope);
 }
 
 /** A quarter of the memory for shared buffers, as the PostgreSQL manual suggests, and as much for sorts. */
@@ -92,6 +96,7 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
         takeover_after: '1s',
         standby_timeout: '2s',
         hang_timeout: '10s',
+        pgbouncer: machine.cluster.pgbouncer,
         ...initialAccess(machine),
       },
       postgresql: {

@@ -1,4 +1,9 @@
-/** Commands for this machine's PgBouncer that make a restart gentler. */
+/** Stops this machine's PgBouncer, and lets its clients' transactions end first. */
+
+import { signalProcess } from '../../base/proc.ts';
+import { waitUntilGone } from '../../postgres/process/wait-for-exit.ts';
+import type { Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
 import { pgbouncerConnection } from '../service/pgbouncer-connection.ts';
 import { processesOf } from '../service/processes.ts';
 import type { Machine } from '../settings.ts';
@@ -15,4 +20,13 @@ export async function tellPgBouncer(
   const admin = pgbouncerConnection(layout, { host: address, port: ports.pgbouncer }, 'pgbouncer');
   await admin.query(command, COMMAND_MS).catch(() => undefined);
   admin.close();
+}
+
+export async function stopPgBouncer(layout: Layout): Promise<void> {
+  const found = processesOf(layout, 'pgbouncer');
+  // Since version 1.23, PgBouncer waits for its clients after the first signal.
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    for (const one of found) signalProcess(one, signal);
+  if (await waitUntilGone(clock, found, COMMAND_MS)) return;
+  for (const one of found) signalProcess(one, 'SIGKILL');
 }

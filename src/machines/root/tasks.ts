@@ -1,15 +1,17 @@
 /**
- * All that `init` and `join` do as root. No task reads a file of postgres. The arguments derive from such files, so they
+ * All that `init`, `join` and `leave` do as root. No task reads a file of postgres. The arguments derive from such files, so they
  * only choose among fixed texts, or are checked here.
  */
 import { chown, mkdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { packageFile } from '../../base/assets.ts';
 import { exists, writeAtomically } from '../../base/files.ts';
-import { controlOf } from '../../base/users/path-control.ts';
+import { controlOf, isOperator } from '../../base/users/path-control.ts';
 import { type ServiceChoice, servicesOf } from '../files/services.ts';
+import { isEmpty, PLAIN_PATH } from '../folders.ts';
 import type { Layout } from '../layout.ts';
 import { findOwner, output } from '../programs.ts';
+import { disableServices, updatePgBouncerUnit, writeDataDropIn } from './units.ts';
 
 /** The .deb installs these itself, and lacks the sources. */
 const PACKAGE_RULES = [
@@ -28,6 +30,23 @@ export const ROOT_TASKS = {
       if (created || ours.includes(path)) await chown(path, uid, gid);
     }
   },
+
+  /** The folder comes from the command line. The owner gets it only if it is empty, and no other user controls it. */
+  async prepareDataFolder(
+    layout: Layout,
+    { folder, systemd }: { folder: string | null; systemd: boolean },
+  ): Promise<void> {
+    if (folder !== null && !PLAIN_PATH.test(folder))
+      throw new Error(`${JSON.stringify(folder)} cannot hold a data directory`);
+    if (folder !== null && controlOf(folder).uids.every(isOperator) && isEmpty(folder)) {
+      const { uid, gid } = findOwner();
+      await mkdir(folder, { recursive: true });
+      await chown(folder, uid, gid);
+    }
+    if (systemd) await writeDataDropIn(layout, folder);
+  },
+
+  disableServices,
 
   /** Without D-Bus, only root can ask systemd. @throws Error the unit is missing */
   async findDaemonUnit(_layout: Layout): Promise<void> {
@@ -51,6 +70,7 @@ export const ROOT_TASKS = {
       const file = packageFile(source);
       if (file !== null) await writeUnlessThere(path, await readFile(file, 'utf8'));
     }
+    await updatePgBouncerUnit(layout);
     await output('systemctl', 'daemon-reload');
     await output('systemctl', 'enable', '--now', ...services.map(({ unit }) => unit));
   },

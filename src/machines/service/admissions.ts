@@ -10,6 +10,7 @@ import type { Cluster, Snapshot } from '../cluster.ts';
 import { oldestVersion } from '../etcd/versions.ts';
 import type { Layout } from '../layout.ts';
 import { isReachable } from '../network.ts';
+import { pgbouncerSetting } from '../pgbouncer/setting.ts';
 import { clock } from '../programs.ts';
 import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
@@ -18,6 +19,7 @@ import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
 import { readDatabaseFacts } from './database-facts.ts';
+import { readNeeds } from './read-needs.ts';
 
 /** Well below the time for which a witness waits for its certificate. */
 const REGISTRY_MS = 8000;
@@ -55,10 +57,15 @@ export async function inspect(cluster: Cluster, application: Application): Promi
   const statuses = await Promise.all(
     snapshot.voters.map((one) => cluster.etcd.status(cluster.etcdUrl(one)).catch(() => null)),
   );
+  const { cluster: settings } = await readMachine(machine.layout);
+  // The second request of a join only tests its ports.
+  const needs =
+    applicant.witness || listening.length > 0 ? undefined : await readNeeds(machine, snapshot);
   const etcdVersion = oldestVersion(statuses.flatMap((one) => one?.version ?? []));
   return {
     scope: machine.scope,
-    cluster: machine.cluster,
+    cluster: { ...settings, pgbouncer: pgbouncerSetting(snapshot.view) ?? settings.pgbouncer },
+    needs,
     ...(await readDatabaseFacts(machine, snapshot)),
     upgrade: upgradeLine(snapshot.view.upgrade) ?? undefined,
     etcdVersion,

@@ -6,6 +6,7 @@ import {
   pgbouncerClientsDuty,
   sourceAddressesDuty,
 } from '../access/client-duties.ts';
+import { pgbouncerDuty } from '../pgbouncer/duty.ts';
 import { formerWorkersDuty } from '../restarts/former-workers.ts';
 import { secretsDuty } from '../secrets/duty.ts';
 import type { Duty, DutyContext } from './duty.ts';
@@ -18,4 +19,5 @@ export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
   sourceAddressesDuty,
   haproxyClientsDuty,
   pgbouncerClientsDuty,
+  pgbouncerDuty,
 ];

@@ -3,7 +3,6 @@ import { readFile } from 'node:fs/promises';
 import { writeIfChanged } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { serverCommands, withServers } from '../files/haproxy-config.ts';
-import { poolerUrls } from '../files/pgbouncer-config.ts';
 import { editYaml, type Machine } from '../settings.ts';
 import { askHaproxy } from './haproxy-socket.ts';
 import { processesOf } from './processes.ts';
@@ -20,11 +19,7 @@ export async function updateHosts(cluster: Cluster, snapshot: Snapshot): Promise
   const peers = machines.map((one) => one.address).filter((one) => one !== address);
   await editYaml(layout.machine, { ...hosts, peers });
   if (machine.witness) return false;
-  const databases = machines.filter(({ witness }) => !witness).map((one) => one.address);
-  return await editYaml(layout.tenure, {
-    ...hosts,
-    ...(machine.cluster.pgbouncer && { 'tenure.poolers': poolerUrls(machine, databases) }),
-  });
+  return await editYaml(layout.tenure, { ...hosts });
 }
 
 export async function updateHaproxy(machine: Machine, { registry }: Snapshot): Promise<void> {

@@ -2,6 +2,8 @@
  * Lets this machine's PgBouncer find its clients' passwords, whichever database they name. From version 1.19 on it asks
  * the lookup database. An older one could only ask the client's database, so the roles are copied to its auth_file.
  */
+
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { writeIfChanged } from '../../base/files.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
@@ -25,8 +27,9 @@ import {
 import { clock } from '../programs.ts';
 import { statusOf } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
-import { isStandby, localSql } from '../sql.ts';
-import { pgbouncerConnection } from './pgbouncer-connection.ts';
+import { ensureRole, isStandby, localSql } from '../sql.ts';
+import { pgbouncerConnection, pgbouncerPassword } from './pgbouncer-connection.ts';
+import { processesOf } from './processes.ts';
 
 const QUERY_MS = 5000;
 const COPY_MS = 200;
@@ -70,12 +73,21 @@ export class PgBouncerLogins {
 
   async run(): Promise<void> {
     const { attempt, isFinished } = this.#service;
+    const { layout } = this.#machine;
     let configureAt = clock.now();
     while (!isFinished()) {
       let pauseMs = RETRY_MS;
-      if (clock.now() >= configureAt) {
-        await attempt("maintain PgBouncer's lookup function", () => this.#maintainFunction());
+      const on = existsSync(layout.pgbouncer) && !existsSync(layout.pgbouncerOff);
+      // An attempt that has nothing to do clears its earlier failure.
+      if (!on || clock.now() >= configureAt) {
+        await attempt("maintain PgBouncer's lookup function", async () => {
+          if (on) await this.#maintainFunction();
+        });
         await attempt('configure PgBouncer', async () => {
+          if (!on || processesOf(layout, 'pgbouncer').length === 0) {
+            [this.#copies, configureAt] = [false, clock.now()];
+            return;
+          }
           await this.#configure();
           configureAt = clock.now() + CONFIGURE_MS;
         });
@@ -96,6 +108,10 @@ export class PgBouncerLogins {
     const { cluster, log } = this.#service;
     const sql = await localSql(this.#machine);
     if (await isStandby(sql).catch(() => true)) return;
+    if ((await sql(`SELECT 1 FROM pg_roles WHERE rolname = '${PGBOUNCER_ROLE}'`)).length === 0) {
+      await ensureRole(sql, PGBOUNCER_ROLE, await pgbouncerPassword(this.#machine.layout));
+      log(`created the role ${PGBOUNCER_ROLE}`);
+    }
     const databases = await databasesWithLookup(sql);
     if (!databases.includes(LOOKUP_DATABASE)) await createLookup(sql);
     // template1 is cleared last. A database that is restored with the function afterwards is left as it is.
@@ -145,7 +161,9 @@ export class PgBouncerLogins {
   }
 
   async #settings(): Promise<Row> {
-    const rows = await this.#console.query('SHOW CONFIG', QUERY_MS);
+    const show = (): Promise<Row[]> => this.#console.query('SHOW CONFIG', QUERY_MS);
+    // After a restart of PgBouncer, the first attempt finds the connection closed.
+    const rows = await show().catch(show);
     return Object.fromEntries(rows.map(({ key, value }) => [key, value]));
   }
 

@@ -80,15 +80,14 @@ class MachineService implements Backend {
       loadCertificates: () => this.#loadCertificates(),
     });
     this.log = log;
-    this.#logins =
-      machine.cluster.pgbouncer && !machine.witness
-        ? new PgBouncerLogins(machine, {
-            cluster: () => this.cluster,
-            log,
-            attempt: (duty, work) => this.#attempt(duty, work),
-            isFinished: () => this.#finished,
-          })
-        : null;
+    this.#logins = !machine.witness
+      ? new PgBouncerLogins(machine, {
+          cluster: () => this.cluster,
+          log,
+          attempt: (duty, work) => this.#attempt(duty, work),
+          isFinished: () => this.#finished,
+        })
+      : null;
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
     this.recovery = new RecoveryWatch(machine, log);

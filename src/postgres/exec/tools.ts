@@ -1,4 +1,4 @@
-/** Which executables to run: the configured folder, PATH, or Debian's folder for the right version. */
+/** Which executables to run: the configured folder, PATH, or Debian's or Red Hat's folder for the right version. */
 import { accessSync, constants, readdirSync, realpathSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { PostgresError } from '../postgres.ts';
@@ -20,7 +20,6 @@ export type ToolName =
   | 'pg_waldump'
   | 'vacuumdb';
 
-const DEBIAN = '/usr/lib/postgresql';
 export const OLDEST_VERSION = 13;
 export const NEWEST_VERSION = 18;
 
@@ -73,17 +72,28 @@ export class Tools {
     const named = recordedBinDir(this.#versions, this.#binDir, version) ?? this.#binDir;
     if (named !== '') return [named];
     const path = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '');
-    if (version !== null) return [...path, join(DEBIAN, String(version), 'bin')];
-    return [...path, ...debianVersions().map((found) => join(DEBIAN, String(found), 'bin'))];
+    return [...path, ...packagedBinDirs(version)];
   }
 }
 
-function debianVersions(): number[] {
+/** @param version null: all that are installed, the newest first */
+export function packagedBinDirs(version: number | null, usr = '/usr'): string[] {
+  const debian = join(usr, 'lib/postgresql');
+  const installed = [...versionsIn(debian, /^(\d+)$/), ...versionsIn(usr, /^pgsql-(\d+)$/)]
+    .filter((one) => version === null || one.version === version)
+    .sort((a, b) => b.version - a.version)
+    .map(({ binDir }) => binDir);
+  return installed.length > 0 || version === null ? installed : [join(debian, `${version}/bin`)];
+}
+
+function versionsIn(folder: string, pattern: RegExp): { version: number; binDir: string }[] {
   try {
-    return readdirSync(DEBIAN)
-      .map(Number)
-      .filter((version) => Number.isInteger(version))
-      .sort((a, b) => b - a);
+    return readdirSync(folder)
+      .map((name) => ({
+        version: Number(pattern.exec(name)?.[1]),
+        binDir: join(folder, name, 'bin'),
+      }))
+      .filter(({ version }) => Number.isInteger(version));
   } catch {
     return [];
   }

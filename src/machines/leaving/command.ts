@@ -1,0 +1,202 @@
+/** `tenurectl leave`: takes this machine out of service, and keeps its data. */
+import { rm } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import { exists, writeAtomically } from '../../base/files.ts';
+import { postgresqlInForce } from '../../config/bin-dir.ts';
+import { valueAt } from '../../config/errors.ts';
+import { shell } from '../../ctl/doctor/remedies.ts';
+import type { LeaveOptions } from '../../ctl/machine-commands.ts';
+import { confirmName } from '../../ctl/maintenance/runner.ts';
+import { keeperWarning } from '../../ctl/maintenance/upgrade/in-progress.ts';
+import type { Terminal } from '../../ctl/session.ts';
+import { becomeOwner, type Host } from '../commands/install.ts';
+import { markRemoved, problemsOf } from '../commands/members.ts';
+import * as ready from '../commands/readiness.ts';
+import { refuseProblems, runSteps, type Step, waitFor } from '../commands/steps.ts';
+import { dataDirOf } from '../files/tenure-config.ts';
+import { clock } from '../programs.ts';
+import { vacated } from '../registry.ts';
+import { type Machine, readDocument, readMachine } from '../settings.ts';
+import { setFilesAside } from './files.ts';
+import { stopper } from './processes.ts';
+import { type LeaveRecord, readLeaveRecord, type Server, writeLeaveRecord } from './record.ts';
+
+/** Longer than an election in etcd. */
+const RETRY_MS = 2000;
+
+interface Departure {
+  readonly standing: LeaveRecord['standing'];
+  readonly lines: readonly string[];
+  /** What the cluster has to do before the services stop. */
+  readonly steps: readonly Step[];
+}
+
+export async function leave(options: LeaveOptions, terminal: Terminal): Promise<void> {
+  const host = await becomeOwner(options, terminal, []);
+  const earlier = await readLeaveRecord(host.layout);
+  const { record, steps } = earlier ? { record: earlier, steps: [] } : await begin(host, options);
+  // A server that was started after a finished run is the operator's.
+  if (
+    record.finished ||
+    (await runSteps(terminal, [...steps, ...localSteps(host, record)], options.dryRun))
+  )
+    terminal.say(await report(host, record));
+}
+
+async function begin(host: Host, { local, force, dryRun }: LeaveOptions) {
+  const { terminal, layout } = host;
+  const machine = await readMachine(layout);
+  const { name, scope } = machine;
+  const server = machine.witness ? undefined : await serverOf(machine);
+  const { standing, lines, steps } = local
+    ? await unannounced(machine, 'The cluster is not asked.')
+    : await departureOf(host, machine);
+  for (const line of lines) terminal.say(line);
+  const question = `Take ${name} out of service?`;
+  if (!force && !dryRun) {
+    if (standing !== 'removed') await confirmName({ terminal, scope }, question);
+    else if (!(await terminal.confirm(question))) throw new Error('Aborted. Nothing was changed.');
+  }
+  const aside = `aside-${clock
+    .wall()
+    .toISOString()
+    .replace(/[-:]|\.\d+/g, '')}`;
+  const ownEtcd = machine.cluster.own_etcd;
+  return { record: { name, scope, standing, ownEtcd, aside, server, finished: false }, steps };
+}
+
+async function serverOf(machine: Machine): Promise<Server> {
+  const config: unknown = (await readDocument(machine.layout.tenure))?.toJS();
+  const setting = (key: string): unknown => valueAt(postgresqlInForce(config), [key]);
+  const dataDir = resolve(String(setting('data_dir') ?? dataDirOf(machine)));
+  return {
+    dataDir,
+    configDir: String(setting('config_dir') ?? dataDir),
+    stateDir: String(valueAt(config, ['tenure', 'state_dir']) ?? `${dataDir}.tenure`),
+    binDir: String(setting('bin_dir') ?? ''),
+  };
+}
+
+async function unannounced(
+  { name, scope, layout, peers }: Machine,
+  why: string,
+): Promise<Departure> {
+  if (await exists(layout.removed))
+    return {
+      standing: 'removed',
+      lines: [`${name} was removed from cluster ${scope}.`],
+      steps: [],
+    };
+  const warning = `Warning: it is not checked whether cluster ${scope} needs the data or the etcd member of ${name}. If the other machines are lost, use tenurectl recover instead.`;
+  return { standing: peers.length === 0 ? 'last' : 'listed', lines: [why, warning], steps: [] };
+}
+
+/** @throws Error the cluster cannot do without this machine */
+async function departureOf(host: Host, machine: Machine): Promise<Departure> {
+  const { name, scope, address, layout, witness } = machine;
+  const read = () => ready.withCluster(layout, (cluster) => cluster.read());
+  const snapshot = await read()
+    .catch(() => clock.wait(RETRY_MS).then(read))
+    .catch(messageOf);
+  if (typeof snapshot === 'string')
+    return await unannounced(machine, `${name} cannot reach its cluster: ${snapshot}`);
+  const { registry, view } = snapshot;
+  const released = ready.waitStep(
+    host,
+    'Wait for etcd and the other machines',
+    isReleased,
+    ready.etcdRests,
+  );
+  const entry = registry.machines.find((one) => one.name === name && one.address === address);
+  if (entry === undefined || (await exists(layout.removed))) {
+    const lines = [`${name} is no longer a machine of cluster ${scope}.`];
+    const lingers = snapshot.members.some((one) => one.address === address);
+    const waits = lingers && vacated(registry, 'address').includes(address);
+    return { standing: 'removed', lines, steps: waits ? [released] : [] };
+  }
+  if (!registry.machines.some((one) => one !== entry && !one.witness)) {
+    const lines = [
+      `${name} is the last database machine. Cluster ${scope} ends, and serves no client afterwards.`,
+    ];
+    return { standing: 'last', lines, steps: [] };
+  }
+  if (witness && view.members.length === 0)
+    return await unannounced(machine, 'No database machine runs.');
+  const problems = await ready.withCluster(layout, (one) => problemsOf(one, snapshot, entry));
+  refuseProblems(host.terminal, problems);
+  const warning = keeperWarning(view, name);
+  const mark: Step = {
+    title: `Remove ${name} from cluster ${scope}`,
+    run: async () => {
+      await ready.withCluster(layout, (cluster) => markRemoved(host.terminal, cluster, name));
+      await rm(layout.caKey, { force: true });
+    },
+  };
+  const lines = [
+    `Cluster ${scope} continues without ${name}.`,
+    ...(warning ? [`Warning: ${warning}.`] : []),
+  ];
+  return { standing: 'removed', lines, steps: [mark, released] };
+}
+
+/** The only voter must run until it has handed over to the learner. */
+const isReleased: ready.Condition = ({ machine }, { members }) =>
+  members.some(({ address }) => address === machine.address)
+    ? "etcd still has this machine's member"
+    : null;
+
+function localSteps(
+  { layout, systemd, asRoot, terminal, timeout }: Host,
+  record: LeaveRecord,
+): Step[] {
+  const { name, scope, server, aside } = record;
+  return [
+    {
+      title: systemd ? 'Stop and disable the services' : 'Stop the services',
+      run: async () => {
+        await writeLeaveRecord(layout, record);
+        await writeAtomically(layout.removed, `${name} has left ${scope}.\n`, 0o644);
+        if (systemd) await asRoot('disableServices');
+        await waitFor(terminal, stopper(layout, server, systemd), timeout);
+      },
+    },
+    {
+      title: `Set the configuration and etcd's data aside`,
+      details: [layout.etc, layout.lib].map((folder) => join(folder, aside)),
+      run: async () => {
+        await setFilesAside(layout, record);
+        await writeLeaveRecord(layout, { ...record, finished: true });
+      },
+    },
+  ];
+}
+
+async function report({ layout, owner }: Host, record: LeaveRecord): Promise<string> {
+  const { name, scope, standing, ownEtcd, server, aside } = record;
+  const lines = [
+    `\n${name} is out of service. Its configuration is in ${join(layout.etc, aside)}.`,
+  ];
+  if (standing === 'listed')
+    lines.push(`If cluster ${scope} still lists it, run there: tenurectl member remove ${name}`);
+  if (standing === 'last' && !ownEtcd)
+    lines.push(
+      `The external etcd keeps the cluster's keys. To use its name again, run: tenurectl -d URL remove ${scope}`,
+    );
+  if (server !== undefined && (await exists(join(server.dataDir, 'PG_VERSION')))) {
+    const { binDir, configDir, dataDir } = server;
+    const pgCtl = (...words: string[]): string =>
+      `  ${shell('sudo', '-u', owner.name, join(binDir, 'pg_ctl'), '-D', dataDir, ...words)}`;
+    const config =
+      configDir === dataDir ? [] : ['-o', shell(`--config-file=${configDir}/postgresql.conf`)];
+    lines.push(
+      `Its data are in ${dataDir}. To start them with plain PostgreSQL:\n`,
+      pgCtl(...config, '-l', `${dataDir}/server.log`, 'start'),
+    );
+    if (await exists(join(dataDir, 'standby.signal')))
+      lines.push(`${pgCtl('promote')}    # to accept writes`);
+    lines.push('\nDrop the replication slots that it no longer needs, because they keep WAL.');
+    if (standing !== 'last') lines.push(`Keep the clients of cluster ${scope} away from it.`);
+  }
+  return [...lines, 'You can now remove Tenure, or run init or join again.'].join('\n');
+}

@@ -1,0 +1,70 @@
+/** Stops everything that runs for this machine's cluster. */
+import {
+  allProcesses,
+  directoryKey,
+  type ProcessEntry,
+  processArguments,
+  signalProcess,
+  workingDirectory,
+} from '../../base/proc.ts';
+import type { Awaited } from '../commands/steps.ts';
+import type { Layout } from '../layout.ts';
+import { stopPgBouncer } from '../restarts/pgbouncer.ts';
+import { processesOf } from '../service/processes.ts';
+import type { Server } from './record.ts';
+
+export function serverProcesses(dataDir: string): ProcessEntry[] {
+  const key = directoryKey(dataDir);
+  if (key === null) return [];
+  return allProcesses().filter(
+    ({ pid, command }) => /^post(gres|master)$/.test(command) && workingDirectory(pid) === key,
+  );
+}
+
+function machineProcesses({ root }: Layout): ProcessEntry[] {
+  return allProcesses().filter(({ pid }) => {
+    const words = processArguments(pid);
+    const rest = words.slice(words.findIndex((word) => /\/cli\.[jt]s$/.test(word)) + 1).join(' ');
+    return rest === (root === '/' ? 'serve-machine' : `serve-machine --root ${root}`);
+  });
+}
+
+function guardProcesses({ dataDir }: Server): ProcessEntry[] {
+  return allProcesses().filter(({ pid }) => {
+    const [, program, , guarded] = processArguments(pid);
+    return program?.endsWith('/tenure-guard') && guarded === dataDir;
+  });
+}
+
+/** @returns a function that signals the next processes, and says what still runs */
+export function stopper(
+  layout: Layout,
+  server: Server | undefined,
+  systemd: boolean,
+): () => Promise<Awaited> {
+  const signalled = new Set<number>();
+  // Containers on this machine have processes with the same arguments.
+  const isHere = ({ pid }: ProcessEntry): boolean =>
+    directoryKey(`/proc/${pid}/root`) === directoryKey('/');
+  const runs = (all: readonly ProcessEntry[], signal: NodeJS.Signals | null): boolean => {
+    const found = all.filter(isHere);
+    const parents = found.filter((one) => !found.some(({ pid }) => pid === one.parent));
+    for (const one of parents)
+      if (signal && !signalled.has(one.pid) && signalProcess(one, signal)) signalled.add(one.pid);
+    return found.length > 0;
+  };
+  const term = systemd ? null : 'SIGTERM';
+  return async () => {
+    if (runs(machineProcesses(layout), term)) return 'tenure-machine still runs';
+    if (runs(processesOf(layout, 'tenure'), term))
+      return { busy: 'the daemon is stopping PostgreSQL' };
+    // A daemon that was paused or killed leaves the server running, and its guard would kill a later one.
+    if (server && runs(serverProcesses(server.dataDir), 'SIGINT'))
+      return { busy: 'PostgreSQL is shutting down' };
+    if (server && runs(guardProcesses(server), 'SIGKILL')) return 'the guard still runs';
+    if (!systemd) await stopPgBouncer(layout);
+    for (const program of ['pgbouncer', 'haproxy', 'etcd'] as const)
+      if (runs(processesOf(layout, program), term)) return `${program} still runs`;
+    return null;
+  };
+}
