@@ -18,6 +18,7 @@ import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { EtcdVoter } from '../protocol/etcd-voters.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { PublicKeys } from '../protocol/public-keys.ts';
+import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
@@ -80,6 +81,10 @@ export interface Operator {
     check(request: CheckRequest): Promise<UpgradeCheck>;
     /** False: the key has another revision. @throws TypeError the record is invalid */
     replace(record: unknown, modRevision: number): Promise<boolean>;
+  };
+  readonly restore?: {
+    check(request: RestoreCheckRequest): Promise<RestoreCheck>;
+    replace: NonNullable<Operator['upgrade']>['replace'];
   };
   /** Reads etcd after the call. */
   readonly publicKeys?: () => Promise<PublicKeys>;

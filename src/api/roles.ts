@@ -53,6 +53,8 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/config/check': 'admin',
   'PUT /api/db/keys/upgrade': 'admin',
   'POST /api/db/upgrade/check': 'admin',
+  'PUT /api/db/keys/restore': 'admin',
+  'POST /api/db/restore/check': 'admin',
   // These can discard committed transactions.
   'POST /failover': 'admin',
   'POST /failover/trigger': 'admin',

@@ -21,6 +21,7 @@ import { openApiDocument } from './openapi/document.ts';
 import * as schemas from './openapi/schemas.ts';
 import { type Reply, reply } from './operator.ts';
 import { patroniBody } from './patroni.ts';
+import { RESTORE_ROUTES } from './restore.ts';
 import type { LazySchema, Route } from './route.ts';
 import { switchoverPlanRoute } from './switchover-plan.ts';
 import { TOKEN_ROUTES } from './tokens.ts';
@@ -286,6 +287,7 @@ export const ROUTES: readonly Route[] = [
   ...TOKEN_ROUTES,
   ...KEY_ROUTES,
   ...UPGRADE_ROUTES,
+  ...RESTORE_ROUTES,
 ];
 
 function health(paths: readonly Route['path'][], role: string, query?: LazySchema): Route[] {

@@ -80,6 +80,7 @@ const infoSchema = z.tuple([
         lsn: range.optional(),
         error: z.boolean().nullish(),
         'error-list': z.array(z.string()).nullish(),
+        tablespace: z.array(z.object({ oid: z.number(), destination: z.string() })).nullish(),
         annotation: z.record(z.string(), z.string()).nullish(),
         timestamp: z.object({ stop: z.number() }),
         info: z.object({ size: z.number(), repository: z.object({ delta: z.number() }) }),
@@ -152,6 +153,18 @@ export async function readPageErrors(
     JSON.parse(await tool.run(task, ['info'], { output: 'json', set: label }, INFO)),
   );
   return info.backup.flatMap((backup) => backup['error-list'] ?? []);
+}
+
+/** With their locations on the member whose files were copied. */
+export async function readTablespaces(
+  task: Task,
+  tool: PgBackRest,
+  label: string,
+): Promise<{ readonly oid: number; readonly destination: string }[]> {
+  const [info] = infoSchema.parse(
+    JSON.parse(await tool.run(task, ['info'], { output: 'json', set: label }, INFO)),
+  );
+  return info.backup.flatMap((backup) => backup.tablespace ?? []);
 }
 
 /** A sentence that names the backup, the member and the files. Null: the backup is clean. */

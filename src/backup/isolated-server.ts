@@ -12,7 +12,8 @@ import { failureOf, type RunResult } from '../postgres/exec/run.ts';
 import { DEFAULT_LOGIN_MS, Session } from '../postgres/sql/session.ts';
 import { runChild, type Task } from './task.ts';
 
-/** Recovery logs a line for each WAL file. */
+const READY = /database system is ready to accept (?:read.only )?connections$/;
+/** Recovery logs a line for each WAL file. A hot standby may be idle for any time. */
 const SILENCE_MS = 3_600_000;
 /** Overrides what ALTER ROLE and ALTER DATABASE have set. Login triggers must not fire: they could connect to the source. */
 const SESSION_OPTIONS =
@@ -39,14 +40,16 @@ export interface ServerRequest {
   /** Only a part of the socket's name. */
   readonly port: number;
   readonly settings: Readonly<Record<string, string>>;
+  /** Unlike `settings`, these also replace a part of the isolation. A socket directory must be private. */
+  readonly overrides?: Readonly<Record<string, string>> | undefined;
   readonly onLine: (line: string) => void;
 }
 
-/** Waits for the end of recovery, runs `work`, and shuts down cleanly. */
+/** Waits until the server accepts connections, runs `work`, and shuts down cleanly. */
 export async function withIsolatedServer(
   task: Task,
   request: ServerRequest,
-  work: (connect: Connect) => Promise<void>,
+  work: (connect: Connect, socketDir: string) => Promise<void>,
 ): Promise<void> {
   const auto = join(request.dataDir, 'postgresql.auto.conf');
   const alterSystem = (await readIfThere(auto)) ?? '';
@@ -60,12 +63,14 @@ export async function withIsolatedServer(
       unix_socket_directories: folder,
       hba_file: join(folder, 'pg_hba.conf'),
       ident_file: '/dev/null',
+      ...request.overrides,
     };
     const lines = Object.entries(settings).map(([name, value]) => `${settingLine(name, value)}\n`);
     await writeFile(join(folder, 'postgresql.conf'), lines.join(''));
     await writeFile(settings.hba_file, 'local all all trust\n');
     await rm(auto, { force: true });
-    await serve(task, request, folder, () => work(connector(task, request, folder)));
+    const { unix_socket_directories: host } = settings;
+    await serve(task, request, folder, () => work(connector(task, request, host), host));
     await writeAtomically(auto, alterSystem, 0o600);
   } finally {
     await rm(folder, { recursive: true, force: true });
@@ -92,14 +97,14 @@ async function serve(
       file: request.postgres,
       args: ['-D', request.dataDir, `--config-file=${join(folder, 'postgresql.conf')}`],
       own: true,
-      stallMs: SILENCE_MS,
+      stallMs: request.overrides?.hot_standby === 'on' ? undefined : SILENCE_MS,
       measure: () => lines,
       onStart: (pid) => {
         postmaster = identify(pid);
       },
       onLine: (line) => {
         lines += 1;
-        if (line.endsWith('database system is ready to accept connections')) ready.resolve(null);
+        if (READY.test(line)) ready.resolve(null);
         request.onLine(line);
       },
     },
@@ -108,7 +113,8 @@ async function serve(
   try {
     const early = await Promise.race([ready.promise, exit]);
     if (early !== null) throw new Error(`recovery failed: ${causeOf(early)}`);
-    await work();
+    const ended = await Promise.race([work(), exit]);
+    if (ended) throw new Error(`PostgreSQL exited: ${causeOf(ended)}`);
     stop('SIGINT');
     const result = await exit;
     if (result.exitCode !== 0)

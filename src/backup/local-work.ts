@@ -1,9 +1,11 @@
 /** The pgBackRest operations that a daemon performs on its own member. */
+
 import { rm } from 'node:fs/promises';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
+import { type RestoreRecord, restoreLine } from '../core/model/restore.ts';
 import { archiveOutputAt, archiverProblem } from './archiver.ts';
 import {
   ANNOTATIONS,
@@ -32,7 +34,7 @@ import { removeScratch, verifyBackup } from './verify.ts';
 export type Inspection = Partial<
   Pick<State, 'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem'>
 > & {
-  /** Changes with each major upgrade or rollback. */
+  /** Changes with each major upgrade, restore in place or rollback. */
   readonly upgradeId?: string | undefined;
 };
 
@@ -61,9 +63,15 @@ const markOf = ({ label, at }: Backup): BackupMark => ({ label, at });
 export class LocalWork implements Work {
   readonly #config: () => Config;
   readonly #log: Log;
+  readonly #restore: () => RestoreRecord | undefined;
   #writing: Promise<PgBackRest> | null = null;
 
-  constructor(config: () => Config, log: Log) {
+  constructor(
+    config: () => Config,
+    log: Log,
+    restore: () => RestoreRecord | undefined = () => undefined,
+  ) {
+    this.#restore = restore;
     this.#config = config;
     this.#log = log;
   }
@@ -100,12 +108,13 @@ export class LocalWork implements Work {
       );
       return null;
     };
+    const restored = this.#restore()?.last?.id;
     return {
       stanzas,
       newest: last(all),
       newestFull: last(all.filter(({ type }) => type === 'full')),
       ...(all.length === 0 && { verified: null }),
-      upgradeId,
+      upgradeId: restored === undefined ? upgradeId : `${upgradeId ?? ''} ${restored}`,
       retentionWarning: await retentionWarning(task, tool, sectionOf(config), stanzas.at(-1)),
       problem: await findProblem().catch(messageOf),
     };
@@ -160,16 +169,25 @@ export class LocalWork implements Work {
     const backup = catalog.backups.at(-1);
     if (backup === undefined) throw new Error('the repository does not list the new backup');
     await ensureHistory(task, tool, catalog, data_dir);
-    // The backup exists by now, so another member need not take one.
-    const expired = await expire(task, tool, sectionOf(config), stanza).catch((error: unknown) => {
-      task.warn?.(`cannot apply retention: ${messageOf(error)}`);
-      return [];
-    });
-    for (const label of expired)
-      this.#log('info', `expired backup ${label} and the backups that depend on it`);
+    await this.#applyRetention(task, tool, stanza);
     const damage = await describeDamage(task, tool, backup);
     if (damage !== null) throw new Error(damage);
     return markOf(backup);
+  }
+
+  async #applyRetention(task: Task, tool: PgBackRest, stanza?: StanzaRecord): Promise<void> {
+    // The operator may still need an earlier target, and the backups after a switch would displace its backup.
+    if (restoreLine(this.#restore()) !== null)
+      return this.#log('info', 'retention is suspended until the restore in place is finished');
+    // The backup exists by now, so another member need not take one.
+    const expired = await expire(task, tool, sectionOf(this.#config()), stanza).catch(
+      (error: unknown) => {
+        task.warn?.(`cannot apply retention: ${messageOf(error)}`);
+        return [];
+      },
+    );
+    for (const label of expired)
+      this.#log('info', `expired backup ${label} and the backups that depend on it`);
   }
 
   async verify(task: Task, label: string | undefined): Promise<BackupMark> {

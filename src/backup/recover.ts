@@ -1,4 +1,5 @@
 /** The steps that a verification and a restore share. They only read the repository. */
+
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -10,9 +11,10 @@ import type { Tree } from '../config/merge.ts';
 import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
-import { type Backup, historyFile, type Lineage, readLineage, requireCatalog } from './catalog.ts';
+import { chooseHistory } from './abandoned-histories.ts';
+import { type Backup, historyFile, type Lineage, requireCatalog } from './catalog.ts';
 import { chooseDatabase, requireBeforeEnd } from './earlier-systems.ts';
-import { type Connect, withIsolatedServer } from './isolated-server.ts';
+import { type Connect, type ServerRequest, withIsolatedServer } from './isolated-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import { chooseBackup, replayBounds, type Target, targetSettings, targetText } from './target.ts';
 import { runChild, type Task } from './task.ts';
@@ -27,7 +29,7 @@ export interface RecoveryPlan {
   readonly backup: Backup;
   readonly lineage: Lineage;
   readonly program: (name: ToolName) => string;
-  /** The backup is from before a `stanza-upgrade`. */
+  /** The backup is from before a `stanza-upgrade`, or the history was abandoned by a restore in place. */
   readonly isEarlier: boolean;
 }
 
@@ -47,9 +49,9 @@ export async function planRecovery(
   { target, label, isScratch = false }: RecoveryRequest,
 ): Promise<RecoveryPlan> {
   const catalog = await requireCatalog(task, tool);
-  const database = chooseDatabase(catalog, tool.stanza, target, label);
+  const system = chooseDatabase(catalog, tool.stanza, target, label);
+  const { database, lineage } = await chooseHistory(task, tool, system, target, label);
   const backups = database.backups.filter((backup) => backup.label === (label ?? backup.label));
-  const lineage = await readLineage(task, tool, database);
   const backup = chooseBackup(backups, lineage, target, task.clock.wall().getTime());
   const isEarlier = database !== catalog;
   if (isEarlier) await requireBeforeEnd(task, tool, database, target);
@@ -84,25 +86,31 @@ async function findPrograms(
   );
 }
 
-/** Tablespaces go below `tablespaces`. Other symbolic links, such as pg_wal, become plain directories. */
+/**
+ * Symbolic links other than tablespaces, such as pg_wal, become plain directories.
+ * @param tablespaces the directory below which they go, or the directory of each, by oid
+ */
 export async function restoreFiles(
   task: Task,
   { tool, backup }: RecoveryPlan,
   dataDir: string,
-  tablespaces: string,
+  tablespaces: string | Readonly<Record<string, string>>,
 ): Promise<void> {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
+  const mapping =
+    typeof tablespaces === 'string'
+      ? [`--tablespace-map-all=${tablespaces}`]
+      : Object.entries(tablespaces).map(([oid, path]) => `--tablespace-map=${oid}=${path}`);
   await tool.copy(
     task,
     `restoring backup ${backup.label}`,
-    ['restore', '--no-link-all', '--no-delta'],
+    ['restore', '--no-link-all', '--no-delta', ...mapping],
     {
       set: backup.label,
       type: 'default',
       // Skips pgBackRest's own timeline check. Its recovery settings are not used.
       'target-timeline': 'current',
       'pg1-path': dataDir,
-      'tablespace-map-all': tablespaces,
     },
   );
   // It lists the original locations, and PostgreSQL would link to them again.
@@ -115,6 +123,7 @@ export interface Replay {
   readonly folder: string;
   /** The dynamic configuration to recover with; default: bootstrap.dcs. */
   readonly dynamic?: Tree;
+  readonly overrides?: ServerRequest['overrides'];
   /** Throws unless recovery may write to this location. */
   readonly allowTablespace: (tablespace: NewTablespace) => Promise<void>;
   /** Runs when the server has been promoted. */
@@ -124,7 +133,7 @@ export interface Replay {
 export async function replay(
   task: Task,
   plan: RecoveryPlan,
-  { dataDir, folder, dynamic, allowTablespace, work }: Replay,
+  { dataDir, folder, dynamic, overrides, allowTablespace, work }: Replay,
 ): Promise<void> {
   const { config, tool, backup, lineage, program } = plan;
   const control = parseControlData(
@@ -183,6 +192,7 @@ export async function replay(
     superuser: authentication.superuser.username,
     port: listen.port,
     settings,
+    overrides,
     onLine,
   };
   await withIsolatedServer(task, server, async (connect) => {

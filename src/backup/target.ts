@@ -1,15 +1,14 @@
 /** Recovery targets, and the backup and WAL segments that lead to one. */
+
 import { messageOf } from '../base/errors.ts';
 import { sharedUntil } from '../core/model/history.ts';
 import { formatLsn, parseLsn } from '../core/model/lsn.ts';
+import type { RecoveryTarget } from '../core/model/restore.ts';
 import { segmentName } from '../postgres/wal/wal-math.ts';
 import { type Backup, isClean, type Lineage } from './catalog.ts';
 import { type Here, hereAndNow, parseTime } from './time-text.ts';
 
-export type Target =
-  | { readonly kind: 'end' }
-  | { readonly kind: 'lsn'; readonly lsn: number }
-  | { readonly kind: 'time'; readonly epochMs: number; readonly iso: string };
+export type Target = RecoveryTarget;
 
 /** Largest first: 1 GB to 1 MB. */
 const SEGMENT_SIZES = Array.from({ length: 11 }, (_, index) => 2 ** (30 - index));

@@ -1,5 +1,6 @@
 /** Checks the repository, restores a backup into a scratch directory, replays the archive and checks the pages. */
-import { rm, statfs } from 'node:fs/promises';
+
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { backupFolder, stanzaOf } from '../config/backup.ts';
@@ -23,12 +24,11 @@ import {
   withReport,
 } from './repository-check.ts';
 import { gapText, isInHistory } from './restore-window.ts';
+import { requireRoom, watchRoom } from './room.ts';
 import { surveyArchive } from './survey.ts';
 import type { Task } from './task.ts';
 
-/** The live server may share the disk, so the smaller of these is left free. */
-const RESERVE = { bytes: 2 * 1024 ** 3, share: 0.05 };
-const DISK_CHECK_MS = 1000;
+const ROOM_REMEDY = 'set tenure.backup.verify_dir';
 const FAULT_LENGTH = 180;
 
 function scratchFolder(config: Config): string {
@@ -121,8 +121,8 @@ async function testRestore(
   const task = { ...outer, signal: AbortSignal.any([outer.signal, stop.signal]) };
   let damage: Damage = new Map();
   try {
-    await requireRoom(folder, backup.databaseBytes);
-    watchRoom(task, folder).catch((error: unknown) => stop.abort(error));
+    await requireRoom(folder, backup.databaseBytes, ROOM_REMEDY);
+    watchRoom(task, folder, ROOM_REMEDY).catch((error: unknown) => stop.abort(error));
     await restoreFiles(task, plan, dataDir, join(folder, 'tablespaces'));
     await replay(task, plan, {
       dataDir,
@@ -165,20 +165,4 @@ async function record(task: Task, tool: PgBackRest, before: Backup, after: Backu
   await recordDamage(task, tool, before, after).catch((error: unknown) =>
     task.warn?.(`cannot record the state of backup ${before.label}: ${messageOf(error)}`),
   );
-}
-
-async function requireRoom(folder: string, bytes: number): Promise<void> {
-  const { bavail, blocks, bsize } = await statfs(folder);
-  const missing = bytes + Math.min(RESERVE.bytes, blocks * bsize * RESERVE.share) - bavail * bsize;
-  if (missing > 0)
-    throw new Error(
-      `${folder} needs at least ${Math.ceil(missing / 1024 ** 2)} MB more free space; set tenure.backup.verify_dir`,
-    );
-}
-
-async function watchRoom({ clock, signal }: Task, folder: string): Promise<void> {
-  while (!signal.aborted) {
-    await requireRoom(folder, 0);
-    await clock.wait(DISK_CHECK_MS, signal);
-  }
 }

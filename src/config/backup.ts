@@ -18,7 +18,7 @@ export function stanzaOf({ scope, tenure }: Config): string {
   return tenure.backup?.stanza ?? scope.replace(/[^\w-]/g, '_');
 }
 
-function shellLine(words: readonly string[]): string {
+export function shellLine(words: readonly string[]): string {
   return words
     .map((word) => (/^[\w=./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
     .join(' ');

@@ -4,6 +4,7 @@ import { outdatedText } from '../core/model/binaries.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { procedureLine } from '../core/model/procedure.ts';
+import { restoreLine } from '../core/model/restore.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../core/model/settings.ts';
 import { upgradeLine } from '../core/model/upgrade.ts';
 import { type ClusterBody, clusterBody, type MemberBody } from '../protocol/cluster-body.ts';
@@ -87,6 +88,8 @@ export function printMembers(
   if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);
   const upgrade = upgradeLine(view.upgrade);
   if (upgrade !== null && view.procedure?.kind !== 'upgrade') terminal.say(` ${upgrade}`);
+  const restore = restoreLine(view.restore);
+  if (restore !== null) terminal.say(` ${restore}`);
 }
 
 /** By `api_url`, because the topology indents the names. */

@@ -94,7 +94,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addMemberCommands(program, commands);
   addConfiguration(program, commands);
   addQuery(program, commands);
-  addBackup(program, async () => {
+  addBackup(program, commands, async () => {
     if (wiring.backup === undefined) throw new CtlError('the backup commands are not available');
     const { dcs, ...globals } = program.opts<Globals & { readonly dcs?: string }>();
     return await wiring.backup({ dcsUrl: dcs, ...globals });

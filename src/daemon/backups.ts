@@ -79,7 +79,11 @@ export class Backups {
     );
     if (!this.#wanted || this.#service !== null) return;
     const { config, clock, etcd, status, log } = this.#options;
-    const work = new LocalWork(() => this.#config, log);
+    const work = new LocalWork(
+      () => this.#config,
+      log,
+      () => status.snapshot().cluster?.restore,
+    );
     const key = new StateKey(etcd, keysOf(config.namespace, config.scope));
     this.#service = new BackupService({
       clock,

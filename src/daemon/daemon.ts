@@ -65,8 +65,9 @@ import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 import { RestListener } from './rest-listener.ts';
+import { Restores } from './restores.ts';
 import { Tokens } from './tokens.ts';
-import { Upgrades } from './upgrades.ts';
+import { Upgrades, type UpgradesOptions } from './upgrades.ts';
 
 /** Timeout for writing the cached copy of `/config`. */
 const CACHE_MS = 1000;
@@ -92,6 +93,7 @@ export class Daemon {
   readonly #credentials: Credentials;
   readonly #tokens: Tokens;
   readonly #upgrades: Upgrades;
+  readonly #restores: Restores;
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
   #local: Config;
@@ -175,17 +177,17 @@ export class Daemon {
       poolers: () => this.#poolerLoader.poolers,
       beforeCycle,
       onSeen: () => this.#onObserved(),
-      exclusiveWork: (observation) => this.#upgrades.see(observation),
+      exclusiveWork: async (seen) => (await this.#upgrades.see(seen)) ?? this.#restores.see(seen),
     });
     const { status } = this.#runtime;
     this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log }, this.#policy);
     this.#poolerLoader = this.#newPoolerLoader();
     this.#tokens = this.#newTokens();
-    this.#upgrades = this.#newUpgrades();
+    [this.#upgrades, this.#restores] = this.#newProcedures();
   }
 
-  #newUpgrades(): Upgrades {
-    return new Upgrades({
+  #newProcedures(): [Upgrades, Restores] {
+    const options: UpgradesOptions = {
       config: () => this.#policy.config,
       postgres: this.#postgres,
       store: this.#store,
@@ -193,7 +195,9 @@ export class Daemon {
       peers: this.#peers,
       policy: this.#policy,
       runtime: () => this.#runtime,
-    });
+    };
+    const awaitPoolers = async (): Promise<void> => await this.#poolerLoader.poolers?.close();
+    return [new Upgrades(options), new Restores({ ...options, awaitPoolers })];
   }
 
   #newTokens(): Tokens {
@@ -318,6 +322,7 @@ export class Daemon {
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
       this.#upgrades.close();
+      this.#restores.close();
       // The next daemon resumes the poolers, once the upgraded primary runs.
       if (!restarts) await this.#poolerLoader.poolers?.close();
       unwatch();
@@ -343,6 +348,7 @@ export class Daemon {
         this.#etcdMembers.load(),
         this.#tokens.load(),
         this.#upgrades.start(),
+        this.#restores.start(),
       ]).then(
         () => null,
         (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
@@ -401,6 +407,7 @@ export class Daemon {
       writeProcedure: (write) => this.#store.writeProcedure(write),
       drains: this.#drains(),
       upgrade: this.#upgrades,
+      restore: this.#restores,
       publicKeys: () => keys.run(),
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,
@@ -463,6 +470,7 @@ export class Daemon {
   stop(): void {
     this.#runtime.stop();
     this.#upgrades.close();
+    this.#restores.close();
     this.#backups.close();
   }
 

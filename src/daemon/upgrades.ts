@@ -10,7 +10,7 @@ import type { LocalPostgres } from '../postgres/local.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
 import type { NodeState } from '../state/state.ts';
 import type { ClusterStore } from '../store/cluster.ts';
-import type { Context } from '../upgrade/context.ts';
+import type { Context, MemberContext } from '../upgrade/context.ts';
 import type { UpgradeMember } from '../upgrade/member.ts';
 import type { Policy } from './policy.ts';
 
@@ -24,6 +24,32 @@ export interface UpgradesOptions {
   readonly peers: Peers;
   readonly policy: Policy;
   readonly runtime: () => Runtime;
+}
+
+/** @param procedure its name, for the log */
+export function memberContext(options: UpgradesOptions, procedure: string): MemberContext {
+  const { config, postgres, nodeState, policy, runtime } = options;
+  const wakeLoop = (): void => runtime().hint(`${procedure} has advanced`);
+  let hold: string | null = null;
+  return {
+    name: config().name,
+    parts: postgres.parts,
+    postgres,
+    nodeState,
+    settings: () => policy.settings,
+    endJob: () => runtime().endJob(),
+    observe: () => runtime().freshen(),
+    hasFailsafePromise: () => runtime().failsafe.standing !== null,
+    // Only changes are passed on, so that a finished upgrade does not lift the hold of a restore, or the reverse.
+    holdClone: (why) => {
+      if (why === hold) return;
+      hold = why;
+      policy.holdClone(why);
+      wakeLoop();
+    },
+    wakeLoop,
+    hasPoolers: () => Boolean(config().tenure.poolers?.length),
+  };
 }
 
 export class Upgrades {
@@ -69,24 +95,14 @@ export class Upgrades {
   }
 
   #context(): Context {
-    const { config, postgres, store, nodeState, peers, policy, runtime } = this.#options;
+    const { config, postgres, store, peers, runtime } = this.#options;
     const { parts } = postgres;
     const task = { clock: parts.clock, signal: this.#closed.signal, progress: () => undefined };
     return {
-      name: config().name,
-      parts,
-      postgres,
+      ...memberContext(this.#options, 'the major upgrade'),
       store,
-      nodeState,
-      settings: () => policy.settings,
       askPeer: async (member) => (await peers.ask([member], PEER_MS))[0],
       restartPrimary: (whileStopped) => runtime().restartPrimary(whileStopped),
-      endJob: () => runtime().endJob(),
-      observe: () => runtime().freshen(),
-      hasFailsafePromise: () => runtime().failsafe.standing !== null,
-      holdClone: (why) => policy.holdClone(why),
-      wakeLoop: () => runtime().hint('the major upgrade has advanced'),
-      hasPoolers: () => Boolean(config().tenure.poolers?.length),
       hasBackups: () => config().tenure.backup !== undefined,
       hasUnarchivedWal: () => (postgres.archive.backlog()?.pending ?? 0) > 0,
       whyNoBackups: async (version) =>

@@ -11,7 +11,7 @@ import { Failovers } from './panels/failovers.tsx';
 import { Forecast } from './panels/forecast.tsx';
 import { Header } from './panels/header.tsx';
 import { Lag } from './panels/lag.tsx';
-import { Procedure, Upgrade } from './panels/maintenance.tsx';
+import { Procedure, Restore, Upgrade } from './panels/maintenance.tsx';
 import { Members } from './panels/members.tsx';
 import { Slots } from './panels/slots.tsx';
 import { Summary } from './panels/summary.tsx';
@@ -55,6 +55,7 @@ export function App(): VNode {
       <main>
         {live && <Procedure status={status} />}
         {live && <Upgrade status={status} />}
+        {live && <Restore status={status} />}
         {live ? <Problems status={status} /> : <Disconnected status={status} error={error} />}
         <div class={live ? 'grid' : 'grid outdated'}>
           <Summary status={status} />

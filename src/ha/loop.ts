@@ -79,7 +79,8 @@ export interface LoopObserver {
 }
 
 /**
- * Runs in place of an HA cycle, for a major upgrade. It calls `onProgress` to keep the lease, and never rejects.
+ * Runs in place of an HA cycle, for a major upgrade or a restore in place. It calls `onProgress` to keep the lease, and
+ * never rejects.
  * @returns whether the daemon must start again
  */
 export type ExclusiveWork = (onProgress: () => void) => Promise<boolean>;
@@ -270,17 +271,17 @@ export class Loop {
 
   async #runExclusively(work: ExclusiveWork): Promise<Cycle> {
     const { clock, status } = this.#options;
-    const decision = { rule: 'busy.wait', why: 'a major upgrade is in progress' } as const;
+    const decision = { rule: 'busy.wait', why: 'an upgrade or a restore is in progress' } as const;
     status.decided(decision, clock.now());
     const restarts = await work(() => {
       this.#lastTick = clock.now();
     });
-    const message = 'starting again for the major upgrade';
+    const message = 'starting again with another data directory';
     if (restarts && !this.#stopping)
       return { exit: { code: 0, message, restarts }, waitMs: 0, decision };
     // A running job may still have a server to start and stop.
     const stops = this.#stopping && (restarts || !this.#options.jobs.running);
-    const exit = stops ? { code: 0, message: 'stopped during a major upgrade' } : null;
+    const exit = stops ? { code: 0, message: 'stopped during an upgrade or a restore' } : null;
     return { exit, waitMs: 0, decision };
   }
 

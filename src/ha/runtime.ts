@@ -215,6 +215,10 @@ export class Runtime {
     return this.#recorder?.history() ?? failoverHistory(null, []);
   }
 
+  get holdsLeaderKey(): boolean {
+    return this.#lease.facts().holdsLeaderKey;
+  }
+
   /** Wakes the HA loop. */
   hint(why: string): void {
     this.#loop?.hint(why);

@@ -1,5 +1,6 @@
 /** Builds the cluster status from what was collected. Pure. */
 
+import { pendingRequest, restoreLine } from '../core/model/restore.ts';
 import { upgradeLine } from '../core/model/upgrade.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { takeoverObstacle } from '../core/takeover/conditions.ts';
@@ -40,6 +41,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
     ...takeoverOf(snapshot, reachable),
     ...procedureOf(snapshot),
     ...upgradeOf(snapshot),
+    ...restoreOf(snapshot),
     members: collected.members
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
@@ -68,6 +70,12 @@ function upgradeOf({ cluster }: Snapshot): Pick<ClusterStatus, 'upgrade'> {
   return cluster?.upgrade && text !== null
     ? { upgrade: { phase: cluster.upgrade.phase, text } }
     : {};
+}
+
+function restoreOf({ cluster }: Snapshot): Pick<ClusterStatus, 'restore'> {
+  const text = restoreLine(cluster?.restore);
+  const phase = pendingRequest(cluster?.restore)?.phase ?? 'switched';
+  return text === null ? {} : { restore: { phase, text } };
 }
 
 function takeoverOf(

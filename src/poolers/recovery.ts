@@ -76,15 +76,17 @@ export class Recovery {
     for (const keys of [this.#followed, this.#unresumed, this.#resumed]) keys.delete(key);
   }
 
-  /** The daemon that paused the poolers for a major upgrade has replaced itself, and its primary is starting. */
-  #followsUpgrade(): boolean {
-    const upgrade = this.#context.status.snapshot().cluster?.upgrade;
+  /** The daemon that paused the poolers for an upgrade or a restore has replaced itself, and its primary is starting. */
+  #followsSwitch(): boolean {
+    const { upgrade, restore } = this.#context.status.snapshot().cluster ?? {};
+    if (restore?.last?.served === false) return true;
     return upgrade?.phase === 'switched' && !upgrade.rollback && upgrade.ready.length <= 1;
   }
 
   #isInherited({ key, marker }: StoredMarker): boolean {
-    const { name } = this.#context.status.snapshot();
-    return marker.member === name && !this.#markers.hasWritten(key) && this.#followsUpgrade();
+    const { name, cluster } = this.#context.status.snapshot();
+    const hasRestarted = this.#followsSwitch() || cluster?.restore?.last?.finished === false;
+    return marker.member === name && !this.#markers.hasWritten(key) && hasRestarted;
   }
 
   async #remove(key: string): Promise<void> {
@@ -113,7 +115,7 @@ export class Recovery {
         `resuming pooler ${marker.pooler}, which ${marker.member} left paused`,
       );
       const deadline = new AbortController();
-      const routeMs = this.#followsUpgrade() ? context.settings().pauseTimeoutMs : ROUTE_MS;
+      const routeMs = this.#followsSwitch() ? context.settings().pauseTimeoutMs : ROUTE_MS;
       const cancel = context.clock.after(routeMs, () => deadline.abort());
       await waitForPrimary(context, deadline.signal);
       await this.finish(pause, deadline.signal);

@@ -73,6 +73,8 @@ export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
   readonly diagnostics: DiagnosticsReader;
   readonly statistics: StatisticsReader;
+  /** Clones skip the other replica methods, whose backups may be of an abandoned history. */
+  requiresBasebackup = false;
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
   readonly #logical: LogicalSlotsWorker;
@@ -153,7 +155,7 @@ export class LocalPostgres implements Postgres {
     this.statistics = new StatisticsReader(this.#parts, () => this.#restoreProbe.problems);
   }
 
-  /** For a major upgrade, which works on the data directory outside the HA loop. */
+  /** For a major upgrade and a restore in place, which work on the data directory outside the HA loop. */
   get parts(): Parts {
     return this.#parts;
   }
@@ -325,12 +327,13 @@ export class LocalPostgres implements Postgres {
     // If a complete copy cannot be moved into place, as on a full disk, the next cleanup moves it.
     this.#cleanup = null;
     return await this.#work(async () => {
-      const [, progress, signal, , oldData] = how;
+      const [from, progress, signal, basebackup, oldData] = how;
       const walDir = oldData === 'discard' ? configuredWalDir(this.#parts) : null;
       if (walDir !== null && !(await exists(this.#parts.places.wal)))
         await saveOrphanedWal(this.#parts, walDir);
       await this.archive.saveBacklog({ progress, signal });
-      return await cloneServer(this.#parts, ...how);
+      const fromServer = basebackup || this.requiresBasebackup;
+      return await cloneServer(this.#parts, from, progress, signal, fromServer, oldData);
     });
   }
 

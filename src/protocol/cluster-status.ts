@@ -63,6 +63,8 @@ export interface ClusterStatus {
     | undefined;
   /** A major upgrade or its rollback, until `tenurectl upgrade --finish`. `text` is one line for people. */
   readonly upgrade?: { readonly phase: string; readonly text: string } | undefined;
+  /** A restore in place or its rollback, until it is cancelled or finished. */
+  readonly restore?: { readonly phase: string; readonly text: string } | undefined;
   readonly totals: {
     /** Unplanned changes of the primary. */
     readonly failovers: number;

@@ -213,6 +213,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     failovers: z.array(failoverRecord()),
     backup: backupStatus().optional(),
     upgrade: z.object({ phase: z.string(), text: z.string() }).optional(),
+    restore: z.object({ phase: z.string(), text: z.string() }).optional(),
     procedure: z
       .object({
         kind: z.string(),

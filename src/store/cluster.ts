@@ -33,6 +33,7 @@ import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import { FormerReservations, restoreReservations } from './reset/former-reservations.ts';
 import { LastElection } from './reset/last-election.ts';
 import { dropLeaderKey, FormerSync, type SavedSync } from './reset/restored.ts';
+import { RestoreKey } from './restore-key.ts';
 import type {
   CampaignResult,
   Leadership,
@@ -69,6 +70,7 @@ export class ClusterStore implements Store {
   readonly failovers: FailoversKey;
   readonly tokens: TokensKey;
   readonly upgrade: UpgradeKey;
+  readonly restore: RestoreKey;
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
   readonly #written = new WriteCache();
@@ -95,6 +97,7 @@ export class ClusterStore implements Store {
     });
     this.tokens = new TokensKey(this.#calls);
     this.upgrade = new UpgradeKey(this.#calls);
+    this.restore = new RestoreKey(this.#calls);
   }
 
   /** Applies from the next election on. */

@@ -30,6 +30,7 @@ const PUBLIC = [
   'procedure',
   'heartbeat',
   'upgrade',
+  'restore',
 ] as const;
 
 export async function readPublicKeys(

@@ -8,7 +8,7 @@ import { encodeReservations } from './codec/tenure-keys.ts';
 import { parseUpgrade } from './codec/upgrade-key.ts';
 import type { Compare, Operation } from './keyvalue.ts';
 import { leadershipCompares } from './lease-renewal.ts';
-import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
+import { writeRecord } from './record-write.ts';
 import type { Leadership } from './store.ts';
 
 interface RollbackElection {
@@ -84,15 +84,7 @@ export class UpgradeKey {
   ): Promise<boolean> {
     const parsed = parseUpgrade(record);
     if (parsed === null) throw new TypeError('the record of the upgrade is invalid');
-    const [key, value] = [this.#calls.keys.upgrade, JSON.stringify(parsed)];
-    const budget = this.#calls.budget();
-    return await repeatIfOutcomeUnknown(budget, async (repeated) => {
-      const [compare, then] = [
-        [{ key, modRevision }, ...guards],
-        [{ put: key, value }, ...more],
-      ];
-      const answer = await this.#calls.transact(compare, then, [{ get: key }], budget);
-      return answer.succeeded || (repeated && answer.reads[0]?.value === value);
-    });
+    const key = this.#calls.keys.upgrade;
+    return await writeRecord(this.#calls, { key, record: parsed, modRevision, guards, more });
   }
 }

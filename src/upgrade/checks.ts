@@ -177,7 +177,7 @@ function summaryOf({
 }
 
 /** The daemon is a container's main process. A container with systemd is managed like a machine. */
-function isInContainer(): boolean {
+export function isInContainer(): boolean {
   const parent = process.ppid === 1 ? readProcess(1)?.command : undefined;
   return (
     process.env.KUBERNETES_SERVICE_HOST !== undefined ||
@@ -186,10 +186,10 @@ function isInContainer(): boolean {
   );
 }
 
-async function directoryProblems(
+/** Why the data directory cannot be moved aside. */
+export async function renameProblems(
   dataDir: string,
-  { tablespaces, isPrimary }: ClusterInventory,
-  databases: readonly DatabaseInventory[],
+  tablespaces: readonly string[],
 ): Promise<string[]> {
   const problems: string[] = [];
   const mounted = (await isMountPoint(dataDir)) ? dataDir : await mountBelow(dataDir);
@@ -197,9 +197,21 @@ async function directoryProblems(
     problems.push(`${mounted} is a mount point, so the data directory cannot be renamed`);
   await access(dirname(dataDir), constants.W_OK).catch(() =>
     problems.push(
-      `the daemon's user cannot write to ${dirname(dataDir)}, where the other version's data go`,
+      `the daemon's user cannot write to ${dirname(dataDir)}, where the former data are kept`,
     ),
   );
+  for (const location of tablespaces)
+    if (!location.startsWith('/') || location.startsWith(`${dataDir}/`))
+      problems.push(`the tablespace ${location} is inside the data directory`);
+  return problems;
+}
+
+async function directoryProblems(
+  dataDir: string,
+  { tablespaces, isPrimary }: ClusterInventory,
+  databases: readonly DatabaseInventory[],
+): Promise<string[]> {
+  const problems = await renameProblems(dataDir, tablespaces);
   if (await holdsData(dataDir))
     problems.push(
       `${workFolder(dataDir)} holds data of an earlier upgrade; delete them if they are not needed`,
@@ -207,9 +219,6 @@ async function directoryProblems(
   const unreadable = await unreadableOwnFile(dataDir);
   if (unreadable !== null)
     problems.push(`the daemon's user cannot read ${unreadable}, so it cannot be carried over`);
-  for (const location of tablespaces)
-    if (!location.startsWith('/') || location.startsWith(`${dataDir}/`))
-      problems.push(`the tablespace ${location} is inside the data directory`);
   const catalogs = databases.reduce((sum, { catalogBytes }) => sum + catalogBytes, 0);
   // The primary also holds a dump of the schema, and the WAL of its restore.
   const missing = RESERVE_BYTES + (isPrimary ? 3 * catalogs : 0) - (await freeBytes(dataDir));

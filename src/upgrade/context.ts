@@ -6,19 +6,13 @@ import type { Postgres } from '../postgres/postgres.ts';
 import type { NodeState } from '../state/state.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 
-export interface Context {
+/** The part that a restore in place needs too. */
+export interface MemberContext {
   readonly name: string;
   readonly parts: Parts;
   readonly postgres: Pick<Postgres, 'stop'>;
-  readonly store: Pick<
-    ClusterStore,
-    'read' | 'upgrade' | 'dropLeaderKey' | 'grantLease' | 'leaseRemaining'
-  >;
   readonly nodeState: NodeState;
   readonly settings: () => Settings;
-  readonly askPeer: (member: ClusterView['members'][number]) => Promise<PeerFacts | undefined>;
-  /** Restarts the primary as `POST /restart` does, with poolers paused. `whileStopped` runs in between. */
-  readonly restartPrimary: (whileStopped: () => Promise<void>) => Promise<RequestAnswer>;
   /** Cancels the running job, and resolves when it has ended. */
   readonly endJob: () => Promise<void>;
   /** Observes PostgreSQL again, for the status and the fence. */
@@ -29,6 +23,16 @@ export interface Context {
   readonly holdClone: (why: string | null) => void;
   readonly wakeLoop: () => void;
   readonly hasPoolers: () => boolean;
+}
+
+export interface Context extends MemberContext {
+  readonly store: Pick<
+    ClusterStore,
+    'read' | 'upgrade' | 'dropLeaderKey' | 'grantLease' | 'leaseRemaining'
+  >;
+  readonly askPeer: (member: ClusterView['members'][number]) => Promise<PeerFacts | undefined>;
+  /** Restarts the primary as `POST /restart` does, with poolers paused. `whileStopped` runs in between. */
+  readonly restartPrimary: (whileStopped: () => Promise<void>) => Promise<RequestAnswer>;
   readonly hasBackups: () => boolean;
   /** The daemon has saved WAL that it has yet to archive. */
   readonly hasUnarchivedWal: () => boolean;

@@ -154,12 +154,15 @@ export async function freeBytes(folder: string): Promise<number> {
   return bavail * bsize;
 }
 
+export async function hasRoomForClone(folder: string, bytes: number): Promise<boolean> {
+  return bytes * ROOM_FACTOR <= (await freeBytes(folder));
+}
+
 /** Why a clone of `bytes` cannot be made while the cluster in `folder` is kept, or null. */
 export async function obstacleToKeeping(folder: string, bytes: number): Promise<string | null> {
   if (await hasExternalDirectories(folder))
     return 'the clone needs the directories of its tablespaces or its WAL';
-  const fits = bytes * ROOM_FACTOR <= (await freeBytes(folder));
-  return fits ? null : 'its disk has no room for both';
+  return (await hasRoomForClone(folder, bytes)) ? null : 'its disk has no room for both';
 }
 
 export async function emptyFolder(path: string): Promise<string> {

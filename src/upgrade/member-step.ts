@@ -1,5 +1,5 @@
 /** Decides a member's next part in an upgrade or a rollback. Pure. */
-import type { ClusterView } from '../core/model/model.ts';
+import type { ClusterView, PostgresFacts } from '../core/model/model.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import type { Journal } from './journal.ts';
 
@@ -11,6 +11,12 @@ export interface MemberFacts {
   readonly system: string | null | undefined;
   /** A standby counts once it streams, unless it has the tag `nostream`. */
   readonly runs: 'primary' | 'standby' | null;
+}
+
+export function runningRole(sql: PostgresFacts['sql'], nostream: boolean): MemberFacts['runs'] {
+  if (!sql.known) return null;
+  if (!sql.value.inRecovery) return 'primary';
+  return nostream || sql.value.walReceiver?.status === 'streaming' ? 'standby' : null;
 }
 
 export type MemberStep =

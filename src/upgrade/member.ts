@@ -20,7 +20,13 @@ import {
 } from './conversion.ts';
 import { discardAll, obstacleToKeeping, removeScratch, versionFolder } from './directories.ts';
 import { type Journal, readJournal, writeJournal } from './journal.ts';
-import { cloneHold, type MemberFacts, type MemberStep, memberStep } from './member-step.ts';
+import {
+  cloneHold,
+  type MemberFacts,
+  type MemberStep,
+  memberStep,
+  runningRole,
+} from './member-step.ts';
 import type { Work } from './programs.ts';
 import { rebuildIndexes } from './reindex.ts';
 import { rebuildStatistics } from './statistics.ts';
@@ -64,11 +70,9 @@ export class UpgradeMember {
     const pending = this.#pending;
     this.#pending = null;
     if (pending !== null || !cluster.known || this.#running.has('convert')) return pending;
-    const { name, holdClone, settings, wakeLoop } = this.#context;
+    const { name, holdClone, settings } = this.#context;
     const { upgrade } = cluster.value;
-    const hold = cloneHold(name, this.#journal, upgrade);
-    holdClone(hold);
-    if (hold !== (settings().cloneHold ?? null)) wakeLoop();
+    holdClone(cloneHold(name, this.#journal, upgrade));
     const step = memberStep({
       name,
       view: cluster.value,
@@ -345,7 +349,5 @@ function dataFacts(
   const isEmpty =
     dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted !== null;
   const system = isEmpty ? null : control.known ? control.value.systemIdentifier : undefined;
-  if (!sql.known) return { system, runs: null };
-  const follows = nostream || sql.value.walReceiver?.status === 'streaming';
-  return { system, runs: sql.value.inRecovery ? (follows ? 'standby' : null) : 'primary' };
+  return { system, runs: runningRole(sql, nostream) };
 }

@@ -1,12 +1,14 @@
 /** Changes a member from the former version to the target: its data directory, its programs and its state files. */
+
 import { basename, join } from 'node:path';
 import { exists, modeIfThere, readIfThere, writeAtomically } from '../base/files.ts';
+import type { Settings } from '../core/model/settings.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import { nextTimeline } from '../core/timeline/reservations.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
 import { isDebianConfigDir, type Places, UPGRADED_CONF } from '../postgres/options.ts';
-import { timeoutsOf } from '../postgres/parts.ts';
-import { readLayout } from '../postgres/provision/layout.ts';
+import { type Parts, timeoutsOf } from '../postgres/parts.ts';
+import { type Layout, readLayout } from '../postgres/provision/layout.ts';
 import { newIncarnation } from '../postgres/provision/markers.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { saveFilesForClone } from './carry-over.ts';
@@ -85,19 +87,26 @@ export async function switchData(context: Context, journal: Journal): Promise<vo
   if (!isSource) await saveFilesForClone(journal, parts.log);
   await parts.markers.end();
   if (isSource) await install(context, journal);
-  // The clone gets the member's WAL directory and tablespaces from this marker.
-  else if (Object.keys(layout).length > 0)
-    await parts.markers.begin({
-      kind: 'clone',
-      startedAt: parts.clock.wall().toISOString(),
-      from: null,
-      folder: null,
-      swapping: false,
-      incarnation: null,
-      replaces: null,
-      layout,
-    });
+  else if (Object.keys(layout).length > 0) await expectClone(parts, layout);
   await hideFromDebian(parts.places);
+  await forgetFormerData(nodeState);
+}
+
+/** The clone gets the member's WAL directory and tablespaces from this marker, and keeps its saved files. */
+export async function expectClone({ markers, clock }: Parts, layout: Layout): Promise<void> {
+  await markers.begin({
+    kind: 'clone',
+    startedAt: clock.wall().toISOString(),
+    from: null,
+    folder: null,
+    swapping: false,
+    incarnation: null,
+    replaces: null,
+    layout,
+  });
+}
+
+export async function forgetFormerData(nodeState: Context['nodeState']): Promise<void> {
   await nodeState.recordSuccessor(null);
   await nodeState.recordTimelineOwner({ owner: null, claim: null, parted: null });
 }
@@ -113,9 +122,7 @@ async function install(
   if (converted && layout.pg_wal !== undefined) await takeOverWalDirectory(from, to, layout.pg_wal);
   await moveIntoPlace(dataDir, target.version, converted ? 'primary' : 'standby');
   await parts.markers.setIncarnation(newIncarnation());
-  const { synchronousMode, synchronousModeStrict } = settings();
-  if (converted && synchronousMode !== 'off' && !synchronousModeStrict)
-    await forgetStandbys(parts.places.conf);
+  if (converted) await forgetStandbys(parts.places.conf, settings());
 }
 
 /** See {@link UPGRADED_CONF}. */
@@ -124,8 +131,9 @@ async function hideFromDebian({ configDir, conf }: Places): Promise<void> {
     await renameIfThere(conf, join(configDir, UPGRADED_CONF));
 }
 
-/** `/sync` was deleted with the switch, and the standbys that the file names have no data yet. */
-async function forgetStandbys(conf: string): Promise<void> {
+/** `/sync` has no standbys after the switch, and those that the file names have no data yet. */
+export async function forgetStandbys(conf: string, settings: Settings): Promise<void> {
+  if (settings.synchronousMode === 'off' || settings.synchronousModeStrict) return;
   const [text, mode] = [await readIfThere(conf), await modeIfThere(conf)];
   if (text === null || mode === null) return;
   await writeAtomically(conf, text.replace(/^synchronous_standby_names\b.*\n/m, ''), mode);

@@ -55,6 +55,16 @@ const LIBRARY: Record<string, string[]> = {
   backup: [...SHARED, 'config', 'postgres', 'store', 'status types', 'protocol'],
   importer: [...SHARED, 'postgres'],
   upgrade: [...SHARED, 'postgres', 'ha types', 'protocol types', 'state types', 'store types'],
+  restore: [
+    ...SHARED,
+    'backup',
+    'config',
+    'postgres',
+    'upgrade',
+    'ha types',
+    'protocol types',
+    'store types',
+  ],
   preflight: [...SHARED, 'config', 'postgres'],
 };
 const MAY_IMPORT: Record<string, string[]> = {

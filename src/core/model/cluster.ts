@@ -1,4 +1,5 @@
 /** The decoded contents of the cluster's keys in etcd. See model.ts for terms and units. */
+
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
 import type { DrainedMember } from './drain.ts';
@@ -6,6 +7,7 @@ import type { HistoryEntry } from './history.ts';
 import type { Procedure } from './procedure.ts';
 import type { PromotionObstacle } from './promotion-obstacle.ts';
 import type { ReplayObstacle } from './replay-obstacle.ts';
+import type { Restore } from './restore.ts';
 import type { Tags } from './settings.ts';
 import type { StreamObstacle } from './stream-obstacle.ts';
 import type { RecentTakeover, Vote } from './takeover.ts';
@@ -298,6 +300,8 @@ export interface ClusterView {
   readonly procedure?: Procedure;
   /** The last major upgrade. */
   readonly upgrade?: Upgrade;
+  /** The last restore in place. */
+  readonly restore?: Restore;
   /** How often this daemon has seen etcd restored or replaced. Absent if never. */
   readonly replaced?: number;
   /** etcd is out of space and rejects writes, so the leader key can be neither released nor acquired. */

@@ -70,7 +70,7 @@ export interface Settings {
   readonly removeDataDirectoryOnRewindFailure: boolean;
   readonly removeDataDirectoryOnDivergedTimelines: boolean;
   readonly paused: boolean;
-  /** Why an empty data directory must not be filled yet, during a major upgrade. */
+  /** Why an empty data directory must not be filled yet, during a major upgrade or a restore in place. */
   readonly cloneHold?: string;
   /** A leader that cannot reach etcd continues while all members agree. */
   readonly failsafeMode: boolean;

@@ -1,6 +1,9 @@
 /** The arguments of `tenurectl backup`. The commands themselves are loaded on demand. */
+
 import { type Command, Option } from 'commander';
 import { FORMATS, type Format } from '../formats.ts';
+import { type InPlaceOptions, withInPlaceOptions } from '../maintenance/restore/arguments.ts';
+import type { Session } from '../session.ts';
 
 export interface JobOptions {
   readonly type: 'full' | 'diff' | 'incr' | 'verify';
@@ -27,7 +30,15 @@ export interface BackupCommands {
 
 const NO_WAIT = ['--no-wait', 'return as soon as the job is submitted'] as const;
 
-export function addBackup(program: Command, load: () => Promise<BackupCommands>): void {
+interface Sessions {
+  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
+}
+
+export function addBackup(
+  program: Command,
+  sessions: Sessions,
+  load: () => Promise<BackupCommands>,
+): void {
   const backup = program.command('backup').description('create, list, verify and restore backups');
   backup
     .command('create')
@@ -67,12 +78,21 @@ export function addBackup(program: Command, load: () => Promise<BackupCommands>)
     .action(async (stanza: string | undefined, { format }: { format: Format }) =>
       (await load()).list(stanza, format),
     );
-  backup
+  addRestore(backup, sessions, load);
+}
+
+function addRestore(
+  backup: Command,
+  sessions: Sessions,
+  load: () => Promise<BackupCommands>,
+): void {
+  const command: Command = backup
     .command('restore')
-    .description(
-      "restore into a new cluster; run it with the first new member's configuration file",
+    .description('take this cluster back in time, or restore a backup into a new cluster')
+    .option(
+      '--from <stanza>',
+      "restore these backups into the new cluster of this member's configuration file",
     )
-    .requiredOption('--from <stanza>', 'the cluster whose backups are restored')
     .option(
       '--time <time>',
       'include transactions that committed up to this time (such as "2026-03-01 14:05 Europe/Berlin" or "10 minutes ago")',
@@ -86,6 +106,19 @@ export function addBackup(program: Command, load: () => Promise<BackupCommands>)
     .option(
       '--tablespace-dir <directory>',
       'where tablespaces go (default: data_dir with .tablespaces appended)',
-    )
-    .action(async (options: RestoreOptions) => (await load()).restore(options));
+    );
+  withInPlaceOptions(command).action(
+    async (cluster: string | undefined, options: InPlaceOptions & Partial<RestoreOptions>) => {
+      const { from, inPlace } = options;
+      if (inPlace)
+        return await sessions.on(cluster, async (session) =>
+          (await import('../maintenance/restore/command.ts')).restoreInPlace(session, options),
+        );
+      if (from === undefined)
+        command.error('error: give --in-place, or --from <stanza> for a new cluster');
+      if (cluster !== undefined)
+        command.error('error: with --from, the configuration file names the new cluster');
+      await (await load()).restore({ ...options, from });
+    },
+  );
 }

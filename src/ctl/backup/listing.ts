@@ -1,5 +1,6 @@
 /** The output of `tenurectl backup list`. */
 
+import { historiesOf } from '../../backup/abandoned-histories.ts';
 import { type Backup, type Database, isClean, requireCatalog } from '../../backup/catalog.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Coverage } from '../../backup/restore-window.ts';
@@ -35,6 +36,8 @@ export interface ListRequest {
 interface Section {
   readonly database: Database;
   readonly survey: Coverage | null;
+  /** The histories that a restore in place has abandoned, newest first. */
+  readonly abandoned?: readonly (Coverage & { readonly until: number })[];
   readonly faults: readonly RecoveryFault[];
 }
 
@@ -55,17 +58,25 @@ export async function printBackups(
     ...(isPretty ? [] : [{ title: 'Damage' }]),
     ...(hasVersion ? [{ title: 'PostgreSQL', right: true }] : []),
   ];
-  const rows = sections.flatMap(({ database, survey, faults }) =>
+  const rows = sections.flatMap(({ database, survey, abandoned = [], faults }) =>
     database.backups.map((backup) => [
-      ...cellsOf(backup, survey),
+      ...cellsOf(
+        backup,
+        [survey, ...abandoned].find((one) => one?.reach.has(backup.label)) ?? survey,
+      ),
       ...(isPretty ? [] : [faults.find((fault) => fault.backup?.label === backup.label)?.text]),
       ...(hasVersion ? [database.version] : []),
     ]),
   );
   printRows(terminal, format, columns, rows, `Backups: ${tool.stanza}`);
   for (const { text } of mismatches) terminal.warn(`Warning: ${text}`);
-  for (const { database, survey, faults } of sections) {
+  for (const { database, survey, abandoned = [], faults } of sections) {
     const earlier = database === catalog ? '' : ` (earlier, on PostgreSQL ${database.version})`;
+    for (const one of abandoned.toReversed())
+      if (isPretty && one.windows.length > 0)
+        terminal.say(
+          windowText(windowsOf(one), `Restore window (abandoned at ${isoSeconds(one.until)})`),
+        );
     if (isPretty && survey) terminal.say(windowText(windowsOf(survey), `Restore window${earlier}`));
     for (const { text } of faults) terminal.warn(`Warning${earlier}: ${text}`);
   }
@@ -79,7 +90,16 @@ async function examine(
   const faults = await damageFaults(task, tool, database.backups);
   try {
     const survey = await surveyArchive(task, config, tool, database);
-    return { database, survey, faults: [...faults, ...gapFaults(survey)] };
+    const abandoned = [];
+    for await (const { database: history, until } of survey.segments.size > 0
+      ? historiesOf(task, tool, database)
+      : [])
+      if (until !== null)
+        abandoned.push({
+          ...(await surveyArchive(task, config, tool, history, survey.segments)),
+          until,
+        });
+    return { database, survey, abandoned, faults: [...faults, ...gapFaults(survey)] };
   } catch (error) {
     task.signal.throwIfAborted();
     const text = `the WAL archive cannot be read: ${messageOf(error)}`;

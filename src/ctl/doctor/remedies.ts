@@ -31,7 +31,7 @@ export function tenurectl(
   const rest = names.some((name) => name.startsWith('-'))
     ? [...flags, '--', ...names]
     : [...names, ...flags];
-  return shell('tenurectl', ...options, command, ...rest);
+  return shell('tenurectl', ...options, ...command.split(' '), ...rest);
 }
 
 export function editConfig(facts: Facts, ...pairs: readonly string[]): string {

@@ -2,12 +2,12 @@
 
 import type { ClusterView, Member } from '../../core/model/model.ts';
 import { isHeldBack } from '../../core/model/replay-obstacle.ts';
-import { whyEmpty } from '../../core/model/upgrade.ts';
 import { takesWrites } from '../../core/operations/switchover-result.ts';
 import { includesName } from '../../core/sync/quorum.ts';
 import { jobFailureOf } from '../job-failures.ts';
 import { type State, stateOf } from '../member-status.ts';
 import type { Session } from '../session.ts';
+import { whyLeftEmpty } from './upgrade/in-progress.ts';
 
 const DEFAULT_MAXIMUM_LAG_BYTES = 1024 * 1024;
 /** One WAL segment. Replay on a busy standby is normally this close. */
@@ -61,7 +61,7 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   const member = liveMember(cluster, name);
   if (member === null) return `${name} has no member key in etcd`;
   if (member.error !== null) return `${name} does not answer (${member.error})`;
-  const empty = whyEmpty(cluster.view.upgrade, name);
+  const empty = whyLeftEmpty(cluster.view, name);
   if (empty !== null) return empty;
   const { state = 'unknown', role = 'unknown', tenure } = member.live;
   if (isUnresponsive(member)) return `PostgreSQL on ${name} is slow or does not answer`;

@@ -38,3 +38,13 @@ export function Upgrade({ status }: { status: ClusterStatus }): VNode | null {
     </section>
   );
 }
+
+export function Restore({ status }: { status: ClusterStatus }): VNode | null {
+  if (status.restore === undefined) return null;
+  return (
+    <section class="banner info" aria-label="Restore in place">
+      <strong>Restore in place</strong>
+      <p>{status.restore.text}</p>
+    </section>
+  );
+}

@@ -75,3 +75,25 @@ export async function createRoles(
     await session.query(`GRANT EXECUTE ON FUNCTION pg_catalog.${name} TO ${role}`, TIMEOUT_MS);
   }
 }
+
+/**
+ * Gives the roles the passwords that another server has for them.
+ * @param verifiers `rolpassword` by name; a role that is missing on either side is skipped
+ */
+export async function setVerifiers(
+  session: Session,
+  verifiers: Readonly<Record<string, string | null>>,
+): Promise<void> {
+  for (const setting of NO_LOGGING) await session.query(`SET ${setting}`, TIMEOUT_MS);
+  const wanted = new Map(Object.entries(verifiers));
+  const roles = await session.query('SELECT rolname, rolpassword FROM pg_authid', TIMEOUT_MS);
+  for (const { rolname, rolpassword } of roles) {
+    const verifier = wanted.get(String(rolname));
+    if (verifier === undefined || verifier === rolpassword) continue;
+    const [role, password] = [
+      escapeIdentifier(String(rolname)),
+      verifier && escapeLiteral(verifier),
+    ];
+    await session.query(`ALTER ROLE ${role} PASSWORD ${password || 'NULL'}`, TIMEOUT_MS);
+  }
+}

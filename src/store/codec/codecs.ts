@@ -21,6 +21,12 @@ import type { Report } from './problems.ts';
 /** The value of `failover` when there is no request. The key is never deleted. */
 export const NO_FAILOVER = '{}';
 
+/**
+ * `/initialize` after a restore in place. Patroni and earlier releases cannot recognize abandoned data. They compare
+ * the identifier as text, so the leading zero makes them refuse the cluster.
+ */
+export const restoredInitialize = (systemIdentifier: string): string => `0${systemIdentifier}`;
+
 export function decodeInitialize(
   kv: KeyValue | undefined,
   owner: string | null,
@@ -29,8 +35,8 @@ export function decodeInitialize(
   if (!kv) return { kind: 'absent' };
   const { value, modRevision } = kv;
   if (value === '') return { kind: 'bootstrapping', modRevision, owner };
-  if (/^\d{10,20}$/.test(value)) {
-    return { kind: 'initialized', systemIdentifier: value, modRevision };
+  if (/^0?\d{10,20}$/.test(value)) {
+    return { kind: 'initialized', systemIdentifier: value.replace(/^0/, ''), modRevision };
   }
   report(value, 'a system identifier (10 digits or more), or nothing during a bootstrap');
   return { kind: 'garbage', text: value, modRevision };

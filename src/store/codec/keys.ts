@@ -42,6 +42,8 @@ export interface Keys {
   readonly heartbeat: string;
   /** The last major upgrade in place. */
   readonly upgrade: string;
+  /** The last restore in place. */
+  readonly restore: string;
   /** The name of the member that is bootstrapping while `initialize` is empty. */
   readonly bootstrap: string;
 }
@@ -75,6 +77,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     procedure: `${base}/tenure/procedure`,
     heartbeat: `${base}/tenure/procedure-heartbeat`,
     upgrade: `${base}/tenure/upgrade`,
+    restore: `${base}/tenure/restore`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }

@@ -1,10 +1,10 @@
 /** The format of `tenure/upgrade`. */
 import { z } from 'zod';
-import { parseJson } from '../../core/model/input-limits.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { UPGRADE_PHASES, type UpgradeRecord } from '../../core/model/upgrade.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import type { Report } from './problems.ts';
+import { recordDecoder } from './record-key.ts';
 
 /** Null: it is not an upgrade. Unknown fields are dropped. */
 export function parseUpgrade(value: unknown): UpgradeRecord | null {
@@ -32,17 +32,12 @@ export function parseUpgrade(value: unknown): UpgradeRecord | null {
   return schema.safeParse(value).data ?? null;
 }
 
-/** The key outlives the upgrade, and every HA cycle reads it. */
-let last: { readonly value: string; readonly record: UpgradeRecord | null } | undefined;
+const decode = recordDecoder(parseUpgrade, 'the record of a major upgrade');
 
 export function decodeUpgrade(
   kv: KeyValue | undefined,
   report: Report,
 ): Pick<ClusterView, 'upgrade'> {
-  if (kv === undefined) return {};
-  const { value, modRevision } = kv;
-  if (last?.value !== value) last = { value, record: parseUpgrade(parseJson(value)) };
-  if (last.record !== null) return { upgrade: { ...last.record, modRevision } };
-  report(value, 'the record of a major upgrade');
-  return {};
+  const upgrade = decode(kv, report);
+  return upgrade === undefined ? {} : { upgrade };
 }

@@ -25,6 +25,7 @@ import { decodeMachines, decodeRemoved, machinesKey, removedKey } from './machin
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
 import { decodeProcedure } from './procedure-key.ts';
+import { decodeRestore } from './restore-key.ts';
 import { decodeTakeoverKeys } from './takeover-keys.ts';
 import {
   decodeElected,
@@ -95,6 +96,7 @@ export function decodeView(
     ...decodeDrained(keys, kvs),
     ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),
     ...decodeUpgrade(...at(keys.upgrade)),
+    ...decodeRestore(...at(keys.restore)),
     // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });

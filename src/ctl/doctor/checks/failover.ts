@@ -62,6 +62,7 @@ export function* checkFailover(facts: Facts): Results {
   if (status.procedure?.running === false) yield unfinished(status.procedure);
   yield* checkPromotable(facts, status);
   if (status.upgrade !== undefined) yield openUpgrade(facts, status.upgrade);
+  if (status.restore !== undefined) yield openRestore(facts, status.restore);
   yield* checkZones(facts, status.members);
   for (const { name } of status.members)
     if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
@@ -146,6 +147,26 @@ function openUpgrade(facts: Facts, { text }: NonNullable<ClusterStatus['upgrade'
       step(
         'When the kept data are no longer needed',
         tenurectl(facts, 'upgrade', [], ['--finish']),
+      ),
+    ],
+  };
+}
+
+function openRestore(
+  facts: Facts,
+  { phase, text }: NonNullable<ClusterStatus['restore']>,
+): Finding {
+  const ending = phase === 'switched' ? '--finish' : '--cancel';
+  return {
+    id: 'failover.restore-open',
+    severity: 'warning',
+    member: null,
+    problem: `A restore in place is open: ${text}.`,
+    impact: 'A second copy of the data takes up space, and retention removes no backups.',
+    remedy: [
+      step(
+        'When that copy is no longer needed',
+        tenurectl(facts, 'backup restore', [], ['--in-place', ending]),
       ),
     ],
   };

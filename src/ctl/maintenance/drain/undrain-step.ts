@@ -1,9 +1,9 @@
 /** The next step of an undrain. Pure. */
 
 import { isDrained } from '../../../core/model/drain.ts';
-import { whyEmpty } from '../../../core/model/upgrade.ts';
 import { type LiveCluster, liveMember, replayedBy, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
+import { whyLeftEmpty } from '../upgrade/in-progress.ts';
 import { synchronousModeIn } from './checks.ts';
 
 /** @param now do not wait for the member to catch up */
@@ -16,7 +16,7 @@ export function nextUndrainStep(
   const member = liveMember(cluster, name);
   const unready = whyUnready(cluster, name);
   // Without a leader there is nothing to catch up with, and this member may be the only candidate left.
-  const waits = !now && view.leader !== null && whyEmpty(view.upgrade, name) === null;
+  const waits = !now && view.leader !== null && whyLeftEmpty(view, name) === null;
   if (isDrained(view, name))
     return waits && unready !== null
       ? { kind: 'wait', why: `Waiting, because ${unready}`, advance: replayedBy(cluster, name) }

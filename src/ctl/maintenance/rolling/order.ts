@@ -4,10 +4,10 @@ import { isOutdated, outdatedText } from '../../../core/model/binaries.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import { isHeldBack } from '../../../core/model/replay-obstacle.ts';
 import { parseTags, staysOutOfRace } from '../../../core/model/tags.ts';
-import { whyEmpty } from '../../../core/model/upgrade.ts';
 import { STANDBY_MINIMUM_SETTINGS } from '../../../core/operations/restart-order.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import { type LiveCluster, type LiveMember, replayedBy, whyUnready } from '../members.ts';
+import { whyLeftEmpty } from '../upgrade/in-progress.ts';
 import type { State } from './model.ts';
 
 interface Reason {
@@ -18,15 +18,16 @@ interface Reason {
 
 /** A drained member may be switched off, and is then left out. So is a standby that an upgrade has left empty. */
 export function isLeftOut(cluster: LiveCluster, name: string): boolean {
-  if (whyEmpty(cluster.view.upgrade, name) !== null) return true;
+  if (whyLeftEmpty(cluster.view, name) !== null) return true;
   const leads = name === cluster.view.leader?.name;
   return !leads && isDrained(cluster.view, name) && whyUnready(cluster, name) !== null;
 }
 
-/** A sentence for the standby that an open upgrade has left empty, if there is one. */
-export function emptyStandbyNotes({ view: { upgrade } }: LiveCluster): string[] {
-  const why = whyEmpty(upgrade, upgrade?.keeper ?? '');
-  return why === null ? [] : [`${why}, so it is left out`];
+/** A sentence for each standby that an open upgrade or restore has left empty. */
+export function emptyStandbyNotes({ view }: LiveCluster): string[] {
+  return [view.upgrade?.keeper ?? '', ...(view.restore?.last?.waiting ?? [])]
+    .flatMap((name) => whyLeftEmpty(view, name) ?? [])
+    .map((why) => `${why}, so it is left out`);
 }
 
 export function participants(cluster: LiveCluster): readonly LiveMember[] {

@@ -1,10 +1,9 @@
 /** `tenurectl upgrade`: `--to`, `--rollback` and `--finish`. */
 import { randomUUID } from 'node:crypto';
 import { isOpen, type UpgradeRecord } from '../../../core/model/upgrade.ts';
-import { leaderFirst } from '../../member-selection.ts';
-import { refusalOf, sendToAny } from '../../refusals.ts';
-import { CtlError, type Session } from '../../session.ts';
+import type { Session } from '../../session.ts';
 import { readWhenIdle } from '../claim.ts';
+import { writeRecord } from '../member-checks.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
 import { runProcedure } from '../runner.ts';
 import { checkMembers, type Facts, observe } from './facts.ts';
@@ -73,7 +72,7 @@ export async function upgrade(session: Session, options: UpgradeOptions): Promis
       return { ...plan, state: { id: record?.id ?? '', backups } };
     },
     next: (facts, state) => nextStep(facts, goal, state, planned),
-    act: (write) => writeRecord(session, write),
+    act: (write) => writeRecord(session, 'upgrade', write),
   };
   await runProcedure(session, definition, options);
 }
@@ -100,13 +99,4 @@ async function planFor(
     session.terminal.say(`Checking ${asked.map(({ name }) => name).join(', ')}`);
   const checks = await checkMembers(session, asked, { version, binDir });
   return planUpgrade(facts, checks, { id: randomUUID(), version, binDir, abandonLogicalSlots });
-}
-
-/** Through a member, also with access to etcd, so that the role is checked and the audit log has it. */
-async function writeRecord({ store, members }: Session, write: Write): Promise<void> {
-  const candidates = leaderFirst(await store.read());
-  const { name, answer } = await sendToAny(members, candidates, 'PUT', 'api/db/keys/upgrade', {
-    ...write,
-  });
-  if (answer.status !== 200 && answer.status !== 409) throw new CtlError(refusalOf(name, answer));
 }

@@ -1,5 +1,4 @@
 /** Observes the cluster for an upgrade, and asks the members for their checks. */
-import { messageOf } from '../../../base/errors.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
 import type { ClusterStatus } from '../../../protocol/cluster-status.ts';
 import {
@@ -7,14 +6,10 @@ import {
   type UpgradeCheck,
   upgradeCheckSchema,
 } from '../../../protocol/upgrade.ts';
-import { postAndWait } from '../../long-request.ts';
-import { clusterStatusOf, fieldsOf } from '../../member-status.ts';
-import { lacksRoute, refusalOf } from '../../refusals.ts';
+import { clusterStatusOf } from '../../member-status.ts';
 import type { Session } from '../../session.ts';
+import { askMembers } from '../member-checks.ts';
 import { type LiveCluster, observeMembers } from '../members.ts';
-
-/** How long a member that runs its checks may answer nothing at all, ms. */
-const SILENCE_MS = 30_000;
 
 export interface Facts extends LiveCluster {
   /** The leader's. Null: it did not answer. */
@@ -38,30 +33,11 @@ export async function checkMembers(
   members: Facts['members'],
   request: CheckRequest,
 ): Promise<Checks> {
-  const failed = (problem: string): UpgradeCheck => ({
-    problems: [problem],
-    kept: null,
-    server: null,
+  return await askMembers<UpgradeCheck>(session, members, {
+    path: 'api/db/upgrade/check',
+    body: request,
+    schema: upgradeCheckSchema(),
+    remedy: 'use the logical method (docs/guide/major-upgrade.md)',
+    failed: (problem) => ({ problems: [problem], kept: null, server: null }),
   });
-  const checks = members.map(async (member): Promise<[string, UpgradeCheck]> => {
-    const { name } = member;
-    const answer = await postAndWait(
-      session,
-      member,
-      'api/db/upgrade/check',
-      SILENCE_MS,
-      request,
-    ).catch(messageOf);
-    if (typeof answer === 'string') return [name, failed(answer)];
-    if (lacksRoute(answer))
-      return [
-        name,
-        failed(
-          'it runs Patroni or an older Tenure; use the logical method (docs/guide/major-upgrade.md)',
-        ),
-      ];
-    const { data } = upgradeCheckSchema().safeParse(fieldsOf(answer.text));
-    return [name, data ?? failed(refusalOf('it', answer))];
-  });
-  return new Map(await Promise.all(checks));
 }

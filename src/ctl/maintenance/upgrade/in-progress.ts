@@ -1,10 +1,25 @@
-/** Keeps other procedures away from a major upgrade, which the daemons continue when its command has ended. Pure. */
+/** Keeps other procedures away from a major upgrade or a restore in place, which the daemons continue alone. Pure. */
+
 import type { ClusterView } from '../../../core/model/model.ts';
-import { isOpen } from '../../../core/model/upgrade.ts';
+import { commandFor, isConfirmed, openSwitch, whyWaiting } from '../../../core/model/restore.ts';
+import { isOpen, whyEmpty } from '../../../core/model/upgrade.ts';
+
+/** From the confirmation of a restore in place until its primary has served. */
+function restoreProblem({ restore }: ClusterView): string | null {
+  const unserved = restore?.last?.served === false ? restore.last : undefined;
+  const change = isConfirmed(restore?.request) ? restore?.request : unserved;
+  return change ? `a restore in place is switching; follow it with ${commandFor(change)}` : null;
+}
+
+/** Why the member has no data directory until `--finish`. Null: that is not so. */
+export function whyLeftEmpty({ upgrade, restore }: ClusterView, name: string): string | null {
+  return whyEmpty(upgrade, name) ?? whyWaiting(restore, name);
+}
 
 /** Null also between the last clone and `--finish`, which may be days. */
-export function upgradeProblem({ upgrade, members }: ClusterView): string | null {
-  if (!isOpen(upgrade)) return null;
+export function upgradeProblem(view: ClusterView): string | null {
+  const { upgrade, members } = view;
+  if (!isOpen(upgrade)) return restoreProblem(view);
   const { phase, rollback, source, ready, standbys, keeper, keeperWaits, target } = upgrade;
   const cloned = standbys.filter(
     (name) => members.some((one) => one.name === name) && !(keeperWaits && name === keeper),
@@ -24,8 +39,11 @@ export function switchProblem(view: ClusterView): string | null {
     : upgradeProblem(view);
 }
 
-/** What the cluster lacks without this member. Null: it keeps no data of an open upgrade. */
-export function keeperWarning({ upgrade }: ClusterView, name: string): string | null {
+/** What the cluster lacks without this member. Null: it keeps no data of an open upgrade or restore. */
+export function keeperWarning({ upgrade, restore }: ClusterView, name: string): string | null {
+  const last = openSwitch(restore);
+  if (last?.keepers.includes(name))
+    return `${name} keeps the data that the restore in place has abandoned${last.point ? ', and no rollback is possible without it' : ''}`;
   if (!isOpen(upgrade) || upgrade.keeper !== name) return null;
   const loss = upgrade.rollback
     ? 'they hold the transactions that the rollback of the upgrade has undone'

@@ -10,11 +10,11 @@ import {
   type UpgradeRecord,
   whyEmpty,
 } from '../../../core/model/upgrade.ts';
-import { jobFailureOf } from '../../job-failures.ts';
-import { liveMember, replayedBy, whyUnready } from '../members.ts';
+import { liveMember, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import type { Facts } from './facts.ts';
 import { isReversible } from './plan.ts';
+import { waitForBackup, waitForClone, waitForJob } from './waits.ts';
 
 export type Goal = 'upgrade' | 'rollback' | 'finish';
 
@@ -110,12 +110,7 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
         : `Waiting for ${source}, which does not answer`,
     );
   if (!upgrade.ready.includes(source))
-    return waitForJob(
-      facts,
-      source,
-      `Starting ${source} on PostgreSQL ${target.version}`,
-      replayedBy(facts, source),
-    );
+    return waitForJob(facts, source, `Starting ${source} on PostgreSQL ${target.version}`);
   if (goal === 'finish' && liveMember(facts, upgrade.keeper ?? '') !== null)
     return wait(`Deleting the data of PostgreSQL ${former.version} on ${upgrade.keeper}`);
   return (
@@ -123,16 +118,6 @@ function follow(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): Upgra
     clones(facts, upgrade) ??
     completion(facts, goal, state, upgrade)
   );
-}
-
-function waitForJob(
-  facts: Facts,
-  name: string,
-  what: string,
-  advance: string | number,
-): UpgradeStep {
-  const failure = jobFailureOf(name, liveMember(facts, name)?.live ?? {});
-  return { kind: 'wait', why: failure ? `${what}; ${failure.why}` : what, advance, failure };
 }
 
 function serving(facts: Facts, version: number): UpgradeStep | null {
@@ -157,13 +142,7 @@ function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
     // A member that is absent changes its version when it returns.
     if (isWaiting(upgrade, name) || liveMember(facts, name) === null) continue;
     if (whyNotOn(facts, name, upgrade.target.version) === null) continue;
-    const member = facts.status?.members.find((one) => one.name === name);
-    return waitForJob(
-      facts,
-      name,
-      `Cloning ${name}`,
-      `${member?.job?.phase} ${member?.job?.percent} ${replayedBy(facts, name)}`,
-    );
+    return waitForClone(facts, name);
   }
   return null;
 }
@@ -177,11 +156,8 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
     );
   const backup = facts.status?.backup;
   const needsBackup = goal !== 'finish' && (state.backups || backup !== undefined);
-  // pgBackRest records whole seconds.
-  if (needsBackup && (backup?.last?.at ?? '').slice(0, 19) < switchedAt.slice(0, 19)) {
-    const cause = backup?.backupError && backup.running === null ? `: ${backup.backupError}` : '';
-    return wait(`Waiting for the full backup${cause}`, JSON.stringify(backup?.running));
-  }
+  const backingUp = needsBackup ? waitForBackup(facts, switchedAt) : null;
+  if (backingUp !== null) return backingUp;
   const absent = standbys.filter(
     (name) => liveMember(facts, name) === null && !facts.view.removedMembers?.includes(name),
   );

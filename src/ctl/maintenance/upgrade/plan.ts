@@ -1,7 +1,9 @@
 /** Plans an upgrade or a rollback from the members' checks, and says what it will mean. Pure. */
+
 import { isPaused } from '../../../core/model/cluster.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import { nameKey, slotName } from '../../../core/model/names.ts';
+import { restoreLine } from '../../../core/model/restore.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../../../core/model/settings.ts';
 import {
   isOpen,
@@ -10,6 +12,7 @@ import {
   upgradeLine,
 } from '../../../core/model/upgrade.ts';
 import type { UpgradeCheck } from '../../../protocol/upgrade.ts';
+import { byText } from '../member-checks.ts';
 import { whyUnready } from '../members.ts';
 import type { Checks, Facts } from './facts.ts';
 
@@ -39,10 +42,10 @@ export const refusal = (...problems: readonly string[]): UpgradePlan => ({
   problems,
 });
 
-const configOf = ({ view: { config } }: Facts): Readonly<Record<string, unknown>> =>
+export const configOf = ({ view: { config } }: Facts): Readonly<Record<string, unknown>> =>
   config.kind === 'valid' ? config.values : {};
 
-function isStrict(facts: Facts): boolean {
+export function isStrict(facts: Facts): boolean {
   const { synchronous_mode: mode, synchronous_mode_strict: strict } = configOf(facts);
   return synchronousModeOf(mode) !== 'off' && synchronousModeOf(strict) !== 'off';
 }
@@ -51,6 +54,8 @@ function isStrict(facts: Facts): boolean {
 export function* clusterProblems(facts: Facts): Generator<string> {
   const { view, members, leader } = facts;
   if (isOpen(view.upgrade)) yield `the last upgrade has not ended (${upgradeLine(view.upgrade)})`;
+  const restore = restoreLine(view.restore);
+  if (restore !== null) yield `a restore in place is open (${restore})`;
   if (isPaused(view)) yield 'the cluster is paused';
   if (asksForStandbyCluster(configOf(facts).standby_cluster))
     yield 'this is a standby cluster; upgrade its primary site, and create this one again';
@@ -74,15 +79,7 @@ export function* clusterProblems(facts: Facts): Generator<string> {
       yield `the member of the slot ${slot} is absent; start it, remove it, or wait until member_slots_ttl has passed`;
 }
 
-/** Equal problems of several members are named once. */
-function memberProblems(checks: Checks): string[] {
-  const all = [...checks].flatMap(([name, { problems }]) =>
-    problems.map((text) => ({ name, text })),
-  );
-  return [...Map.groupBy(all, ({ text }) => text)].map(
-    ([text, members]) => `${members.map(({ name }) => name).join(', ')}: ${text}`,
-  );
-}
+const memberProblems = (checks: Checks): string[] => byText(checks, ({ problems }) => problems);
 
 export function planUpgrade(facts: Facts, checks: Checks, request: Request): UpgradePlan {
   const { view, members, leader } = facts;

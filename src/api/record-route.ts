@@ -1,0 +1,45 @@
+/** The route with which `tenurectl` replaces the record of a procedure that the daemons carry out. */
+import { z } from 'zod';
+import { messageOf } from '../base/errors.ts';
+import { type Operator, reply } from './operator.ts';
+import { type Route, withSchema } from './route.ts';
+
+const Write = z.object({
+  record: z.record(z.string(), z.unknown(), 'record must be an object'),
+  modRevision: z.int('modRevision must be the revision of the key, or 0 if it is absent'),
+});
+
+interface Texts {
+  readonly title: string;
+  readonly unsupported: string;
+  readonly written: (record: Readonly<Record<string, unknown>>) => string;
+}
+
+export function recordRoute(
+  key: 'upgrade' | 'restore',
+  { title, unsupported, written }: Texts,
+): Route {
+  return {
+    kind: 'write',
+    method: 'PUT',
+    path: `/api/db/keys/${key}`,
+    summary: `Replace the record of the ${title} unless it has changed (used by tenurectl)`,
+    handle: withSchema(Write, async ({ [key]: store }: Operator, { record, modRevision }) => {
+      if (store === undefined) return reply(501, unsupported);
+      try {
+        return (await store.replace(record, modRevision))
+          ? reply(200, written(record))
+          : reply(409, `the ${key} has changed`);
+      } catch (error) {
+        return reply(error instanceof TypeError ? 400 : 503, messageOf(error));
+      }
+    }),
+    responses: {
+      200: 'The record was written.',
+      400: 'A field is missing or invalid.',
+      409: 'The record has another revision.',
+      501: unsupported,
+      503: 'This member cannot write to etcd.',
+    },
+  };
+}

@@ -1,0 +1,69 @@
+/**
+ * Finds the histories that a restore in place or its rollback has abandoned. The new timeline's history file says when
+ * that happened, so the repository alone tells which data the cluster had at any time.
+ */
+import { listSegments } from './archive-listing.ts';
+import { type Database, type Lineage, readLineage, timelineOf } from './catalog.ts';
+import type { PgBackRest } from './pgbackrest.ts';
+import { isInHistory } from './restore-window.ts';
+import type { Target } from './target.ts';
+import type { Task } from './task.ts';
+
+const SWITCH = /; switched in place at (\S+)$/;
+
+/** The reason in the last line of the new timeline's history file. @param at ISO 8601 */
+export function withSwitchTime(reason: string, at: string): string {
+  return `${reason.replace(SWITCH, '')}; switched in place at ${at}`;
+}
+
+export interface History {
+  /** Its archive ends where this history ends. */
+  readonly database: Database;
+  readonly lineage: Lineage;
+  /** When the cluster switched to it, epoch ms. 0: it is the first. */
+  readonly since: number;
+  /** When it was abandoned, epoch ms. Null: it is the newest. */
+  readonly until: number | null;
+}
+
+/** Newest first. The archive is listed only if the caller asks for an abandoned history. */
+export async function* historiesOf(
+  task: Task,
+  tool: PgBackRest,
+  newest: Database,
+): AsyncGenerator<History> {
+  let segments: string[] | undefined;
+  let database = newest;
+  let until: number | null = null;
+  for (;;) {
+    const lineage = await readLineage(task, tool, database);
+    const index = lineage.history.findLastIndex(({ reason }) => SWITCH.test(reason));
+    const since = Date.parse(SWITCH.exec(lineage.history[index]?.reason ?? '')?.[1] ?? '') || 0;
+    yield { database, lineage, since, until };
+    if (since === 0 || newest.archive === null) return;
+    const { id } = newest.archive;
+    const first = (lineage.history[index + 1] ?? lineage).timeline;
+    segments ??= [...(await listSegments(task, tool, id)).keys()].sort();
+    const lastSegment = segments.findLast((name) => timelineOf(name) < first);
+    if (lastSegment === undefined) return;
+    [database, until] = [{ ...newest, archive: { id, lastSegment } }, since];
+  }
+}
+
+/** For a time, the history that the cluster had then. Otherwise the newest one, or the newest with the named backup. */
+export async function chooseHistory(
+  task: Task,
+  tool: PgBackRest,
+  database: Database,
+  target: Target,
+  label: string | undefined,
+): Promise<Pick<History, 'database' | 'lineage'>> {
+  const named = database.backups.find((backup) => backup.label === label);
+  const fits = ({ since, lineage }: History): boolean =>
+    target.kind === 'time'
+      ? target.epochMs >= since
+      : named === undefined || isInHistory(named, lineage);
+  for await (const history of historiesOf(task, tool, database)) if (fits(history)) return history;
+  // Retention has removed that history. The choice of the backup then names the earliest target.
+  return { database, lineage: await readLineage(task, tool, database) };
+}

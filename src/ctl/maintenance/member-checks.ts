@@ -1,0 +1,64 @@
+/** For the procedures that the daemons carry out: asks the members for their checks, and writes the record. */
+import type { z } from 'zod';
+import { messageOf } from '../../base/errors.ts';
+import { postAndWait } from '../long-request.ts';
+import { leaderFirst } from '../member-selection.ts';
+import { fieldsOf } from '../member-status.ts';
+import { lacksRoute, refusalOf, sendToAny } from '../refusals.ts';
+import { CtlError, type Session } from '../session.ts';
+import type { LiveMember } from './members.ts';
+
+/** How long a member that runs its checks may answer nothing at all, ms. */
+const SILENCE_MS = 30_000;
+
+interface Question<Check> {
+  readonly path: string;
+  readonly body: Readonly<Record<string, unknown>>;
+  readonly schema: z.ZodType<Check>;
+  /** What to do about a member that lacks the route. */
+  readonly remedy: string;
+  /** The check of a member that cannot be asked. */
+  readonly failed: (problem: string) => Check;
+}
+
+export async function askMembers<Check>(
+  session: Session,
+  members: readonly LiveMember[],
+  { path, body, schema, remedy, failed }: Question<Check>,
+): Promise<ReadonlyMap<string, Check>> {
+  const ask = async (member: LiveMember): Promise<Check> => {
+    const answer = await postAndWait(session, member, path, SILENCE_MS, body).catch(messageOf);
+    if (typeof answer === 'string') return failed(answer);
+    if (lacksRoute(answer)) return failed(`it runs Patroni or an older Tenure; ${remedy}`);
+    return schema.safeParse(fieldsOf(answer.text)).data ?? failed(refusalOf('it', answer));
+  };
+  return new Map(
+    await Promise.all(members.map(async (one) => [one.name, await ask(one)] as const)),
+  );
+}
+
+/** Equal texts of several members are given once. */
+export function byText<Check>(
+  checks: Iterable<readonly [string, Check]>,
+  textsOf: (check: Check) => readonly string[],
+): string[] {
+  const all = [...checks].flatMap(([name, check]) =>
+    textsOf(check).map((text) => ({ name, text })),
+  );
+  return [...Map.groupBy(all, ({ text }) => text)].map(
+    ([text, members]) => `${members.map(({ name }) => name).join(', ')}: ${text}`,
+  );
+}
+
+/** Through a member, also with access to etcd, so that the role is checked and the audit log has it. */
+export async function writeRecord(
+  { store, members }: Session,
+  key: 'upgrade' | 'restore',
+  write: { readonly record: object; readonly modRevision: number },
+): Promise<void> {
+  const candidates = leaderFirst(await store.read());
+  const { name, answer } = await sendToAny(members, candidates, 'PUT', `api/db/keys/${key}`, {
+    ...write,
+  });
+  if (answer.status !== 200 && answer.status !== 409) throw new CtlError(refusalOf(name, answer));
+}

@@ -1,0 +1,42 @@
+/** The options of `tenurectl backup restore --in-place`. */
+import { type Command, Option } from 'commander';
+import { withProcedureOptions } from '../arguments.ts';
+import type { ProcedureOptions } from '../procedure.ts';
+
+export interface InPlaceOptions extends ProcedureOptions {
+  readonly inPlace?: true;
+  readonly time?: string;
+  readonly lsn?: string;
+  readonly end?: boolean;
+  readonly backup?: string;
+  readonly member?: string;
+  readonly preview?: true;
+  readonly cancel?: true;
+  readonly rollback?: true;
+  readonly finish?: true;
+}
+
+const NEW_CLUSTER = ['from', 'tablespaceDir'];
+const STARTING = ['time', 'lsn', 'end', 'backup', 'member', 'preview'];
+const ENDINGS = {
+  cancel: 'delete the preview, or stop a restore that has not switched yet',
+  rollback: 'return to the data from before the restore in place',
+  finish: 'delete the data that were kept for a rollback',
+};
+
+export function withInPlaceOptions(command: Command): Command {
+  const before = command.options.length;
+  command
+    .argument('[cluster]', 'with --in-place')
+    .option('--in-place', 'take this cluster back to the target; without one, continue')
+    .option('--member <name>', 'the member that restores and becomes the primary')
+    .option('--preview', 'stop when the restored data can be queried');
+  for (const [name, description] of Object.entries(ENDINGS)) {
+    const others = Object.keys(ENDINGS).filter((other) => other !== name);
+    const option = new Option(`--${name}`, description).conflicts([...STARTING, ...others]);
+    command.addOption(option.implies({ inPlace: true }));
+  }
+  for (const option of withProcedureOptions(command).options.slice(before))
+    option.conflicts(NEW_CLUSTER);
+  return command;
+}

@@ -1,0 +1,253 @@
+/**
+ * `tenurectl backup restore --in-place`. The preview and the switch are two procedures, so that the operator can take
+ * any time between them. The record in etcd says what is to be continued.
+ */
+import { randomUUID } from 'node:crypto';
+import { parseTarget, targetText } from '../../../backup/target.ts';
+import type { ClusterView } from '../../../core/model/model.ts';
+import {
+  commandFor,
+  isConfirmed,
+  openSwitch,
+  pendingRequest,
+  RESTORE_COMMAND,
+  type RestorePoint,
+  type RestoreRequest,
+  type RestoreSwitch,
+} from '../../../core/model/restore.ts';
+import {
+  type RestoreCheck,
+  type RestoreCheckRequest,
+  restoreCheckSchema,
+} from '../../../protocol/restore.ts';
+import { CtlError, type Session } from '../../session.ts';
+import { readWhenIdle } from '../claim.ts';
+import { askMembers, writeRecord } from '../member-checks.ts';
+import { cancelProcedure, runProcedure } from '../runner.ts';
+import { type Facts, observe } from '../upgrade/facts.ts';
+import type { InPlaceOptions } from './arguments.ts';
+import {
+  cancelStep,
+  finishStep,
+  followSwitch,
+  previewStep,
+  type RestoreStep,
+  switchStep,
+  type Write,
+} from './next-step.ts';
+import {
+  type Checks,
+  clusterProblems,
+  planFinish,
+  planPreview,
+  planRollback,
+  planSwitch,
+  type RestorePlan,
+  refusal,
+} from './plan.ts';
+
+const KIND = 'restore';
+
+interface Call {
+  readonly session: Session;
+  readonly options: InPlaceOptions;
+  /** From the start of the command. */
+  readonly view: ClusterView;
+}
+
+interface Stage {
+  readonly command: string;
+  /** The answer is the cluster's name. */
+  readonly question?: string;
+  plan(facts: Facts): RestorePlan | Promise<RestorePlan>;
+  next(facts: Facts): RestoreStep;
+}
+
+export async function restoreInPlace(session: Session, options: InPlaceOptions): Promise<void> {
+  // First, because a relative time counts from now.
+  const point = pointOf(options);
+  const call = { session, options, view: await readWhenIdle(session) };
+  if (options.cancel) await cancel(call);
+  else if (options.rollback) await rollBack(call);
+  else if (options.finish) await finish(call);
+  else await restore(call, point);
+}
+
+function pointOf(options: InPlaceOptions): RestorePoint | null {
+  const { time, lsn, end, backup, member } = options;
+  if ((time ?? lsn ?? end ?? backup ?? member) === undefined) return null;
+  const target = parseTarget(options);
+  const given = JSON.stringify({ time, lsn, end, backup });
+  return { target, backup, given, text: targetText(target) };
+}
+
+async function restore(call: Call, point: RestorePoint | null): Promise<void> {
+  const { session, options, view } = call;
+  const [pending, last] = [pendingRequest(view.restore), openSwitch(view.restore)];
+  const isSame = (other: RestoreRequest | RestoreSwitch): boolean =>
+    point === null ||
+    (other.point?.given === point.given && (options.member ?? other.source) === other.source);
+  if (pending && isSame(pending) && isConfirmed(pending)) return await follow(call, pending);
+  // Much later, the same relative time means a new restore.
+  const isLater =
+    point?.target.kind === 'time' && point.target.epochMs > Date.parse(last?.at ?? '');
+  if (!pending && last && isSame(last) && (!isLater || view.procedure?.kind === KIND))
+    return await follow(call, last);
+  const id = pending && isSame(pending) ? pending.id : randomUUID();
+  if (id !== pending?.id) await startPreview(call, id, point);
+  else if (!options.dryRun) await follow(call, pending);
+  if (options.dryRun ? id !== pending?.id : options.preview) return;
+  await runRequest(call, {
+    command: RESTORE_COMMAND,
+    question: 'Switch to the restored data, and lose these transactions?',
+    plan: async (facts) => {
+      const request = pendingRequest(facts.view.restore);
+      if (request?.id !== id) return refusal('another command has changed the restore');
+      // Each confirmation has its own id, so that one that the daemons withdraw is never written again.
+      return planSwitch(facts, await check(session, facts, {}), { ...request, id: randomUUID() });
+    },
+    next: (facts, planned, found) => switchStep(facts, planned, found.restore),
+  });
+}
+
+async function startPreview(call: Call, id: string, point: RestorePoint | null): Promise<void> {
+  const { session, options, view } = call;
+  if (point === null) {
+    const error = view.restore?.request?.error;
+    const state = error ? `the last restore failed (${error})` : 'there is no restore to continue';
+    throw new CtlError(`${state}; give --time, --lsn or --end`);
+  }
+  await runRequest(call, {
+    command: RESTORE_COMMAND,
+    plan: async (facts) => {
+      const problems = [...clusterProblems(facts)];
+      if (problems.length > 0) return refusal(...problems);
+      session.terminal.say('Checking the members and the repository');
+      const checks = await check(session, facts, { target: point.target, backup: point.backup });
+      const { member, dryRun } = options;
+      return planPreview(facts, checks, { id, point, member, dryRun });
+    },
+    next: (facts, planned, found) => previewStep(facts, planned, found.restore?.request?.id),
+  });
+}
+
+async function rollBack(call: Call): Promise<void> {
+  const { session, view } = call;
+  const [pending, last] = [pendingRequest(view.restore), openSwitch(view.restore)];
+  if (last === undefined)
+    throw new CtlError(
+      pending
+        ? `the cluster has not switched to the restored data; to stop the restore, run ${RESTORE_COMMAND} --cancel`
+        : 'there is no restore to roll back; after --finish, restore to a time just before the switch',
+    );
+  if (pending !== undefined || last.point === null) return await follow(call, pending ?? last);
+  await runRequest(call, {
+    command: commandFor({ point: null }),
+    question: 'Roll back, and lose these transactions?',
+    plan: async (facts) => {
+      const checks = await check(session, facts, { keptBefore: last.timeline });
+      return planRollback(facts, checks, last, randomUUID());
+    },
+    next: (facts, planned) => switchStep(facts, planned, view.restore),
+  });
+}
+
+async function finish(call: Call): Promise<void> {
+  const { restore: record, procedure } = call.view;
+  const last = record?.last;
+  const isOver = last?.finished && last.keepers.length === 0 && procedure?.kind !== KIND;
+  if (last === undefined || isOver) throw new CtlError('there is no restore to finish');
+  await run(call, {
+    command: `${RESTORE_COMMAND} --finish`,
+    ...(!last.finished && { question: 'Delete the abandoned data?' }),
+    plan: (facts) => (last.finished ? saying('Continuing the finish') : planFinish(facts, last)),
+    next: (facts) => finishStep(facts, last.id),
+  });
+}
+
+async function cancel(call: Call): Promise<void> {
+  const request = call.view.restore?.request;
+  if (request === undefined) {
+    if (!call.options.dryRun && !openSwitch(call.view.restore))
+      await cancelProcedure(call.session, KIND);
+    const remedy = openSwitch(call.view.restore) ? '; use --rollback or --finish' : '';
+    throw new CtlError(`no restore is waiting for its switch${remedy}`);
+  }
+  await run(call, {
+    command: `${RESTORE_COMMAND} --cancel`,
+    plan: () => saying(`This cancels ${nameOf(request)}.`),
+    next: (facts) => cancelStep(facts, request),
+  });
+}
+
+/** Follows what an earlier command has requested. */
+function follow(call: Call, change: RestoreRequest | RestoreSwitch): Promise<void> {
+  return run(call, {
+    command: commandFor(change),
+    plan: () => saying(`Continuing ${nameOf(change)}`),
+    next: (facts) => {
+      if (!('phase' in change)) return followSwitch(facts, change);
+      return isConfirmed(change)
+        ? switchStep(facts, change, call.view.restore)
+        : previewStep(facts, change, change.id);
+    },
+  });
+}
+
+const saying = (line: string): RestorePlan => ({ lines: [line], problems: [] });
+
+const nameOf = ({ point }: Pick<RestoreRequest, 'point'>): string =>
+  point === null ? 'the rollback' : `the restore to ${point.text}`;
+
+/** The leader is asked first, because it archives the WAL that the others look for. */
+async function check(session: Session, facts: Facts, body: RestoreCheckRequest): Promise<Checks> {
+  const ask = (leads: boolean): Promise<Checks> =>
+    askMembers<RestoreCheck>(
+      session,
+      facts.members.filter((one) => one.error === null && (one === facts.leader) === leads),
+      {
+        path: 'api/db/restore/check',
+        body,
+        schema: restoreCheckSchema(),
+        remedy: 'install this release there first',
+        failed: (problem) => ({ problems: [problem] }),
+      },
+    );
+  return new Map([...(await ask(true)), ...(await ask(false))]);
+}
+
+interface RequestStage extends Omit<Stage, 'next'> {
+  /** @param found the view from which `planned` was made */
+  next(facts: Facts, planned: RestoreRequest, found: ClusterView): RestoreStep;
+}
+
+/** Runs a stage whose plan makes a request. */
+function runRequest(call: Call, stage: RequestStage): Promise<void> {
+  let next: Stage['next'] = () => ({ kind: 'stop', why: 'there is no plan', abandoned: true });
+  const plan = async (found: Facts): Promise<RestorePlan> => {
+    const { request, ...shown } = await stage.plan(found);
+    if (request !== undefined) next = (facts) => stage.next(facts, request, found.view);
+    return shown;
+  };
+  return run(call, { ...stage, plan, next: (facts) => next(facts) });
+}
+
+function run({ session, options }: Call, { command, question, plan, next }: Stage): Promise<void> {
+  return runProcedure<Facts, null, Write>(
+    session,
+    {
+      kind: KIND,
+      title: 'Restoring in place',
+      command,
+      question: question ?? null,
+      asksForName: true,
+      keepsOtherRecord: true,
+      stateSchema: null,
+      observe: (view) => observe(session, view),
+      plan: async (facts) => ({ ...(await plan(facts)), state: null }),
+      next,
+      act: (write) => writeRecord(session, 'restore', write),
+    },
+    options,
+  );
+}

@@ -1,0 +1,180 @@
+/** Decides the command's next step in a restore in place. It requests each stage, and checks the daemons' results. Pure. */
+import {
+  commandFor,
+  isConfirmed,
+  openSwitch,
+  pendingRequest,
+  RESTORE_COMMAND,
+  type RestoreRecord,
+  type RestoreRequest,
+  type RestoreSwitch,
+} from '../../../core/model/restore.ts';
+import { liveMember, whyUnready } from '../members.ts';
+import type { Step } from '../procedure.ts';
+import type { Facts } from '../upgrade/facts.ts';
+import { waitForBackup, waitForClone, waitForJob } from '../upgrade/waits.ts';
+
+export interface Write {
+  readonly record: RestoreRecord;
+  readonly modRevision: number;
+}
+
+export type RestoreStep = Step<null, Write>;
+
+const wait = (why: string, advance: string | number = 0): RestoreStep => ({
+  kind: 'wait',
+  why,
+  advance,
+});
+const abandon = (why: string): RestoreStep => ({ kind: 'stop', why, abandoned: true });
+const SUPERSEDED = abandon('another command has changed or cancelled the restore');
+
+function write({ view: { restore } }: Facts, why: string, change: RestoreRecord): RestoreStep {
+  const record = { request: restore?.request, last: restore?.last, ...change };
+  return { kind: 'act', why, action: { record, modRevision: restore?.modRevision ?? 0 } };
+}
+
+/** A daemon that answers gives up by itself when its work stalls. */
+function waitForDaemon(facts: Facts, name: string, why: string): RestoreStep {
+  return liveMember(facts, name)?.error === null
+    ? { kind: 'wait', why, unlimited: true }
+    : wait(`Waiting for ${name}, which does not answer`);
+}
+
+/** @param replaces the id of the request that the plan found, which is that of `planned` if the command continues */
+export function previewStep(
+  facts: Facts,
+  planned: RestoreRequest,
+  replaces: string | undefined,
+): RestoreStep {
+  const { restore } = facts.view;
+  const request = restore?.request;
+  if (request?.id !== planned.id)
+    return request?.id !== replaces || isConfirmed(request) || openSwitch(restore)
+      ? SUPERSEDED
+      : write(facts, 'Requesting the restore', { request: planned });
+  const { source, phase, point, progress, psql, lastTransaction, error } = request;
+  const detail = progress === undefined ? '' : `: ${progress}`;
+  if (phase === 'failed')
+    return abandon(`the restore on ${source} failed, and the cluster is unchanged: ${error}`);
+  if (phase === 'restoring' || liveMember(facts, source)?.error !== null)
+    return waitForDaemon(facts, source, `Restoring on ${source}${detail}`);
+  if (psql === undefined) return wait(`Starting the preview on ${source}${detail}`);
+  if (liveMember(facts, source)?.live.state !== 'running')
+    return waitForJob(facts, source, `Waiting for PostgreSQL on ${source}`);
+  const lines = [
+    `${source} has the data of ${point?.text}.`,
+    ...(lastTransaction ? [`The last restored transaction ended at ${lastTransaction}.`] : []),
+    `To query them, run this on ${source}:`,
+    `  ${psql}`,
+    `To switch to them later, run: ${RESTORE_COMMAND}`,
+    'Add another target to restore again, or --cancel to delete the preview.',
+  ];
+  return { kind: 'done', why: lines.join('\n') };
+}
+
+/**
+ * Writes a confirmed request once, and follows it.
+ * @param found the record that the operator's plan was made from
+ */
+export function switchStep(
+  facts: Facts,
+  planned: RestoreRequest,
+  found: RestoreRecord | undefined,
+): RestoreStep {
+  const { request, last } = facts.view.restore ?? {};
+  if (last?.id === planned.id) return followSwitch(facts, last);
+  if (request?.id !== planned.id) {
+    const isAsFound =
+      request?.id === found?.request?.id &&
+      last?.id === found?.last?.id &&
+      last?.finished === found?.last?.finished;
+    return isAsFound ? write(facts, 'Requesting the switch', { request: planned }) : SUPERSEDED;
+  }
+  const { phase, source, error } = request;
+  if (phase === 'confirmed') return waitForDaemon(facts, source, `Preparing the data on ${source}`);
+  if (phase !== 'prepared')
+    return abandon(
+      `the cluster was not switched: ${error}. To try again, run: ${commandFor(request)}`,
+    );
+  if (facts.leader === null) return wait('Waiting, because the cluster has no leader');
+  return wait(`Stopping the primary ${facts.leader.name}`);
+}
+
+export function followSwitch(facts: Facts, { id }: Pick<RestoreSwitch, 'id'>): RestoreStep {
+  const last = facts.view.restore?.last;
+  if (last?.id !== id) return SUPERSEDED;
+  const { source, point, keepers, served, at } = last;
+  if (!served && liveMember(facts, source)?.error === null)
+    return waitForJob(facts, source, `Starting ${source} as the primary`);
+  // Its daemon starts again with the new data, and keeps the leader key meanwhile.
+  if (!served && facts.leader?.name === source) return wait(`Starting ${source} as the primary`);
+  if (facts.leader === null && point !== null)
+    return wait(`Waiting for a primary; if none returns, run ${RESTORE_COMMAND} --rollback`);
+  const waiting = waitForMembers(facts, last) ?? waitForBackup(facts, at);
+  if (waiting !== null) return waiting;
+  const lines = [
+    `the cluster has the data ${point ? `of ${point.text}` : 'from before the restore'}.`,
+    ...memberLines(facts, last),
+    `The full backup is ${facts.status?.backup?.last?.label}.`,
+    `The abandoned data are on ${keepers.join(', ')}. To delete them, run: ${RESTORE_COMMAND} --finish`,
+    ...(point ? [`To return to them, run: ${RESTORE_COMMAND} --rollback`] : []),
+  ];
+  return { kind: 'done', why: lines.join('\n') };
+}
+
+function standbysOf({ members, leader }: Facts, last: RestoreSwitch): Facts['members'] {
+  const waiting = last.finished ? [] : last.waiting;
+  return members.filter((member) => member !== leader && !waiting.includes(member.name));
+}
+
+function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
+  const { leader, view } = facts;
+  const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
+  if (why !== null) return wait(`Waiting for the primary: ${why}`);
+  const standbys = standbysOf(facts, last);
+  for (const { name, live } of standbys)
+    if (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline)
+      return waitForClone(facts, name);
+  const canConfirm = standbys.some(
+    ({ tags }) => !tags.nosync && !tags.nostream && !tags.replicatefrom,
+  );
+  return canConfirm && view.sync?.standbys.length === 0
+    ? wait('Waiting for a synchronous standby')
+    : null;
+}
+
+function* memberLines(facts: Facts, last: RestoreSwitch): Generator<string> {
+  const standbys = standbysOf(facts, last).map(({ name }) => name);
+  const followed = standbys.length > 0 ? `followed by ${standbys.join(', ')}` : 'without a standby';
+  yield `${facts.leader?.name} is the primary, ${followed}.`;
+  if (!last.finished) for (const name of last.waiting) yield `${name} is cloned after --finish.`;
+}
+
+export function finishStep(facts: Facts, id: string): RestoreStep {
+  const { restore, removedMembers } = facts.view;
+  const last = restore?.last;
+  if (last?.id !== id || (!last.finished && pendingRequest(restore))) return SUPERSEDED;
+  if (!last.finished)
+    return write(facts, 'Requesting the finish', { last: { ...last, finished: true } });
+  const deleting = last.keepers.find((name) => liveMember(facts, name) !== null);
+  if (deleting !== undefined) return wait(`Deleting the abandoned data on ${deleting}`);
+  const lines = [
+    'the restore is finished.',
+    ...memberLines(facts, last),
+    ...last.keepers
+      .filter((name) => !removedMembers?.includes(name))
+      .map((name) => `${name} is absent, and deletes the abandoned data when it returns.`),
+  ];
+  return waitForMembers(facts, last) ?? { kind: 'done', why: lines.join('\n') };
+}
+
+export function cancelStep(facts: Facts, { id, source, point }: RestoreRequest): RestoreStep {
+  const { request, last } = facts.view.restore ?? {};
+  if (request?.id === id) return write(facts, 'Cancelling', { request: undefined });
+  if (last?.id === id)
+    return abandon(`the cluster has already switched; follow that with ${commandFor(last)}`);
+  if (request !== undefined) return SUPERSEDED;
+  const copy = point === null ? '' : ` ${source} will delete the restored copy.`;
+  return { kind: 'done', why: `the cluster is unchanged.${copy}` };
+}

@@ -1,0 +1,220 @@
+/** Plans the stages of a restore in place from the members' checks, and says what each will lose. Pure. */
+import { mayLead } from '../../../core/election/candidacy.ts';
+import { isPaused } from '../../../core/model/cluster.ts';
+import { nameKey, slotName } from '../../../core/model/names.ts';
+import {
+  commandFor,
+  isConfirmed,
+  openSwitch,
+  pendingRequest,
+  RESTORE_COMMAND,
+  type RestorePoint,
+  type RestoreRequest,
+  type RestoreSwitch,
+} from '../../../core/model/restore.ts';
+import { asksForStandbyCluster } from '../../../core/model/settings.ts';
+import { upgradeLine } from '../../../core/model/upgrade.ts';
+import { isSynchronous } from '../../../core/sync/eligibility.ts';
+import type { RestoreCheck } from '../../../protocol/restore.ts';
+import { byText } from '../member-checks.ts';
+import { type LiveMember, liveMember, whyUnready } from '../members.ts';
+import type { Facts } from '../upgrade/facts.ts';
+import { configOf, isStrict } from '../upgrade/plan.ts';
+
+export type Checks = ReadonlyMap<string, RestoreCheck>;
+
+export interface RestorePlan {
+  /** The request to write. */
+  readonly request?: RestoreRequest;
+  readonly lines: readonly string[];
+  readonly problems: readonly string[];
+}
+
+export const refusal = (...problems: readonly string[]): RestorePlan => ({ lines: [], problems });
+
+/** What needs no check on the members. */
+export function* clusterProblems(facts: Facts): Generator<string> {
+  const { view, leader } = facts;
+  const [upgrade, last] = [upgradeLine(view.upgrade), openSwitch(view.restore)];
+  const request = pendingRequest(view.restore);
+  if (request !== undefined && isConfirmed(request))
+    yield `the cluster is switching to other data; follow that with ${commandFor(request)}`;
+  if (last !== undefined)
+    yield `the ${last.point ? 'restore' : 'rollback'} of ${last.at} is still open; end it with ${RESTORE_COMMAND} --finish`;
+  if (upgrade !== null) yield `a major upgrade is open (${upgrade})`;
+  yield* modeProblems(facts);
+  if (leader === null) yield 'the cluster has no leader; tenurectl why names the way out';
+  else if (leader.error !== null) yield `${leader.name} does not answer (${leader.error})`;
+}
+
+function* modeProblems(facts: Facts): Generator<string> {
+  // A paused primary is not fenced, and a paused source would not start.
+  if (isPaused(facts.view)) yield 'the cluster is paused; run tenurectl resume';
+  if (asksForStandbyCluster(configOf(facts).standby_cluster))
+    yield 'this is a standby cluster; restore its primary site';
+}
+
+function whyNotSource(facts: Facts, name: string): string | null {
+  const member = liveMember(facts, name);
+  if (member === null) return `${name} is not a running member`;
+  if (member.error !== null) return `${name} does not answer (${member.error})`;
+  if (member.tags.raw.drained === true) return `${name} is drained; run tenurectl undrain --now`;
+  return member === facts.leader || mayLead(member) ? null : `${name} may not be promoted`;
+}
+
+/** The best one first. The primary restores only if no standby could replace it. */
+function candidates(facts: Facts): string[] {
+  const { view, members, leader } = facts;
+  // Load on a synchronous standby would slow down commits.
+  const load = ({ name }: LiveMember): number => Number(isSynchronous(name, view));
+  const standbys = members
+    .filter((member) => member !== leader && member.live.state === 'running')
+    .filter(({ name }) => whyNotSource(facts, name) === null)
+    .toSorted((a, b) => b.tags.failoverPriority - a.tags.failoverPriority || load(a) - load(b));
+  return standbys.length > 0 ? standbys.map(({ name }) => name) : [leader?.name ?? ''];
+}
+
+export interface Wanted {
+  readonly id: string;
+  readonly point: RestorePoint;
+  readonly member?: string | undefined;
+  /** Also describe the switch, which otherwise has a plan of its own. */
+  readonly dryRun?: boolean | undefined;
+}
+
+export function planPreview(facts: Facts, checks: Checks, wanted: Wanted): RestorePlan {
+  const { id, point, member } = wanted;
+  const { initialize, restore } = facts.view;
+  const names = member === undefined ? candidates(facts) : [member];
+  const source = names.find((name) => checks.get(name)?.backup) ?? names[0] ?? '';
+  const backup = checks.get(source)?.backup;
+  const asked = backup ? [] : [...checks].filter(([name]) => names.includes(name));
+  const problems = [
+    ...switchProblems(facts, checks, source),
+    ...byText(asked, ({ obstacle }) => (obstacle === undefined ? [] : [obstacle])),
+  ];
+  if (problems.length > 0) return refusal(...problems);
+  if (backup === undefined || initialize.kind !== 'initialized')
+    return refusal('the cluster is not initialized');
+  const system = initialize.systemIdentifier;
+  const request = { id, system, point, source, phase: 'restoring' } as const;
+  const replaced = pendingRequest(restore)?.point;
+  const lines = [
+    `${source} restores backup ${backup.label} (${Math.ceil(backup.bytes / 1024 ** 2)} MB) to ${point.text}, beside its own data.`,
+    'The cluster keeps serving, and stays unchanged until you confirm the switch.',
+    ...(replaced ? [`This replaces the preview of ${replaced.text}.`] : []),
+    ...byText(checks, ({ warnings = [] }) => warnings).map((text) => `Warning: ${text}.`),
+    ...(wanted.dryRun ? planSwitch(facts, checks, request).lines : []),
+  ];
+  return { request, lines, problems };
+}
+
+function* switchProblems(facts: Facts, checks: Checks, source: string): Generator<string> {
+  yield* byText(checks, ({ problems }) => problems);
+  const why = whyNotSource(facts, source);
+  if (why !== null) yield why;
+  const keeper = facts.leader?.name ?? source;
+  const obstacle = keeper === source ? null : checks.get(keeper)?.server?.obstacleToKeeping;
+  if (obstacle && isStrict(facts) && checks.size <= 2)
+    yield `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the abandoned data, because ${obstacle}`;
+}
+
+export function planSwitch(facts: Facts, checks: Checks, request: RestoreRequest): RestorePlan {
+  const { source, point } = request;
+  const lines = [
+    `Every transaction committed after ${point?.text} will be lost, up to the moment of the switch.`,
+    ...consequences(facts, checks, source, 'for --rollback, until --finish'),
+    ...namesIn(checks, 'subscriptions').map(
+      (name) =>
+        `Note: the subscription ${name} will be disabled, because its publisher does not resend the lost changes.`,
+    ),
+  ];
+  return {
+    request: { ...request, phase: 'confirmed', error: undefined },
+    lines,
+    problems: [...clusterProblems(facts), ...switchProblems(facts, checks, source)],
+  };
+}
+
+export function planRollback(
+  facts: Facts,
+  checks: Checks,
+  { keepers: [source = ''], system, at }: RestoreSwitch,
+  id: string,
+): RestorePlan {
+  const obstacle = checks.get(source)?.obstacle;
+  const problems = [
+    ...modeProblems(facts),
+    ...(checks.has(source)
+      ? switchProblems(facts, checks, source)
+      : [`${source} keeps the abandoned data, but does not answer; start it`]),
+    ...(obstacle === undefined ? [] : [`${source} does not have the abandoned data: ${obstacle}`]),
+  ];
+  const lines = [
+    `Every transaction committed since the restore (${at}) will be lost, and those that the restore undid come back.`,
+    ...consequences(facts, checks, source, 'until --finish'),
+    ...namesIn(checks, 'subscriptions').map(
+      (name) => `Note: the subscription ${name} will lack what it has received since the restore.`,
+    ),
+  ];
+  return { request: { id, system, point: null, source, phase: 'confirmed' }, lines, problems };
+}
+
+function namesIn(
+  checks: Checks,
+  kind: 'logicalSlots' | 'physicalSlots' | 'subscriptions' | 'readers',
+): string[] {
+  return [...new Set([...checks.values()].flatMap(({ server }) => server?.[kind] ?? []))];
+}
+
+function* consequences(
+  facts: Facts,
+  checks: Checks,
+  source: string,
+  until: string,
+): Generator<string> {
+  const keeper = facts.leader?.name;
+  const server = checks.get(keeper ?? '')?.server;
+  const others = [...checks.keys()].filter((name) => name !== source).sort();
+  const clients = server?.poolers ? 'PgBouncer holds its clients' : 'clients are disconnected';
+  yield 'Unlogged tables will be empty. Settings, tokens and the passwords of roles stay as they are now.';
+  yield `${source} becomes the primary. Writes stop for a few seconds, and ${clients}.`;
+  if (others.length > 0)
+    yield `${others.join(', ')} will be cloned from it. Until the first clone streams, ${isStrict(facts) ? 'commits wait, because synchronous_mode_strict is on' : 'new commits have one copy and no failover is possible'}.`;
+  yield `${keeper ?? 'The last primary'} keeps the abandoned data ${until}.`;
+  if (server?.obstacleToKeeping && keeper !== source)
+    yield `${keeper} is cloned only after --finish, because ${server.obstacleToKeeping}.`;
+  for (const text of remarks(facts, checks)) yield `Note: ${text}.`;
+}
+
+function* remarks({ view, members }: Facts, checks: Checks): Generator<string> {
+  const names = [...members, ...(view.drained ?? [])].map(({ name }) => name);
+  const memberSlots = [...names, ...(view.removedMembers ?? [])].map(slotName);
+  const absent = view.status.retainSlots.filter((slot) => !memberSlots.includes(slot));
+  for (const name of new Set([...names.filter((one) => !checks.has(one)), ...absent]))
+    yield `${name} is absent; it cannot be elected with its present data, and is cloned when it returns`;
+  for (const name of namesIn(checks, 'logicalSlots'))
+    yield `the consumer of the logical slot ${name} must start again with a new copy of the data`;
+  for (const name of namesIn(checks, 'physicalSlots'))
+    if (!memberSlots.includes(name) && !absent.includes(name))
+      yield `the standby cluster or other reader on the slot ${name} must start again with a new clone`;
+  for (const reader of namesIn(checks, 'readers'))
+    if (!names.some((name) => nameKey(name) === nameKey(reader)))
+      yield `the standby cluster or other reader "${reader}" must start again with a new clone`;
+  if (view.failover !== null) yield 'the pending switchover is cancelled';
+}
+
+export function planFinish(facts: Facts, last: RestoreSwitch): RestorePlan {
+  const { view, leader } = facts;
+  const unfinished = pendingRequest(view.restore) ?? (last.served ? undefined : last);
+  if (unfinished !== undefined)
+    return refusal(`the switch is still in progress; follow it with ${commandFor(unfinished)}`);
+  // The kept data may be all that is left.
+  const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
+  if (why !== null) return refusal(why);
+  const lines = [
+    `The abandoned data on ${last.keepers.join(', ')} will be deleted.${last.point ? ' A rollback is no longer possible then.' : ''}`,
+    'What the repository has of them stays restorable until retention removes it.',
+  ];
+  return { lines, problems: [] };
+}

@@ -1,0 +1,109 @@
+/** A member's checks before a restore in place, its confirmation or its rollback. */
+import { stat } from 'node:fs/promises';
+import { describeDamage } from '../backup/catalog.ts';
+import { messageOf } from '../base/errors.ts';
+import { exists } from '../base/files.ts';
+import { readLayout } from '../postgres/provision/layout.ts';
+import { sizeOf } from '../postgres/rewind/move-aside.ts';
+import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
+import { isInContainer, renameProblems } from '../upgrade/checks.ts';
+import { hasRoomForClone } from '../upgrade/directories.ts';
+import { select } from '../upgrade/inventory.ts';
+import { OTHER_WAY, planCopy, withRepository } from './copy-plan.ts';
+import { taskOf } from './copy-server.ts';
+import { flushArchive } from './flush-archive.ts';
+import { asideOf, blocksClone, dataLinks, type Folders } from './folders.ts';
+import { abandonedName, isAbandonedName, RESTORED } from './member-step.ts';
+import type { Work } from './record.ts';
+
+type Server = NonNullable<RestoreCheck['server']>;
+
+interface Inventory extends Omit<Server, 'obstacleToKeeping' | 'poolers'> {
+  readonly isPrimary: boolean;
+  readonly tablespaces: readonly string[];
+  /** Of the default tablespace. */
+  readonly bytes: number;
+}
+
+const slots = (type: string): string =>
+  `ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = '${type}' AND NOT temporary ORDER BY 1)`;
+const INVENTORY = `SELECT NOT pg_is_in_recovery() AS "isPrimary", pg_tablespace_size('pg_default') AS bytes,
+  ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
+  ${slots('logical')} AS "logicalSlots", ${slots('physical')} AS "physicalSlots",
+  ARRAY(SELECT subname FROM pg_subscription WHERE subenabled ORDER BY 1) AS subscriptions,
+  ARRAY(SELECT application_name FROM pg_stat_replication WHERE state <> 'backup'
+    AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid)) AS readers`;
+
+export async function checkMember(
+  work: Work,
+  folders: Folders,
+  request: RestoreCheckRequest,
+): Promise<RestoreCheck> {
+  const { parts } = work.context;
+  if (isInContainer()) return { problems: [`it runs in a container; ${OTHER_WAY}`] };
+  const inventory = await select<Inventory>(parts, INVENTORY).catch(() => null);
+  const problems = (await renameProblems(folders.dataDir, inventory?.tablespaces ?? [])).map(
+    (problem) => `${problem}; change that, or ${OTHER_WAY}`,
+  );
+  const warnings: string[] = [];
+  if (request.target !== undefined) {
+    if ((await folders.names()).some(isAbandonedName))
+      warnings.push(`the data of an earlier restore in ${folders.root} will be deleted`);
+    if (inventory?.isPrimary)
+      await flushArchive(work).catch((error: unknown) => warnings.push(messageOf(error)));
+  }
+  const source = await checkSource(work, folders, request, warnings).catch((error: unknown) => ({
+    obstacle: messageOf(error),
+  }));
+  const server = inventory && (await describeServer(work, folders, inventory));
+  return { problems, warnings, ...source, ...(server && { server }) };
+}
+
+async function checkSource(
+  work: Work,
+  folders: Folders,
+  { target, backup, keptBefore }: RestoreCheckRequest,
+  warnings: string[],
+): Promise<Pick<RestoreCheck, 'backup'>> {
+  if (keptBefore !== undefined) await folders.requireComplete(abandonedName(keptBefore));
+  if (target === undefined) return {};
+  // A preview that this restore replaces is deleted first.
+  const hasPreview = await exists(folders.path(RESTORED));
+  const freedBytes = hasPreview ? await sizeOf(folders.path(RESTORED)).catch(() => 0) : 0;
+  return await withRepository(work, async (tool) => {
+    const chosen = (await planCopy(work, tool, { target, backup }, freedBytes)).recovery.backup;
+    const damage = await describeDamage(taskOf(work), tool, chosen);
+    if (damage !== null) warnings.push(damage);
+    return { backup: { label: chosen.label, bytes: chosen.databaseBytes } };
+  });
+}
+
+async function describeServer(
+  { context }: Work,
+  { dataDir }: Folders,
+  { logicalSlots, physicalSlots, subscriptions, readers, bytes }: Inventory,
+): Promise<Server> {
+  let obstacleToKeeping = (await hasRoomForClone(dataDir, bytes))
+    ? null
+    : 'its disk has no room for both';
+  for (const [, location] of dataLinks(await readLayout(context.parts)))
+    if (blocksClone(await asideOf(location, RESTORED)))
+      obstacleToKeeping = `its files cannot be moved out of ${location}`;
+  const poolers = context.hasPoolers();
+  return { obstacleToKeeping, logicalSlots, physicalSlots, subscriptions, readers, poolers };
+}
+
+/** Whether a clone of the same size fits beside the abandoned data in that folder. */
+export async function allowsClone(folders: Folders, name: string): Promise<boolean> {
+  const others = (await folders.links(name)).map(([, aside]) => aside);
+  if (others.some(blocksClone)) return false;
+  const byDevice = new Map<number, number>();
+  for (const path of [folders.path(name), ...others]) {
+    if (!(await exists(path))) continue;
+    const { dev } = await stat(path);
+    const sum = (byDevice.get(dev) ?? 0) + (await sizeOf(path));
+    byDevice.set(dev, sum);
+    if (!(await hasRoomForClone(path, sum))) return false;
+  }
+  return true;
+}

@@ -1,0 +1,144 @@
+/** Commits a prepared request: the primary stops, and one transaction gives the leader key to the source. */
+import { messageOf } from '../base/errors.ts';
+import { isExcludedByFailsafe } from '../core/election/failsafe-exclusion.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import type { RestoreRequest } from '../core/model/restore.ts';
+import { timeoutsOf } from '../postgres/parts.ts';
+import { flushArchive } from './flush-archive.ts';
+import { abandonedName, RESTORED, whyWithdrawn } from './member-step.ts';
+import { giveUp, type Work } from './record.ts';
+import { isFree } from './timelines.ts';
+
+const POLL_MS = 250;
+
+export function whyNotCommitted(view: ClusterView, request: RestoreRequest): string | null {
+  const { restore, initialize } = view;
+  const { id, system, timeline = 0 } = request;
+  if (restore?.request?.id !== id || restore.request.phase !== 'prepared')
+    return 'it was cancelled';
+  if (initialize.kind !== 'initialized' || initialize.systemIdentifier !== system)
+    return 'the cluster has another system identifier now';
+  if (!isFree(view, timeline))
+    return `failovers have reached timeline ${timeline}, which the new data use; cancel, and restore again`;
+  return whyWithdrawn(view, request);
+}
+
+/** @throws Error a switch would fail, or would leave the cluster without a primary */
+async function requireSource({ context }: Work, request: RestoreRequest): Promise<ClusterView> {
+  const view = await context.store.read();
+  const why = whyNotCommitted(view, request);
+  if (why !== null) throw new Error(why);
+  const { source } = request;
+  const url = view.members.find(({ name }) => name === source)?.apiUrl ?? '';
+  if (source !== context.name && !(await context.answers(url)))
+    throw new Error(`${source} does not answer`);
+  return view;
+}
+
+async function commit(
+  { context: { store, parts } }: Work,
+  view: ClusterView,
+  { id, system, point, source, timeline = 0 }: RestoreRequest,
+  keepers: readonly string[],
+): Promise<boolean> {
+  const folder = point === null ? abandonedName(view.restore?.last?.timeline ?? 0) : RESTORED;
+  const at = parts.clock.wall().toISOString();
+  const change = { id, system, point, source, timeline, folder, at, keepers };
+  const last = { ...change, waiting: [], served: false, finished: false };
+  if (!(await store.restore.commit(last, view))) return false;
+  parts.log('info', `switched the cluster to the data of ${source}, on timeline ${timeline}`, {
+    event: 'restore.switched',
+  });
+  return true;
+}
+
+/**
+ * On the leader, with PostgreSQL stopped. A transaction without an answer could still take effect under a restarted
+ * primary (rule S1), so every failure changes the record first. Never rejects.
+ * @returns whether PostgreSQL must stay stopped
+ */
+export async function commitStopped(daemon: Work, request: RestoreRequest): Promise<boolean> {
+  const { name, store, holdsLeaderKey } = daemon.context;
+  try {
+    for (;;) {
+      const view = await requireSource(daemon, request);
+      if (view.leader?.name !== name || !holdsLeaderKey())
+        throw new Error(`${name} lost the leader key`);
+      if (await commit(daemon, view, request, [name])) return true;
+      await daemon.context.parts.clock.wait(POLL_MS);
+    }
+  } catch (error) {
+    return await giveUp(daemon, request, messageOf(error))
+      .then(async () => (await store.read()).restore?.last?.id === request.id)
+      .catch(() => true);
+  }
+}
+
+/**
+ * Beside the HA loop, in its restart job.
+ * @param daemon its signal ends only with the daemon
+ * @returns false if the primary could not be stopped in this way
+ */
+export async function switchPrimary(
+  work: Work,
+  daemon: Work,
+  request: RestoreRequest,
+): Promise<boolean> {
+  const { parts, stopPrimary } = work.context;
+  // The shutdown waits for the archiver, and a backlog must not lengthen the outage.
+  const failure = await flushArchive(work).catch(messageOf);
+  work.signal.throwIfAborted();
+  if (failure !== undefined) {
+    parts.log('warning', `switching without waiting for the archive: ${failure}`);
+    return false;
+  }
+  await requireSource(work, request);
+  let stopped = false;
+  await stopPrimary(() => {
+    stopped = true;
+    return commitStopped(daemon, request);
+  });
+  return stopped;
+}
+
+/** In place of an HA cycle, on a leader whose PostgreSQL does not run or archive properly. */
+export async function switchAtOnce(
+  daemon: Work,
+  request: RestoreRequest,
+  onProgress: () => void,
+): Promise<void> {
+  const { parts, postgres, endJob } = daemon.context;
+  const obstacle = await requireSource(daemon, request).then(() => null, messageOf);
+  if (obstacle !== null) return await giveUp(daemon, request, obstacle);
+  await endJob();
+  const how = { becomeStandby: true, timeoutMs: timeoutsOf(parts).stallMs, onProgress };
+  await postgres
+    .stop('fast', { ...how, awaitArchiver: () => false })
+    .catch(() => postgres.stop('immediate', how));
+  await commitStopped(daemon, request);
+}
+
+/** The source of a rollback commits once the last leader is past its deadline, and not in failsafe mode (rule S1). */
+export async function switchWithoutLeader(work: Work, request: RestoreRequest): Promise<void> {
+  const { name, parts, store, settings, hasFailsafePromise } = work.context;
+  const first = await store.read();
+  const { elected, restore } = first;
+  const fencedAt = parts.clock.now() + Math.max(settings().ttlMs, elected?.ttlMs ?? 0);
+  for (; !work.signal.aborted; await parts.clock.wait(POLL_MS, work.signal)) {
+    const isFenced =
+      parts.clock.now() >= fencedAt ||
+      (elected?.leaseId != null && (await store.leaseRemaining(elected.leaseId)).leftMs === 0);
+    const view = await requireSource(work, request);
+    // Every election rewrites the reservations.
+    if ((first.leader ?? view.leader) !== null) return;
+    if (view.timelines?.modRevision !== first.timelines?.modRevision) return;
+    const isExcluded = isExcludedByFailsafe(name, { settings: settings(), cluster: view });
+    if (!isFenced || isExcluded || hasFailsafePromise()) continue;
+    // The last leader may never return, so its standbys keep their data too.
+    const holders = view.members
+      .filter(({ timeline }) => (timeline ?? 0) >= (restore?.last?.timeline ?? 0))
+      .map((member) => member.name);
+    const keepers = new Set([...(elected === null ? [] : [elected.name]), ...holders]);
+    if (await commit(work, view, request, [...keepers])) return;
+  }
+}

@@ -1,0 +1,22 @@
+/** What a member's part in a restore in place needs from the daemon. */
+import type { Config } from '../config/config.ts';
+import type { ClusterStore } from '../store/cluster.ts';
+import type { MemberContext } from '../upgrade/context.ts';
+
+export interface Context extends MemberContext {
+  readonly store: Pick<ClusterStore, 'read' | 'restore' | 'dropLeaderKey' | 'leaseRemaining'>;
+  /** With the effective `tenure.backup`. */
+  readonly config: () => Config;
+  readonly holdsLeaderKey: () => boolean;
+  readonly answers: (apiUrl: string) => Promise<boolean>;
+  /**
+   * Stops the primary as `POST /restart` does, with poolers paused and all WAL archived. It is started again unless
+   * `whileStopped` returns true. That is not called if the restart is refused or the stop fails.
+   */
+  readonly stopPrimary: (whileStopped: () => Promise<boolean>) => Promise<unknown>;
+  /** Resolves when the poolers that this daemon has paused are resumed. */
+  readonly awaitPoolers: () => Promise<void>;
+  /** Copies the stopped server's unarchived WAL to the spool. */
+  readonly saveUnarchivedWal: () => Promise<void>;
+  readonly requireBasebackup: (required: boolean) => void;
+}

@@ -1,0 +1,59 @@
+/** Runs an isolated PostgreSQL on one of the folders beside the data directory. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { withIsolatedServer } from '../backup/isolated-server.ts';
+import type { Task } from '../backup/task.ts';
+import { createEmpty, fileMode, removeIfThere } from '../base/files.ts';
+import { controlledSettings } from '../postgres/conf/commandline.ts';
+import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { dataVersion } from '../postgres/sql/connect.ts';
+import type { ControlData } from '../postgres/wal/controlfile.ts';
+import { killProcessesIn } from '../upgrade/programs.ts';
+import type { Work } from './record.ts';
+
+/** The new timeline's WAL is marked for the archiver and kept, but nothing is archived before the switch. */
+export const KEEP_WAL = { archive_mode: 'on', archive_command: '' };
+
+export function taskOf({ context: { parts }, signal }: Work): Task {
+  const warn = (text: string): void => parts.log('warning', text);
+  return { clock: parts.clock, signal, progress: () => undefined, warn };
+}
+
+export function controlOf({ context: { parts } }: Work, folder: string): Promise<ControlData> {
+  return readControl(parts, folder, ctlTimeout(parts.options));
+}
+
+/** Leaves the folder without a server, and ready to start as a primary. */
+export async function clearServer({ context }: Work, folder: string): Promise<void> {
+  await killProcessesIn(context.parts, folder);
+  await rm(join(folder, 'postmaster.pid'), { force: true });
+  for (const name of ['standby.signal', 'recovery.signal']) await removeIfThere(join(folder, name));
+}
+
+interface CopyServer {
+  readonly folder: string;
+  readonly signalFile?: 'standby.signal' | 'recovery.signal';
+  readonly overrides?: Readonly<Record<string, string>>;
+}
+
+export async function withCopyServer(
+  work: Work,
+  { folder, signalFile, overrides }: CopyServer,
+  use: Parameters<typeof withIsolatedServer>[2],
+): Promise<void> {
+  const { tools, places, listen, options, configuration } = work.context.parts;
+  await clearServer(work, folder);
+  if (signalFile) await createEmpty(join(folder, signalFile), await fileMode(folder));
+  const identity = { listenAddresses: '', port: listen.port, scope: 'tenure-restore' };
+  const { required } = await controlOf(work, folder);
+  const server = {
+    postgres: tools.find('postgres', await dataVersion({ ...places, dataDir: folder })),
+    dataDir: folder,
+    superuser: options.superuser.username,
+    port: listen.port,
+    settings: controlledSettings(configuration.settings.parameters, identity, required).file,
+    overrides: { ...KEEP_WAL, recovery_target_timeline: 'current', ...overrides },
+    onLine: () => undefined,
+  };
+  await withIsolatedServer(taskOf(work), server, use);
+}

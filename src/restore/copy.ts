@@ -1,0 +1,184 @@
+/** The source restores a copy beside its running server, and serves it as a preview. */
+import { once } from 'node:events';
+import { mkdir, rm, symlink } from 'node:fs/promises';
+import { userInfo } from 'node:os';
+import { basename, join } from 'node:path';
+import { QUERY_MS, replay, restoreFiles } from '../backup/recover.ts';
+import { watchRoom } from '../backup/room.ts';
+import type { Task } from '../backup/task.ts';
+import { messageOf } from '../base/errors.ts';
+import { makePrivateFolder, syncFolder, writeAtomically } from '../base/files.ts';
+import { shellLine } from '../config/backup.ts';
+import { formatLsn } from '../core/model/lsn.ts';
+import type { RestorePoint, RestoreRequest } from '../core/model/restore.ts';
+import { databaseOf } from '../postgres/parts.ts';
+import { writeStubs } from '../postgres/wal/history.ts';
+import { killProcessesIn } from '../upgrade/programs.ts';
+import { type CopyPlan, planCopy, ROOM_REMEDY, withRepository } from './copy-plan.ts';
+import { controlOf, KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
+import { asideOf, enable, type Folders } from './folders.ts';
+import { RESTORED } from './member-step.ts';
+import { giveUp, updateRequest, type Work } from './record.ts';
+import { chooseTimeline, editHistory, skipTimelines, withTrueParent } from './timelines.ts';
+
+const PROGRESS_MS = 2000;
+/** Inside the copy, so that it is deleted with an unfinished one. */
+const SCRATCH = 'tenure-scratch';
+/** A socket's path is limited to 107 bytes, and the setting is a list. */
+const SOCKET_FOLDER = /^[\w./-]{1,90}$/;
+const LAST_TRANSACTION = `SELECT to_char(pg_last_xact_replay_timestamp() AT TIME ZONE 'UTC',
+  'YYYY-MM-DD HH24:MI:SS.US "UTC"') AS at`;
+
+/** A server that was killed leaves its socket behind. */
+async function stopPreview({ context }: Work, folders: Folders): Promise<void> {
+  await killProcessesIn(context.parts, folders.path(RESTORED));
+  for (const name of await folders.names())
+    if (name.startsWith('.s.PGSQL.')) await rm(folders.path(name), { force: true });
+}
+
+export async function discardCopy(work: Work, folders: Folders): Promise<void> {
+  await stopPreview(work, folders);
+  await folders.discard(RESTORED);
+}
+
+/** After an interruption it begins again. */
+export async function restoreCopy(
+  work: Work,
+  folders: Folders,
+  request: RestoreRequest,
+  point: RestorePoint,
+): Promise<void> {
+  const { parts } = work.context;
+  const stop = new AbortController();
+  const inner = { ...work, signal: AbortSignal.any([work.signal, stop.signal]) };
+  const task = { ...taskOf(inner), progress: publishedProgress(inner, request) };
+  await discardCopy(work, folders);
+  parts.log('info', `restoring to ${point.text} in ${folders.path(RESTORED)}`, {
+    event: 'restore.started',
+  });
+  const result = await withRepository(inner, async (tool) => {
+    const plan = await planCopy(inner, tool, point);
+    await makePrivateFolder(folders.root);
+    for (const folder of [folders.root, ...Object.values(plan.layout)])
+      watchRoom(task, folder, ROOM_REMEDY).catch((error: unknown) => stop.abort(error));
+    await copyFiles(task, folders, plan);
+    return await recover(inner, task, folders.path(RESTORED), plan);
+  }).finally(() => stop.abort());
+  await updateRequest(work, request, { ...result, phase: 'preview', progress: undefined });
+}
+
+function publishedProgress(work: Work, request: RestoreRequest): Task['progress'] {
+  const { clock } = work.context.parts;
+  let [wanted, written] = ['', ''];
+  const publish = async (): Promise<void> => {
+    while (!work.signal.aborted) {
+      await clock.wait(PROGRESS_MS, work.signal);
+      if (wanted === written) continue;
+      written = wanted;
+      await updateRequest(work, request, { progress: written });
+    }
+  };
+  publish().catch(() => undefined);
+  return (phase, percent) => {
+    wanted = percent === undefined ? phase : `${phase} (${Math.floor(percent)}%)`;
+  };
+}
+
+async function copyFiles(task: Task, folders: Folders, plan: CopyPlan): Promise<void> {
+  const folder = folders.path(RESTORED);
+  const emptyAside = async (location: string): Promise<string> => {
+    const aside = await asideOf(location, RESTORED);
+    await folders.remove(aside);
+    await makePrivateFolder(aside);
+    return aside;
+  };
+  const { pg_wal: wal, ...tablespaces } = plan.layout;
+  const mapped: Record<string, string> = {};
+  for (const [link, location] of Object.entries(tablespaces))
+    mapped[basename(link)] = await emptyAside(location);
+  await restoreFiles(task, plan.recovery, folder, mapped);
+  if (wal !== undefined) {
+    await rm(join(folder, 'pg_wal'), { recursive: true });
+    await symlink(await emptyAside(wal), join(folder, 'pg_wal'));
+  }
+  // It has pgBackRest's recovery settings. The member's own file replaces it at the switch.
+  await writeAtomically(join(folder, 'postgresql.auto.conf'), '', 0o600);
+  await syncFolder(folders.root);
+}
+
+async function recover(
+  work: Work,
+  task: Task,
+  dataDir: string,
+  { recovery, archivedTimeline }: CopyPlan,
+): Promise<Pick<RestoreRequest, 'timeline' | 'lastTransaction'>> {
+  const { parts, store } = work.context;
+  const view = await store.read();
+  const timeline = chooseTimeline(view, archivedTimeline);
+  const folder = join(dataDir, SCRATCH);
+  let lastTransaction: string | undefined;
+  await skipTimelines(dataDir, recovery.lineage.timeline, timeline);
+  await mkdir(folder);
+  await replay(task, recovery, {
+    dataDir,
+    folder,
+    ...(view.config.kind === 'valid' && { dynamic: view.config.values }),
+    overrides: KEEP_WAL,
+    allowTablespace: async ({ location, lsn }) => {
+      throw new Error(
+        `a tablespace was created in ${location} after backup ${recovery.backup.label} began, and replaying that would overwrite the live one; stop before it with --lsn ${formatLsn(lsn)}, or restore into a new cluster on another machine`,
+      );
+    },
+    work: (connect) =>
+      connect(databaseOf(parts.options), async (session) => {
+        lastTransaction = (await session.query(LAST_TRANSACTION, QUERY_MS))[0]?.at ?? undefined;
+      }),
+  });
+  await rm(folder, { recursive: true });
+  await editHistory(dataDir, timeline, withTrueParent);
+  // A backup has no history files, and standbys ask for those of earlier timelines.
+  await writeStubs({ dataDir, wal: join(dataDir, 'pg_wal') }, timeline, 1, timeline + 1);
+  return { timeline, lastTransaction };
+}
+
+/** @throws Error the copy is no longer what was restored */
+export async function requireIntactCopy(
+  work: Work,
+  folders: Folders,
+  { timeline }: RestoreRequest,
+): Promise<void> {
+  await stopPreview(work, folders);
+  await folders.requireComplete(RESTORED);
+  await enable(folders.path(RESTORED));
+  const control = await controlOf(work, folders.path(RESTORED));
+  if (Math.max(control.timeline, control.minRecoveryEndTimeline) !== timeline)
+    throw new Error('the preview was promoted by hand');
+}
+
+/** Runs until the signal. The copy is a standby without an upstream, so not even a superuser can write to it. */
+export async function servePreview(
+  work: Work,
+  folders: Folders,
+  request: RestoreRequest,
+): Promise<void> {
+  const { listen, options } = work.context.parts;
+  const damage = await requireIntactCopy(work, folders, request).catch(messageOf);
+  if (damage !== undefined) return await giveUp(work, request, damage);
+  const overrides = {
+    hot_standby: 'on',
+    ...(SOCKET_FOLDER.test(folders.root) && { unix_socket_directories: folders.root }),
+  };
+  const folder = folders.path(RESTORED);
+  await withCopyServer(
+    work,
+    { folder, signalFile: 'standby.signal', overrides },
+    async (_, host) => {
+      const psql = shellLine([
+        ...['sudo', '-u', userInfo().username, 'psql', '-h', host, '-p', String(listen.port)],
+        ...['-U', options.superuser.username, databaseOf(options)],
+      ]);
+      await updateRequest(work, request, { psql, progress: undefined });
+      if (!work.signal.aborted) await once(work.signal, 'abort');
+    },
+  );
+}

@@ -1,0 +1,149 @@
+/** Decides a member's next part in a restore in place or its rollback. Pure. */
+import { isPaused } from '../core/model/cluster.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import {
+  isConfirmed,
+  pendingRequest,
+  type RestoreRequest,
+  type RestoreSwitch,
+  whyWaiting,
+} from '../core/model/restore.ts';
+import type { Journal } from './journal.ts';
+
+/** The names of the folders in `<data_dir>.restore`. */
+export const RESTORED = 'restored';
+export const abandonedName = (timeline: number): string => `before-timeline-${timeline}`;
+const ABANDONED = /^before-timeline-(\d+)(?:\.\d+)?$/;
+export const isAbandonedName = (folder: string): boolean => ABANDONED.test(folder);
+
+export interface MemberFacts {
+  readonly name: string;
+  readonly view: ClusterView;
+  readonly step: Journal['step'] | null;
+  /** Null: the data directory holds no complete cluster, or cannot be read. */
+  readonly data: { readonly system: string; readonly timeline: number } | null;
+  /** A standby counts once it streams, unless it has the tag `nostream`. */
+  readonly runs: 'primary' | 'standby' | null;
+  readonly holdsLeaderKey: boolean;
+  readonly folders: readonly string[];
+}
+
+const REQUEST_STEPS = [
+  'restore',
+  'preview',
+  'prepare',
+  'switch',
+  'switch-without-leader',
+  'withdraw',
+] as const;
+
+export const isRequestStep = (step: MemberStep): boolean =>
+  REQUEST_STEPS.some((one) => one === step);
+
+export type MemberStep =
+  /** Moves the data directory aside, and on the source the new data into place. The HA loop stands still. */
+  | 'replace-data'
+  | (typeof REQUEST_STEPS)[number]
+  /** Makes room if necessary. */
+  | 'allow-clone'
+  | 'report-served'
+  | 'report-cloned'
+  | 'discard'
+  | 'report-discarded';
+
+export function memberStep(facts: MemberFacts): MemberStep | null {
+  const { view, step } = facts;
+  if (step === 'leaving' || step === 'installing') return 'replace-data';
+  const [request, last] = [pendingRequest(view.restore), lastSwitch(view)];
+  if (last !== undefined && (hasAbandonedData(facts, last) || incomingFolder(facts) !== undefined))
+    return 'replace-data';
+  return (request && requestStep(facts, request)) ?? cleanupStep(facts, last);
+}
+
+/** The record outlives a major upgrade, and does not apply after one. */
+export function lastSwitch({ restore, initialize }: ClusterView): RestoreSwitch | undefined {
+  const last = restore?.last;
+  return initialize.kind === 'initialized' && initialize.systemIdentifier !== last?.system
+    ? undefined
+    : last;
+}
+
+/** This needs no local record, so it also holds for a member that was absent or has lost its state directory. */
+function hasAbandonedData({ view, data }: MemberFacts, last: RestoreSwitch): boolean {
+  // In a later pause, the operator may be recovering an old backup by hand.
+  if (last.finished && isPaused(view)) return false;
+  return data?.system === last.system && data.timeline < last.timeline;
+}
+
+/** The folder that the source of the last switch has yet to move into place. */
+export function incomingFolder({ name, view, data, folders }: MemberFacts): string | undefined {
+  const last = lastSwitch(view);
+  if (last?.source !== name || last.served || (data?.timeline ?? 0) >= last.timeline)
+    return undefined;
+  return folders.find((folder) => folder === last.folder);
+}
+
+/** A confirmation must not wait for hours and then take effect, when the cluster has many more commits to lose. */
+export function whyWithdrawn(view: ClusterView, { source }: RestoreRequest): string | null {
+  if (isPaused(view)) return 'the cluster was paused';
+  return view.members.some(({ name }) => name === source) ? null : `${source} has left the cluster`;
+}
+
+function requestStep(facts: MemberFacts, request: RestoreRequest): MemberStep | null {
+  const { name, view, runs, holdsLeaderKey } = facts;
+  const { phase, source } = request;
+  const isRollback = request.point === null;
+  if (isConfirmed(request) && whyWithdrawn(view, request) !== null) return 'withdraw';
+  if (phase === 'prepared' && view.leader?.name === name)
+    // The keeper of a restore must have every commit. A rollback may be needed because the primary does not start.
+    return holdsLeaderKey && (runs === 'primary' || isRollback) ? 'switch' : null;
+  if (source !== name) return null;
+  if (phase === 'prepared')
+    return isRollback && view.leader === null ? 'switch-without-leader' : null;
+  if (phase === 'confirmed') return 'prepare';
+  return phase === 'restoring' ? 'restore' : 'preview';
+}
+
+function cleanupStep(facts: MemberFacts, last: RestoreSwitch | undefined): MemberStep | null {
+  const { name, view, step, runs, folders } = facts;
+  if (last?.served === false && runs === 'primary') return 'report-served';
+  if (step !== null && runs !== null) return 'report-cloned';
+  if (step === 'waiting' && mayClone(facts, last)) return 'allow-clone';
+  // Until a member streams again, its abandoned data may be worth more than the space that they take.
+  if ((runs !== null || last?.finished) && unneededFolders(facts).length > 0) return 'discard';
+  const isListed = last?.finished && last.keepers.includes(name) && servesNewData(view, last);
+  return isListed && !folders.includes(abandonedName(last.timeline)) ? 'report-discarded' : null;
+}
+
+function servesNewData({ leader, members }: ClusterView, last: RestoreSwitch): boolean {
+  const primary = members.find(({ name }) => name === leader?.name);
+  return last.served && primary?.state === 'running' && (primary.timeline ?? 0) >= last.timeline;
+}
+
+function mayClone({ name, view }: MemberFacts, last: RestoreSwitch | undefined): boolean {
+  if (last === undefined) return true;
+  const offersAbandoned = view.members.some(
+    ({ tags, state, timeline }) =>
+      tags.clonefrom && state === 'running' && (timeline ?? 0) < last.timeline,
+  );
+  return servesNewData(view, last) && !offersAbandoned && whyWaiting(view.restore, name) === null;
+}
+
+/** The folder that this member keeps until the finish. */
+export function keptFolder({ name, view, folders }: MemberFacts): string | undefined {
+  const last = lastSwitch(view);
+  if (last === undefined || last.finished || !last.keepers.includes(name)) return undefined;
+  return folders.find((folder) => folder === abandonedName(last.timeline));
+}
+
+/** Abandoned data are deleted only while a primary runs on the new ones (rule S7). */
+export function unneededFolders(facts: MemberFacts): string[] {
+  const { name, view, folders } = facts;
+  const last = lastSwitch(view);
+  const upTo = last !== undefined && servesNewData(view, last) ? last.timeline : 0;
+  return folders.filter((folder) =>
+    folder === RESTORED
+      ? pendingRequest(view.restore)?.source !== name
+      : Number(ABANDONED.exec(folder)?.[1]) <= upTo && folder !== keptFolder(facts),
+  );
+}

@@ -1,0 +1,110 @@
+/** The source makes the restored or kept data ready to start as the primary, while the cluster still serves. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Connect } from '../backup/isolated-server.ts';
+import { QUERY_MS } from '../backup/recover.ts';
+import type { RestoreRequest, RestoreSwitch } from '../core/model/restore.ts';
+import { isArchivable, timelineOf } from '../postgres/archive/wal-files.ts';
+import { databaseOf } from '../postgres/parts.ts';
+import { createRoles, setSuperuser, setVerifiers } from '../postgres/sql/roles.ts';
+import { recoveryTimeline } from '../postgres/wal/controlfile.ts';
+import { disable, entriesOf } from '../upgrade/directories.ts';
+import { select } from '../upgrade/inventory.ts';
+import { requireIntactCopy } from './copy.ts';
+import { clearServer, controlOf, withCopyServer } from './copy-server.ts';
+import { enable, type Folders } from './folders.ts';
+import { abandonedName, RESTORED } from './member-step.ts';
+import { updateRequest, type Work } from './record.ts';
+import { chooseTimeline, skipTimelines } from './timelines.ts';
+
+type Verifiers = Readonly<Record<string, string | null>>;
+
+const VERIFIERS = 'SELECT json_object_agg(rolname, rolpassword) AS verifiers FROM pg_authid';
+const SUBSCRIPTIONS = `SELECT datname, quote_ident(subname) AS name
+  FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE subenabled AND datallowconn`;
+
+async function presentVerifiers({ context }: Work): Promise<Verifiers> {
+  return (await select<{ verifiers: Verifiers }>(context.parts, VERIFIERS)).verifiers;
+}
+
+export async function prepareRestored(
+  work: Work,
+  folders: Folders,
+  request: RestoreRequest,
+): Promise<void> {
+  const verifiers = await presentVerifiers(work);
+  await requireIntactCopy(work, folders, request);
+  await withCopyServer(work, { folder: folders.path(RESTORED) }, async (connect) => {
+    await disableSubscriptions(work, connect);
+    await setPasswords(work, connect, verifiers);
+  });
+  await updateRequest(work, request, { phase: 'prepared' });
+}
+
+/** The kept data get a timeline above the restored one, which standbys and restores would otherwise follow. */
+export async function prepareKept(
+  work: Work,
+  folders: Folders,
+  request: RestoreRequest,
+  last: RestoreSwitch,
+): Promise<void> {
+  const name = abandonedName(last.timeline);
+  const folder = folders.path(name);
+  // This member has no server until it is cloned. Its roles then keep their passwords from before the restore.
+  const verifiers = await presentVerifiers(work).catch(() => ({}));
+  await folders.requireComplete(name);
+  await clearServer(work, folder);
+  await enable(folder);
+  let timeline = recoveryTimeline(await controlOf(work, folder));
+  try {
+    if (timeline < last.timeline) await promote(work, folder, timeline, last);
+    await withCopyServer(work, { folder }, (connect) => setPasswords(work, connect, verifiers));
+    ({ timeline } = await controlOf(work, folder));
+  } finally {
+    await disable(folder);
+  }
+  await updateRequest(work, request, { phase: 'prepared', timeline });
+}
+
+async function promote(
+  work: Work,
+  folder: string,
+  from: number,
+  last: RestoreSwitch,
+): Promise<void> {
+  const { parts, store } = work.context;
+  const timeline = chooseTimeline(await store.read(), last.timeline);
+  // The files of an interrupted promotion would be archived as a timeline that never served.
+  for (const path of [join(folder, 'pg_wal'), join(folder, 'pg_wal', 'archive_status')])
+    for (const name of await entriesOf(path))
+      if (isArchivable(name.replace(/\.(?:ready|done)$/, '')) && timelineOf(name) > last.timeline) {
+        parts.log('info', `deleting ${join(path, name)}`);
+        await rm(join(path, name));
+      }
+  await skipTimelines(folder, from, timeline);
+  const overrides = { restore_command: 'exit 1' };
+  await withCopyServer(work, { folder, signalFile: 'recovery.signal', overrides }, async () =>
+    parts.log('info', `promoted the data in ${folder} to timeline ${timeline}`),
+  );
+}
+
+/** A publisher does not resend what it has sent since the target, so a subscription would silently skip that. */
+async function disableSubscriptions({ context: { parts } }: Work, connect: Connect): Promise<void> {
+  const query = (database: string, sql: string) =>
+    connect(database, (session) => session.query(sql, QUERY_MS));
+  for (const { datname, name } of await query(databaseOf(parts.options), SUBSCRIPTIONS)) {
+    await query(String(datname), `ALTER SUBSCRIPTION ${name} DISABLE`);
+    parts.log('warning', `disabled the subscription ${name} in the restored database ${datname}`);
+  }
+}
+
+/** Ends the WAL segment too, because restores follow the newest timeline that has a segment in the archive. */
+function setPasswords({ context }: Work, connect: Connect, verifiers: Verifiers): Promise<void> {
+  const { options } = context.parts;
+  return connect(databaseOf(options), async (session) => {
+    await setSuperuser(session, options);
+    await createRoles(session, options);
+    await setVerifiers(session, verifiers);
+    await session.query('SELECT pg_switch_wal()', QUERY_MS);
+  });
+}

@@ -1,0 +1,109 @@
+/** After a switch, every member moves its data directory aside, and the source moves the new data into place. */
+import { basename, join } from 'node:path';
+import { withSwitchTime } from '../backup/abandoned-histories.ts';
+import { messageOf } from '../base/errors.ts';
+import { exists } from '../base/files.ts';
+import { CACHE_FILE } from '../config/dynamic.ts';
+import type { RestoreSwitch } from '../core/model/restore.ts';
+import { timeoutsOf } from '../postgres/parts.ts';
+import { readLayout } from '../postgres/provision/layout.ts';
+import { newIncarnation, type WorkMarker } from '../postgres/provision/markers.ts';
+import {
+  discardMemberFiles,
+  restoreMemberFiles,
+  saveMemberFiles,
+} from '../postgres/provision/member-files.ts';
+import { copyEntries } from '../postgres/provision/own-files.ts';
+import { emptyWithoutLinks } from '../postgres/provision/swap.ts';
+import { removePostgresFiles } from '../postgres/provision/tablespaces.ts';
+import { expectClone, forgetFormerData, forgetStandbys } from '../upgrade/switch.ts';
+import { clearServer } from './copy-server.ts';
+import type { Folders } from './folders.ts';
+import type { Journal } from './journal.ts';
+import { abandonedName } from './member-step.ts';
+import type { Work } from './record.ts';
+import { editHistory } from './timelines.ts';
+
+/** Stops PostgreSQL, and saves what the member needs of its data directory. @returns the first journal */
+export async function stopForReplacement(
+  work: Work,
+  folders: Folders,
+  { timeline, at }: RestoreSwitch,
+  incoming: string | undefined,
+): Promise<Journal> {
+  const { parts, postgres, endJob, observe, saveUnarchivedWal } = work.context;
+  const { dataDir } = folders;
+  await endJob();
+  // The former primary has already shut down. A standby's restartpoint would take longer with more data.
+  const becomeStandby = await exists(join(dataDir, 'PG_VERSION'));
+  await postgres.stop('immediate', { becomeStandby, timeoutMs: timeoutsOf(parts).stallMs });
+  await observe();
+  await saveUnarchivedWal().catch((error: unknown) =>
+    parts.log('warning', `the archive may lack the end of the abandoned WAL: ${messageOf(error)}`),
+  );
+  const marker = await parts.markers.read();
+  if (marker === null) await saveMemberFiles(parts);
+  else if (marker.kind === 'clone' && marker.folder === null) await dropClone(work, marker);
+  const taken = await folders.names();
+  let aside = abandonedName(timeline);
+  for (let count = 2; taken.includes(aside); count++) aside = `${abandonedName(timeline)}.${count}`;
+  return {
+    step: 'leaving',
+    dataDir,
+    layout: { ...marker?.layout, ...(await readLayout(parts)) },
+    aside,
+    ...(incoming !== undefined && { incoming: { name: incoming, timeline, at } }),
+  };
+}
+
+/** An unfinished clone has files in tablespaces to which it has no link yet. */
+async function dropClone({ context: { parts } }: Work, { elsewhere }: WorkMarker): Promise<void> {
+  if (elsewhere === undefined) return;
+  const paths = [parts.places.dataDir, ...elsewhere];
+  parts.log('info', `deleting the unfinished clone in ${paths.join(', ')}`);
+  if (await exists(parts.places.dataDir)) await emptyWithoutLinks(parts.places);
+  await removePostgresFiles(elsewhere);
+}
+
+/** Continues from any step of the journal. */
+export async function replaceData(
+  work: Work,
+  folders: Folders,
+  journal: Journal,
+  record: (journal: Journal | null) => Promise<void>,
+): Promise<void> {
+  const { parts, nodeState, settings } = work.context;
+  const { step, aside, layout, incoming } = journal;
+  if (step === 'leaving') {
+    await folders.moveAside(aside, layout);
+    await forgetFormerData(nodeState);
+    if (incoming === undefined) await expectClone(parts, layout);
+    else await parts.markers.end();
+    await record({ ...journal, step: incoming === undefined ? 'waiting' : 'installing' });
+  }
+  if (incoming === undefined) return;
+  const folder = folders.path(incoming.name);
+  if (await exists(folder)) {
+    await clearServer(work, folder);
+    await carryOverSettings(work, folders.path(aside), folder);
+    await editHistory(folder, incoming.timeline, (entries) =>
+      entries.map((entry) =>
+        entry === entries.at(-1)
+          ? { ...entry, reason: withSwitchTime(entry.reason, incoming.at) }
+          : entry,
+      ),
+    );
+    await folders.moveIntoPlace(incoming.name);
+  }
+  await parts.markers.setIncarnation(newIncarnation());
+  await forgetStandbys(parts.places.conf, settings());
+  await discardMemberFiles(parts);
+  await record(null);
+}
+
+/** A backup has another member's files, as they were then. */
+async function carryOverSettings({ context }: Work, from: string, to: string): Promise<void> {
+  await restoreMemberFiles(context.parts, to);
+  for (const name of [basename(context.parts.places.conf), CACHE_FILE])
+    if (await exists(join(from, name))) await copyEntries(from, to, [name]);
+}

@@ -1,0 +1,52 @@
+/** The format of `tenure/restore`. */
+import { z } from 'zod';
+import type { ClusterView } from '../../core/model/model.ts';
+import { RESTORE_PHASES, type RestoreRecord } from '../../core/model/restore.ts';
+import type { KeyValue } from '../keyvalue.ts';
+import type { Report } from './problems.ts';
+import { recordDecoder } from './record-key.ts';
+
+/** Null: it is not a restore. Unknown fields are dropped. */
+export function parseRestore(value: unknown): RestoreRecord | null {
+  const [text, names, timeline] = [z.string().optional(), z.array(z.string()), z.int().positive()];
+  const target = z.union([
+    z.object({ kind: z.literal('end') }),
+    z.object({ kind: z.literal('lsn'), lsn: z.int().nonnegative() }),
+    z.object({ kind: z.literal('time'), epochMs: z.number(), iso: z.string() }),
+  ]);
+  const change = z.object({
+    id: z.string(),
+    system: z.string().regex(/^\d+$/),
+    point: z.object({ target, backup: text, given: z.string(), text: z.string() }).nullable(),
+    source: z.string(),
+  });
+  const request = change.extend({
+    phase: z.enum(RESTORE_PHASES),
+    progress: text,
+    timeline: timeline.optional(),
+    lastTransaction: text,
+    psql: text,
+    error: text,
+  });
+  const last = change.extend({
+    timeline,
+    folder: z.string(),
+    at: z.iso.datetime(),
+    keepers: names,
+    waiting: names,
+    served: z.boolean(),
+    finished: z.boolean(),
+  });
+  const schema = z.object({ request: request.optional(), last: last.optional() });
+  return schema.safeParse(value).data ?? null;
+}
+
+const decode = recordDecoder(parseRestore, 'the record of a restore in place');
+
+export function decodeRestore(
+  kv: KeyValue | undefined,
+  report: Report,
+): Pick<ClusterView, 'restore'> {
+  const restore = decode(kv, report);
+  return restore === undefined ? {} : { restore };
+}
