@@ -64,6 +64,7 @@ export type RotateOptions = RemoveOptions & {
   readonly passwords?: boolean;
 };
 export type LeaveOptions = RemoveOptions & { readonly local?: boolean };
+export type MigrateOptions = RootOption & ProcedureOptions & { readonly unify?: readonly string[] };
 export type ListingOptions = RootOption & { readonly format: Format };
 
 export const DRIVERS = ['libpq', 'sqlalchemy', 'jdbc', 'node-postgres', 'tenure-client'] as const;
@@ -93,6 +94,7 @@ export interface MachineCommands extends RecoveryCommands {
   listMachines(options: ListingOptions): Promise<void>;
   removeMachine(name: string, options: RemoveOptions): Promise<void>;
   rotate(options: RotateOptions): Promise<void>;
+  migrateConfig(options: MigrateOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
   prepareEtcd(options: RootOption): Promise<void>;
   leave(options: LeaveOptions): Promise<void>;
@@ -109,6 +111,7 @@ export function addMachineCommands(program: Command, load: Load): void {
   addServiceCommands(program, load);
   addConnection(program, load);
   addSecrets(program, load);
+  addMigration(program, load);
   addRotate(program, load);
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
@@ -152,6 +155,17 @@ export function addMachineCommands(program: Command, load: Load): void {
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')
     .action(async (options: RootOption) => (await load()).serveRoot(options));
+}
+
+function addMigration(program: Command, load: Load): void {
+  const description = "compare the machines' files, and move what they share into the cluster";
+  withProcedureOptions(local(program, 'migrate-config', description))
+    .option(
+      '--unify <key>',
+      "give all machines the cluster's value of KEY, or one member's with KEY=MEMBER; can be repeated",
+      (value: string, others: readonly string[] = []) => [...others, value],
+    )
+    .action(async (options: MigrateOptions) => (await load()).migrateConfig(options));
 }
 
 function addSecrets(program: Command, load: Load): void {

@@ -112,6 +112,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
     localKeys: (['use_pg_rewind', 'pg_hba', 'pg_hba_primary'] as const).filter(
       (key) => config.postgresql[key] !== undefined,
     ),
+    ...(config.typedBackup?.repository !== undefined && { localBackup: true }),
     localParameters: Object.keys(config.postgresql.parameters ?? {}).filter(
       (name) => !isControlled(name),
     ),

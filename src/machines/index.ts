@@ -25,6 +25,7 @@ import { explainLockout } from './rotation/missed.ts';
 import { changeSecrets, listSecrets, refuseWitness } from './secrets/commands.ts';
 import { filesOfSecretsFile, readValues } from './secrets/input.ts';
 import { serveMachine } from './service/service.ts';
+import { migrateConfig } from './shared-config/migrate.ts';
 
 export function machineCommands(terminal: Terminal): MachineCommands {
   const on = (options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> => {
@@ -76,6 +77,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
           : 'tenure-machine is not enabled here; nothing was changed.',
       );
     },
+    migrateConfig: (options) => on(options, (one) => migrateConfig(terminal, one, options)),
     serveRoot: (options) => serveRootTasks(layoutFrom(options)),
     prepareEtcd: async (options) => {
       if (isRoot()) throw new Error('run tenure-etcd as postgres, not as root');

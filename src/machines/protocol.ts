@@ -28,6 +28,8 @@ const STATUS_MS = 2000;
 export const applicationSchema = z.object({
   secret: z.string().max(64),
   applicant: applicantSchema,
+  /** Absent: an earlier release, which writes its own pg_hba. */
+  followsConfig: z.boolean().optional(),
   /** Ports on which the applicant listens, to be tested from the cluster's side. */
   listening: z.array(z.int()).max(16).default([]),
 });
@@ -55,6 +57,12 @@ export const offerSchema = z.object({
 /** The PEM files of an external etcd. */
 const etcdFilesSchema = z.partialRecord(z.enum(['cacert', 'cert', 'key']), z.string());
 
+/** Keys for a joining machine's main.yml, which the other machines have in theirs. */
+const inheritanceSchema = z.object({
+  values: z.record(z.string(), z.unknown()),
+  warnings: z.array(z.string()),
+});
+
 /** The answer to `/join`. A witness gets neither the CA's key nor the passwords. */
 export const admissionSchema = z.object({
   certificate: z.string(),
@@ -63,6 +71,7 @@ export const admissionSchema = z.object({
   etcdFiles: etcdFilesSchema,
   caKey: z.string().optional(),
   passwords: passwordsSchema.optional(),
+  inheritance: inheritanceSchema.optional(),
   secrets: secretsSchema.optional(),
 });
 
@@ -95,6 +104,7 @@ export const statusSchema = z.object({
 export type Application = z.infer<typeof applicationSchema>;
 export type Offer = z.infer<typeof offerSchema>;
 export type Admission = z.infer<typeof admissionSchema>;
+export type Inheritance = z.infer<typeof inheritanceSchema>;
 export type EtcdFiles = z.infer<typeof etcdFilesSchema>;
 export type RenewalRequest = z.infer<typeof renewalRequestSchema>;
 export type Status = z.infer<typeof statusSchema>;

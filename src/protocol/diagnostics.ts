@@ -27,6 +27,8 @@ const policy = () =>
     clonesWhenDiverged: z.boolean(),
     /** Which of use_pg_rewind, pg_hba and pg_hba_primary the local file sets, overriding the dynamic configuration. */
     localKeys: names(),
+    /** Its own file names a backup repository. Earlier releases do not report it. */
+    localBackup: z.boolean().optional(),
     localParameters: names(),
     /** The slots of present and recent members, and those that `slots` or `ignore_slots` name. */
     expectedSlots: names(),

@@ -117,3 +117,11 @@ export function setParameter(facts: Facts, parameter: string, value: string): St
     tenurectl(facts, 'edit-config', [], ['-p', `${parameter}=${JSON.stringify(value)}`]),
   );
 }
+
+/** Only for the machines of `init` and `join`. */
+export function unify(key: string, member: string): Step {
+  return step(
+    `Give all machines the ${key} of ${member}`,
+    shell('tenurectl', 'migrate-config', '--unify', `${key}=${member}`),
+  );
+}

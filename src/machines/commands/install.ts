@@ -1,4 +1,5 @@
 /** The steps that `init` and `join` share: directories, files and services. */
+
 import { chmod, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { exists, writeAtomically } from '../../base/files.ts';
@@ -21,6 +22,7 @@ import { type AsRoot, startRootWorker } from '../root/worker.ts';
 import { ensureServerCertificate } from '../server-certificate.ts';
 import { processesOf } from '../service/processes.ts';
 import { type Machine, readMachine, readPasswords, type Settings } from '../settings.ts';
+import { withInheritance } from '../shared-config/inheritance.ts';
 import { layoutFrom } from './arguments.ts';
 import { type DebianCluster, stopDebianCluster } from './debian.ts';
 import type { Step } from './steps.ts';
@@ -133,7 +135,8 @@ function filesOf(
     [
       !witness,
       layout.tenure,
-      async (one) => tenureConfig(one, await readPasswords(layout), adopted),
+      async (one) =>
+        withInheritance(layout, tenureConfig(one, await readPasswords(layout), adopted)),
     ],
     [!witness, layout.haproxy, haproxyConfig],
     [!witness, layout.haproxyClients, (one) => haproxyClientsText(onlyItself(one))],

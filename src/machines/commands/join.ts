@@ -23,6 +23,7 @@ import {
 import { parseToken, Refusal, type Token, withEtcdFailed } from '../registry.ts';
 import { writeLocalSecrets } from '../secrets/files.ts';
 import { findMachine, type Machine, machineOf, passwordsText, settingsText } from '../settings.ts';
+import { keepInheritance } from '../shared-config/inheritance.ts';
 import { identityFrom, invalid } from './arguments.ts';
 import {
   debianProblems,
@@ -126,7 +127,13 @@ async function ask<T>(
   schema: z.ZodType<T>,
 ): Promise<T> {
   try {
-    return await askDatabaseMachine(address, ca, path, { ...application, secret }, schema);
+    return await askDatabaseMachine(
+      address,
+      ca,
+      path,
+      { ...application, secret, followsConfig: true },
+      schema,
+    );
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     throw new Error(`${address.host} refused the join: ${error.message}`, { cause: error });
@@ -216,6 +223,8 @@ function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
     if (passwords) await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
     await writeLocalSecrets(layout, admission.secrets ?? []);
     const etcd3 = await installEtcdFiles(machine, admission.etcd3, admission.etcdFiles);
+    for (const warning of witness ? [] : await keepInheritance(layout, admission.inheritance))
+      host.terminal.warn(`Warning: ${warning}.`);
     // An interrupted init may have left this file.
     await removeIfThere(layout.foundEtcd);
     // Written last: with this file, a later run continues after this step.

@@ -187,7 +187,7 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   if (settings.adopted !== undefined)
     terminal.say(`
 The adopted server's pg_hba rules apply, and clients of these ports arrive from the machines' addresses.
-Allow those under postgresql.pg_hba in ${layout.tenure} on every machine, and reload.`);
+Allow those with: tenurectl edit-config --append postgresql.pg_hba='RULE'`);
 }
 
 async function warnOfOldPgBouncer(terminal: Terminal): Promise<void> {

@@ -52,7 +52,7 @@ export function memorySettings(bytes: number): Record<string, string> {
 }
 
 export function hbaRules(
-  { roles, adopted, pgbouncer }: Pick<ClusterSettings, 'roles' | 'adopted' | 'pgbouncer'>,
+  { roles, adopted }: Pick<ClusterSettings, 'roles' | 'adopted'>,
   passwords: Pick<Passwords, 'superuser'>,
 ): string[] {
   const own = [
@@ -69,7 +69,7 @@ export function hbaRules(
     `hostssl postgres ${[roles.rewind, ...remote]} all scram-sha-256`,
     // For the synchronization of failover slots.
     `hostssl postgres ${roles.replication} all scram-sha-256`,
-    ...(pgbouncer ? [`hostssl all ${PGBOUNCER_ROLE} all scram-sha-256`] : []),
+    `hostssl all ${PGBOUNCER_ROLE} all scram-sha-256`,
     ...adopted.hba,
   ];
 }

@@ -18,6 +18,7 @@ import { COMMANDS, unfinished } from '../rotation/record.ts';
 import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
+import { readInheritance, refuseOlderRelease } from '../shared-config/inheritance.ts';
 import { readDatabaseFacts } from './database-facts.ts';
 import { readNeeds } from './read-needs.ts';
 
@@ -32,6 +33,7 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
     throw new Refusal('a witness only runs etcd, and this cluster uses an external one');
   if (unfinished(registry.rotation) === 'finish')
     throw new Refusal(`the CA is being replaced; complete that with ${COMMANDS.finish}`);
+  if (!applicant.witness && !application.followsConfig) refuseOlderRelease(snapshot);
   const upgrading = applicant.witness ? null : upgradeProblem(snapshot.view);
   if (upgrading !== null) throw new Refusal(upgrading);
   if (keeperWarning(snapshot.view, applicant.name) !== null)
@@ -107,6 +109,7 @@ export async function admitMachine(cluster: Cluster, application: Application): 
   const secrets = !applicant.witness && {
     caKey: await readFile(layout.caKey, 'utf8'),
     passwords: await readPasswords(layout),
+    inheritance: await readInheritance(cluster.machine, await cluster.read(), applicant.name),
     secrets: (await openSecrets(layout, await cluster.read())).secrets,
   };
   const { cacert, cert, key, ...login } = etcd3;

@@ -1,4 +1,5 @@
 /** The HTTPS port of the machine service. */
+
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
@@ -25,6 +26,11 @@ import { restartService } from '../restarts/restart.ts';
 import { runningServices } from '../restarts/running.ts';
 import type { Report } from '../rotation/record.ts';
 import type { Machine } from '../settings.ts';
+import {
+  answerEditSettings,
+  answerOwnSettings,
+  fileEditSchema,
+} from '../shared-config/requests.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 
 const MAX_CONNECTIONS = 64;
@@ -114,6 +120,10 @@ async function answer(backend: Backend, request: IncomingMessage, body: ReadBody
     return {};
   }
   if (cluster.machine.witness) throw new Refusal('a witness admits no machines');
+  const socket = request.socket as TLSSocket;
+  if (request.url === '/own-settings') return await answerOwnSettings(cluster, socket);
+  if (request.url === '/edit-settings')
+    return await answerEditSettings(cluster, socket, await body(fileEditSchema), backend.log);
   if (request.url === '/inspect') return await inspect(cluster, await body(applicationSchema));
   if (request.url === '/renew') return await renew(cluster, await body(renewalRequestSchema));
   if (request.url !== '/join') throw new Refusal('there is no such request');

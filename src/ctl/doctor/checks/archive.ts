@@ -16,7 +16,7 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { addressOptions, editConfig, psql, restartPending, shell } from '../remedies.ts';
+import { addressOptions, editConfig, psql, restartPending, shell, unify } from '../remedies.ts';
 
 const IMPACT = 'Point-in-time recovery stops at the first WAL file that the archive lacks.';
 /** Files; 1 GB with the default segment size. */
@@ -104,6 +104,9 @@ function* checkMember(
   if (failed > 0 && statusOf(facts, name)?.server?.archive?.state !== 'failing')
     yield failing(facts, name, `WAL files that cannot be archived: ${failed}.`);
   if (!mayBePrimary(facts, name) || (mode !== 'off' && hasCommand)) return;
+  const hasOwn = (member: string): boolean =>
+    diagnosticsOf(facts, member)?.policy.localBackup === true;
+  const model = facts.services && !hasOwn(name) && facts.members.find((one) => hasOwn(one.name));
   yield {
     id: 'archive.not-configured',
     severity: 'error',
@@ -114,10 +117,12 @@ function* checkMember(
         : `archive_mode is ${mode}, but archive_command is empty.`,
     impact: `With ${name} as the primary, no WAL is archived. ${IMPACT}`,
     remedy: [
-      step(
-        `Remove the archive settings from the configuration file and postgresql.auto.conf of ${name}, and set them under postgresql.parameters for all members`,
-        editConfig(facts),
-      ),
+      model
+        ? unify('tenure.backup', model.name)
+        : step(
+            `Remove the archive settings from the configuration file and postgresql.auto.conf of ${name}, and set them under postgresql.parameters for all members`,
+            editConfig(facts),
+          ),
       ...(mode === 'off' ? [restartPending(facts, name)] : []),
     ],
   };

@@ -15,14 +15,22 @@ import {
   step,
 } from '../facts.ts';
 import { admits, anyOf, ruleText } from '../hba-verdict.ts';
-import { editConfig, editLocalFile, identifier, psql, RELOAD_SQL, shell } from '../remedies.ts';
+import {
+  editConfig,
+  editLocalFile,
+  identifier,
+  psql,
+  RELOAD_SQL,
+  shell,
+  unify,
+} from '../remedies.ts';
 import { checkAccess, listAddress } from './access.ts';
 
 /** Differences that are listed. */
 const SHOWN = 5;
 
 export function* checkHba(facts: Facts): Results {
-  let reference: Rules | undefined;
+  const compared: Rules[] = [];
   for (const member of yield* diagnosed(facts)) {
     const { name } = member;
     yield* checkLogins(facts, member);
@@ -52,12 +60,23 @@ export function* checkHba(facts: Facts): Results {
         member: name,
         reason: `postgresql.${hba.key} refers to other files or has a line that is not understood`,
       };
-    else if (mayBePrimary(facts, name)) {
-      const rules = { name, lines: clientRules(facts, member, hba) };
-      reference ??= rules;
-      yield* compareRules(facts, reference, rules);
-    }
+    else if (mayBePrimary(facts, name))
+      compared.push({ name, lines: clientRules(facts, member, hba) });
   }
+  const reference = referenceAmong(compared);
+  if (reference) for (const rules of compared) yield* compareRules(facts, reference, rules);
+}
+
+/**
+ * The rules that the others should copy: those with the most `reject` rules, then those of most members, then the
+ * leader's. The leader may be a new machine that lacks the operator's edits.
+ */
+function referenceAmong(all: readonly Rules[]): Rules | undefined {
+  const rejects = ({ lines }: Rules): number =>
+    lines.filter((line) => line.endsWith(' reject')).length;
+  const members = ({ lines }: Rules): number =>
+    all.filter((one) => one.lines.join('\n') === lines.join('\n')).length;
+  return all.toSorted((a, b) => rejects(b) - rejects(a) || members(b) - members(a))[0];
 }
 
 function* checkLogins(facts: Facts, source: Diagnostics): Results {
@@ -276,7 +295,11 @@ function* compareRules(facts: Facts, reference: Rules, own: Rules): Results {
     severity: 'warning',
     member: own.name,
     problem: `The pg_hba rules differ from those of ${reference.name}: ${differences.slice(0, SHOWN).join('; ') || 'they are in another order'}${more}.`,
-    impact: `After a failover to ${own.name}, clients may be rejected that are admitted today, or the reverse.`,
-    remedy: [editRules(facts, own.name, `use the rules of ${reference.name}`)],
+    impact: `After a failover to ${own.name === leaderOf(facts) ? reference.name : own.name}, clients may be rejected that are admitted today, or the reverse.`,
+    remedy: [
+      facts.services && hbaOf(facts, reference.name)?.key === 'pg_hba'
+        ? unify('postgresql.pg_hba', reference.name)
+        : editRules(facts, own.name, `use the rules of ${reference.name}`),
+    ],
   };
 }

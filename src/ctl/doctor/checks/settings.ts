@@ -3,6 +3,7 @@ import { type Binaries, canRestart, outdatedText } from '../../../core/model/bin
 import type { Diagnostics, ServerSetting } from '../../../protocol/diagnostics.ts';
 import {
   diagnosed,
+  diagnosticsOf,
   type Facts,
   type Finding,
   leaderOf,
@@ -10,6 +11,7 @@ import {
   need,
   type Results,
   type Step,
+  settingOf,
   statusOf,
   step,
 } from '../facts.ts';
@@ -41,6 +43,7 @@ export function* checkSettings(facts: Facts): Results {
         impact: 'They take effect unplanned at the next crash or switchover.',
         remedy: [restartPending(facts, name)],
       };
+  yield* checkShared(facts);
   let reference: Diagnostics | undefined;
   for (const member of yield* diagnosed(facts)) {
     const settings = yield* need(member.name, member.settings);
@@ -48,6 +51,28 @@ export function* checkSettings(facts: Facts): Results {
     reference ??= member;
     for (const entry of Object.entries(settings)) yield* compare(facts, reference, member, entry);
   }
+}
+
+/** An earlier `init` wrote pg_hba into each machine's file. Rules for LDAP or RADIUS may be there for their secret. */
+function* checkShared(facts: Facts): Results {
+  const all = facts.members.flatMap(({ name }) => diagnosticsOf(facts, name) ?? []);
+  const inFile = ({ policy, hba }: Diagnostics): boolean =>
+    policy.localKeys.includes('pg_hba') &&
+    !(hba.known && hba.value.rules.some(({ method }) => ['ldap', 'radius'].includes(method)));
+  if (facts.services && all.filter(inFile).length > all.length / 2)
+    yield {
+      id: 'settings.not-shared',
+      severity: 'warning',
+      member: null,
+      problem: 'The machines keep pg_hba, and perhaps other settings, in their own main.yml.',
+      impact: 'edit-config has no effect on those settings, and the machines can come to differ.',
+      remedy: [
+        step(
+          'Compare the files, and move what they share into the cluster',
+          'tenurectl migrate-config',
+        ),
+      ],
+    };
 }
 
 function outdatedBinaries(facts: Facts, member: string, binaries: Binaries): Finding {
@@ -124,11 +149,15 @@ function* compare(
   const pending = [name, reference.name].filter(
     (one) => own.needsRestart && statusOf(facts, one)?.pendingRestart,
   );
-  // The primary's value wins, unless it is unsafe or the primary alone overrides the shared one.
+  // The primary's value wins, unless it is unsafe, the primary alone overrides the shared one, or most members differ.
+  const having = (value: string): number =>
+    facts.members.filter((one) => settingOf(diagnosticsOf(facts, one.name), parameter) === value)
+      .length;
+  const outnumbered = !tooLow && having(own.value) > having(other.value);
   const overrides = (one: Diagnostics): Step[] => removeOverrides(facts, one, parameter);
   const primaryDeviates = DURABILITY.includes(parameter)
     ? other.value === 'off'
-    : overrides(reference).length > 0 && overrides(member).length === 0;
+    : outnumbered || (overrides(reference).length > 0 && overrides(member).length === 0);
   const [deviant, value] = primaryDeviates ? [reference, own.value] : [member, other.value];
   const change = [
     setParameter(facts, parameter, value),

@@ -1,0 +1,129 @@
+/** `edit-config` in a cluster of `init` and `join`. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { loadClient } from '../../src/config/client.ts';
+import { HttpMemberApi } from '../../src/ctl/rest.ts';
+import { withCluster } from '../../src/machines/commands/readiness.ts';
+import { editYaml } from '../../src/machines/settings.ts';
+import { Lab } from '../support/lab/index.ts';
+import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from './site.ts';
+
+const WAIT = { timeout: 60_000, interval: 500 };
+const REJECTED =
+  "SELECT count(*)::int FROM pg_hba_file_rules WHERE user_name = '{bob}' AND auth_method = 'reject'";
+
+let lab: Lab;
+let db1: TestMachine;
+let db2: TestMachine;
+let token: string;
+
+const edit = async (...args: string[]) =>
+  succeeded(await db1.ctl('edit-config', '--force', ...args));
+const shown = async () => succeeded(await db1.ctl('show-config'));
+
+beforeAll(async () => {
+  lab = Lab.open();
+  const machine = siteIn(lab);
+  [db1, db2] = [machine('db1'), machine('db2')];
+  token = tokenIn(await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET)));
+  await edit('-s', 'tenure.takeover_after=null', '-s', 'tenure.hang_timeout=60');
+});
+afterAll(() => lab.close());
+
+it('applies a memory setting and a pg_hba rule, also on a machine that joins later', async () => {
+  const text = await edit(
+    '-p',
+    'work_mem=64MB',
+    '--add',
+    'postgresql.pg_hba=host all bob all reject',
+  );
+  expect(text).toMatch(/Configuration changed\nApplied on db1\n$/);
+  expect(await db1.values('SHOW work_mem')).toEqual(['64MB']);
+  await db2.join(db1, token);
+  expect(await db2.values('SHOW work_mem')).toEqual(['64MB']);
+  expect(await db2.values('SHOW shared_buffers')).toEqual(['64MB']);
+  expect(await db2.values(REJECTED)).toEqual([1]);
+});
+
+it('refuses what a member could not run with, and changes nothing', async () => {
+  const before = await shown();
+  writeFileSync(join(db1.layout.databases, 'shop/clients.crt'), readFileSync(db1.layout.caCert));
+  for (const [option, value, cause] of [
+    ['-p', 'shared_preload_libraries=nothing', /db1, db2: .*"nothing" is not installed/],
+    ['-p', 'ssl_ca_file=clients.crt', /Error: db2: .*clients.crt/],
+    ['-p', 'work_mem=plenty', /invalid value for parameter "work_mem"/],
+    [
+      '--add',
+      'postgresql.pg_hba=local all all reject',
+      /lock out .*\(the daemon\) from the Unix socket/,
+    ],
+    ['--add', 'postgresql.pg_hba=host replication all all reject', /lock out .*\(replication\)/],
+  ] as const) {
+    const outcome = await db1.ctl('edit-config', '--force', option, value);
+    expect(outcome).toEqual({ code: 1, text: expect.stringMatching(cause) });
+  }
+  const client = loadClient({ path: db1.layout.tenure, storeUrl: undefined, insecure: false }, {});
+  const member = { name: 'db1', apiUrl: client.apiUrl ?? null };
+  const patch = { postgresql: { parameters: { ssl_ca_file: 'clients.crt' } } };
+  expect(
+    await new HttpMemberApi(client).send(member, 'PATCH', 'config', 30_000, patch),
+  ).toMatchObject({ status: 400, text: expect.stringContaining('db2: ') });
+  expect(await shown()).toBe(before);
+});
+
+it('names overrides and pending restarts, also in a pause', async () => {
+  await editYaml(db2.layout.tenure, { 'postgresql.parameters.work_mem': '5MB' });
+  succeeded(await db1.ctl('reload', 'shop', 'db2', '--force'));
+  await expect.poll(() => db2.values('SHOW work_mem'), WAIT).toEqual(['5MB']);
+  await edit('-s', 'pause=true');
+  const text = await edit('-p', 'work_mem=32MB', '-p', 'shared_buffers=96MB', '-p', 'ssl=off');
+  expect(text).toContain(
+    `db2: postgresql.parameters.work_mem is overridden by ${db2.layout.tenure}`,
+  );
+  expect(text).toContain(`db1: postgresql.parameters.ssl is overridden by ${db1.layout.tenure}`);
+  expect(text).toContain(
+    'db1, db2: a restart is needed for shared_buffers; run tenurectl restart --rolling',
+  );
+  await edit('-s', 'pause=null', '-p', 'ssl=null');
+});
+
+it('writes a lost /config again with its rules', async () => {
+  const before = await shown();
+  await withCluster(db1.layout, async (cluster) => {
+    const { config } = (await cluster.read()).view;
+    const key = '/service/shop/config';
+    expect(
+      config.kind === 'valid' &&
+        (await cluster.etcd.replace(key, config.modRevision, { [key]: null })),
+    ).toBe(true);
+  });
+  await expect.poll(shown, WAIT).toBe(before);
+  expect(await db1.values(REJECTED)).toEqual([1]);
+});
+
+it('names a member that is off, which explains a value that it cannot use', async () => {
+  await db2.stop('main.yml');
+  expect(await edit('-p', 'ssl_ca_file=clients.crt', '-p', 'random_page_cost=1.5')).toMatch(
+    /db2: (is off|does not answer)/,
+  );
+  await db2.start('main.yml');
+  await expect
+    .poll(async () => (await db1.ctl('why', 'shop', 'db2')).text, WAIT)
+    .toContain('clients.crt');
+  await edit('-p', 'ssl_ca_file=null');
+  await expect.poll(() => db2.values('SHOW random_page_cost'), WAIT).toEqual(['1.5']);
+});
+
+it('runs the jobs of pg_cron', async () => {
+  expect(await edit('-p', 'shared_preload_libraries=pg_cron')).not.toContain('Warning');
+  succeeded(await db1.ctl('restart', 'shop', 'db1', '--force'));
+  await expect
+    .poll(() => db1.values('CREATE EXTENSION IF NOT EXISTS pg_cron', PORTS.primary), WAIT)
+    .toEqual([]);
+  await db1.values("SELECT cron.schedule('@reboot', 'SELECT 1')");
+  succeeded(await db1.ctl('restart', 'shop', 'db1', '--force'));
+  await expect
+    .poll(() => db1.values('SELECT status FROM cron.job_run_details'), WAIT)
+    .toContain('succeeded');
+});
