@@ -122,7 +122,7 @@ export class Load {
     this.#cluster = cluster;
     this.#pgbench = pgbench;
     this.#writer = writer;
-    this.#watch = this.#watchPrimaries();
+    this.#watch = watchPrimaries(cluster.nodes, () => this.#running);
   }
 
   static async start(lab: Lab, cluster: Cluster): Promise<Load> {
@@ -172,21 +172,24 @@ export class Load {
     // pgbench's timer for -T sends this signal.
     await Promise.all([this.#writer.stop(), this.#pgbench.end('SIGALRM', DEADLINE_MS)]);
   }
+}
 
-  /** Asks PostgreSQL itself, because a daemon may be dead. @returns the servers that were primary together */
-  async #watchPrimaries(): Promise<string[]> {
-    const primaries = async (nodes: readonly Node[]): Promise<Node[]> => {
-      const sql = 'SELECT WHERE NOT pg_is_in_recovery()';
-      const rows = await Promise.all(nodes.map((node) => node.query(sql).catch(() => [])));
-      return nodes.filter((_node, index) => rows[index]?.length === 1);
-    };
-    while (this.#running) {
-      const first = await primaries(this.#cluster.nodes);
-      // The answers of one round are not simultaneous.
-      const second = first.length > 1 ? await primaries(first) : [];
-      if (second.length > 1) return second.map(({ name }) => name);
-      await pause(250);
-    }
-    return [];
+/** Asks PostgreSQL itself, because a daemon may be dead. @returns the servers that were primary together */
+export async function watchPrimaries(
+  all: readonly Node[],
+  goesOn: () => boolean,
+): Promise<string[]> {
+  const primaries = async (nodes: readonly Node[]): Promise<Node[]> => {
+    const sql = 'SELECT WHERE NOT pg_is_in_recovery()';
+    const rows = await Promise.all(nodes.map((node) => node.query(sql).catch(() => [])));
+    return nodes.filter((_node, index) => rows[index]?.length === 1);
+  };
+  while (goesOn()) {
+    const first = await primaries(all);
+    // The answers of one round are not simultaneous.
+    const second = first.length > 1 ? await primaries(first) : [];
+    if (second.length > 1) return second.map(({ name }) => name);
+    await pause(250);
   }
+  return [];
 }
