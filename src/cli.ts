@@ -36,6 +36,8 @@ let localPostgresql: () => unknown = () => undefined;
 
 /** The configuration file whose etcd did not answer the last request. */
 let unansweredFile: string | undefined;
+/** The configuration file in use. */
+let usedFile: string | undefined;
 
 const wiring: Wiring = {
   terminal,
@@ -82,6 +84,7 @@ const wiring: Wiring = {
 
 /** Every command that reads a configuration passes here first. */
 async function leaveRoot(path: string | undefined, inputs: Inputs): Promise<void> {
+  usedFile ??= path;
   if (!isRoot()) return;
   const { files = [], otherSite, libpq, source } = inputs;
   const { prepareOwner } = await import('./config/owner.ts');
@@ -146,6 +149,7 @@ async function open(
       localApiUrl,
       inspectEtcd,
       inspectOwnEtcd,
+      withWayOut,
       inspectRotation: async () =>
         path === undefined || storeUrl !== undefined
           ? null
@@ -198,13 +202,21 @@ async function warnIfLockedOut(path: string): Promise<void> {
   if (why) terminal.warn(`Cause: ${why}`);
 }
 
+async function withWayOut(message: string): Promise<string> {
+  if (usedFile === undefined) return message;
+  const machine = await (await import('./machines/config-file.ts')).machineWithFile(usedFile);
+  if (machine === null) return message;
+  return await (await import('./machines/recovery/way-out.ts')).withWayOut(machine, message);
+}
+
 async function main(): Promise<number> {
   try {
     return await run(process.argv.slice(2), wiring);
   } catch (error) {
     // It has been said already.
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
-    terminal.warn(lineOf(error));
+    const line = lineOf(error);
+    terminal.warn(await withWayOut(line).catch(() => line));
     return 1;
   }
 }

@@ -46,6 +46,8 @@ export interface Session {
   readonly machineProgress?: () => Promise<readonly MachineProgress[] | null>;
   /** Null: as for `services`. */
   readonly inspectRotation?: () => Promise<RotationFacts | null>;
+  /** On such a machine, adds what to do to a message that etcd does not answer or that there is no leader. */
+  readonly withWayOut?: (message: string) => Promise<string>;
   readonly terminal: Terminal;
 }
 

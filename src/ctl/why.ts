@@ -46,7 +46,15 @@ export async function why(open: Open, words: readonly string[], format: Format):
   }
   if (format === 'pretty') for (const line of summary(list, status)) terminal.say(line);
   else if (list.caveat !== null) terminal.warn(`Warning: ${list.caveat}`);
+  if (format === 'pretty') await showWayOut(session, list);
   return !answers.some((answer) => typeof answer === 'string');
+}
+
+async function showWayOut(session: Session, { caveat, leader }: MemberList): Promise<void> {
+  if (caveat === null && leader !== null) return;
+  const fact = caveat === null ? 'The cluster has no leader' : 'etcd does not answer';
+  const text = (await session.withWayOut?.(fact)) ?? fact;
+  if (text !== fact) session.terminal.say(text);
 }
 
 /** The first word is a cluster name, unless the configured cluster has a member of that name. */

@@ -17,6 +17,7 @@ import { prepareEtcd } from './etcd/prepare.ts';
 import { leave } from './leaving/command.ts';
 import { recover } from './recovery/command.ts';
 import { setAddress } from './recovery/set-address.ts';
+import { throwWithWayOut } from './recovery/way-out.ts';
 import { MAX_MACHINES } from './registry.ts';
 import { updateServices } from './root/units.ts';
 import { serveRootTasks } from './root/worker.ts';
@@ -32,7 +33,9 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     const layout = layoutFrom(options);
     if (isRoot()) become(controllerOf([layout.machine]) ?? serviceAccount());
     return withCluster(layout, (cluster) =>
-      work(cluster).catch((error: unknown) => explainLockout(cluster.machine, error)),
+      work(cluster)
+        .catch((error: unknown) => explainLockout(cluster.machine, error))
+        .catch((error: unknown) => throwWithWayOut(cluster.machine, error)),
     );
   };
   return {

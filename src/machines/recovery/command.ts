@@ -14,6 +14,7 @@ import { refuseProblems, runSteps, type Step } from '../commands/steps.ts';
 import { createToken } from '../commands/tokens.ts';
 import { clock } from '../programs.ts';
 import { EMPTY_REGISTRY } from '../registry.ts';
+import { whyLockedOut } from '../rotation/missed.ts';
 import { type Machine, readMachine } from '../settings.ts';
 import { archiveOf, inspectArchive } from './archive.ts';
 import { readJson, recoveryFiles, writeJson } from './files.ts';
@@ -126,11 +127,14 @@ async function confirmedPlan(
   const { terminal } = context;
   const { scope, name } = machine;
   const observe = async (): Promise<Situation> => {
-    const [answers, exclusion] = await Promise.all([
+    const [answers, exclusion, lockout] = await Promise.all([
       survey(machine, moves),
       findExclusion(machine),
+      whyLockedOut(machine),
     ]);
     if (exclusion !== null) throw new Error(exclusion.message);
+    // The running cluster would look like strangers at its addresses.
+    if (lockout !== null) throw new Error(lockout);
     const situation = situationOf(scope, answers);
     const problems = recoveryProblems(situation, moves);
     if (problems.length > 0 && !options.dryRun) await releaseAbandoned(machine, situation);

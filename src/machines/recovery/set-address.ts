@@ -1,5 +1,6 @@
 /** `tenurectl member set-address`: gives this machine a new address while the others keep the cluster running. */
 import { isIP } from 'node:net';
+import { messageOf } from '../../base/errors.ts';
 import type { ProcedureFlags } from '../../ctl/recovery-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster } from '../cluster.ts';
@@ -86,7 +87,9 @@ async function problemsOf(
 ): Promise<string[]> {
   const { name, address: former } = cluster.machine;
   const recover = `tenurectl recover --address ${name}=${address}`;
-  const snapshot = await cluster.read();
+  const snapshot = await cluster.read().catch((cause: unknown) => {
+    throw new Error(`${messageOf(cause)}. Without a quorum, use ${recover}`, { cause });
+  });
   const owner = snapshot.registry.machines.find(
     (one) => one.address === address && one.name !== name,
   );

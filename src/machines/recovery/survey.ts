@@ -17,6 +17,7 @@ const REQUEST_MS = 30_000;
 /** How long a refused port is tried: in general, and on a machine that an interrupted run has made restart. */
 const RESTART_MS = { any: 4000, held: 20_000 } as const;
 const POLL_MS = 200;
+const WRONG_DATES: readonly unknown[] = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID'];
 
 export interface Answer {
   readonly address: string;
@@ -53,7 +54,7 @@ async function mayBeOurs(machine: Machine, address: string, port: number): Promi
   const socket = connect({ ...(await tlsOptions(machine, address, port)), timeout: ANSWER_MS });
   return await new Promise<boolean>((resolve) => {
     socket.on('secureConnect', () => resolve(true)).on('timeout', () => resolve(true));
-    socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'CERT_HAS_EXPIRED'));
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(WRONG_DATES.includes(code)));
   }).finally(() => socket.destroy());
 }
 

@@ -1,6 +1,8 @@
 /** What to tell the operator of a machine on which a command finds no etcd or no primary. */
+import { messageOf } from '../../base/errors.ts';
 import { exists, readIfThere } from '../../base/files.ts';
 import { isOwnAddress } from '../network.ts';
+import { whyLockedOut } from '../rotation/missed.ts';
 import type { Machine } from '../settings.ts';
 import { recoveryFiles } from './files.ts';
 import { holdText, readHold } from './hold.ts';
@@ -8,7 +10,7 @@ import { holdText, readHold } from './hold.ts';
 const RESTORE =
   'If no database machine is left with its data, run tenurectl init --restore-from on a new one.';
 
-export async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<string> {
+async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<string> {
   const { layout, address, cluster, name } = machine;
   const removal = await readIfThere(layout.removed);
   if (removal !== null) return removal.trim();
@@ -20,19 +22,21 @@ export async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Pro
     return `This machine no longer has the address ${address}. Run tenurectl member set-address or, if etcd has no quorum, tenurectl recover --address.`;
   if (missing === 'primary')
     return `If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;
+  if ((await whyLockedOut(machine)) !== null) return 'Run this on another machine.';
   if (!cluster.own_etcd)
     return 'If etcd is lost for good, follow "Replacing your own etcd" in docs/guide/restoring.md.';
   return `If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine. ${RESTORE}`;
 }
 
 /** Adds the way out to an error message that is about etcd or the leader. Commands wrap these errors as text. */
-export async function withWayOut(machine: Machine | null, message: string): Promise<string> {
+export async function withWayOut(machine: Machine, message: string): Promise<string> {
   const noEtcd = /etcd does not answer|\betcd: (read|no answer)/.test(message);
-  if (
-    machine === null ||
-    message.includes('tenurectl recover') ||
-    !(noEtcd || /has no leader/.test(message))
-  )
-    return message;
+  const isDeadEnd = noEtcd || message.includes('has no leader');
+  if (!isDeadEnd || /tenurectl recover|this command again/.test(message)) return message;
   return `${message.replace(/\.$/, '')}. ${await wayOut(machine, noEtcd ? 'etcd' : 'primary')}`;
+}
+
+export async function throwWithWayOut(machine: Machine, cause: unknown): Promise<never> {
+  const message = await withWayOut(machine, messageOf(cause));
+  throw message === messageOf(cause) ? cause : new Error(message, { cause });
 }

@@ -10,6 +10,7 @@ const SLOW_READ_MS = 250;
 /** etcd's default heartbeat interval. */
 const SLOW_FSYNC_MS = 100;
 const QUOTA_SHARE = { warning: 0.8, error: 0.95 } as const;
+const REPLACE = step('If etcd is lost for good, see "Recovering" in the manual.');
 const LEASE_IMPACT =
   'A primary that cannot renew its lease is demoted, unless failsafe_mode keeps it running.';
 
@@ -87,7 +88,7 @@ function* checkReach(
         member,
         problem: `${who} cannot read from ${url}: ${readMs.why}`,
         impact: `A failover needs etcd. ${LEASE_IMPACT}`,
-        remedy,
+        remedy: usable || clusterReads ? remedy : [...remedy, REPLACE],
       };
     else if (readMs.value >= SLOW_READ_MS)
       yield {

@@ -46,7 +46,10 @@ export function* checkFailover(facts: Facts): Results {
       member: null,
       problem: 'No member holds the leader key.',
       impact: 'Load balancers have no primary to send writes to.',
-      remedy: [askWhy(facts)],
+      remedy: [
+        askWhy(facts),
+        step('If no member has usable data, restore a backup; see "Recovering" in the manual.'),
+      ],
     };
   // The cluster status may be from before a daemon stopped answering.
   for (const { name, diagnostics, unreachable } of facts.members)
