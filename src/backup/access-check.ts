@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { readIfThere } from '../base/files.ts';
+import { installAdvice } from '../base/packages.ts';
 import { repositoryPath } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
@@ -71,7 +72,7 @@ export async function programProblem(task: Task, major: number | null): Promise<
     return major === null ? null : compareRelease(stdout, major);
   } catch (error) {
     if (!messageOf(error).includes('not installed')) throw error;
-    return 'pgbackrest is not installed; install the package pgbackrest';
+    return `pgbackrest is not installed: ${installAdvice('pgbackrest')}`;
   }
 }
 

@@ -14,6 +14,7 @@ const MISSING = [1, 3];
 /** The annotations that Tenure puts on a backup. They stay readable when the cluster is gone. */
 export const ANNOTATIONS = {
   member: 'tenure-member',
+  cluster: 'tenure-cluster',
   damage: 'tenure-damage',
   damagedWal: 'tenure-damaged-wal',
 } as const;
@@ -32,6 +33,8 @@ export interface Backup {
   readonly repositoryBytes: number;
   /** Whose files were copied. Null: not recorded. */
   readonly member: string | null;
+  /** Encoded; see `newestRecord`. */
+  readonly record?: string | undefined;
   /** pgBackRest copied pages with invalid checksums, or the backup builds on such a copy. */
   readonly hasPageErrors: boolean;
   /** What the last verification found wrong with its files or pages. */
@@ -129,6 +132,7 @@ function databaseOf(info: Info, system: Info['db'][number]): Database {
         databaseBytes: one.info.size,
         repositoryBytes: one.info.repository.delta,
         member: one.annotation?.[ANNOTATIONS.member] ?? null,
+        record: one.annotation?.[ANNOTATIONS.cluster],
         hasPageErrors: one.error === true,
         damage: one.annotation?.[ANNOTATIONS.damage] ?? null,
         damagedWal: one.annotation?.[ANNOTATIONS.damagedWal]?.split(' ') ?? [],

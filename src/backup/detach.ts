@@ -18,8 +18,9 @@ import {
   readSetting,
   unquoteSetting,
 } from '../postgres/conf/conftext.ts';
+import type { Connect } from './isolated-server.ts';
 import { RestoreReport } from './restore-report.ts';
-import { isSourceParameter, restoredDynamic } from './source-settings.ts';
+import { isSourceParameter, type RestoredDynamic, restoredDynamic } from './source-settings.ts';
 
 type Parameters = Readonly<Record<string, string>>;
 
@@ -31,19 +32,46 @@ export interface Detached {
   readonly after: Parameters;
 }
 
+export interface SourceFiles {
+  readonly dynamic: Tree | null;
+  /** Those that the source's daemon took from `/config` or from its own file. */
+  readonly parameters: Parameters;
+  readonly pg_hba: string;
+  readonly pg_ident: string;
+}
+
+/** For a new member whose file was not derived from the source's, as with `init --restore-from`. */
+export interface Adaptation {
+  /** Whether a parameter in the source's files may stay. */
+  fits(name: string, value: string): boolean;
+  /** Stands in for the source's `/config`. What leads to the source is still left out, apart from the keys in `kept`. */
+  settings(files: SourceFiles): {
+    readonly dynamic: Tree;
+    readonly kept: readonly string[];
+    readonly notes: readonly string[];
+  };
+  /** Runs on the restored server, before it is detached. */
+  inspect(connect: Connect, parameters: Parameters): Promise<void>;
+}
+
 const AUTO_CONF = 'postgresql.auto.conf';
 const INCLUDE = /^\s*include(_dir|_if_exists)?\b.*/im;
 const SET_BY_THE_DAEMON =
   /^(listen_addresses|port|cluster_name|hba_file|ident_file|data_directory|restart_after_crash|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots)$/;
 
 /** Includes go too: they may lead to the source's files. */
-export function withoutSourceSettings(text: string): string {
-  return text.split('\n').filter(isKept).join('\n');
+export function withoutSourceSettings(text: string, adaptation?: Adaptation): string {
+  return text
+    .split('\n')
+    .filter((line) => isKept(line, adaptation))
+    .join('\n');
 }
 
-function isKept(line: string): boolean {
-  const name = parseSettingLine(line)?.name;
-  return name === undefined ? /^\s*(#|$)/.test(line) : !isSourceParameter(name);
+function isKept(line: string, adaptation: Adaptation | undefined): boolean {
+  const setting = parseSettingLine(line);
+  if (!setting) return /^\s*(#|$)/.test(line);
+  const { name, value } = setting;
+  return !isSourceParameter(name) && adaptation?.fits(name, unquoteSetting(value)) !== false;
 }
 
 /** @throws Error the new configuration has the source's archive_command */
@@ -51,6 +79,7 @@ export async function detachFiles(
   config: Config,
   dataDir: string,
   report: RestoreReport = new RestoreReport(),
+  adaptation?: Adaptation,
 ): Promise<Detached> {
   const { config_base_name: name } = config.postgresql;
   const read = async (file: string): Promise<string> => {
@@ -69,7 +98,15 @@ export async function detachFiles(
   // A server that no daemon managed has its own settings in the main file.
   const base = (await take(`${name}.base.conf`)) || (isGenerated(main) ? '' : main);
   const auto = await take(AUTO_CONF);
-  const dynamic = chooseDynamic(config, await take(CACHE_FILE), report);
+  const files: SourceFiles = {
+    dynamic: parseTree(await take(CACHE_FILE)),
+    parameters: configuredIn(main),
+    pg_hba: await read('pg_hba.conf'),
+    pg_ident: await read('pg_ident.conf'),
+  };
+  const dynamic = adaptation
+    ? adaptDynamic(adaptation, files, report)
+    : chooseDynamic(config, files.dynamic, report);
   const { server, settings } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
   const primary = server.byRole?.primary;
   const parameters = { ...server.parameters, ...primary?.parameters };
@@ -82,41 +119,66 @@ export async function detachFiles(
       "the new cluster has the source's archive_command and would write to its archive; remove or change it",
     );
 
-  const [newBase, newAuto] = [withoutSourceSettings(base), withoutSourceSettings(auto)];
+  const [newBase, newAuto] = [
+    withoutSourceSettings(base, adaptation),
+    withoutSourceSettings(auto, adaptation),
+  ];
   await writeAtomically(join(dataDir, `${name}.base.conf.backup`), newBase, 0o600);
   await writeAtomically(join(dataDir, AUTO_CONF), newAuto, 0o600);
   // The daemon writes /config from this file if the restore cannot reach etcd at its end.
   await writeAtomically(join(dataDir, CACHE_FILE), JSON.stringify(dynamic), 0o600);
 
-  reportRemovedLines(`${name}.base.conf`, base, report);
-  reportRemovedLines(AUTO_CONF, auto, report);
+  reportRemovedLines(`${name}.base.conf`, base, report, adaptation);
+  reportRemovedLines(AUTO_CONF, auto, report, adaptation);
   const after = { ...settingsIn(newBase), ...parameters, ...settingsIn(newAuto) };
   if (isGenerated(main)) reportMemberSettings(main, `${name}.base.conf`, parameters, report);
-  const rules = {
-    'pg_hba.conf': primary?.pgHba ?? server.pgHba,
-    'pg_ident.conf': primary?.pgIdent ?? server.pgIdent,
-  };
-  for (const [file, lines] of Object.entries(rules))
-    reportReplacedRules(file, await read(file), lines, report);
+  if (adaptation === undefined) {
+    reportReplacedRules('pg_hba.conf', files.pg_hba, primary?.pgHba ?? server.pgHba, report);
+    reportReplacedRules(
+      'pg_ident.conf',
+      files.pg_ident,
+      primary?.pgIdent ?? server.pgIdent,
+      report,
+    );
+  }
   if (settings.synchronousMode !== 'off' && settings.synchronousModeStrict)
     report.say('synchronous_mode_strict is on: commits wait until a second member has joined.');
   return { dynamic, before: settingsIn([base, main, auto].join('\n')), after };
 }
 
-function chooseDynamic(config: Config, text: string, report: RestoreReport): Tree {
+function configuredIn(main: string): Parameters {
+  const all = isGenerated(main) ? settingsIn(main.slice(INCLUDE.exec(main)?.index)) : {};
+  const isConfigured = (name: string): boolean =>
+    !SET_BY_THE_DAEMON.test(name) && !isSourceParameter(name) && !isControlled(name);
+  return Object.fromEntries(Object.entries(all).filter(([name]) => isConfigured(name)));
+}
+
+function adaptDynamic(adaptation: Adaptation, files: SourceFiles, report: RestoreReport): Tree {
+  const { dynamic, kept, notes } = adaptation.settings(files);
+  const restored = restoredDynamic(dynamic, {}, kept);
+  for (const note of notes) report.say(note);
+  reportLeftOut(restored, report);
+  return restored.dynamic;
+}
+
+function reportLeftOut({ leftOut, reasons }: RestoredDynamic, report: RestoreReport): void {
+  for (const { path, reason } of reasons)
+    report.say(`Left out of the dynamic configuration: ${pathText(path)} (${reason}).`);
+  if (reasons.length > 0) report.keep('left-out.yml', stringify(leftOut, { version: '1.1' }));
+}
+
+function chooseDynamic(config: Config, source: Tree | null, report: RestoreReport): Tree {
   const bootstrap = initialDynamicConfiguration(config);
-  const source = parseTree(text);
   if (source === null) {
     report.say(
       `The backup has no readable ${CACHE_FILE}, so the dynamic configuration comes from bootstrap.dcs.`,
     );
     return bootstrap;
   }
-  const { dynamic, leftOut, reasons, overridden } = restoredDynamic(source, bootstrap);
+  const restored = restoredDynamic(source, bootstrap);
+  const { dynamic, overridden } = restored;
   report.say('The dynamic configuration is restored as it was at the time of that backup.');
-  for (const { path, reason } of reasons)
-    report.say(`Left out of the dynamic configuration: ${pathText(path)} (${reason}).`);
-  if (reasons.length > 0) report.keep('left-out.yml', stringify(leftOut, { version: '1.1' }));
+  reportLeftOut(restored, report);
   const written = overridden.filter(([key = '']) => key in config.bootstrapDynamic);
   if (written.length > 0)
     report.say(`Not taken from bootstrap.dcs: ${written.map(pathText).join(', ')}.`);
@@ -138,10 +200,15 @@ function settingsIn(text: string): Parameters {
 }
 
 /** Only names are printed, because commands and connection strings can hold passwords. */
-function reportRemovedLines(file: string, text: string, report: RestoreReport): void {
+function reportRemovedLines(
+  file: string,
+  text: string,
+  report: RestoreReport,
+  adaptation: Adaptation | undefined,
+): void {
   const names = text
     .split('\n')
-    .filter((line) => !isKept(line))
+    .filter((line) => !isKept(line, adaptation))
     .map((line) => parseSettingLine(line)?.name ?? INCLUDE.exec(line)?.[0].trim() ?? 'a bad line')
     // pgBackRest has just written this one.
     .filter((name) => file !== AUTO_CONF || !isRecoverySetting(name));

@@ -2,9 +2,10 @@
  * Runs PostgreSQL on a restored directory without any of the source's configuration: no TCP port,
  * no archiving, no replication connection, no subscription workers and no preloaded libraries.
  */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { escapeIdentifier } from 'pg';
 import { readIfThere, writeAtomically } from '../base/files.ts';
 import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
@@ -26,6 +27,8 @@ const ISOLATION = {
   hot_standby: 'off',
   max_logical_replication_workers: '0',
   huge_pages: 'off',
+  // PostgreSQL 13 would store MD5 hashes, which a rule with scram-sha-256 rejects.
+  password_encryption: 'scram-sha-256',
   lc_messages: 'C',
   log_line_prefix: '',
 };
@@ -37,6 +40,8 @@ export interface ServerRequest {
   readonly postgres: string;
   readonly dataDir: string;
   readonly superuser: string;
+  /** Creates that role after the recovery, if it cannot log in. */
+  readonly createsSuperuser?: boolean;
   /** Only a part of the socket's name. */
   readonly port: number;
   readonly settings: Readonly<Record<string, string>>;
@@ -70,7 +75,16 @@ export async function withIsolatedServer(
     await writeFile(settings.hba_file, 'local all all trust\n');
     await rm(auto, { force: true });
     const { unix_socket_directories: host } = settings;
-    await serve(task, request, folder, () => work(connector(task, request, host), host));
+    const connect = connector(task, request, host);
+    let hasLogin = true;
+    await serve(task, request, folder, async () => {
+      if (request.createsSuperuser) hasLogin = await logsIn(connect);
+      if (hasLogin) await work(connect, host);
+    });
+    if (!hasLogin) {
+      await createSuperuser(task, request, folder);
+      await serve(task, request, folder, () => work(connect, host));
+    }
     await writeAtomically(auto, alterSystem, 0o600);
   } finally {
     await rm(folder, { recursive: true, force: true });
@@ -124,6 +138,40 @@ async function serve(
     task.signal.removeEventListener('abort', quit);
     await exit.catch(() => undefined);
   }
+}
+
+function logsIn(connect: Connect): Promise<boolean> {
+  return connect('postgres', (session) => session.query('SELECT', DEFAULT_LOGIN_MS)).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Single-user mode needs no role's name, and goes on after the error for a role that exists. */
+async function createSuperuser(
+  task: Task,
+  { postgres, dataDir, superuser }: ServerRequest,
+  folder: string,
+): Promise<void> {
+  const [script, role] = [join(folder, 'superuser.sql'), escapeIdentifier(superuser)];
+  await writeFile(script, `CREATE ROLE ${role}\nALTER ROLE ${role} LOGIN SUPERUSER\n`);
+  const input = await open(script);
+  const args = [
+    '--single',
+    '-D',
+    dataDir,
+    `--config-file=${join(folder, 'postgresql.conf')}`,
+    'postgres',
+  ];
+  const result = await runChild(task, { file: postgres, args, stdin: input.fd }).finally(() =>
+    input.close(),
+  );
+  // The detail names a missing locale.
+  const detail = /DETAIL: +(.*)\./.exec(result.stderr)?.[1];
+  if (result.exitCode !== 0)
+    throw new Error(
+      `cannot log in to the restored server: ${causeOf(result)}${detail ? ` (${detail})` : ''}`,
+    );
 }
 
 function causeOf(result: RunResult): string {

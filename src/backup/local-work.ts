@@ -5,6 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
+import type { Tree } from '../config/merge.ts';
 import { type RestoreRecord, restoreLine } from '../core/model/restore.ts';
 import { archiveOutputAt, archiverProblem } from './archiver.ts';
 import {
@@ -14,6 +15,7 @@ import {
   readCatalog,
   requireCatalog,
 } from './catalog.ts';
+import { recordCluster } from './cluster-record.ts';
 import { expire, retentionWarning } from './expiry.ts';
 import { loginVariables } from './local-server.ts';
 import { type Options, PgBackRest, sectionOf } from './pgbackrest.ts';
@@ -63,6 +65,7 @@ const markOf = ({ label, at }: Backup): BackupMark => ({ label, at });
 export class LocalWork implements Work {
   readonly #config: () => Config;
   readonly #log: Log;
+  readonly #dynamic: () => Tree | null;
   readonly #restore: () => RestoreRecord | undefined;
   #writing: Promise<PgBackRest> | null = null;
 
@@ -70,7 +73,9 @@ export class LocalWork implements Work {
     config: () => Config,
     log: Log,
     restore: () => RestoreRecord | undefined = () => undefined,
+    dynamic: () => Tree | null = () => null,
   ) {
+    this.#dynamic = dynamic;
     this.#restore = restore;
     this.#config = config;
     this.#log = log;
@@ -94,6 +99,8 @@ export class LocalWork implements Work {
     const { catalog, stanzas, problem, upgradeId } = await openStanza(task, config, tool, state);
     if (problem !== null) return { stanzas, problem };
     const all = catalog?.backups ?? [];
+    // The leader assigns no job during an inspection.
+    if (state !== null && !state.job?.attempt) await this.#record(task, tool, all);
     const last = (backups: readonly Backup[]): BackupMark | null =>
       backups.map(markOf).at(-1) ?? null;
     const findProblem = async (): Promise<string | null> => {
@@ -169,6 +176,7 @@ export class LocalWork implements Work {
     const backup = catalog.backups.at(-1);
     if (backup === undefined) throw new Error('the repository does not list the new backup');
     await ensureHistory(task, tool, catalog, data_dir);
+    await this.#record(task, tool, catalog.backups);
     await this.#applyRetention(task, tool, stanza);
     const damage = await describeDamage(task, tool, backup);
     if (damage !== null) throw new Error(damage);
@@ -188,6 +196,18 @@ export class LocalWork implements Work {
     );
     for (const label of expired)
       this.#log('info', `expired backup ${label} and the backups that depend on it`);
+  }
+
+  /** A backup restores without the record too, so a failure is only a warning. */
+  async #record(task: Task, tool: PgBackRest, backups: readonly Backup[]): Promise<void> {
+    const [backup, dynamic] = [backups.findLast(({ member }) => member !== null), this.#dynamic()];
+    if (backup === undefined || dynamic === null) return;
+    await recordCluster(task, { config: this.#config(), dynamic }, tool, backup).catch(
+      (error: unknown) => {
+        if (!task.signal.aborted)
+          task.warn?.(`cannot keep the cluster's settings in the repository: ${messageOf(error)}`);
+      },
+    );
   }
 
   async verify(task: Task, label: string | undefined): Promise<BackupMark> {

@@ -12,7 +12,14 @@ import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
 import { chooseHistory } from './abandoned-histories.ts';
-import { type Backup, historyFile, type Lineage, requireCatalog } from './catalog.ts';
+import {
+  type Backup,
+  type Catalog,
+  type Database,
+  historyFile,
+  type Lineage,
+  requireCatalog,
+} from './catalog.ts';
 import { chooseDatabase, requireBeforeEnd } from './earlier-systems.ts';
 import { type Connect, type ServerRequest, withIsolatedServer } from './isolated-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
@@ -49,12 +56,10 @@ export async function planRecovery(
   { target, label, isScratch = false }: RecoveryRequest,
 ): Promise<RecoveryPlan> {
   const catalog = await requireCatalog(task, tool);
-  const system = chooseDatabase(catalog, tool.stanza, target, label);
-  const { database, lineage } = await chooseHistory(task, tool, system, target, label);
-  const backups = database.backups.filter((backup) => backup.label === (label ?? backup.label));
-  const backup = chooseBackup(backups, lineage, target, task.clock.wall().getTime());
-  const isEarlier = database !== catalog;
-  if (isEarlier) await requireBeforeEnd(task, tool, database, target);
+  const { database, lineage, backup, isEarlier } = await chooseRecovery(task, tool, catalog, {
+    target,
+    label,
+  });
   const { version } = database;
   const program = await findPrograms(task, config, version, isScratch).catch((error: unknown) => {
     task.signal.throwIfAborted();
@@ -65,6 +70,24 @@ export async function planRecovery(
     throw new Error(`the backup needs PostgreSQL ${version}, but ${messageOf(error)}; ${remedy}`);
   });
   return { config, tool, target, backup, lineage, program, isEarlier };
+}
+
+/** The part of the plan that needs no PostgreSQL. */
+export async function chooseRecovery(
+  task: Task,
+  tool: PgBackRest,
+  catalog: Catalog,
+  { target, label }: RecoveryRequest,
+): Promise<
+  Pick<RecoveryPlan, 'lineage' | 'backup' | 'isEarlier'> & { readonly database: Database }
+> {
+  const system = chooseDatabase(catalog, tool.stanza, target, label);
+  const { database, lineage } = await chooseHistory(task, tool, system, target, label);
+  const backups = database.backups.filter((backup) => backup.label === (label ?? backup.label));
+  const backup = chooseBackup(backups, lineage, target, task.clock.wall().getTime());
+  const isEarlier = database !== catalog;
+  if (isEarlier) await requireBeforeEnd(task, tool, database, target);
+  return { database, lineage, backup, isEarlier };
 }
 
 async function findPrograms(
@@ -95,6 +118,7 @@ export async function restoreFiles(
   { tool, backup }: RecoveryPlan,
   dataDir: string,
   tablespaces: string | Readonly<Record<string, string>>,
+  delta = false,
 ): Promise<void> {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const mapping =
@@ -104,7 +128,7 @@ export async function restoreFiles(
   await tool.copy(
     task,
     `restoring backup ${backup.label}`,
-    ['restore', '--no-link-all', '--no-delta', ...mapping],
+    ['restore', '--no-link-all', delta ? '--delta' : '--no-delta', ...mapping],
     {
       set: backup.label,
       type: 'default',
@@ -124,6 +148,8 @@ export interface Replay {
   /** The dynamic configuration to recover with; default: bootstrap.dcs. */
   readonly dynamic?: Tree;
   readonly overrides?: ServerRequest['overrides'];
+  /** The source's superuser may have another name than that of the configuration. */
+  readonly createsSuperuser?: boolean;
   /** Throws unless recovery may write to this location. */
   readonly allowTablespace: (tablespace: NewTablespace) => Promise<void>;
   /** Runs when the server has been promoted. */
@@ -133,7 +159,7 @@ export interface Replay {
 export async function replay(
   task: Task,
   plan: RecoveryPlan,
-  { dataDir, folder, dynamic, overrides, allowTablespace, work }: Replay,
+  { dataDir, folder, dynamic, overrides, createsSuperuser = false, allowTablespace, work }: Replay,
 ): Promise<void> {
   const { config, tool, backup, lineage, program } = plan;
   const control = parseControlData(
@@ -190,6 +216,7 @@ export async function replay(
     postgres: program('postgres'),
     dataDir,
     superuser: authentication.superuser.username,
+    createsSuperuser,
     port: listen.port,
     settings,
     overrides,

@@ -11,7 +11,7 @@ import { restoreCopies } from '../postgres/conf/files.ts';
 import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { describeDamage, readCatalog } from './catalog.ts';
-import { type Detached, detachFiles } from './detach.ts';
+import { type Adaptation, type Detached, detachFiles } from './detach.ts';
 import { detachDatabases } from './detach-databases.ts';
 import { localPlaces } from './local-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
@@ -21,7 +21,10 @@ import { RestoreReport } from './restore-report.ts';
 import { type Target, targetText } from './target.ts';
 import type { Task } from './task.ts';
 
-export interface RestoreRequest {
+/** Inside the data directory, which may be a mount point. No daemon starts an unfinished restore there. */
+export const UNFINISHED = 'unfinished-restore';
+
+export interface DataRequest {
   /** Of the new member. */
   readonly config: Config;
   readonly tool: PgBackRest;
@@ -30,13 +33,41 @@ export interface RestoreRequest {
   readonly target: Target;
   readonly label: string | undefined;
   readonly tablespaces: string;
+  readonly adaptation?: Adaptation;
+  /** The directories hold nothing but the unfinished copy of a restore that was killed. */
+  readonly resumes?: boolean;
+}
+
+export interface RestoreRequest extends DataRequest {
   /** Writes /config, and /initialize so that no other member creates an empty cluster and this one need not wait. */
   readonly register: (systemIdentifier: string, dynamic: Tree) => Promise<unknown>;
 }
 
 /** Returns lines for the operator. After an error the directories are as they were. */
-export async function restoreCluster(outer: Task, request: RestoreRequest): Promise<string[]> {
-  const { config, tool, from, target, label, tablespaces } = request;
+export async function restoreCluster(task: Task, request: RestoreRequest): Promise<string[]> {
+  const { config, tool, from } = request;
+  const { data_dir: dataDir } = config.postgresql;
+  await refuseUsedPlaces(request);
+  if (tool.stanza === from || (await readCatalog(task, tool)) !== null)
+    throw new Error(
+      `the new cluster would write to the existing archive of ${tool.stanza}; give it another scope or tenure.backup.stanza`,
+    );
+  const { report, dynamic } = await restoreData(task, request);
+  try {
+    await request.register((await readControlHeader(dataDir)).systemIdentifier, dynamic);
+    await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
+  } catch (error) {
+    report.say(`Registering the new cluster is left to the daemon: ${messageOf(error)}`);
+  }
+  return report.lines;
+}
+
+/** Leaves a promoted, detached and cleanly stopped server in the data directory. It only reads the repository. */
+export async function restoreData(
+  outer: Task,
+  request: DataRequest,
+): Promise<{ readonly report: RestoreReport; readonly dynamic: Tree }> {
+  const { config, tool, from, target, label, tablespaces, adaptation, resumes = false } = request;
   const options = postgresOptions(config);
   const { dataDir, database } = options;
   const report = new RestoreReport();
@@ -46,24 +77,23 @@ export async function restoreCluster(outer: Task, request: RestoreRequest): Prom
   };
   const task = { ...outer, warn };
   task.progress(`restoring ${from} to ${targetText(target)}`);
-  await refuseUsedPlaces(task, request);
+  if (!resumes) await refuseUsedPlaces(request);
   const plan = await planRecovery(task, config, tool.withStanza(from), { target, label });
   report.say(`Restored ${from} to ${targetText(target)} from backup ${plan.backup.label}.`);
   const damage = await describeDamage(task, plan.tool, plan.backup);
   if (damage !== null) warn(damage);
   const reportFolder = join(config.tenure.state_dir, 'restore');
-  // Inside the data directory, which may be a mount point. No daemon starts an unfinished restore there.
-  const folder = join(dataDir, 'unfinished-restore');
+  const folder = join(dataDir, UNFINISHED);
   const copy = join(folder, 'data');
   const hadTablespaces = await exists(tablespaces);
   const filled = [tablespaces];
   const created = await mkdir(dataDir, { recursive: true, mode: 0o700 });
   // Fails if another restore is at work.
-  await mkdir(folder, { mode: 0o700 });
+  await mkdir(folder, { mode: 0o700, recursive: resumes });
   let detached: Detached;
   try {
-    await restoreFiles(task, plan, copy, tablespaces);
-    detached = await detachFiles(config, copy, report);
+    await restoreFiles(task, plan, copy, tablespaces, resumes);
+    detached = await detachFiles(config, copy, report, adaptation);
     const { dynamic, before, after } = detached;
     await replay(task, plan, {
       dataDir: copy,
@@ -76,7 +106,9 @@ export async function restoreCluster(outer: Task, request: RestoreRequest): Prom
           );
         filled.push(location);
       },
+      createsSuperuser: adaptation !== undefined,
       work: async (connect) => {
+        await adaptation?.inspect(connect, after);
         const [libraries] = await connect(database, async (session) => {
           await setSuperuser(session, options);
           await createRoles(session, options);
@@ -84,6 +116,7 @@ export async function restoreCluster(outer: Task, request: RestoreRequest): Prom
         });
         const { port } = config.postgresql.listen;
         await detachDatabases(connect, { database, port, before }, report);
+        if (adaptation !== undefined) return;
         const missing = await missingFiles(after, copy, String(libraries?.setting));
         for (const line of [...missing, ...outwardKeys(config)]) report.say(line);
       },
@@ -105,19 +138,10 @@ export async function restoreCluster(outer: Task, request: RestoreRequest): Prom
   await remove(folder);
   await restoreCopies(localPlaces(task, config));
   report.say(`This report and the source's configuration files are in ${reportFolder}.`);
-  try {
-    await request.register((await readControlHeader(dataDir)).systemIdentifier, detached.dynamic);
-    await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
-  } catch (error) {
-    report.say(`Registering the new cluster is left to the daemon: ${messageOf(error)}`);
-  }
-  return report.lines;
+  return { report, dynamic: detached.dynamic };
 }
 
-async function refuseUsedPlaces(
-  task: Task,
-  { config, tool, from, tablespaces }: RestoreRequest,
-): Promise<void> {
+async function refuseUsedPlaces({ config, tablespaces }: DataRequest): Promise<void> {
   const { data_dir, config_dir } = config.postgresql;
   const places = {
     'the data directory': data_dir,
@@ -130,10 +154,6 @@ async function refuseUsedPlaces(
     if ((await entriesOf(path)).length > 0) throw new Error(`${what} ${path} is not empty`);
   if (`${tablespaces}/`.startsWith(`${data_dir}/`))
     throw new Error('--tablespace-dir must be outside the data directory');
-  if (tool.stanza === from || (await readCatalog(task, tool)) !== null)
-    throw new Error(
-      `the new cluster would write to the existing archive of ${tool.stanza}; give it another scope or tenure.backup.stanza`,
-    );
 }
 
 async function entriesOf(path: string): Promise<string[]> {

@@ -49,15 +49,21 @@ export interface RestoredDynamic {
 /**
  * The source's `/config` wins, because `bootstrap.dcs` is usually a copy of what the source began with.
  * A key that is left out gets the value of `bootstrap.dcs` if that differs from the source's.
+ * @param kept top-level keys that come back in any case
  */
-export function restoredDynamic(source: Tree, bootstrap: Tree): RestoredDynamic {
+export function restoredDynamic(
+  source: Tree,
+  bootstrap: Tree,
+  kept: readonly string[] = [],
+): RestoredDynamic {
   let leftOut: Tree = {};
   const reasons: { path: Path; reason: string }[] = [];
   const filter = (tree: Tree, at: Path): Tree =>
     Object.fromEntries(
       Object.entries(tree).flatMap(([key, value]) => {
         const path = [...at, key];
-        const reason = value ? reasonToLeaveOut(path, value) : null;
+        const reason =
+          value && !kept.includes(String(path[0])) ? reasonToLeaveOut(path, value) : null;
         if (reason === null) return [[key, isObject(value) ? filter(value, path) : value]];
         leftOut = overlay(leftOut, nested(path, value));
         const own = valueAt(bootstrap, path);

@@ -1,5 +1,6 @@
 /** The arguments of the commands that set up and remove machines. src/machines carries them out. */
 import { type Command, Option } from 'commander';
+import { type InitBackupOptions, withInitBackupOptions } from './backup/init-arguments.ts';
 import { FORMATS, type Format } from './formats.ts';
 import {
   SETUP_TIMEOUT_SECONDS,
@@ -24,8 +25,9 @@ export interface SetupOptions extends RootOption {
   readonly dryRun?: boolean;
 }
 
-export interface InitOptions extends SetupOptions {
-  readonly scope: string;
+export interface InitOptions extends SetupOptions, InitBackupOptions {
+  /** Absent only with `restoreFrom`. */
+  readonly scope?: string;
   readonly tokenUses: string;
   readonly tokenTtl: string;
   readonly certificateLifetime: string;
@@ -34,7 +36,6 @@ export interface InitOptions extends SetupOptions {
   /** Both are separated by commas. */
   readonly clientNetworks?: string;
   readonly dnsName?: string;
-  readonly backupRepository?: string;
   readonly adopt?: boolean;
   readonly dsn?: string;
   readonly etcd?: string;
@@ -251,8 +252,12 @@ function addServiceCommands(program: Command, load: Load): void {
 function addInit(program: Command, load: Load): void {
   const external = (flags: string, text: string): Option =>
     new Option(flags, `with --etcd: ${text}`);
-  setup(program, 'init', 'create a cluster on this machine, with etcd, HAProxy and TLS')
-    .requiredOption('--scope <name>', 'name of the cluster')
+  const init = setup(
+    program,
+    'init',
+    'create a cluster on this machine, with etcd, HAProxy and TLS',
+  )
+    .option('--scope <name>', 'name of the cluster; with --restore-from, another name makes a copy')
     .option('--token-uses <number>', 'how many machines the printed token admits', '2')
     .option('--token-ttl <duration>', 'how long that token is valid', '1h')
     .option('--certificate-lifetime <duration>', "lifetime of the machines' certificates", '90d')
@@ -268,10 +273,6 @@ function addInit(program: Command, load: Load): void {
       joined,
     )
     .option('--pgbouncer', 'run PgBouncer on every database machine')
-    .option(
-      '--backup-repository <directory>',
-      'back up to this directory, which all machines mount',
-    )
     .addOption(new Option('--adopt', 'take over the running server').conflicts('stopPostgresql'))
     .option('--dsn <dsn>', "with --adopt: its socket, as 'host=DIRECTORY port=PORT'")
     .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
@@ -279,8 +280,12 @@ function addInit(program: Command, load: Load): void {
     .addOption(external('--etcd-cert <file>', 'a client certificate'))
     .addOption(external('--etcd-key <file>', "that certificate's key"))
     .addOption(external('--etcd-user <name>', 'a user'))
-    .addOption(external('--etcd-password-file <file>', "a file with that user's password"))
-    .action(async (options: InitOptions) => (await load()).init(options));
+    .addOption(external('--etcd-password-file <file>', "a file with that user's password"));
+  withInitBackupOptions(init).action(async (options: InitOptions) => {
+    if ((options.scope ?? options.restoreFrom) === undefined)
+      init.error("error: required option '--scope <name>' not specified");
+    await (await load()).init(options);
+  });
 }
 
 function local(parent: Command, name: string, description: string): Command {

@@ -83,6 +83,7 @@ export class Backups {
       () => this.#config,
       log,
       () => status.snapshot().cluster?.restore,
+      () => this.#policy.seenConfig,
     );
     const key = new StateKey(etcd, keysOf(config.namespace, config.scope));
     this.#service = new BackupService({

@@ -21,6 +21,7 @@ export const clusterSchema = z.object({
   pgbouncer: z.boolean(),
   /** Printed join commands have --stop-postgresql, because the first machine had Debian's cluster too. */
   stop_postgresql: z.boolean().optional(),
+  /** Only from earlier releases, which wrote `tenure.backup` into every main.yml. */
   backup_repository: z.string().optional(),
   roles: z.object({ superuser: z.string(), replication: z.string(), rewind: z.string() }),
   adopted: z.object({ hba: z.array(z.string()), ident: z.array(z.string()) }).optional(),

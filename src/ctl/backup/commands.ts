@@ -25,7 +25,6 @@ import { loadTree } from '../../config/load.ts';
 import { overlay, type Tree } from '../../config/merge.ts';
 import { STANZA_NAME } from '../../config/schema/backup.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
-import type { Progress } from '../../postgres/postgres.ts';
 import type { RecoveryFault } from '../../protocol/backup-status.ts';
 import { type Keys, keysOf } from '../../store/codec/keys.ts';
 import { machinesKey, removedKey, secretsKey } from '../../store/codec/machine-keys.ts';
@@ -34,11 +33,11 @@ import type { Format } from '../formats.ts';
 import { NoClusterName, type Terminal } from '../session.ts';
 import type { BackupCommands, JobOptions, RestoreOptions } from './arguments.ts';
 import { printBackups } from './listing.ts';
+import { progressOn } from './progress.ts';
 import { awaitSetup, cancelJob, requestJob } from './request.ts';
 
 const ETCD_MS = 10_000;
 const GLANCE_MS = 2000;
-const PROGRESS_MS = 2000;
 
 /** Unused here. In a container only the daemon has them, from the entry point. */
 const PLACEHOLDERS = {
@@ -58,10 +57,11 @@ export class Commands implements BackupCommands {
     this.#options = options;
     this.#env = env;
     this.#terminal = terminal;
+    const clock = new RealClock();
     this.#task = {
-      clock: new RealClock(),
+      clock,
       signal: this.#stop.signal,
-      progress: this.#progress(),
+      progress: progressOn(clock, (line) => terminal.warn(line)),
       warn: (text) => terminal.warn(`Warning: ${text}`),
     };
   }
@@ -202,17 +202,6 @@ export class Commands implements BackupCommands {
     } finally {
       await rm(folder, { recursive: true, force: true });
     }
-  }
-
-  #progress(): Progress {
-    let last = { phase: '', line: '', at: 0 };
-    return (phase, percent) => {
-      const line = percent === undefined ? phase : `${phase} (${percent}%)`;
-      const at = this.#task.clock.now();
-      if (line === last.line || (phase === last.phase && at - last.at < PROGRESS_MS)) return;
-      last = { phase, line, at };
-      this.#terminal.warn(line);
-    };
   }
 }
 

@@ -104,11 +104,13 @@ export async function fileProblems(
   machine: Machine,
   { owner, systemd, asRoot, hasRoot, terminal }: Host,
   withRepository = true,
+  continuesRestore = false,
 ): Promise<string[]> {
   const { layout, cluster, witness } = machine;
   const adopts = machine.first && cluster.adopted !== undefined;
   const paths = [layout.tenure, layout.etcd, layout.haproxy, layout.pgbouncer, layout.etcdData];
-  if (!witness && !adopts) paths.push(dataDirOf(machine), `${dataDirOf(machine)}.tenure`);
+  if (!witness && !adopts && !continuesRestore)
+    paths.push(dataDirOf(machine), `${dataDirOf(machine)}.tenure`);
   if (!(await exists(layout.key))) paths.push(layout.tls, layout.passwords);
   const problems = dataDirProblems(machine, owner.name, hasRoot);
   if (!witness && !adopts) problems.push(...(await formerServerProblems(machine)));

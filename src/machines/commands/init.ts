@@ -1,13 +1,16 @@
 /** `tenurectl init`: makes this machine the first of a new cluster. */
-import { resolve } from 'node:path';
 import { createEmpty, exists, writeAtomically } from '../../base/files.ts';
 import type { InitOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { accessFrom } from '../access/options.ts';
+import { registersRestore, reportRestore, withInitialSettings } from '../backups/first-start.ts';
+import { refuseOtherBackups, withBackupOptions } from '../backups/options.ts';
+import { type BackupSetup, readBackupSetup } from '../backups/setup.ts';
 import { createAuthority, ensureRequest, issue } from '../certificates.ts';
 import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { hostPort, portsOf } from '../layout.ts';
 import { MAX_MACHINES } from '../registry.ts';
+import { filesOfSecretsFile } from '../secrets/input.ts';
 import {
   type ClusterSettings,
   findMachine,
@@ -57,16 +60,14 @@ interface Beginning {
 }
 
 export async function init(given: InitOptions, terminal: Terminal): Promise<void> {
-  const { backupRepository: repository } = given;
-  // The working directory may change with the user.
-  const options =
-    repository === undefined ? given : { ...given, backupRepository: resolve(repository) };
+  const options = withBackupOptions(given);
   const token = {
     uses: wholeFrom('--token-uses', options.tokenUses, 1, MAX_MACHINES),
     ttlMs: durationFrom('--token-ttl', options.tokenTtl, 1),
   };
   if (options.dsn !== undefined && !options.adopt) throw new Error('--dsn needs --adopt');
   const files = [options.etcdCacert, options.etcdCert, options.etcdKey, options.etcdPasswordFile];
+  files.push(...(await filesOfSecretsFile(options.secretsFile)));
   const host = await hostFrom(options, terminal, files);
   const existing = await findMachine(host.layout);
   const { machine, steps, adoption } = existing
@@ -75,12 +76,12 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
   const adopts = machine.cluster.adopted !== undefined;
   const all = [
     ...steps,
-    writeFilesStep(host, machine, adoption?.adopted),
+    withInitialSettings(writeFilesStep(host, machine, adoption?.adopted), host.layout),
     ...(adopts ? [prepareStep(host, machine)] : []),
     startStep(host, machine),
-    ready.waitStep(host, 'Wait for etcd and PostgreSQL', ready.postgresRuns),
+    ready.waitStep(host, 'Wait for etcd and PostgreSQL', registersRestore, ready.postgresRuns),
     ...(adopts ? [restartStep(machine)] : []),
-    ...(machine.cluster.pgbouncer ? [poolerStep(machine)] : []),
+    ...(machine.cluster.pgbouncer && !options.restoreFrom ? [poolerStep(machine)] : []),
     ready.waitStep(
       host,
       `Connect through port ${machine.ports.primary}`,
@@ -92,6 +93,7 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
   if (!(await runSteps(terminal, all, options.dryRun))) return;
   await ready.withCluster(host.layout, async (cluster) => {
     await ready.report(terminal, cluster);
+    await reportRestore(terminal, machine);
     terminal.say('');
     await createToken(terminal, cluster, token);
   });
@@ -101,6 +103,7 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
   const { cluster } = machine;
   const wanted = clusterFrom(host, options, undefined);
   const access = accessFrom(options);
+  await refuseOtherBackups(machine, options);
   refuseOtherOptions(machine, 'init', {
     '--scope': [options.scope, machine.scope],
     '--name': [options.name, machine.name],
@@ -108,7 +111,6 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
     '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
     '--zone': [options.zone, machine.zone],
     '--pgbouncer': [options.pgbouncer, cluster.pgbouncer],
-    '--backup-repository': [wanted.backup_repository, cluster.backup_repository],
     '--client-networks': [access.client_networks?.join(), machine.access?.client_networks?.join()],
     '--dns-name': [access.dns_names?.join(), machine.access?.dns_names?.join()],
     '--etcd': [wanted.own_etcd, cluster.own_etcd],
@@ -122,7 +124,7 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
 }
 
 function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): ClusterSettings {
-  const { certificateLifetime: lifetime, backupRepository: repository } = options;
+  const { certificateLifetime: lifetime } = options;
   const server = adoption?.server;
   // An adopted server may have roles of the usual names, whose passwords must not change.
   const prefix = server ? 'tenure_' : '';
@@ -134,7 +136,6 @@ function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): Clu
     own_etcd: options.etcd === undefined,
     pgbouncer: options.pgbouncer === true,
     stop_postgresql: options.stopPostgresql ?? options.adopt,
-    backup_repository: repository,
     roles: {
       superuser: host.owner.name,
       replication: `${prefix}replicator`,
@@ -145,14 +146,15 @@ function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): Clu
 }
 
 async function begin(host: Host, options: InitOptions): Promise<Beginning> {
-  const scope = nameFrom('--scope', options.scope);
+  const backups = await readBackupSetup(host, options);
+  const scope = nameFrom('--scope', backups.scope);
   const identity = identityFrom(options, onlyAddress);
   const external = await externalEtcdFrom(options);
   const adoption = options.adopt
     ? await inspectServer(host, identity.address, options.dsn)
     : undefined;
-  const cluster = clusterFrom(host, options, adoption);
-  const postgres = adoption ? null : await findPostgres(null);
+  const cluster = backups.withSource(clusterFrom(host, options, adoption));
+  const postgres = adoption ? null : await findPostgres(backups.version);
   const ownHost = hostPort(identity.address, portsOf(cluster).etcdClient);
   const machine = machineOf(host.layout, {
     scope,
@@ -172,14 +174,19 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
   refuseProblems(host.terminal, [
     ...(postgres?.problems ?? []),
     ...(adoption?.problems ?? []),
+    ...(await backups.problems(machine, adoption?.server.dataDir)),
     ...(await programProblems(machine, null)),
     ...(options.stopPostgresql ? [] : debianProblems(debian, machine)),
     ...ports.problems,
-    ...(await fileProblems(machine, host)),
+    ...(await fileProblems(machine, host, false, backups.owns(machine))),
     ...(external ? await externalEtcdProblems(external, scope) : []),
   ]);
   await warnAboutEtcd(machine, host);
-  const steps = [...stopDebianSteps(host, debian), secretsStep(host, machine, external, adoption)];
+  const steps = [
+    ...(await backups.approve(machine)),
+    ...stopDebianSteps(host, debian),
+    secretsStep(host, machine, external, adoption, backups),
+  ];
   return { machine, steps, adoption };
 }
 
@@ -188,6 +195,7 @@ function secretsStep(
   machine: Machine,
   external: ExternalEtcd | null,
   adoption: Adoption | undefined,
+  backups: BackupSetup,
 ): Step {
   const { layout, scope, cluster } = machine;
   const create = async (): Promise<void> => {
@@ -195,7 +203,11 @@ function secretsStep(
     await createAuthority(layout, scope);
     const certificate = await issue(layout, { ...machine, request }, cluster.certificate_seconds);
     await writeAtomically(layout.cert, certificate, 0o600);
-    const passwords = { ...newPasswords(), ...(adoption?.hasPassword && { superuser: undefined }) };
+    const restored = await backups.save();
+    const passwords = restored ?? {
+      ...newPasswords(),
+      ...(adoption?.hasPassword && { superuser: undefined }),
+    };
     await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
     const etcd3 = await installEtcdFiles(machine, machine.etcd3, external?.files ?? {});
     if (cluster.own_etcd) await createEmpty(layout.foundEtcd, 0o600);
