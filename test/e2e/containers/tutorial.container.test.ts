@@ -106,8 +106,9 @@ describe('a refusal', () => {
     const token = `tenure1.${fingerprint}.${(await newToken()).slice(-32)}`;
     await expectRefusal(db(4), join(token), /does not belong to the cluster of this token/);
     const url = `https://${db(1).address}:2379/version`;
+    // With TLS 1.3, the refusal comes after the handshake, and a reset can hide its reason.
     const read = (identity: string) =>
-      `sudo curl -sS --cacert /etc/tenure/tls/ca.crt --cert ${identity}.crt --key ${identity}.key ${url} || exit 1`;
+      `sudo curl -sS --tls-max 1.2 --cacert /etc/tenure/tls/ca.crt --cert ${identity}.crt --key ${identity}.key ${url} || exit 1`;
     expect(await db(1).run(read('/etc/tenure/tls/machine'))).toContain('"etcdserver"');
     await expectRefusal(db(1), read('other'), /alert (unknown ca|bad certificate)/);
   });
