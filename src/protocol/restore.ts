@@ -15,6 +15,8 @@ export const restoreCheckRequestSchema = () =>
       )
       .optional(),
     backup: z.string('backup must be a label').optional(),
+    /** Asks whether this member has the restored copy. */
+    copy: z.boolean('copy must be true or false').optional(),
     /** Asks whether this member has kept its data from before the switch to this timeline. */
     keptBefore: z.int('keptBefore must be a timeline').optional(),
   });

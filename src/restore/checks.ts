@@ -62,9 +62,10 @@ export async function checkMember(
 async function checkSource(
   work: Work,
   folders: Folders,
-  { target, backup, keptBefore }: RestoreCheckRequest,
+  { target, backup, copy, keptBefore }: RestoreCheckRequest,
   warnings: string[],
 ): Promise<Pick<RestoreCheck, 'backup'>> {
+  if (copy) await folders.requireComplete(RESTORED);
   if (keptBefore !== undefined) await folders.requireComplete(abandonedName(keptBefore));
   if (target === undefined) return {};
   // A preview that this restore replaces is deleted first.

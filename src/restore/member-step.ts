@@ -86,7 +86,9 @@ export function incomingFolder({ name, view, data, folders }: MemberFacts): stri
 /** A confirmation must not wait for hours and then take effect, when the cluster has many more commits to lose. */
 export function whyWithdrawn(view: ClusterView, { source }: RestoreRequest): string | null {
   if (isPaused(view)) return 'the cluster was paused';
-  return view.members.some(({ name }) => name === source) ? null : `${source} has left the cluster`;
+  return view.members.some(({ name, leaseId }) => name === source && leaseId !== null)
+    ? null
+    : `${source} has left the cluster`;
 }
 
 function requestStep(facts: MemberFacts, request: RestoreRequest): MemberStep | null {

@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { within } from '../../base/clock.ts';
 import { parseAddress } from '../../config/schema/address.ts';
+import { openSwitch, RESTORE_COMMAND } from '../../core/model/restore.ts';
 import { upgradeLine } from '../../core/model/upgrade.ts';
 import { keeperWarning, upgradeProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import { issue, type Subject, witnessOf } from '../certificates.ts';
@@ -36,6 +37,10 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
   if (!applicant.witness && !application.followsConfig) refuseOlderRelease(snapshot);
   const upgrading = applicant.witness ? null : upgradeProblem(snapshot.view);
   if (upgrading !== null) throw new Refusal(upgrading);
+  if (openSwitch(snapshot.view.restore)?.keepers.includes(applicant.name))
+    throw new Refusal(
+      `the open restore expects its kept data on ${applicant.name}; run ${RESTORE_COMMAND} --finish, or choose another --name`,
+    );
   if (keeperWarning(snapshot.view, applicant.name) !== null)
     throw new Refusal(
       `the open major upgrade expects its kept data on ${applicant.name}; run tenurectl upgrade --finish, or choose another --name`,

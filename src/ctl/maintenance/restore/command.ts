@@ -103,8 +103,9 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
     plan: async (facts) => {
       const request = pendingRequest(facts.view.restore);
       if (request?.id !== id) return refusal('another command has changed the restore');
+      const checks = await check(session, facts, { copy: request.phase === 'preview' });
       // Each confirmation has its own id, so that one that the daemons withdraw is never written again.
-      return planSwitch(facts, await check(session, facts, {}), { ...request, id: randomUUID() });
+      return planSwitch(facts, checks, { ...request, id: randomUUID() });
     },
     next: (facts, planned, found) => switchStep(facts, planned, found.restore),
   });

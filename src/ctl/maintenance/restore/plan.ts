@@ -121,6 +121,9 @@ function* switchProblems(facts: Facts, checks: Checks, source: string): Generato
 
 export function planSwitch(facts: Facts, checks: Checks, request: RestoreRequest): RestorePlan {
   const { source, point } = request;
+  const obstacle = checks.get(source)?.obstacle;
+  if (obstacle !== undefined)
+    return refusal(`${source} does not have the restored data: ${obstacle}`);
   const lines = [
     `Every transaction committed after ${point?.text} will be lost, up to the moment of the switch.`,
     ...consequences(facts, checks, source, 'for --rollback, until --finish'),
