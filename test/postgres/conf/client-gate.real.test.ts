@@ -49,6 +49,24 @@ const doors = (): string[] => readdirSync(stateDir()).filter((name) => name.incl
 const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
 const hba = (): string => join(node.dataDir, 'pg_hba.conf');
 
+test("follows tenure.client_networks while it is closed, and leaves the operator's file as it was", async () => {
+  const rules = readFileSync(hba(), 'utf8');
+  const rejected = async (): Promise<unknown> =>
+    await lab.ask(node, "SELECT address FROM pg_hba_file_rules WHERE auth_method = 'reject'");
+  const admit = async (...admittedNetworks: string[]): Promise<unknown> =>
+    await node.postgres.configure(settings({ admittedNetworks }));
+  await admit('0.0.0.0/1', '::/0');
+  await restart(true);
+  expect(await rejected()).toEqual([{ address: '128.0.0.0' }]);
+  await admit('0.0.0.0/1', '128.0.0.0/2', '::/0');
+  expect(await rejected()).toEqual([{ address: '192.0.0.0' }]);
+  expect(await app()).toBe('28000');
+  await node.postgres.openClientGate();
+  expect(await rejected()).toEqual([{ address: '192.0.0.0' }]);
+  await node.postgres.configure(settings({}));
+  expect(readFileSync(hba(), 'utf8')).toBe(rules);
+}, 60_000);
+
 test('rejects clients but not the daemon or standbys, and the next daemon opens it', async () => {
   const rules = readFileSync(hba(), 'utf8');
   await restart(true);
