@@ -1,6 +1,6 @@
 /** Checks that the tests on systemd machines share. */
 import { afterEach, beforeEach, expect } from 'vitest';
-import { connect, guarantee, query, type SteadyWriter } from '../../support/lab/index.ts';
+import { connect, guarantee, query, type SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import type { Machine, Machines } from './machines.ts';
 import { loginAt, type Tutorial } from './tutorial.ts';
 
@@ -50,4 +50,57 @@ export async function expectNoLostRow(machine: Machine, from: SteadyWriter): Pro
   } finally {
     await client.end();
   }
+}
+
+export const asRoot = (script: string): string =>
+  `sudo bash -ec '${script.replaceAll("'", "'\\''")}'`;
+
+/** Runs a statement on a machine's own server. */
+export function psql(machine: Machine, sql: string): Promise<string> {
+  return machine.run(`sudo -iu postgres psql -v ON_ERROR_STOP=1 -Atq <<'SQL'\n${sql}\nSQL`);
+}
+
+/** Waits until a command that reports a state succeeds with this output. */
+export async function eventually(machine: Machine, command: string, wanted: RegExp): Promise<void> {
+  const matches = async (seen: (text: string) => void) => {
+    const output = await machine.run(command);
+    seen(output);
+    return wanted.test(output);
+  };
+  await waitFor(`${wanted} from ${command}`, 150_000, matches, 2000);
+}
+
+/**
+ * Kills `tenurectl` when it announces a step for the first time, and runs it again until it ends by itself.
+ * @returns the number of kills
+ */
+export async function killAtEachStep(machine: Machine, args: string): Promise<number> {
+  const seen = await machine.run('sudo mktemp');
+  const script = `exec 3< <(exec tenurectl ${args} 2>&1); pid=$!
+    while read -r line <&3; do
+      echo "$line"
+      step=\${line%%:*}
+      [[ $step =~ ^([A-Z][a-z]+ing|.[0-9]+/[0-9]+.)\\  && $line != Waiting* && $line != *continuing ]] || continue
+      grep -qxF "$step" ${seen} || { echo "$step" >> ${seen}; kill -9 $pid; exit 137; }
+    done
+    wait $pid`;
+  for (let kills = 0; ; kills++) {
+    const { code, output } = await machine.type(asRoot(script));
+    if (code === 0) return kills;
+    if (code !== 137) throw new Error(`tenurectl ${args}, after ${kills} kills:\n${output}`);
+  }
+}
+
+/** Adds a machine with a new token. */
+export async function joinThrough(contact: Machine, machine: Machine): Promise<string> {
+  const printed = await contact.run('sudo tenurectl join-token create');
+  return await machine.run(/sudo tenurectl join .*/.exec(printed)?.[0] ?? printed);
+}
+
+/** The image holds these packages, because the machines have no way out. */
+export async function installOptional(machines: readonly Machine[]): Promise<void> {
+  const packages = '$(ls /var/cache/optional/*.deb | grep -v -e needrestart -e perl)';
+  await Promise.all(
+    machines.map((one) => one.run(`sudo dpkg -i ${packages} && sudo chown postgres /mnt/backups`)),
+  );
 }

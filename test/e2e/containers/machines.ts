@@ -120,6 +120,7 @@ export class Machines {
       `--hostname=${name}`,
       `--network=${this.#network}`,
       `--ip=${machine.address}`,
+      `--network-alias=${name}`,
       '--cap-add=SYS_ADMIN',
       '--cap-add=NET_ADMIN',
       // needrestart reads the memory maps of other users' processes.

@@ -2,7 +2,13 @@
 import { rootCertificates } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, guarantee, query, SteadyWriter, waitFor } from '../../support/lab/index.ts';
-import { expectNoLostRow, primaryBehind, standbys, stopAtFirstFailure } from './cluster-checks.ts';
+import {
+  expectNoLostRow,
+  primaryBehind,
+  psql,
+  standbys,
+  stopAtFirstFailure,
+} from './cluster-checks.ts';
 import { type Machine, Machines } from './machines.ts';
 import { etcdctl, etcdStatus, etcdVoters, loginAt, Tutorial } from './tutorial.ts';
 
@@ -43,6 +49,11 @@ describe('a new cluster', () => {
     const otherCa = { ...plain, ssl: { ...ssl, ca: rootCertificates[0] ?? '' } };
     await expect(connect(otherCa)).rejects.toThrow(/self-signed certificate|unable to verify/);
     await expect(connect(plain)).rejects.toThrow(/no encryption/);
+  });
+
+  it('takes a setting from any machine', async () => {
+    await tutorial.follow('Change a setting');
+    expect(await psql(db(2), 'SHOW work_mem')).toBe('16MB');
   });
 
   it.each([1, 2])('lets no other user of db%i read a secret', async (number) => {
