@@ -81,6 +81,11 @@ describe('a rotation', { timeout: 480_000 }, () => {
     succeeded(await db1.ctl('reload', 'shop', '--force'));
     for (const machine of [db2, db3]) await machine.join(db1, token);
     expect(passwordsOf(db3).replication).toBe('by-hand');
+    // As an earlier release wrote it.
+    await db3.stop('haproxy');
+    writeFileSync(db3.layout.haproxy, read(db3.layout.haproxy).replace(/ crt \S+/g, ''));
+    await db3.start('haproxy');
+    expect(await rotate(db1, '--dry-run')).toContain('Reloads HAProxy on db3,');
     await db1.values("CREATE ROLE app LOGIN PASSWORD 'app'");
     await db1.values('GRANT ALL ON SCHEMA public TO app');
     succeeded(await db1.ctl('token', 'create', 'alice', '--role', 'viewer'));

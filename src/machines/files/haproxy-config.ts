@@ -39,12 +39,13 @@ export function haproxyConfig(machine: Machine): string {
   const { address, layout, ports } = machine;
   const local = localAddress(address);
   const anywhere = local === address ? address : address.includes(':') ? '::' : '*';
-  const tls = `check-ssl verify required ca-file ${layout.caCert}`;
+  const tls = `check-ssl verify required ca-file ${layout.caCert} crt ${layout.serverCert}`;
   const checks = {
     leader: [
       "# A check's TLS handshake must end within both of these, even on a busy primary. A failover does not",
       '# wait for them, because the new primary answers its pending check at once.',
       'timeout connect 1s',
+      '# Without crt, HAProxy could take a new CA only by a reload.',
       `default-server ${tls} inter 1s`,
     ],
     primary: [],

@@ -7,13 +7,14 @@ import { type Entry, isRemoved, type Registry } from '../registry.ts';
 import { etcdProcesses, killEtcd, reload } from '../service/processes.ts';
 import type { Machine } from '../settings.ts';
 import type { Context, Service } from './context.ts';
+import { unloadedSettings } from './daemon.ts';
 import { receiveSecrets, shareSecrets } from './delivery.ts';
 import { catchUp, followAuthority, isOutdated } from './follow-authority.ts';
 import { etcdFollows, presentsFormer } from './handshakes.ts';
+import { loadIntoHaproxy, needsReload } from './haproxy.ts';
 import { LocalState } from './local-state.ts';
 import { findObstacles } from './obstacles.ts';
 import { followPasswords } from './password-files.ts';
-import { loadIntoHaproxy, unloadedSettings } from './programs.ts';
 import { type Authority, positionOf, type Report, type Rotation } from './record.ts';
 import { withNewRequest, withProgress } from './registry-changes.ts';
 import { endSessions, roleKeeper } from './roles.ts';
@@ -58,7 +59,9 @@ export class RotationFollower {
     const { machine, state } = this.#context;
     const { received: id, applied = null } = await state.read();
     const obstacles = await findObstacles(machine).catch((error: unknown) => [messageOf(error)]);
-    return { id, applied, waiting: this.#isOverdue() ? this.#waiting : null, obstacles };
+    const reloadsHaproxy = await needsReload(machine.layout).catch(() => false);
+    const waiting = this.#isOverdue() ? this.#waiting : null;
+    return { id, applied, waiting, obstacles, reloadsHaproxy };
   }
 
   /** For a round in which etcd does not answer. */
@@ -131,7 +134,7 @@ export class RotationFollower {
       if (!machine.witness) await followPasswords(context, phase);
       // At once, because no standby can connect while its password and the primary's differ.
       await Promise.all([this.#keepRoles(snapshot), this.#reload()]);
-      if (authority) await loadIntoHaproxy(machine.layout);
+      if (authority) await loadIntoHaproxy(machine);
       this.#work.written = true;
     }
     const etcd = authority?.phase === 'done' ? await this.#restartLateEtcd(authority) : null;

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { readIfThere } from '../../base/files.ts';
 import { type Machine, PASSWORD_KEYS, readDocument, textAt } from '../settings.ts';
 import { certificatesIn, generationOf } from './authority-files.ts';
-import { unloadedSettings } from './programs.ts';
+import { unloadedSettings } from './daemon.ts';
 
 export async function findObstacles(machine: Machine): Promise<string[]> {
   return [...(await copies(machine)), ...(machine.witness ? [] : await daemonObstacles(machine))];

@@ -38,7 +38,12 @@ export function planOf(mode: Mode, facts: Facts, setting: Setting): Plan<State> 
   return {
     state,
     problems,
-    lines: [...steps, ...etcdLines(mode, facts), ...offLines(mode, facts)],
+    lines: [
+      ...steps,
+      ...etcdLines(mode, facts),
+      ...haproxyLines(mode, facts),
+      ...offLines(mode, facts),
+    ],
   };
 }
 
@@ -98,6 +103,16 @@ function etcdLines(mode: Mode, { machines }: Facts): string[] {
     : [
         'Restarts etcd, which has no voter to spare. For some seconds, the primary serves but no failover is possible.',
       ];
+}
+
+function haproxyLines(mode: Mode, { machines }: Facts): string[] {
+  const names = machines.flatMap(({ name, report }) =>
+    report !== 'off' && 'id' in report && report.reloadsHaproxy ? name : [],
+  );
+  if (mode === 'passwords' || names.length === 0) return [];
+  return [
+    `Reloads HAProxy on ${names.join(', ')}, which closes its sessions. Later rotations do not.`,
+  ];
 }
 
 export function offLines(mode: Mode, { machines }: Facts): string[] {

@@ -48,6 +48,8 @@ export const reportSchema = z.object({
   waiting: z.string().nullable(),
   /** What a rotation would break on this machine. */
   obstacles: z.array(z.string()),
+  /** Its haproxy.cfg is of an earlier release. */
+  reloadsHaproxy: z.boolean().optional(),
 });
 
 export type Rotation = z.infer<typeof rotationSchema>;
