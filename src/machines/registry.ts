@@ -117,7 +117,9 @@ export function withMachine(registry: Registry, applicant: Applicant): Registry 
   const { machines } = registry;
   const { name, address, witness, request } = applicant;
   if (isRemoved(registry, request))
-    throw new Refusal('this machine was removed from the cluster; run sudo tenurectl leave first');
+    throw new Refusal(
+      'this machine was removed from the cluster; move its /etc/tenure/tls away first',
+    );
   // Names that differ only in case or punctuation would share a replication slot.
   const other = machines.find(
     (one) =>

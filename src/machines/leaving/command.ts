@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
-import { exists, writeAtomically } from '../../base/files.ts';
+import { exists, readIfThere, writeAtomically } from '../../base/files.ts';
 import { postgresqlInForce } from '../../config/bin-dir.ts';
 import { valueAt } from '../../config/errors.ts';
 import { shell } from '../../ctl/doctor/remedies.ts';
@@ -16,7 +16,7 @@ import * as ready from '../commands/readiness.ts';
 import { refuseProblems, runSteps, type Step, waitFor } from '../commands/steps.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
 import { clock } from '../programs.ts';
-import { vacated } from '../registry.ts';
+import { isRemoved, vacated } from '../registry.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { setFilesAside } from './files.ts';
 import { stopper } from './processes.ts';
@@ -109,7 +109,9 @@ async function departureOf(host: Host, machine: Machine): Promise<Departure> {
     ready.etcdRests,
   );
   const entry = registry.machines.find((one) => one.name === name && one.address === address);
-  if (entry === undefined || (await exists(layout.removed))) {
+  // A replacement may have the same name and address.
+  const replaced = isRemoved(registry, (await readIfThere(layout.request)) ?? '');
+  if (entry === undefined || replaced || (await exists(layout.removed))) {
     const lines = [`${name} is no longer a machine of cluster ${scope}.`];
     const lingers = snapshot.members.some((one) => one.address === address);
     const waits = lingers && vacated(registry, 'address').includes(address);
@@ -124,6 +126,8 @@ async function departureOf(host: Host, machine: Machine): Promise<Departure> {
   if (witness && view.members.length === 0)
     return await unannounced(machine, 'No database machine runs.');
   const problems = await ready.withCluster(layout, (one) => problemsOf(one, snapshot, entry));
+  if (problems.length > 0)
+    host.terminal.warn(`Cluster ${scope} needs ${name}. To stop it regardless, add --local.`);
   refuseProblems(host.terminal, problems);
   const warning = keeperWarning(view, name);
   const mark: Step = {

@@ -36,6 +36,18 @@ function guardProcesses({ dataDir }: Server): ProcessEntry[] {
   });
 }
 
+/** Containers on this machine have processes with the same arguments. */
+function isHere({ pid }: ProcessEntry): boolean {
+  const root = directoryKey(`/proc/${pid}/root`);
+  if (root !== null) return root === directoryKey('/');
+  try {
+    // The kernel hides the root of another user's process, and of one with capabilities.
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
 /** @returns a function that signals the next processes, and says what still runs */
 export function stopper(
   layout: Layout,
@@ -43,9 +55,6 @@ export function stopper(
   systemd: boolean,
 ): () => Promise<Awaited> {
   const signalled = new Set<number>();
-  // Containers on this machine have processes with the same arguments.
-  const isHere = ({ pid }: ProcessEntry): boolean =>
-    directoryKey(`/proc/${pid}/root`) === directoryKey('/');
   const runs = (all: readonly ProcessEntry[], signal: NodeJS.Signals | null): boolean => {
     const found = all.filter(isHere);
     const parents = found.filter((one) => !found.some(({ pid }) => pid === one.parent));

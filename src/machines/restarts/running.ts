@@ -8,6 +8,7 @@ import {
   serviceSchema,
 } from '../../ctl/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
+import { shipped } from '../files/services.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { findProgram } from '../programs.ts';
@@ -66,7 +67,11 @@ export async function installedProgram({ pid }: ProcessEntry): Promise<string | 
 
 async function whyOutdated(service: ServiceName, found: ProcessEntry): Promise<string | null> {
   if (service === 'haproxy-sessions') return 'it holds sessions without health checks';
-  const script = processArguments(found.pid).find((word) => /\/(agent|cli)\.[jt]s$/.test(word));
+  // etcd's launcher checks its data and corrects its configuration.
+  const script =
+    service === 'etcd'
+      ? shipped('bin/tenure-etcd')
+      : processArguments(found.pid).find((word) => /\/(agent|cli)\.[jt]s$/.test(word));
   if (script !== undefined && (await isNewerThan(script, found).catch(() => true)))
     return 'Tenure was updated';
   const replaced = await replacedFilesOf(found.pid);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { guarantee, waitFor } from '../../support/lab/index.ts';
+import { told } from './composed.ts';
 import { type Machine, Machines } from './machines.ts';
 
 const MAIN = '/etc/tenure/main.yml';
@@ -14,6 +15,7 @@ const INIT =
 const INSTALL = `dpkg -i /var/cache/optional/*.deb tenure_*.deb
   chown postgres /mnt/backups
   install -D /usr/share/doc/tenure/deploy/systemd/hardened.conf ${DROP_IN}`;
+const ROLLING = 'tenurectl restart --rolling --pending --force --timeout 90';
 const EDIT = 'edit-config --force -p random_page_cost=1.$RANDOM';
 /** Records who runs it. With -p, the shell keeps an effective uid that differs from the real one. */
 const RECORDER = `#!/bin/bash -p
@@ -184,11 +186,11 @@ describe('the hardened unit', () => {
 describe('package updates', () => {
   const processes = (): Promise<string> =>
     db(1).run(
-      sudo(`systemctl show -p MainPID tenure@main tenure-{etcd,machine,haproxy,pgbouncer}
+      sudo(`systemctl show -p MainPID tenure@main tenure-{etcd,haproxy,pgbouncer}
       head -n 1 /var/lib/postgresql/shop/postmaster.pid`),
     );
 
-  it('restart nothing', async () => {
+  it('restart nothing that serves clients', async () => {
     // Without it, maintainer scripts start and stop nothing.
     await root('ln -sf /usr/lib/systemd/systemd /sbin/init');
     const before = await processes();
@@ -200,6 +202,17 @@ describe('package updates', () => {
     expect(await processes()).toBe(before);
     expect(output).toMatch(/being deferred:.*tenure-etcd.*tenure@main/s);
   });
+
+  it('take effect in a rolling restart', async () => {
+    const before = (await processes()).split(/\s+/);
+    expect((await db(2).type('sudo tenurectl doctor')).output).toContain(
+      'services.outdated on db1',
+    );
+    await db(2).run(`sudo ${ROLLING}`);
+    // HAProxy's master keeps its pid.
+    expect((await processes()).split(/\s+/).filter((one) => before.includes(one))).toHaveLength(1);
+    expect(await root('needrestart -b -l -r l')).not.toMatch(/SVC: tenure/);
+  }, 600_000);
 
   it("repair an earlier release's unit for PgBouncer", async () => {
     const unit = '/etc/systemd/system/tenure-pgbouncer.service';
@@ -219,9 +232,75 @@ describe('package updates', () => {
     expect(used.split(' ').filter((name) => output.includes(`Remv ${name} `))).toEqual([]);
   });
 
-  it('keep Tenure while its etcd runs', async () => {
-    await expect(db(1).run(sudo('systemctl stop tenure@main; dpkg -r tenure'))).rejects.toThrow(
-      'while tenure-etcd or tenure-machine is running',
+  it('keep Tenure until the machine has left its cluster', async () => {
+    await expect(root('dpkg -r tenure')).rejects.toThrow('sudo tenurectl leave');
+    await root('tenurectl leave --force --timeout 90; dpkg -P tenure');
+    const printed = await db(2).run('echo shop | sudo tenurectl leave');
+    for (const machine of machines.all) {
+      const units = 'tenure@main tenure-{etcd,machine,haproxy,pgbouncer}';
+      expect(await machine.run(`systemctl show -p ActiveState,UnitFileState ${units}`)).not.toMatch(
+        /=(activ|enabled)/,
+      );
+    }
+    await db(2).run(`set -e; ${printed.match(/sudo -u .*/g)?.join('\n')}
+      sudo -iu postgres psql -c 'CREATE TABLE alone ()'
+      sudo -iu postgres /usr/lib/postgresql/*/bin/pg_ctl -D /var/lib/postgresql/shop stop`);
+  }, 600_000);
+});
+
+describe('a machine that the previous release set up', { timeout: 600_000 }, () => {
+  const pooled = (machine: Machine): Promise<string> =>
+    root(
+      `PGPASSWORD=$(awk '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml) psql -h ${machine.address} -p 6432 -U postgres -Atc 'SELECT 42'`,
     );
+
+  beforeAll(async () => {
+    await root(`mv tenure_*.deb new.deb; dpkg -r pgbouncer
+      rm -r /etc/tenure /etc/systemd/system/tenure*; install -d -o postgres /var/backups/old`);
+    await db(1).upload(told('TENURE_TEST_PREVIOUS_DEB'));
+    await root(`dpkg -i tenure_*.deb; rm -rf /var/lib/tenure
+      tenurectl init --scope old --backup-repository /var/backups/old; dpkg -i new.deb`);
+  }, 600_000);
+
+  it('runs the new release after one rolling restart, with the same server', async () => {
+    const server = (): Promise<string> => root('head -n 1 /var/lib/postgresql/old/postmaster.pid');
+    const before = await server();
+    expect(await root(ROLLING)).toMatch(/Renewed etcd on db1.*Renewed the daemon on db1/s);
+    expect(await server()).toBe(before);
+  });
+
+  it("starts PgBouncer once it is installed, beside Debian's own", async () => {
+    const { output } = await db(1).type(
+      'sudo tenurectl edit-config --force -s tenure.pgbouncer=true',
+    );
+    expect(output).toContain('apt install pgbouncer');
+    await root('dpkg -i /var/cache/optional/pgbouncer_*.deb; systemctl start pgbouncer');
+    await expect.poll(() => pooled(db(1)), { timeout: 60_000, interval: 1000 }).toBe('42');
+    await root('tenurectl edit-config --force -s tenure.pgbouncer=false');
+    await expect(pooled(db(1))).rejects.toThrow('refused');
+    await root('tenurectl edit-config --force -s tenure.pgbouncer=true');
+    expect(await pooled(db(1))).toBe('42');
+  });
+
+  it('admits a hardened machine with a data disk, once that has the programs and the repository', async () => {
+    const fresh = /--token (\S+)/.exec(await root('tenurectl join-token create'))?.[1];
+    const command = `tenurectl join ${db(1).address} --token ${fresh} --data-dir /disk`;
+    const { output } = await db(2).type(
+      sudo(`dpkg -r pgbouncer pgbackrest; mkdir /disk; mount -t tmpfs -o mode=755 none /disk
+        install -d -o postgres /var/backups/old; ${command}`),
+    );
+    expect(output).toMatch(
+      /apt install pgbouncer.*apt install pgbackrest.*not mounted at .*3 problems/s,
+    );
+    await root(
+      'cp -a /var/backups/old /mnt/backups/; mount --bind /mnt/backups/old /var/backups/old',
+    );
+    await db(2).run(
+      sudo(
+        `dpkg -i /var/cache/optional/pgb*.deb; mount --bind /mnt/backups/old /var/backups/old; ${command}`,
+      ),
+    );
+    expect(await db(2).run("sudo -iu postgres psql -Atc 'SHOW data_directory'")).toBe('/disk/old');
+    expect(await pooled(db(2))).toBe('42');
   });
 });

@@ -81,7 +81,7 @@ describe('the npm package', () => {
       'CHANGELOG.md LICENSE README.md bin config.example.yaml deploy dist docs node_modules package.json',
     );
     expect(files('bin/tenure-*')).toBe(
-      'bin/tenure-etcd bin/tenure-guard bin/tenure-notify bin/tenure-watchdog',
+      'bin/tenure-etcd bin/tenure-guard bin/tenure-notify bin/tenure-pgbouncer bin/tenure-watchdog',
     );
     expect(files('node_modules/node-linux-*/include')).toBe('');
     expect(files('dist/*')).toMatch(

@@ -66,7 +66,7 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
     const pendingOnly = this.#options.pending === true;
     let plan = planOf(await this.#observer.settle(cluster), pendingOnly);
     if (this.#services !== null && plan.problems.length === 0)
-      plan = await withRenewals(plan, this.#services, pendingOnly);
+      plan = await withRenewals(plan, this.#services, pendingOnly, this.#session.clock);
     if (plan.idle) this.question = null;
     return plan;
   }

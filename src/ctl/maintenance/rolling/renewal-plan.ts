@@ -1,4 +1,6 @@
 /** Adds the machines' services to the plan of a rolling restart, after each machine has checked that they can restart. */
+
+import type { Clock } from '../../../base/clock.ts';
 import {
   type MachineReport,
   type MachineServices,
@@ -8,18 +10,35 @@ import type { Renewal } from './model.ts';
 import type { RollingPlan } from './plan.ts';
 import { renewalsOf, titleOf, uncheckedMachines } from './renewals.ts';
 
+const START_MS = 10_000;
+const POLL_MS = 500;
+
+/** A package upgrade just before the command has restarted tenure-machine. */
+async function listPatiently(
+  services: MachineServices,
+  clock: Clock,
+): Promise<readonly MachineReport[]> {
+  for (const end = clock.now() + START_MS; ; await clock.wait(POLL_MS)) {
+    const machines = await services.list();
+    if (clock.now() >= end || machines.every(({ error, older }) => older || !error))
+      return machines;
+  }
+}
+
 /** An etcd member that cannot be spared is left out, so that a lost machine does not prevent the other restarts. */
 export async function withRenewals(
   plan: RollingPlan,
   services: MachineServices,
   pendingOnly: boolean,
+  clock: Clock,
 ): Promise<RollingPlan> {
-  const machines = await services.list();
+  const machines = await listPatiently(services, clock);
   const [renewals, skipped, problems]: [Renewal[], string[], string[]] = [[], [], []];
   for (const machine of machines)
     for (const renewal of renewalsOf([machine], pendingOnly)) {
       const { service, instance } = renewal;
       const check = () => services.restart(machine.address, { service, instance, dryRun: true });
+      // Twice, so that one slow answer of etcd leaves nothing out.
       const obstacle = (await check()) && (await check());
       if (obstacle === null) renewals.push(renewal);
       else if (obstacle.temporary) skipped.push(`${titleOf(renewal)} is left out: ${obstacle.why}`);
