@@ -1,7 +1,11 @@
 /** A cluster with the edited files of release d07aee3a gets a new machine, and then moves its settings into /config. */
+
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { ensureRequest, issue } from '../../src/machines/certificates.ts';
+import { layoutOf } from '../../src/machines/layout.ts';
+import { requestPeer } from '../../src/machines/protocol.ts';
 import { readMachine, readPasswords } from '../../src/machines/settings.ts';
 import { Lab } from '../support/lab/index.ts';
 import { earlierMainFile } from './earlier-files.ts';
@@ -65,6 +69,20 @@ it('gives a joining machine the rules and the backups of the others', async () =
   expect(await onBoth(REJECTED)).toEqual([[1], [1]]);
   expect(await onBoth('SHOW archive_mode')).toEqual([['on'], ['on']]);
   expect((await db1.ctl('doctor')).text).toContain('tenurectl migrate-config');
+});
+
+it('shows its settings only to a registered database machine', async () => {
+  const layout = { ...layoutOf(lab.path('former')), caCert: db1.layout.caCert };
+  mkdirSync(layout.tls, { recursive: true });
+  const former = {
+    ...(await readMachine(db2.layout)),
+    layout,
+    request: await ensureRequest(layout),
+  };
+  writeFileSync(layout.cert, await issue(db1.layout, former, 600));
+  await expect(requestPeer(former, db1.address, '/own-settings', {}, 20_000)).rejects.toThrow(
+    /needs the key/,
+  );
 });
 
 it('refuses while a machine does not answer', async () => {

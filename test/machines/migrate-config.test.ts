@@ -12,7 +12,12 @@ import { writeLocalSecrets } from '../../src/machines/secrets/files.ts';
 import { type Secrets, withChanges } from '../../src/machines/secrets/secrets.ts';
 import { editYaml, machineOf, newPasswords, settingsText } from '../../src/machines/settings.ts';
 import { editOwnFile } from '../../src/machines/shared-config/edit-file.ts';
-import { inheritanceOf, refuseOlderRelease } from '../../src/machines/shared-config/inheritance.ts';
+import {
+  inheritanceOf,
+  keepInheritance,
+  refuseOlderRelease,
+  withInheritance,
+} from '../../src/machines/shared-config/inheritance.ts';
 import { type Facts, nextStep } from '../../src/machines/shared-config/next-step.ts';
 import { HBA, readOwnSettings } from '../../src/machines/shared-config/own-settings.ts';
 import { planMigration, type Unify } from '../../src/machines/shared-config/plan.ts';
@@ -223,6 +228,18 @@ it('gives a joining machine the stricter rules and the backups, but no deliberat
   expect(warnings[1]).toContain('postgresql.parameters.timezone (on db2)');
   const single = await new Files({ parameters: ['jit: off'] }).facts();
   expect(inheritanceOf(single.machines, { [HBA]: [REJECT] }).values).toEqual({});
+});
+
+it("drops the repository of init's options, unless the admitting machine is of an earlier release", async () => {
+  const layout = new Files(EDITED).layout('db1');
+  const text = readFileSync(layout.tenure, 'utf8');
+  mkdirSync(layout.lib, { recursive: true });
+  await keepInheritance(layout, { values: {}, warnings: [] });
+  expect(await withInheritance(layout, text)).not.toContain('/backups');
+  expect(await keepInheritance(layout, undefined)).toEqual([
+    expect.stringContaining('older Tenure'),
+  ]);
+  expect(await withInheritance(layout, text)).toBe(text);
 });
 
 it('admits a machine of an earlier release only while the cluster holds no rules', () => {

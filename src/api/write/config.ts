@@ -10,6 +10,8 @@ import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
 import { type Fields, withSchema } from '../route.ts';
 
+const ATTEMPTS = 3;
+
 /** Passed on unchanged: values are validated after the merge, against the state of the cluster. */
 const ConfigBody = z.custom<Fields>(isObject).meta({
   type: 'object',
@@ -17,8 +19,8 @@ const ConfigBody = z.custom<Fields>(isObject).meta({
   description: 'Dynamic configuration; see docs/reference/configuration.md.',
 });
 
-export const patchConfig = withSchema(ConfigBody, applyPatch);
-export const putConfig = withSchema(ConfigBody, replace);
+export const patchConfig = withSchema(ConfigBody, retried(applyPatch));
+export const putConfig = withSchema(ConfigBody, retried(replace));
 
 const SwapBody = z.object({
   config: z.record(z.string(), z.unknown(), 'config must be an object'),
@@ -28,6 +30,18 @@ const SwapBody = z.object({
 export const swapConfig = withSchema(SwapBody, (operator: Operator, { config, modRevision }) =>
   replace(operator, config, modRevision),
 );
+
+type Change = (operator: Operator, body: Fields) => Promise<Reply>;
+
+/** Another write may come in while the members check this one, as when a script runs on all machines at once. */
+function retried(change: Change): Change {
+  return async (operator, body) => {
+    for (let attempt = 1; ; attempt++) {
+      const answer = await change(operator, body);
+      if (answer.status !== 409 || attempt === ATTEMPTS) return answer;
+    }
+  };
+}
 
 async function applyPatch(operator: Operator, patch: Fields): Promise<Reply> {
   const cluster = await operator.store.read();

@@ -27,7 +27,7 @@ import { isSecret } from './plan.ts';
 import { setKey } from './set-key.ts';
 
 const folderOf = ({ etc }: Layout): string => join(etc, 'inherited');
-const recordOf = (layout: Layout): string => join(folderOf(layout), 'settings.json');
+const recordOf = ({ lib }: Layout): string => join(lib, 'inherited.json');
 
 function valuesOf({ view: { config } }: Snapshot): Tree {
   return clusterValues(config.kind === 'valid' ? config.values : {}, []);
@@ -116,12 +116,11 @@ export async function keepInheritance(
     return [
       "the admitting machine runs an older Tenure. This machine keeps the primary's present pg_hba.conf, but gets none of the other edits in the machines' main.yml, such as tenure.backup. Upgrade them, and run tenurectl migrate-config",
     ];
-  if (Object.keys(inheritance.values).length === 0) return inheritance.warnings;
-  await mkdir(folderOf(layout), { recursive: true, mode: 0o700 });
   const entries = Object.entries(inheritance.values).map(async ([key, value]) => {
     if (!key.startsWith(SECRET)) return [key, value];
     const option = basename(key.slice(SECRET.length));
     const path = join(folderOf(layout), option);
+    await mkdir(folderOf(layout), { recursive: true, mode: 0o700 });
     await writeAtomically(path, String(value), 0o600);
     return [`tenure.backup.option_files.${option}`, path];
   });
@@ -139,7 +138,8 @@ export async function withInheritance(layout: Layout, text: string): Promise<str
   if (record === null) return text;
   const values: Tree = JSON.parse(record);
   const document = parseDocument(text, { version: '1.1' });
-  if (REPOSITORY in values) document.deleteIn(['tenure', 'backup']);
+  // It comes from the options of an earlier release's init, and the cluster may have changed it since.
+  document.deleteIn(['tenure', 'backup']);
   for (const [key, value] of Object.entries(values)) setKey(document, pathOf(key), value);
   return document.toString({ lineWidth: 0, directives: false });
 }

@@ -204,6 +204,12 @@ const TABLE: Record<string, readonly Row[]> = {
       `only n1 has [${CLIENTS}]`,
     ],
     [
+      'the leader lacks a reject rule',
+      { n2: rules(['host all bob all reject', CLIENTS, STANDBYS]) },
+      'warning hba.rules-differ n1',
+      'use the rules of n2',
+    ],
+    [
       'own addresses',
       {
         n1: rules([STANDBYS, 'host all all 10.0.0.1/32 md5']),

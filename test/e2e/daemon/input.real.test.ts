@@ -50,12 +50,20 @@ test('a slot without a value is created', async () => {
   await waitFor('the slot', DEADLINE_MS, async () => (await node.query(slots)).length === 1);
 });
 
-test('edit-config warns of bad values, and the previous ones stay, also over a restart', async () => {
-  const said = edit('-p', 'work_mem=128mb', '-p', 'max_connections=20', '-s', 'synchronous_mod=on');
+test('edit-config --no-check warns of bad values, and the previous ones stay, also over a restart', async () => {
+  const said = edit(
+    '--no-check',
+    '-p',
+    'work_mem=128mb',
+    '-p',
+    'max_connections=20',
+    '-s',
+    'synchronous_mod=on',
+  );
   await apply();
   expect(await show('work_mem')).toBe('64MB');
   expect(await node.query('SELECT name FROM pg_file_settings WHERE error IS NOT NULL')).toEqual([]);
-  expect(said).toMatch(/work_mem will not be applied: invalid value.*Valid units/);
+  expect(said).toMatch(/invalid value for parameter "work_mem".*Valid units/);
   expect(said).toMatch(/max_connections will not be applied: "20" is not an integer from 25/);
   expect(said).toContain('did you mean synchronous_mode?');
   await apply({ work_mem: '32MB' });
@@ -69,6 +77,13 @@ test('edit-config warns of bad values, and the previous ones stay, also over a r
   await apply({ work_mem: null });
   expect(await show('work_mem')).toBe('4MB');
 }, 180_000);
+
+test('concurrent patches of parameters all succeed', async () => {
+  const patches = ['a', 'b', 'c'].map((name) =>
+    patch({ postgresql: { parameters: { [`my.${name}`]: 1 } } }),
+  );
+  expect((await Promise.all(patches)).map(({ status }) => status)).toEqual([200, 200, 200]);
+});
 
 test('--validate-config warns of parameters that will not be applied', () => {
   const path = join(node.folder, 'other.yml');

@@ -33,7 +33,9 @@ const actions = (output: string) => [
 
 async function configure(...settings: string[]): Promise<void> {
   const args = settings.flatMap((setting) => ['-p', setting]);
-  expect(await ctl('edit-config', '--force', ...args)).toMatchObject({ code: 0 });
+  expect(await ctl('edit-config', '--force', '--no-check', '--no-wait', ...args)).toMatchObject({
+    code: 0,
+  });
 }
 
 async function startLoad(): Promise<Load> {

@@ -1,0 +1,69 @@
+/** `edit-config`: list items and the report after the write. */
+import { expect, it } from 'vitest';
+import { OLDER_DAEMON } from '../../src/ctl/config/member-checks.ts';
+import { type Rollout, rolloutLines } from '../../src/ctl/config/rollout-report.ts';
+import { Scene } from './scene.ts';
+
+const HBA = 'postgresql.pg_hba';
+
+it('adds, appends and removes the items of a list', async () => {
+  const scene = await Scene.of();
+  await scene.change('config', { postgresql: { pg_hba: ['a  b', 'c'] } });
+  await scene.run(
+    'edit-config',
+    '--force',
+    `--add=${HBA}=x map=y # z`,
+    `--add=${HBA}=c`,
+    `--append=${HBA}=::1`,
+    `--remove=${HBA}=a b`,
+  );
+  expect(JSON.parse(String(await scene.value('config'))).postgresql.pg_hba).toEqual([
+    'x map=y # z',
+    'c',
+    '::1',
+  ]);
+});
+
+it.each([
+  [`--add=${HBA}=local all all peer`, /has no postgresql.pg_hba.*migrate-config/],
+  ['--add=host all all all ldap ldapserver=x', /needs KEY=ITEM/],
+  ['--append=ttl=1', /not a list/],
+  ['--remove=ignore_slots=a', /has no item "a"/],
+])('refuses %s', async (option, cause) => {
+  const scene = await Scene.of();
+  await scene.change('config', { postgresql: {} });
+  await expect(scene.run('edit-config', '--force', option)).rejects.toThrow(cause);
+});
+
+const running = (config_revision: number) => ({ state: 'running', tenure: { config_revision } });
+const member = (state: Rollout['members'][number]['state']) => ({
+  members: [{ name: 'db1', confirms: state !== null, state }],
+});
+const machine = (status: NonNullable<Rollout['machines']>[number]['status']) => ({
+  machines: [{ name: 'db1', status }],
+});
+
+it.each<[Partial<Rollout>, RegExp]>([
+  [{}, /^Applied on db1$/],
+  [member(running(6)), /^db1: has not applied/],
+  [member('timeout'), /^db1: does not answer/],
+  [member(null), /^db1: runs Patroni/],
+  [member({ ...running(7), state: 'stopped' }), /^db1: PostgreSQL is not running/],
+  [machine({ configRevision: 6, problems: [] }), /^db1: has not applied/],
+  [machine({ configRevision: 7, problems: ['install pgbouncer'] }), /^db1: install pgbouncer$/],
+  [machine({ problems: [] }), /^db1: tenure-machine is of an older release/],
+  [machine(null), /^db1: tenure-machine does not answer/],
+  [{ checks: new Map([['db1', OLDER_DAEMON]]) }, /^db1: .*ignores tenure.backup/],
+  [{ machines: null, slots: ['db1', 'db2'] }, /^Applied on db1\ndb2: is off/],
+])('reports a rollout with %j', (changes, expected) => {
+  const { applied, remarks } = rolloutLines({
+    change: { before: {}, after: { tenure: { backup: { repository: '/backups' } } } },
+    checks: new Map(),
+    revision: 7,
+    slots: [],
+    ...member(running(7)),
+    ...machine({ configRevision: 7, problems: [] }),
+    ...changes,
+  });
+  expect([...applied, ...remarks].join('\n')).toMatch(expected);
+});
