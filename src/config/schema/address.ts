@@ -68,7 +68,8 @@ export function listenAddress(defaultPort?: number) {
     const parts = value.split(',').map((part) => part.trim());
     const last = parseAddress(parts.at(-1) ?? '', defaultPort);
     if (!last) return undefined;
-    const hosts = [...parts.slice(0, -1), last.host].map((host) => (host === '' ? '*' : host));
+    const others = parts.slice(0, -1).map((host) => host.replace(/^\[(.*)\]$/, '$1'));
+    const hosts = [...others, last.host].map((host) => (host === '' ? '*' : host));
     return hosts.some((host) => /[\s/]/.test(host)) ? undefined : { hosts, port: last.port };
   });
 }
