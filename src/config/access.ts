@@ -6,6 +6,9 @@ import { upstreamOf } from '../core/situation.ts';
 import type { Tree } from './merge.ts';
 import { type AccessKey, accessSettings } from './schema/access.ts';
 
+/** Begins the names of tenure-machine's duties for the proxies, and so identifies their problems. */
+export const RESTRICT_CLIENTS = 'apply tenure.client_networks';
+
 export const LOOPBACK: readonly string[] = ['127.0.0.1/32', '::1/128'];
 
 const written = ({ tenure }: Tree, key: AccessKey): unknown =>

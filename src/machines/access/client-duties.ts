@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { covers } from '../../base/net/networks.ts';
-import { accessListOf, LOOPBACK, machineNetworks } from '../../config/access.ts';
+import { accessListOf, LOOPBACK, machineNetworks, RESTRICT_CLIENTS } from '../../config/access.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Duty, DutyContext } from '../service/duty.ts';
 import type { Machine } from '../settings.ts';
@@ -11,8 +11,6 @@ import type { Admitted } from './client-files.ts';
 import { HaproxyClients } from './haproxy-clients.ts';
 import { OnChange } from './on-change.ts';
 import { restrictPgBouncer } from './pgbouncer-clients.ts';
-
-export const RESTRICT_CLIENTS = 'apply tenure.client_networks';
 
 function proxyDuty(
   context: DutyContext,

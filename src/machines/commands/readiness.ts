@@ -1,12 +1,12 @@
 /** The conditions that a command verifies before it reports success, and the report. */
 
 import { messageOf } from '../../base/errors.ts';
+import { RESTRICT_CLIENTS } from '../../config/access.ts';
 import { loadClient } from '../../config/client.ts';
 import { jobFailureOf } from '../../ctl/job-failures.ts';
 import { stateOf } from '../../ctl/member-status.ts';
 import { HttpMemberApi } from '../../ctl/rest.ts';
 import type { Terminal } from '../../ctl/session.ts';
-import { RESTRICT_CLIENTS } from '../access/client-duties.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
 import { connectionSummary } from '../connection/command.ts';
 import { describeChange, nextEtcdChange } from '../etcd-plan.ts';

@@ -61,3 +61,23 @@ it('advises listing a member that arrives through NAT', () => {
   );
   expect(found?.remedy[0]?.command).toContain('tenure.client_networks=["10.1.0.0/16","192.0.2.1"]');
 });
+
+it('reports a proxy to which tenure-machine cannot apply the list', () => {
+  const problems = [
+    'cannot apply tenure.client_networks to PgBouncer: set auth_type',
+    'cannot reload',
+  ];
+  const etcd = {
+    voter: true,
+    learner: false,
+    compared: true,
+    fault: null,
+    differs: false,
+    unsafeVersion: null,
+  };
+  const ownEtcd = known({ quorum: true, machines: [{ name: 'n1', ...etcd, problems }] });
+  const found = examine({ ...factsWith(), ownEtcd }).findings.filter(({ id }) =>
+    id.startsWith('hba.'),
+  );
+  expect(found).toMatchObject([{ id: 'hba.networks-not-enforced', member: 'n1' }]);
+});

@@ -1,5 +1,6 @@
 /** Whether `tenure.client_networks` is in force, and which pg_hba rules the proxies of `init` make void. */
 import { ALL_NETWORKS, covers } from '../../../base/net/networks.ts';
+import { RESTRICT_CLIENTS } from '../../../config/access.ts';
 import type { Diagnostics, HbaFacts } from '../../../protocol/diagnostics.ts';
 import { diagnosticsOf, type Facts, type Results, type Step, step } from '../facts.ts';
 import { ruleText } from '../hba-verdict.ts';
@@ -77,6 +78,20 @@ export function* checkAccess(facts: Facts, name: string, hba: HbaFacts): Results
         ),
       ],
     };
+}
+
+export function* checkProxies({ ownEtcd }: Facts): Results {
+  const machines = ownEtcd?.known ? (ownEtcd.value?.machines ?? []) : [];
+  for (const { name, problems } of machines)
+    for (const problem of problems.filter((one) => one.includes(RESTRICT_CLIENTS)))
+      yield {
+        id: 'hba.networks-not-enforced',
+        severity: 'error',
+        member: name,
+        problem: `tenure-machine ${problem}.`,
+        impact: 'That proxy admits the same clients as before.',
+        remedy: [step('Remove the cause; tenure-machine keeps trying', 'tenurectl member list')],
+      };
 }
 
 function impactOf({ rule: { address, method }, matchesProxied }: VoidRule): string {

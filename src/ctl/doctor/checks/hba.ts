@@ -24,12 +24,13 @@ import {
   shell,
   unify,
 } from '../remedies.ts';
-import { checkAccess, listAddress } from './access.ts';
+import { checkAccess, checkProxies, listAddress } from './access.ts';
 
 /** Differences that are listed. */
 const SHOWN = 5;
 
 export function* checkHba(facts: Facts): Results {
+  yield* checkProxies(facts);
   const compared: Rules[] = [];
   for (const member of yield* diagnosed(facts)) {
     const { name } = member;
