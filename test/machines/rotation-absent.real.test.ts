@@ -1,6 +1,6 @@
 /** `tenurectl rotate` with machines that join, are off or were removed. Each test builds on the previous one. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Lab } from '../support/lab/index.ts';
+import { connect, Lab } from '../support/lab/index.ts';
 import { logs } from './etcd-site.ts';
 import {
   expectEtcdToReject,
@@ -13,7 +13,7 @@ import {
   rotate,
   SOON,
 } from './rotation-site.ts';
-import { siteIn, succeeded, type TestMachine } from './site.ts';
+import { PORTS, siteIn, succeeded, type TestMachine } from './site.ts';
 
 const STARTED = 'SELECT pg_postmaster_start_time()';
 
@@ -39,6 +39,21 @@ describe('a rotation', { timeout: 360_000 }, () => {
     await witness.join(db2, await db2.newToken(), '--witness');
     for (const { layout } of [db2, witness])
       await expect.poll(() => read(layout.caCert), SOON).toBe(read(db1.layout.caCert));
+  });
+
+  it('sets the passwords again in data from before the rotation', async () => {
+    const logIn = () =>
+      connect({
+        ...db1.login(PORTS.postgres),
+        user: 'rewinder',
+        password: passwordsOf(db1).rewind,
+      }).then((client) => client.end().then(() => 'accepted'), String);
+    await db1.stop('serve-machine');
+    await db1.values("ALTER ROLE rewinder PASSWORD 'earlier'");
+    await db1.values('ALTER ROLE rewinder RESET ALL');
+    expect(await logIn()).toContain('password authentication failed');
+    await db1.start('serve-machine');
+    await expect.poll(logIn, SOON).toBe('accepted');
   });
 
   it('refuses while a running machine cannot take part', async () => {

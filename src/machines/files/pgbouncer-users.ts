@@ -1,4 +1,5 @@
 /** pgbouncer-users.txt, the `auth_file`. */
+import { readIfThere, writeIfChanged } from '../../base/files.ts';
 
 /** PgBouncer ignores the rest of a line. */
 const COPIED = ' ; copied by tenure-machine';
@@ -34,4 +35,22 @@ export function withRoles(text: string, secrets: ReadonlyMap<string, string>): s
     // PgBouncer stops reading the file at a line that it cannot parse.
     .filter((line) => !/[\r\n]/.test(line) && Buffer.byteLength(line) < MAX_LINE_BYTES);
   return `${[...kept, ...copied].join('\n')}\n`;
+}
+
+export function withPassword(text: string, user: string, password: string): string {
+  return text.replace(/^.+/gm, (line) =>
+    parseUsers(line).has(user) ? `${quoted(user)} ${quoted(password)}` : line,
+  );
+}
+
+let lastEdit: Promise<unknown> = Promise.resolve();
+
+/** Two loops of tenure-machine edit the file, in a rotation at the same moment. @returns whether it changed */
+export function editUsers(path: string, change: (text: string) => string): Promise<boolean> {
+  const edit = lastEdit.then(async () => {
+    const text = await readIfThere(path);
+    return text !== null && (await writeIfChanged(path, change(text), 0o600));
+  });
+  lastEdit = edit.catch(() => undefined);
+  return edit;
 }

@@ -1,6 +1,7 @@
 /** Brings the passwords in this machine's files to a phase of the rotation. Every step can be repeated. */
-import { readIfThere, writeIfChanged } from '../../base/files.ts';
+
 import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
+import { editUsers, withPassword } from '../files/pgbouncer-users.ts';
 import type { Layout } from '../layout.ts';
 import { editYaml, PASSWORD_KEYS, type Passwords, readDocument, textAt } from '../settings.ts';
 import type { Context } from './context.ts';
@@ -22,15 +23,9 @@ export async function followPasswords(
   await editYaml(layout.tenure, { ...second, ...(passwords && (await edits(layout, passwords))) });
   if (passwords === undefined) return;
   await editYaml(layout.passwords, passwords);
-  const users = await readIfThere(layout.pgbouncerUsers);
-  const line = new RegExp(`^[ \\t]*"${PGBOUNCER_ROLE}"[ \\t].*`, 'gm');
-  const entry = `"${PGBOUNCER_ROLE}" "${passwords.pgbouncer.replaceAll('"', '""')}"`;
-  if (users !== null)
-    await writeIfChanged(
-      layout.pgbouncerUsers,
-      users.replace(line, () => entry),
-      0o600,
-    );
+  await editUsers(layout.pgbouncerUsers, (text) =>
+    withPassword(text, PGBOUNCER_ROLE, passwords.pgbouncer),
+  );
   await state.update({ used: received, passwords: undefined });
   if (formerApiPassword !== undefined) log('changed to the new passwords');
 }

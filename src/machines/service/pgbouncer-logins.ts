@@ -16,7 +16,7 @@ import {
   withCorrections,
   withLookup,
 } from '../files/pgbouncer-config.ts';
-import { withRoles } from '../files/pgbouncer-users.ts';
+import { editUsers, withRoles } from '../files/pgbouncer-users.ts';
 import { localAddress } from '../layout.ts';
 import {
   ALL_CREDENTIALS,
@@ -170,9 +170,8 @@ export class PgBouncerLogins {
   async #copyRoles(roles: readonly Row[]): Promise<void> {
     const file = this.#machine.layout.pgbouncerUsers;
     const secrets = new Map(roles.map((one) => [String(one.username), String(one.password)]));
-    const before = await readFile(file, 'utf8');
-    const after = withRoles(before, secrets);
-    await (after === before ? this.#reload() : this.#write(file, after));
+    if (await editUsers(file, (text) => withRoles(text, secrets))) this.#reloadDue = true;
+    await this.#reload();
   }
 
   async #write(file: string, text: string): Promise<void> {
