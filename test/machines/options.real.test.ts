@@ -52,6 +52,8 @@ describe('two database machines and a witness, with PgBouncer and short-lived ce
     const refused = await db2.run('join', witness.contact, '--token', token, ...db2.identity);
     expect(refused.text).toContain('it is a witness; name a database machine');
     expect(await db2.join(db1, token)).toContain('3 voters (db1, db2, witness)');
+    // A join also replaces the certificate of PostgreSQL, so its renewal counts from here.
+    firstSerials.push(await postgresSerial(db1, PORTS.postgres));
     expect([witness.layout.caKey, witness.layout.passwords].filter(existsSync)).toEqual([]);
   });
 

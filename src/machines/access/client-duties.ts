@@ -1,8 +1,4 @@
 /** Enforces `tenure.client_networks` on this machine's proxies. The daemon does so for PostgreSQL. */
-import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
-import { isIPv6 } from 'node:net';
-import { covers } from '../../base/net/networks.ts';
 import { accessListOf, LOOPBACK, machineNetworks, RESTRICT_CLIENTS } from '../../config/access.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Duty, DutyContext } from '../service/duty.ts';
@@ -46,45 +42,4 @@ export function pgbouncerClientsDuty(context: DutyContext): Duty {
   return proxyDuty(context, 'PgBouncer', ({ layout }, admitted) =>
     restrictPgBouncer(layout, admitted, context.requestReload),
   );
-}
-
-/** Connecting a UDP socket looks up the route, and sends nothing. Null: there is no route. */
-async function sourceAddressFor(host: string, port: number): Promise<string | null> {
-  const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
-  try {
-    socket.connect(port, host);
-    await once(socket, 'connect');
-    return socket.address().address;
-  } catch {
-    return null;
-  } finally {
-    socket.close();
-  }
-}
-
-/** A machine with several addresses may connect from another than `--address`, which the others must admit too. */
-export function sourceAddressesDuty(context: DutyContext, sourceFor = sourceAddressFor): Duty {
-  const onChange = new OnChange();
-  return {
-    name: "register this machine's source addresses",
-    follow: async ({ registry }) => {
-      const cluster = context.cluster();
-      const { address, ports } = cluster.machine;
-      const hosts = registry.machines.map((one) => one.address);
-      const before = registry.machines.find((one) => one.address === address)?.sources ?? [];
-      await onChange.run([hosts, before], [], async () => {
-        const found = await Promise.all(hosts.map((host) => sourceFor(host, ports.postgres)));
-        const sources = [...new Set(found.flatMap((one) => one ?? before))]
-          .filter((one) => !covers([address, ...LOOPBACK], one))
-          .sort();
-        if (sources.join() === before.join()) return;
-        await cluster.update(({ registry: now }) => ({
-          ...now,
-          machines: now.machines.map((one) =>
-            one.address === address ? { ...one, sources } : one,
-          ),
-        }));
-      });
-    },
-  };
 }

@@ -8,6 +8,7 @@ import { readable } from '../../base/users/kept-files.ts';
 import { type Address, parseAddress } from '../../config/schema/address.ts';
 import type { JoinOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { registerSources } from '../access/source-addresses.ts';
 import { ensureRequest, fingerprintOf } from '../certificates.ts';
 import { DEFAULT_PORTS, hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
@@ -236,6 +237,10 @@ function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
     run: async () => {
       await createDirectories(host, machine);
       await apply();
+      // In time for the clone. After a failure, tenure-machine does it.
+      await ready
+        .withCluster(layout, (cluster) => registerSources(cluster, cluster.machine.peers))
+        .catch(() => undefined);
     },
   };
 }

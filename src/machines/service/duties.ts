@@ -1,11 +1,8 @@
 /** What tenure-machine keeps in line with the cluster, besides etcd's membership and the certificate. */
 
 import { serverCertificateDuty } from '../access/certificate-duty.ts';
-import {
-  haproxyClientsDuty,
-  pgbouncerClientsDuty,
-  sourceAddressesDuty,
-} from '../access/client-duties.ts';
+import { haproxyClientsDuty, pgbouncerClientsDuty } from '../access/client-duties.ts';
+import { sourceAddressesDuty } from '../access/source-addresses.ts';
 import { pgbouncerDuty } from '../pgbouncer/duty.ts';
 import { formerWorkersDuty } from '../restarts/former-workers.ts';
 import { secretsDuty } from '../secrets/duty.ts';

@@ -26,6 +26,7 @@ import { deleteNextKeys } from '../rotation/local-state.ts';
 import { explainLockout } from '../rotation/missed.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
+import { ensureServerCertificate } from '../server-certificate.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { DUTIES } from './duties.ts';
 import type { Duty, DutyContext } from './duty.ts';
@@ -266,6 +267,8 @@ class MachineService implements Backend {
     await writeAtomically(layout.cert, certificate, 0o600);
     await this.#loadCertificates();
     this.#renewedAt = clock.now();
+    // The duties wait for etcd, and PostgreSQL can serve without it.
+    if (!this.#machine.witness) await ensureServerCertificate(this.#machine);
     this.log('renewed the certificate');
   }
 
