@@ -18,6 +18,8 @@ export function layoutOf(root: string) {
     tenure: join(etc, 'main.yml'),
     passwords: join(etc, 'passwords.yml'),
     secrets: join(etc, 'secrets'),
+    /** Beside that directory, which an operator of an earlier release may have closed to postgres. */
+    secretsRecord: join(etc, 'secrets.json'),
     etcd: join(etc, 'etcd.yml'),
     haproxy: join(etc, 'haproxy.cfg'),
     pgbouncer: join(etc, 'pgbouncer.ini'),

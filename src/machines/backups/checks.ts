@@ -1,12 +1,15 @@
-/** What must hold before `init` uses a repository. */
+/** What must hold before a machine uses a repository. */
 import { join } from 'node:path';
-import { directoryProblem, programProblem } from '../../backup/access-check.ts';
+import { backupProblem, directoryProblem, programProblem } from '../../backup/access-check.ts';
+import { cachedDynamic, withClusterBackup } from '../../config/cluster-backup.ts';
+import { loadConfig } from '../../config/load.ts';
 import type { Tree } from '../../config/merge.ts';
 import { shell } from '../../ctl/doctor/remedies.ts';
+import type { Terminal } from '../../ctl/session.ts';
 import { parseVersion } from '../../postgres/exec/tools.ts';
 import { hostPort } from '../layout.ts';
 import { occupy } from '../network.ts';
-import { output } from '../programs.ts';
+import { clock, output } from '../programs.ts';
 import type { Machine } from '../settings.ts';
 import { QUIET, repositoryConfig, type Stanza, unusedStanza } from './repository.ts';
 
@@ -48,4 +51,19 @@ export function stanzaFor(
   throw new Error(
     `${place} holds backups of a cluster ${scope}, in stanza ${held.map(({ name }) => name).join(', ')}. To bring that cluster back, run ${shell('tenurectl', 'init', '--restore-from', place)}; for a new cluster, choose another --scope or repository`,
   );
+}
+
+/** A machine gets the keys to object storage only with its admission, so this cannot be among the checks of `join`. */
+export async function warnOfRepository(
+  terminal: Terminal,
+  { layout, witness }: Machine,
+): Promise<void> {
+  if (witness) return;
+  const { config } = loadConfig(layout.tenure, {});
+  const problem = await backupProblem(
+    clock,
+    withClusterBackup(config, await cachedDynamic(config)),
+  );
+  if (problem !== null)
+    terminal.warn(`\nWarning: as the primary, this machine could not archive: ${problem}.`);
 }

@@ -65,7 +65,8 @@ export async function reportRestore(
   terminal.say(
     `\nApplications need the new ${layout.caCert}. The restore's report is ${file('report.txt')}.`,
   );
-  if (backup !== undefined)
+  if (backup === undefined) terminal.say('This copy takes no backups.');
+  else
     terminal.say(
       'New commits can be restored once the new stanza has a backup; see tenurectl backup list.',
     );

@@ -6,11 +6,12 @@ import { queryThrough } from '../../backup/cluster-record.ts';
 import type { Adaptation } from '../../backup/detach.ts';
 import { restoreData, UNFINISHED } from '../../backup/restore.ts';
 import { messageOf } from '../../base/errors.ts';
-import { exists, makePrivateFolder, removeIfThere } from '../../base/files.ts';
+import { exists, makePrivateFolder, removeIfThere, syncFile } from '../../base/files.ts';
 import { bootId, identify } from '../../base/proc.ts';
 import type { Config } from '../../config/config.ts';
+import { valueAt } from '../../config/errors.ts';
 import { loadTree } from '../../config/load.ts';
-import type { Tree } from '../../config/merge.ts';
+import { overlay, type Tree } from '../../config/merge.ts';
 import { progressOn } from '../../ctl/backup/progress.ts';
 import { requirementProblems } from '../../postgres/requirements/check.ts';
 import { readRequirements, requirementsSchema } from '../../postgres/requirements/read.ts';
@@ -18,7 +19,7 @@ import type { Host } from '../commands/install.ts';
 import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { dataDirOf, tenureConfig } from '../files/tenure-config.ts';
 import { entriesOf, isEmpty } from '../folders.ts';
-import { clock } from '../programs.ts';
+import { clock, findProgram } from '../programs.ts';
 import { type Machine, newPasswords, type Passwords } from '../settings.ts';
 import { ensureRole, type Sql } from '../sql.ts';
 import { type Journal, journalFile, type RestoreEntry, writeJournal } from './journal.ts';
@@ -71,6 +72,7 @@ export async function restoreDirectory(restoration: Restoration): Promise<Journa
       );
     },
   );
+  await syncFile(join(dataDir, 'postgresql.base.conf'));
   const journal: Journal = { phase: 'preparing', passwords, restore: { ...restore, result } };
   await writeJournal(layout, journal);
   return journal;
@@ -98,15 +100,26 @@ function plannedConfig(machine: Machine, passwords: Passwords): Config {
   return loadTree({ name: machine.layout.tenure, tree, layers: [], warnings: [] }, {}).config;
 }
 
-/** Also while PgBouncer is off, because the source's password must not open the new cluster. */
+/** Also while PgBouncer is off, because the source's password must not open the new cluster. @returns whether the source had the role */
 async function renewPoolerRole(
   sql: Sql,
   { cluster }: Machine,
   passwords: Passwords,
-): Promise<void> {
+): Promise<boolean> {
   const found = await sql(`SELECT 1 FROM pg_roles WHERE rolname = '${PGBOUNCER_ROLE}'`);
   if (cluster.pgbouncer || found.length > 0)
     await ensureRole(sql, PGBOUNCER_ROLE, passwords.pgbouncer);
+  return found.length > 0;
+}
+
+/** Earlier releases kept this choice in machine.yml, so the role is its only trace. */
+function withFormerPooler(dynamic: Tree, show: (line: string) => void): Tree {
+  if (valueAt(dynamic, ['tenure', 'pgbouncer']) !== undefined) return dynamic;
+  if (findProgram('pgbouncer') !== null) return overlay(dynamic, { tenure: { pgbouncer: true } });
+  show(
+    'The source ran PgBouncer. Install it, and run tenurectl edit-config -s tenure.pgbouncer=true.',
+  );
+  return dynamic;
 }
 
 async function copyAndReplay(
@@ -123,6 +136,7 @@ async function copyAndReplay(
     warn: (text: string) => terminal.warn(`Warning: ${text}`),
   };
   const found = { rules: {}, requirements: requirementsSchema.parse({}) };
+  let hadPooler = false;
   const adaptation: Adaptation = {
     fits: (name, value) => fitsMachine(name, value, machine.memory_bytes),
     settings: (files) => {
@@ -137,7 +151,7 @@ async function copyAndReplay(
     },
     inspect: async (connect, parameters) => {
       const sql = queryThrough(connect, 'postgres');
-      await renewPoolerRole(sql, machine, passwords);
+      hadPooler = await renewPoolerRole(sql, machine, passwords);
       found.requirements = await readRequirements(sql, parameters);
       // The next steps log in to every database, which takes its locale.
       if (found.requirements.unknown.length === 0) return;
@@ -168,5 +182,5 @@ async function copyAndReplay(
     workDir,
   ).finally(() => remove(workDir));
   report.lines.forEach(show);
-  return { ...found, dynamic };
+  return { ...found, dynamic: hadPooler ? withFormerPooler(dynamic, show) : dynamic };
 }

@@ -9,6 +9,7 @@ import { type Address, parseAddress } from '../../config/schema/address.ts';
 import type { JoinOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { registerSources } from '../access/source-addresses.ts';
+import { warnOfRepository } from '../backups/checks.ts';
 import { ensureRequest, fingerprintOf } from '../certificates.ts';
 import { DEFAULT_PORTS, hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
@@ -95,8 +96,9 @@ export async function join(
           ),
         ]),
   ];
-  if (await runSteps(terminal, all, options.dryRun))
-    await ready.withCluster(host.layout, (cluster) => ready.report(terminal, cluster));
+  if (!(await runSteps(terminal, all, options.dryRun))) return;
+  await ready.withCluster(host.layout, (cluster) => ready.report(terminal, cluster));
+  await warnOfRepository(terminal, machine);
 }
 
 async function resume(machine: Machine, token: Token, options: JoinOptions) {

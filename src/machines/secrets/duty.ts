@@ -22,13 +22,13 @@ export function secretsDuty(context: DutyContext): Duty {
       if (applied && applied.value === value && clock.now() - applied.at < RECHECK_MS) return;
       applied = null;
       const { secrets, stored } = await openSecrets(layout, snapshot);
-      // The main.yml of an earlier release does not name the directory.
-      const directory = { 'tenure.secrets_dir': layout.secrets };
-      if (secrets.length > 0 && (await editYaml(layout.tenure, directory))) context.requestReload();
       if (await writeLocalSecrets(layout, secrets)) {
         context.requestReload();
         context.log(`secrets: ${secretNames(secrets).join(', ') || 'none'}`);
       }
+      // The main.yml of an earlier release does not name the directory.
+      const directory = { 'tenure.secrets_dir': layout.secrets };
+      if (secrets.length > 0 && (await editYaml(layout.tenure, directory))) context.requestReload();
       if (versionOf(secrets) !== versionOf(stored)) {
         await updateSecrets(cluster, (all) => all);
         context.log('stored the secrets that etcd lacked');

@@ -1,5 +1,5 @@
 /** This machine's copy of the secrets: one file for each, and a record of what Tenure has written. */
-import { chmod } from 'node:fs/promises';
+import { access, chmod, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   makePrivateFolder,
@@ -12,14 +12,11 @@ import { parseJson } from '../../core/model/input-limits.ts';
 import type { Layout } from '../layout.ts';
 import { type Secrets, secretsSchema, secretValue } from './secrets.ts';
 
-type Place = Pick<Layout, 'etc' | 'secrets'>;
-
-/** Not inside the directory, which an operator of an earlier release may have made for root alone. */
-const recordFile = ({ etc }: Place): string => join(etc, 'secrets.json');
+type Place = Pick<Layout, 'secrets' | 'secretsRecord'>;
 
 /** A damaged record counts as empty. The files stay, and etcd has the original. */
 export async function readLocalSecrets(layout: Place): Promise<Secrets> {
-  const text = await readIfThere(recordFile(layout));
+  const text = await readIfThere(layout.secretsRecord);
   return secretsSchema.safeParse(parseJson(text ?? '')).data ?? [];
 }
 
@@ -31,6 +28,9 @@ export async function writeLocalSecrets(layout: Place, secrets: Secrets): Promis
   if (secrets.length === 0) return false;
   const before = await readLocalSecrets(layout);
   await makePrivateFolder(layout.secrets);
+  await access(layout.secrets, constants.R_OK | constants.W_OK).catch(() => {
+    throw new Error(`${layout.secrets} belongs to another user; run chown -R postgres: on it`);
+  });
   let changed = false;
   for (const { name, value, at } of secrets) {
     const path = join(layout.secrets, name);
@@ -42,6 +42,6 @@ export async function writeLocalSecrets(layout: Place, secrets: Secrets): Promis
     await (value === null ? removeIfThere(path) : writeAtomically(path, value, 0o600));
     changed = true;
   }
-  await writeIfChanged(recordFile(layout), JSON.stringify(secrets), 0o600);
+  await writeIfChanged(layout.secretsRecord, JSON.stringify(secrets), 0o600);
   return changed;
 }
