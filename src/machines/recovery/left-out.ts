@@ -4,8 +4,9 @@ import { writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { sha256 } from '../registry.ts';
 import { killEtcd, processesOf } from '../service/processes.ts';
-import { editYaml, type Machine } from '../settings.ts';
+import { editYaml, type Machine, readMachine } from '../settings.ts';
 import { recoveryFiles, writeJson } from './files.ts';
+import { readHold } from './hold.ts';
 import { stopServer } from './local-server.ts';
 import { contentOf, isAuthentic, leavesOut, localNotices, type Signed } from './notice.ts';
 import { askNotices } from './notice-exchange.ts';
@@ -20,12 +21,14 @@ export async function exclusionAmong(
   notices: readonly Signed[],
 ): Promise<Exclusion | null> {
   const { layout, scope, name } = machine;
-  const { recovered_at: recoveredAt } = machine.cluster;
   for (const signed of notices) {
     const notice = contentOf(signed);
-    if (notice === undefined || notice.time <= (recoveredAt ?? 0)) continue;
+    if (notice === undefined || notice.time <= (machine.cluster.recovered_at ?? 0)) continue;
+    // In this order, because a survivor records the recovery before its hold ends.
+    const isHeld = (await readHold(layout)) !== null;
+    const { recovered_at: recoveredAt } = (await readMachine(layout)).cluster;
     const id = sha256(await readFile(layout.request, 'utf8'));
-    const own = { id, recoveredAt, keyCreatedAt: (await stat(layout.key)).mtimeMs };
+    const own = { id, isHeld, recoveredAt, keyCreatedAt: (await stat(layout.key)).mtimeMs };
     if (!leavesOut(notice, own) || !isAuthentic(signed, await readFile(layout.caCert, 'utf8')))
       continue;
     const { primary, time } = notice;

@@ -1,4 +1,5 @@
 /** What this machine's data directory holds. It is read from the files, because PostgreSQL may be stopped. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { exists, readIfThere } from '../../base/files.ts';
@@ -23,7 +24,11 @@ export async function openWal(config: Config): Promise<WalSearch> {
   const options = { ...postgresOptions(config), clock, log: () => undefined };
   const places = placesOf(options);
   const version = await readIfThere(join(places.dataDir, 'PG_VERSION'));
-  if (version === null) throw new Error(`${places.dataDir} holds no database`);
+  if (version === null) {
+    const aside = [`${places.dataDir}.restore`, `${places.dataDir}.upgrade`].find(existsSync);
+    const hint = aside === undefined ? '' : `; ${aside} may have earlier data`;
+    throw new Error(`${places.dataDir} holds no database${hint}`);
+  }
   if (await exists(join(places.stateDir, 'work.json')))
     throw new Error('a clone or rewind has not finished');
   const tools = new Tools(options.binDir, options.binNames, places.stateDir);

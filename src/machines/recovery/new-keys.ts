@@ -1,4 +1,5 @@
 /** The keys with which the new etcd begins. Pure. */
+import { pendingRequest, type RestoreRecord } from '../../core/model/restore.ts';
 import { isOpen } from '../../core/model/upgrade.ts';
 import { recordedTimeline } from '../../core/timeline/reservations.ts';
 import { encodeFailover } from '../../store/codec/codecs.ts';
@@ -10,6 +11,7 @@ import { NAMESPACE } from '../cluster.ts';
 import { type Registry, sha256, vacated, withMachine, withoutMachine } from '../registry.ts';
 import { replaceAddresses } from './addresses.ts';
 import { KEPT_NOTICES, type Notice, noticesIn, type Signed } from './notice.ts';
+import { hasAbandonedData, systemOf } from './plan.ts';
 import type { Plan } from './plan-text.ts';
 
 /** The lost machines may have been promoted unseen, or may be when they return (rule S6). */
@@ -48,7 +50,8 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
   const registry = newRegistry(plan, notice);
   return {
     ...Object.fromEntries(kept),
-    [keys.initialize]: data.system,
+    ...(systemOf(view) !== data.system && { [keys.initialize]: data.system }),
+    ...(view.restore && { [keys.restore]: JSON.stringify(newRestore(plan)) }),
     [keys.config]: replaceAddresses(JSON.stringify(config), survivors),
     [keys.timeline]: newReservations(plan),
     [keys.failover]: failoverTo(own.name),
@@ -64,6 +67,15 @@ function canUpgradeContinue({ view: { upgrade }, data, own }: Plan): boolean {
   if (upgrade?.phase === 'switched' || upgrade?.phase === 'finished')
     return upgrade.target.system === data.system;
   return !isOpen(upgrade) || (upgrade.source === own.name && upgrade.phase === 'converting');
+}
+
+/** A confirmation from before the loss must not take effect, and the only data that are left must not be put aside. */
+function newRestore({ view, data }: Plan): RestoreRecord {
+  const request = pendingRequest(view.restore);
+  return {
+    request: request && { ...request, phase: 'failed', error: 'tenurectl recover has ended it' },
+    last: hasAbandonedData(view, data) ? undefined : view.restore?.last,
+  };
 }
 
 function newReservations({ view, data, archive, verdict, own, settings }: Plan): string {

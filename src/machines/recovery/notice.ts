@@ -51,6 +51,8 @@ export function contentOf({ text }: Signed): Notice | undefined {
 
 export interface Identity {
   readonly id: string;
+  /** A survivor whose hold was released has gone on with the old etcd, and may have commits of its own. */
+  readonly isHeld: boolean;
   /** The last recovery that this machine took part in, or joined after. */
   readonly recoveredAt: number | undefined;
   /** Epoch ms. An earlier release does not record `recoveredAt` when it joins. */
@@ -61,7 +63,7 @@ export interface Identity {
 export function leavesOut({ time, kept, lost }: Notice, own: Identity): boolean {
   const isOwn = ({ id }: { readonly id: string }): boolean => id === own.id;
   const since = own.recoveredAt ?? (lost.some(isOwn) ? 0 : own.keyCreatedAt);
-  return time > since && !kept.some(isOwn);
+  return time > since && !(own.isHeld && kept.some(isOwn));
 }
 
 export function noticesIn(registry: Registry): Signed[] {

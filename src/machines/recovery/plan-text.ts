@@ -1,5 +1,6 @@
 /** What the operator reads before confirming a recovery. Pure. */
 import { formatLsn } from '../../core/model/lsn.ts';
+import { openSwitch, pendingRequest } from '../../core/model/restore.ts';
 import { isOpen } from '../../core/model/upgrade.ts';
 import type { ArchiveFacts } from './archive.ts';
 import type { Commit } from './local-wal.ts';
@@ -101,6 +102,9 @@ function notes({ own, survivors, lost, view, settings, verdict }: Plan): string[
         : `Until a standby has joined, new commits are only on ${own.name}.`),
     keeper &&
       `The major upgrade cannot be rolled back, because ${keeper.name} kept the former data.`,
+    pendingRequest(view.restore) && 'The pending restore in place is cancelled.',
+    lost.some(({ name }) => name === openSwitch(view.restore)?.keepers[0]) &&
+      'The restore in place cannot be rolled back, because a lost machine kept the abandoned data.',
     procedure && `An unfinished procedure stays open: ${procedure.command}`,
     verdict.holdsAll !== 'yes' &&
       status.logical &&

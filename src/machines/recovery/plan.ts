@@ -117,6 +117,9 @@ function addressProblems({ survivors }: Situation, moves: Moves): string[] {
 export const systemOf = ({ initialize }: ClusterView): string | undefined =>
   initialize.kind === 'initialized' ? initialize.systemIdentifier : undefined;
 
+export const hasAbandonedData = ({ restore }: ClusterView, { system, timeline }: Data): boolean =>
+  restore?.last?.system === system && timeline < restore.last.timeline;
+
 /** The survivors with usable data. During a major upgrade, those with the current version if there are any. */
 function candidatesOf({ survivors, view }: Situation): { name: string; data: Data }[] {
   const all = survivors.flatMap(({ name, data }) =>
@@ -161,6 +164,8 @@ export function verdictOf(situation: Situation, archive: ArchiveFacts | null): V
   const unknown = (why: string): Verdict => ({ holdsAll: 'unknown', why });
   if (typeof own.data === 'string' || own.data.system !== (systemOf(view) ?? own.data.system))
     return unknown('its data are from the other side of a major upgrade');
+  if (hasAbandonedData(view, own.data))
+    return unknown('it has the data that a restore in place has abandoned');
   if (archive?.commit) return unknown('the archive shows that the cluster went on without it');
   if ([...lost, ...survivors].every(({ name, witness }) => witness || hasData(name)))
     return { holdsAll: 'yes', why: 'no database machine is lost, and none has more WAL' };

@@ -145,10 +145,10 @@ const requestsPromotion =
   async ({ etcd, machine }, { view }) => {
     if (view.elected !== null) return null;
     const answers = await Promise.all(
-      notice.lost.map(({ address }) => askAddress(machine, address, [])),
+      [...notice.lost, ...notice.kept].filter(({ address }) => address !== machine.address).map(({ address }) => askAddress(machine, address, [])),
     );
     const primary = answers.find(({ isPrimary }) => isPrimary);
-    if (primary) return `the lost machine at ${primary.address} runs a primary; switch it off`;
+    if (primary) return `the machine at ${primary.address} runs a primary; switch it off`;
     const keys = keysOf(NAMESPACE, machine.scope);
     await etcd.replace(keys.elected, 0, {
       [drainedKey(keys, machine.name)]: null,
