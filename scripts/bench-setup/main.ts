@@ -1,4 +1,7 @@
-/** Times the tutorial: from `tenurectl init` to three healthy members, and the write outage at a power loss. */
+/**
+ * Times the tutorial: from `tenurectl init` to three healthy members, the write outage at a power loss, and
+ * `tenurectl recover` after a second one.
+ */
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { type Machine, Machines } from '../../test/e2e/containers/machines.ts';
@@ -9,6 +12,7 @@ import { table } from '../lib/table.ts';
 const USAGE = 'usage: npm run bench:setup -- [--rounds N]';
 /** About ten seconds of writing, in which the daemons finish their first cycles. */
 const ROWS_BEFORE = 1500;
+const RECOVER_LIMIT_MS = 30_000;
 
 interface Round {
   readonly setupMs: number;
@@ -63,6 +67,20 @@ async function measure(machines: Machines, etcdLeader: string): Promise<Round> {
   }
 }
 
+/** The new primary is lost too, and the standby is left. The time includes the first write. */
+async function measureRecovery(machines: Machines): Promise<number> {
+  const [db2, db3] = [machines.get('db2'), machines.get('db3')];
+  const leads = `SELECT WHERE inet_server_addr() = '${db2.address}'`;
+  const isDb2 = (await query(await loginAt(db2), leads)).length > 0;
+  const [primary, survivor] = isDb2 ? [db2, db3] : [db3, db2];
+  const login = await loginAt(survivor);
+  await primary.cutPower();
+  const began = performance.now();
+  await survivor.run('sudo tenurectl recover --force');
+  await query(login, 'CREATE TABLE recovered ()');
+  return performance.now() - began;
+}
+
 const seconds = (ms: number) => (ms / 1000).toFixed(2);
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '3' } } });
@@ -70,15 +88,21 @@ if (!/^[1-9]\d*$/.test(values.rounds)) {
   console.error(USAGE);
   process.exit(2);
 }
-const rows = [["etcd's leader at first", 'setup, s', 'outage, s', 'load average']];
+const rows = [["etcd's leader at first", 'setup, s', 'outage, s', 'recover, s', 'load average']];
 for (let round = 0; round < Number(values.rounds); round += 1) {
   for (const etcdLeader of ['db1', 'db3']) {
     const machines = new Machines();
     try {
       await machines.boot(3);
       const { setupMs, outageMs } = await measure(machines, etcdLeader);
+      const recoverMs = await measureRecovery(machines);
+      if (recoverMs > RECOVER_LIMIT_MS) {
+        console.error(`recover took more than ${RECOVER_LIMIT_MS / 1000} s`);
+        process.exitCode = 1;
+      }
       const place = etcdLeader === 'db1' ? 'the primary' : 'a standby';
-      const row = [place, seconds(setupMs), seconds(outageMs), (loadavg()[0] ?? 0).toFixed(1)];
+      const times = [setupMs, outageMs, recoverMs].map(seconds);
+      const row = [place, ...times, (loadavg()[0] ?? 0).toFixed(1)];
       console.error(row.join('  '));
       rows.push(row);
     } finally {
@@ -86,4 +110,4 @@ for (let round = 0; round < Number(values.rounds); round += 1) {
     }
   }
 }
-console.log(table(rows, [1, 2, 3]).join('\n'));
+console.log(table(rows, [1, 2, 3, 4]).join('\n'));
