@@ -22,7 +22,8 @@ let [db1, db2, witness] = [] as unknown as [TestMachine, TestMachine, TestMachin
 let copiedAt: number;
 
 const at = (host: number): string => db1.address.replace(/\d+$/, String(host));
-const cloneTime = (): number => statSync(join(db2.layout.databases, 'shop/base/1/PG_VERSION')).mtimeMs;
+const cloneTime = (): number =>
+  statSync(join(db2.layout.databases, 'shop/base/1/PG_VERSION')).mtimeMs;
 
 beforeAll(async () => {
   lab = Lab.open();

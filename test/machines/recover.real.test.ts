@@ -40,13 +40,17 @@ afterAll(() => lab.close());
 
 it("reads the current keys from etcd's file, and rejects a damaged one", async () => {
   const large = 'ü'.repeat(20_000);
-  for (const line of ['put /x/a old', 'put /x/b gone', `put /x/a ${large}`, 'del /x/b']) await etcdctl(db3, ...line.split(' '));
+  for (const line of ['put /x/a old', 'put /x/b gone', `put /x/a ${large}`, 'del /x/b'])
+    await etcdctl(db3, ...line.split(' '));
   const file = () => readFileSync(join(dataDirOf(db3), 'member/snap/db'));
-  await expect.poll(() => readDatabase(file(), '/x/').kvs, PATIENTLY).toMatchObject([{ key: '/x/a', value: large, leaseId: null }]);
+  await expect
+    .poll(() => readDatabase(file(), '/x/').kvs, PATIENTLY)
+    .toMatchObject([{ key: '/x/a', value: large, leaseId: null }]);
   expect(() => readDatabase(file().fill(0, 8192), '/x/')).toThrow(/damaged/);
 });
 
-it('refuses while etcd has a quorum',
+it(
+  'refuses while etcd has a quorum',
   async () => {
     expect(await refused(db3, 'recover', ...FORCE)).toMatch(
       /has a quorum. Use tenurectl member remove/,

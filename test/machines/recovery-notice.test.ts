@@ -19,7 +19,12 @@ function layoutNamed(name: string): Layout {
 }
 
 const address = '10.0.0.3';
-const NOTICE = { time: 100, primary: { name: 'db3', address }, kept: [{ id: 'kept', former: address, address }], lost: [{ id: 'lost', address }] };
+const NOTICE = {
+  time: 100,
+  primary: { name: 'db3', address },
+  kept: [{ id: 'kept', former: address, address }],
+  lost: [{ id: 'lost', address }],
+};
 
 it.each<[string, string, number | undefined, number, boolean]>([
   ['a lost machine, whatever its clock', 'lost', undefined, 200, true],
@@ -34,7 +39,9 @@ it.each<[string, string, number | undefined, number, boolean]>([
 });
 
 it('stops a survivor that has gone on with the old etcd', () => {
-  expect(leavesOut(NOTICE, { id: 'kept', isHeld: false, recoveredAt: undefined, keyCreatedAt: 50 })).toBe(true);
+  expect(
+    leavesOut(NOTICE, { id: 'kept', isHeld: false, recoveredAt: undefined, keyCreatedAt: 50 }),
+  ).toBe(true);
 });
 
 it('believes only an unchanged notice of a CA that it trusts', async () => {
@@ -50,8 +57,15 @@ it('believes only an unchanged notice of a CA that it trusts', async () => {
 it('gives a machine to one of two commands, until the machine of that one is lost', async () => {
   const layout = layoutNamed('witness');
   const machine = { layout, witness: true, cluster: { own_etcd: false } } as Machine;
-  const hold = (by: string, time: number, ...names: string[]): Hold => ({ command: 'recover', by, time, survivors: names.map((name) => ({ name, address })) });
-  const results = await Promise.allSettled(['db1', 'db2'].map((by) => takeHold(machine, hold(by, 1, 'db1', 'db2'))));
+  const hold = (by: string, time: number, ...names: string[]): Hold => ({
+    command: 'recover',
+    by,
+    time,
+    survivors: names.map((name) => ({ name, address })),
+  });
+  const results = await Promise.allSettled(
+    ['db1', 'db2'].map((by) => takeHold(machine, hold(by, 1, 'db1', 'db2'))),
+  );
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
   await takeHold(machine, hold('db3', 2, 'db3'));
   await releaseHold(layout, 1);

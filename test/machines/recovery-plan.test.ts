@@ -14,7 +14,13 @@ import { sha256 } from '../../src/machines/registry.ts';
 const SYSTEM = '7000000000000000001';
 const OTHER = '7000000000000000002';
 const DATA = { system: SYSTEM, timeline: 1, lsn: 1000 };
-const entry = (n: number) => ({ name: `db${n}`, address: `10.0.0.${n}`, witness: false, request: `key ${n}`, slot: n });
+const entry = (n: number) => ({
+  name: `db${n}`,
+  address: `10.0.0.${n}`,
+  witness: false,
+  request: `key ${n}`,
+  slot: n,
+});
 const REMOVED = { id: sha256('key 9'), name: 'db9', address: '10.0.0.9' };
 
 function keysWith(more: Record<string, unknown> = {}, revision = 10): NonNullable<Report['keys']> {
@@ -27,25 +33,52 @@ function keysWith(more: Record<string, unknown> = {}, revision = 10): NonNullabl
     'tenure/machines': { machines: [1, 2, 3].map(entry), tokens: [], removed: [REMOVED] },
     ...more,
   };
-  const values = Object.entries(all).map(([key, value]) => [`/service/shop/${key}`, typeof value === 'string' ? value : JSON.stringify(value)]);
+  const values = Object.entries(all).map(([key, value]) => [
+    `/service/shop/${key}`,
+    typeof value === 'string' ? value : JSON.stringify(value),
+  ]);
   return { source: 'etcd', recoveredAt: 0, revision, values: Object.fromEntries(values) };
 }
 
-const silent = (n: number): Answer => ({ address: entry(n).address, report: null, hasQuorum: false, isPrimary: false, failure: null });
+const silent = (n: number): Answer => ({
+  address: entry(n).address,
+  report: null,
+  hasQuorum: false,
+  isPrimary: false,
+  failure: null,
+});
 
 function db(n: number, more: Partial<Report> = {}): Answer {
   const peers = [1, 2, 3].filter((one) => one !== n).map((one) => entry(one).address);
-  const usual = { hasAddress: true, recoveredAt: 0, hold: null, isPrimary: false, keys: keysWith(), data: DATA };
-  return { ...silent(n), report: { ...entry(n), former: entry(n).address, peers, ...usual, ...more } };
+  const usual = {
+    hasAddress: true,
+    recoveredAt: 0,
+    hold: null,
+    isPrimary: false,
+    keys: keysWith(),
+    data: DATA,
+  };
+  return {
+    ...silent(n),
+    report: { ...entry(n), former: entry(n).address, peers, ...usual, ...more },
+  };
 }
 
 function planOf(...answers: Answer[]): Plan {
   const situation = situationOf('shop', answers);
   const settings = { paused: true, synchronousModeStrict: true, standbyCluster: false };
-  return { ...situation, data: DATA, archive: null, commit: null, verdict: verdictOf(situation, null), settings };
+  return {
+    ...situation,
+    data: DATA,
+    archive: null,
+    commit: null,
+    verdict: verdictOf(situation, null),
+    settings,
+  };
 }
 
-const keysAfter = (...answers: Answer[]) => newKeys(planOf(...answers), { text: '', signature: '' });
+const keysAfter = (...answers: Answer[]) =>
+  newKeys(planOf(...answers), { text: '', signature: '' });
 const heldBy = (by: string): Report['hold'] => ({ command: 'recover', by, time: 1, survivors: [] });
 
 it.each<[string, Answer[], RegExp]>([
@@ -53,10 +86,22 @@ it.each<[string, Answer[], RegExp]>([
   ['equal WAL', [db(3), db(2)], /^$/],
   ['a quorum elsewhere', [db(3), { ...silent(1), hasQuorum: true }], /10.0.0.1 has a quorum/],
   ['a primary', [db(3), { ...silent(1), isPrimary: true }], /still runs as the primary/],
-  ['a machine without a report', [db(3), { ...silent(1), failure: 'refused' }], /restart tenure-machine/],
+  [
+    'a machine without a report',
+    [db(3), { ...silent(1), failure: 'refused' }],
+    /restart tenure-machine/,
+  ],
   ['more WAL', [db(3), db(2, { data: { ...DATA, lsn: 1008 } })], /db2 has the most WAL/],
-  ['a later timeline', [db(3), db(2, { data: { ...DATA, timeline: 2, lsn: 8 } })], /db2 has the most WAL/],
-  ['more WAL of a former version', [db(3), db(2, { data: { ...DATA, system: OTHER, lsn: 9000 } })], /^$/],
+  [
+    'a later timeline',
+    [db(3), db(2, { data: { ...DATA, timeline: 2, lsn: 8 } })],
+    /db2 has the most WAL/,
+  ],
+  [
+    'more WAL of a former version',
+    [db(3), db(2, { data: { ...DATA, system: OTHER, lsn: 9000 } })],
+    /^$/,
+  ],
   ['more WAL on a removed machine', [db(3), db(9, { data: { ...DATA, lsn: 9000 } })], /^$/],
   ['a removed machine', [db(9)], /db9 was removed/],
   ['no data', [db(3, { data: 'empty' })], /init --restore-from/],
@@ -76,49 +121,100 @@ it.each<[string, Answer[], string]>([
   ['one of two quorum standbys', [db(3)], 'unknown'],
   ['both quorum standbys', [db(3), db(2)], 'unless-continued'],
   ['the only synchronous standby', [db(3, { keys: ALONE })], 'unless-continued'],
-  ['that standby with only a copy of /sync', [db(3, { keys: { ...ALONE, source: 'copy' } })], 'unknown'],
+  [
+    'that standby with only a copy of /sync',
+    [db(3, { keys: { ...ALONE, source: 'copy' } })],
+    'unknown',
+  ],
   ['an asynchronous standby', [db(3, { keys: keysWith({ sync: {} }) })], 'unknown'],
 ])('says whether every commit is held by %s', (_name, answers, expected) => {
   expect(planOf(...answers).verdict.holdsAll).toBe(expected);
 });
 
 it('warns of strict mode, of the end of a pause and of a second primary', () => {
-  expect(planText(planOf(db(3)))).toMatch(/pause ends.*commits wait.*SECOND PRIMARY.*db1 and db2 are off/s);
+  expect(planText(planOf(db(3)))).toMatch(
+    /pause ends.*commits wait.*SECOND PRIMARY.*db1 and db2 are off/s,
+  );
 });
 
 describe('the new etcd', () => {
   it('has the newest keys, no leadership, and a candidate that is held back', () => {
     const keys = keysWith({ 'tenure/future': 'kept', failsafe: { db1: 'x' } }, 11);
     const values = keysAfter(db(3), db(2, { keys, address: '10.1.0.2' }));
-    expect(values).toMatchObject({ '/service/shop/tenure/future': 'kept', '/service/shop/config': '{"ttl":20}' });
+    expect(values).toMatchObject({
+      '/service/shop/tenure/future': 'kept',
+      '/service/shop/config': '{"ttl":20}',
+    });
     expect(viewOf('shop', values)).toMatchObject({
-      sync: null, elected: null, failsafe: null,
+      sync: null,
+      elected: null,
+      failsafe: null,
       drained: [{ name: 'db3' }],
       removedMembers: ['db9', 'db1'],
-      timelines: { claims: [[1, 'db1'], [11, 'db3']] },
+      timelines: {
+        claims: [
+          [1, 'db1'],
+          [11, 'db3'],
+        ],
+      },
     });
-    expect(registryOf('shop', values)?.machines).toEqual([{ ...entry(2), address: '10.1.0.2' }, entry(3)]);
+    expect(registryOf('shop', values)?.machines).toEqual([
+      { ...entry(2), address: '10.1.0.2' },
+      entry(3),
+    ]);
   });
 
   it("is made from the daemon's files if nothing else is left", () => {
-    const own = db(3, { keys: { ...keysWith(), source: 'daemon', values: { '/service/shop/config': '{}' } } });
+    const own = db(3, {
+      keys: { ...keysWith(), source: 'daemon', values: { '/service/shop/config': '{}' } },
+    });
     expect(planOf(own).lost.map(({ address }) => address)).toEqual(['10.0.0.1', '10.0.0.2']);
     expect(keysAfter(own)['/service/shop/initialize']).toBe(SYSTEM);
     expect(registryOf('shop', keysAfter(own))?.machines).toMatchObject([{ name: 'db3' }]);
   });
 
-  it.each([[SYSTEM, 'switched'], [OTHER, undefined]])('keeps an upgrade to %s only for its own data', (system, phase) => {
+  it.each([
+    [SYSTEM, 'switched'],
+    [OTHER, undefined],
+  ])('keeps an upgrade to %s only for its own data', (system, phase) => {
     const release = { version: 17, system };
-    const upgrade = { id: 'u', phase: 'switched', rollback: false, former: release, target: release, source: 'db1', keeper: 'db2', standbys: [], ready: [] };
-    const view = viewOf('shop', keysAfter(db(3, { keys: keysWith({ initialize: system, 'tenure/upgrade': upgrade }) })));
+    const upgrade = {
+      id: 'u',
+      phase: 'switched',
+      rollback: false,
+      former: release,
+      target: release,
+      source: 'db1',
+      keeper: 'db2',
+      standbys: [],
+      ready: [],
+    };
+    const view = viewOf(
+      'shop',
+      keysAfter(db(3, { keys: keysWith({ initialize: system, 'tenure/upgrade': upgrade }) })),
+    );
     expect(view.upgrade?.phase).toBe(phase);
     expect(view.initialize).toMatchObject({ systemIdentifier: SYSTEM });
   });
 
-  it.each([[1, 1], [2, undefined]])('lets no restore to timeline %i replace the data', (timeline, kept) => {
+  it.each([
+    [1, 1],
+    [2, undefined],
+  ])('lets no restore to timeline %i replace the data', (timeline, kept) => {
     const change = { id: 'r', system: SYSTEM, point: null, source: 'db3' };
-    const last = { ...change, timeline, folder: '', at: '2026-01-01T00:00:00Z', keepers: [], waiting: [], served: true, finished: false };
-    const keys = keysWith({ 'tenure/restore': { request: { ...change, phase: 'prepared' }, last } });
+    const last = {
+      ...change,
+      timeline,
+      folder: '',
+      at: '2026-01-01T00:00:00Z',
+      keepers: [],
+      waiting: [],
+      served: true,
+      finished: false,
+    };
+    const keys = keysWith({
+      'tenure/restore': { request: { ...change, phase: 'prepared' }, last },
+    });
     const { restore } = viewOf('shop', keysAfter(db(3, { keys })));
     expect([restore?.request?.phase, restore?.last?.timeline]).toEqual(['failed', kept]);
   });
@@ -142,23 +238,41 @@ describe('the archive', () => {
     ['more WAL before a gap', ['1:3', '1:4', '1:6'], null, '1:4', /^$/],
     ['a later timeline', ['1:3', '1:4', '1:5', '2:4'], '0/4000050', '2:4', /^$/],
     ['a gap before a later timeline', ['1:3', '2:5'], '0/5000050', undefined, /lacks 0+10+4/],
-    ['another history', ['2:3'], '0/3000050', undefined, /left this machine's history at 0\/3000050/],
+    [
+      'another history',
+      ['2:3'],
+      '0/3000050',
+      undefined,
+      /left this machine's history at 0\/3000050/,
+    ],
     ['only a history file', ['1:3'], '0/3000050', undefined, /^$/],
   ])('has %s', async (_name, segments, fork, commit, problem) => {
-    const found = await inspectArchive(archive(segments, fork), { timeline: 1, lsn: 3 * SIZE + 200 });
+    const found = await inspectArchive(archive(segments, fork), {
+      timeline: 1,
+      lsn: 3 * SIZE + 200,
+    });
     expect(found.commit?.time).toBe(commit);
     expect(found.problem ?? '').toMatch(problem);
   });
 });
 
 it('replaces whole addresses, and no network', () => {
-  const changes = [['10.0.0.1', '10.0.0.2'], ['10.0.0.2', '10.0.0.1'], ['fd00::1', 'fd00::7']].map(([former = '', address = '']) => ({ former, address }));
+  const changes = [
+    ['10.0.0.1', '10.0.0.2'],
+    ['10.0.0.2', '10.0.0.1'],
+    ['fd00::1', 'fd00::7'],
+  ].map(([former = '', address = '']) => ({ former, address }));
   const others = '10.0.0.11 110.0.0.1 10.0.0.1/24 fd00::12 fd00::1/64';
-  expect(replaceAddresses(`https://10.0.0.1:2379,10.0.0.2/32 [fd00::1]:5432 ${others}`, changes)).toBe(`https://10.0.0.2:2379,10.0.0.1/32 [fd00::7]:5432 ${others}`);
+  expect(
+    replaceAddresses(`https://10.0.0.1:2379,10.0.0.2/32 [fd00::1]:5432 ${others}`, changes),
+  ).toBe(`https://10.0.0.2:2379,10.0.0.1/32 [fd00::7]:5432 ${others}`);
 });
 
 it('reads --address', () => {
-  expect(movesFrom(['10.0.0.5,db2=10.0.0.6'], 'db1')).toEqual([{ name: 'db1', address: '10.0.0.5' }, { name: 'db2', address: '10.0.0.6' }]);
+  expect(movesFrom(['10.0.0.5,db2=10.0.0.6'], 'db1')).toEqual([
+    { name: 'db1', address: '10.0.0.5' },
+    { name: 'db2', address: '10.0.0.6' },
+  ]);
   for (const text of ['', 'db2=', '=10.0.0.5', 'db2=host', '10.0.0.5,db1=10.0.0.6'])
     expect(() => movesFrom([text], 'db1')).toThrow(/^--address: found/);
 });

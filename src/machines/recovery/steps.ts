@@ -145,7 +145,9 @@ const requestsPromotion =
   async ({ etcd, machine }, { view }) => {
     if (view.elected !== null) return null;
     const answers = await Promise.all(
-      [...notice.lost, ...notice.kept].filter(({ address }) => address !== machine.address).map(({ address }) => askAddress(machine, address, [])),
+      [...notice.lost, ...notice.kept]
+        .filter(({ address }) => address !== machine.address)
+        .map(({ address }) => askAddress(machine, address, [])),
     );
     const primary = answers.find(({ isPrimary }) => isPrimary);
     if (primary) return `the machine at ${primary.address} runs a primary; switch it off`;

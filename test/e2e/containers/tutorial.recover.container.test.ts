@@ -5,7 +5,8 @@ import { expectNoLostRow, primaryBehind, standbys, stopAtFirstFailure } from './
 import { type Machine, Machines } from './machines.ts';
 import { loginAt, Tutorial } from './tutorial.ts';
 
-const INIT = 'sudo tenurectl init --scope shop --stop-postgresql --pgbouncer --backup-repository /mnt/backups';
+const INIT =
+  'sudo tenurectl init --scope shop --stop-postgresql --pgbouncer --backup-repository /mnt/backups';
 const AS_POSTGRES = 'cd /; sudo -u postgres';
 const CONTROL = 'sudo sha256sum /var/lib/postgresql/shop/global/pg_control';
 const NO_SERVER = '! grep -sqx postgres /proc/[0-9]*/comm';
@@ -15,7 +16,8 @@ const machines = new Machines('198.18.1.');
 const tutorial = new Tutorial(machines);
 const db = (number: number): Machine => machines.get(`db${number}`);
 const follow = (heading: string) => tutorial.follow(heading, 'restoring');
-const eventually = (machine: Machine, line: string) => waitFor(line, PATIENTLY.timeout, () => machine.run(line).then(() => true), 2000);
+const eventually = (machine: Machine, line: string) =>
+  waitFor(line, PATIENTLY.timeout, () => machine.run(line).then(() => true), 2000);
 let writer: SteadyWriter | undefined;
 
 async function writeThrough(machine: Machine, table: string): Promise<SteadyWriter> {
@@ -29,7 +31,10 @@ async function threeHealthyMembers(): Promise<void> {
 }
 
 async function stopsItself(machine: Machine): Promise<void> {
-  await eventually(machine, `test -e /etc/tenure/removed && ${NO_SERVER} && ! sudo systemctl is-active 'tenure*'`);
+  await eventually(
+    machine,
+    `test -e /etc/tenure/removed && ${NO_SERVER} && ! sudo systemctl is-active 'tenure*'`,
+  );
 }
 
 async function changeAddress(machine: Machine, host: number): Promise<void> {
@@ -40,7 +45,8 @@ async function changeAddress(machine: Machine, host: number): Promise<void> {
 
 beforeAll(async () => {
   await machines.boot(3);
-  const install = 'sudo dpkg -i /var/cache/optional/*.deb tenure_*.deb && sudo chown postgres /mnt/backups';
+  const install =
+    'sudo dpkg -i /var/cache/optional/*.deb tenure_*.deb && sudo chown postgres /mnt/backups';
   await Promise.all(machines.all.map((one) => one.run(install)));
   const [join = ''] = /sudo tenurectl join .*/.exec(await db(1).run(INIT)) ?? [];
   // A busy host must not move the primary.
@@ -62,9 +68,13 @@ it('recovers from the loss of two machines, with the announced rows', async () =
   await follow('Recover on a survivor');
   const [, time] = /Any commit after (.* UTC)/.exec(tutorial.transcript.at(-1) ?? '') ?? [];
   const present = (await query<{ id: string }>(login, rows)).map(({ id }) => Number(id));
-  const announced = writing.acknowledged.filter(({ at }) => performance.timeOrigin + at <= Date.parse(time ?? ''));
+  const announced = writing.acknowledged.filter(
+    ({ at }) => performance.timeOrigin + at <= Date.parse(time ?? ''),
+  );
   expect(announced.length).toBeGreaterThan(10);
-  await guarantee('lost commit', () => expect(announced.filter(({ id }) => !present.includes(id))).toEqual([]));
+  await guarantee('lost commit', () =>
+    expect(announced.filter(({ id }) => !present.includes(id))).toEqual([]),
+  );
   expect(await query(login, `${rows} WHERE at > '${time}'`)).toEqual([]);
 });
 
@@ -83,7 +93,9 @@ it('stops both when they return after a rotation, and lets them join again', asy
 });
 
 it('has sound data, a new backup that verifies, and a working failover', async () => {
-  await db(3).run(`${AS_POSTGRES} /usr/lib/postgresql/*/bin/pg_amcheck --install-missing --heapallindexed -d postgres`);
+  await db(3).run(
+    `${AS_POSTGRES} /usr/lib/postgresql/*/bin/pg_amcheck --install-missing --heapallindexed -d postgres`,
+  );
   await eventually(db(3), 'sudo tenurectl backup create --type full');
   await eventually(db(3), 'sudo tenurectl backup verify');
   const writing = await writeThrough(db(1), 'after_recovery');
@@ -95,9 +107,13 @@ it('has sound data, a new backup that verifies, and a working failover', async (
 });
 
 it('follows a new address of one machine, and then of all, without a clone', async () => {
-  if ((await primaryBehind(db(1))) !== db(1).address) await eventually(db(1), 'sudo tenurectl switchover --candidate db1 --force');
+  if ((await primaryBehind(db(1))) !== db(1).address)
+    await eventually(db(1), 'sudo tenurectl switchover --candidate db1 --force');
   await threeHealthyMembers();
-  const copies = () => Promise.all(machines.all.map((one) => one.run('sudo stat -c %i /var/lib/postgresql/shop/base')));
+  const copies = () =>
+    Promise.all(
+      machines.all.map((one) => one.run('sudo stat -c %i /var/lib/postgresql/shop/base')),
+    );
   const before = await copies();
   await changeAddress(db(2), 32);
   await follow('One machine has a new address');
@@ -110,7 +126,9 @@ it('follows a new address of one machine, and then of all, without a clone', asy
 
 it('stops two machines before they serve when a partition heals, without their tenure-machine', async () => {
   const lost = [db(1), db(2)];
-  await Promise.all(lost.map((one) => one.run('sudo systemctl stop tenure-machine; sudo ip link set eth0 down')));
+  await Promise.all(
+    lost.map((one) => one.run('sudo systemctl stop tenure-machine; sudo ip link set eth0 down')),
+  );
   await eventually(db(1), NO_SERVER);
   await db(3).run('echo shop | sudo tenurectl recover');
   const before = await db(1).run(CONTROL);
