@@ -16,7 +16,7 @@ const INSTALL = `dpkg -i /var/cache/optional/*.deb tenure_*.deb
   chown postgres /mnt/backups
   install -D /usr/share/doc/tenure/deploy/systemd/hardened.conf ${DROP_IN}`;
 const ROLLING = 'tenurectl restart --rolling --pending --force --timeout 90';
-const EDIT = 'edit-config --force -p random_page_cost=1.$RANDOM';
+const EDIT = 'EDITOR=/opt/bin/postgres tenurectl';
 /** Records who runs it. With -p, the shell keeps an effective uid that differs from the real one. */
 const RECORDER = `#!/bin/bash -p
 echo $(grep -E '^(Uid|Gid|Groups|CapPrm):' /proc/$$/status) $HOME $(pwd -P) >> /opt/ran`;
@@ -73,7 +73,7 @@ describe('under sudo', () => {
     ["root's file for its data directory", '', '/root/changed.yml'],
     ['a pipe', '', '<(cat /root/changed.yml)'],
   ])('edit-config is postgres for %s', async (_name, prepare, path) => {
-    expect(await recorded(`${prepare}\ntenurectl -c ${path} ${EDIT}`)).toBe(asPostgres);
+    expect(await recorded(`${prepare}\n${EDIT} -c ${path} edit-config`)).toBe(asPostgres);
   });
 
   it.each([

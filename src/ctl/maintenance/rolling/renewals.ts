@@ -75,6 +75,8 @@ export function nextRenewal(facts: Observed, state: State, postgres: Turn | null
   const { cluster, machines = [] } = facts;
   const leader = cluster.leader?.name ?? '';
   const isNow = ({ name, service }: Renewal): boolean => {
+    // A standby's machine is finished before the next machine begins.
+    if (postgres?.kind === 'restart' && ![name, leader].includes(postgres.name)) return false;
     if (service !== 'daemon') return service !== 'haproxy-sessions';
     // The restart would interrupt the clone of a member that is not waited for.
     if (liveMember(cluster, name)?.live.tenure?.job?.outcome === null) return false;

@@ -10,8 +10,8 @@ import { World } from './world.ts';
 
 const START_MS = 2000;
 const ALL =
-  'n2 machine, n2 etcd, n2 haproxy, n3 machine, n3 etcd, n3 haproxy, w machine, w etcd, n1 machine, n1 etcd, n1 haproxy, ' +
-  'n2 daemon, restart n2, n3 daemon, restart n3, switchover n2, n1 daemon, n1 haproxy-sessions, n2 haproxy-sessions, n3 haproxy-sessions';
+  'n2 machine, n2 etcd, n2 haproxy, n2 daemon, restart n2, n3 machine, n3 etcd, n3 haproxy, n3 daemon, restart n3, ' +
+  'w machine, w etcd, n1 machine, n1 etcd, n1 haproxy, switchover n2, n1 daemon, n1 haproxy-sessions, n2 haproxy-sessions, n3 haproxy-sessions';
 
 /** The services of the world's members and of the witness `w`, keyed as `n1 etcd`. */
 class Services implements MachineServices {
@@ -93,7 +93,7 @@ describe('a rolling restart on the machines of init and join', () => {
     const { world, actions } = await setUp();
     expect([await world.run(), actions()]).toEqual(['ok', ALL]);
     expect(world.output).toMatch(
-      /Renewed the daemon on n3\nNext is n3.*\n(Checking.*\n)?Restarting n3/,
+      /Renewed the daemon on n3\nNext is n3.*\n(Draining.*\n)?Restarting n3/,
     );
   });
 
