@@ -2,7 +2,12 @@
 import { messageOf } from '../base/errors.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { ClusterView, Known, PostgresFacts } from '../core/model/model.ts';
-import { type RestoreRequest, whyWaiting } from '../core/model/restore.ts';
+import {
+  ifSourceIsLost,
+  openSwitch,
+  type RestoreRequest,
+  whyWaiting,
+} from '../core/model/restore.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { recoveryTimeline } from '../postgres/wal/controlfile.ts';
@@ -123,9 +128,12 @@ export class RestoreMember {
   /** The repository's newest backup may be of the abandoned history, so the clone is made from a server. */
   #restrictClone(view: ClusterView | undefined): void {
     const { name, holdClone, requireBasebackup } = this.#context;
-    const why = whyWaiting(view?.restore, name) ?? 'waiting for the primary of a restore in place';
+    const open = openSwitch(view?.restore);
+    const remedy = open ? `; ${ifSourceIsLost(open)}` : '';
+    const why =
+      whyWaiting(view?.restore, name) ?? `waiting for the primary of a restore in place${remedy}`;
     holdClone(this.#journal?.step === 'waiting' ? why : null);
-    requireBasebackup(this.#journal !== null || view?.restore?.last?.finished === false);
+    requireBasebackup(this.#journal !== null || open !== undefined);
   }
 
   async #record(journal: Journal | null): Promise<void> {

@@ -100,6 +100,11 @@ export function whyWaiting(restore: RestoreRecord | undefined, name: string): st
     : null;
 }
 
+export function ifSourceIsLost({ point, source }: RestoreSwitch): string {
+  const remedy = point ? `run ${RESTORE_COMMAND} --rollback` : 'see docs/guide/restoring.md';
+  return `if ${source} is lost, ${remedy}`;
+}
+
 /** One line for `tenurectl list` and the cluster status. Null: no restore is open. */
 export function restoreLine(restore: RestoreRecord | undefined): string | null {
   const [request, last] = [pendingRequest(restore), openSwitch(restore)];
@@ -115,6 +120,5 @@ export function restoreLine(restore: RestoreRecord | undefined): string | null {
   const what = point === null ? 'Restore rolled back' : `Restored to ${point.text}`;
   if (served)
     return `${what}; the abandoned data are on ${keepers.join(', ')}; end with: ${RESTORE_COMMAND} --finish`;
-  const otherwise = point === null ? '' : `; if it is lost, run: ${RESTORE_COMMAND} --rollback`;
-  return `${what}; waiting for ${source} to start as the primary${otherwise}`;
+  return `${what}; waiting for ${source} to start as the primary; ${ifSourceIsLost(last)}`;
 }

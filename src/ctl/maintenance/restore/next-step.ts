@@ -133,9 +133,12 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
   const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
   if (why !== null) return wait(`Waiting for the primary: ${why}`);
   const standbys = standbysOf(facts, last);
-  for (const { name, live } of standbys)
+  for (const { name, live } of standbys.filter(({ error }) => error === null))
     if (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline)
       return waitForClone(facts, name);
+  // Its daemon is starting again, or its member key will expire.
+  const silent = standbys.find(({ error }) => error !== null);
+  if (silent !== undefined) return wait(`Waiting for the daemon of ${silent.name}`);
   const canConfirm = standbys.some(
     ({ tags }) => !tags.nosync && !tags.nostream && !tags.replicatefrom,
   );
