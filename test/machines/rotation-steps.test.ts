@@ -98,6 +98,7 @@ it.each<[Mode, Facts, string]>([
   ['finish', at('done', 'done', {}, { rotation: undefined }), 'no new CA'],
   ['all', at('done', 'done', { report: { error: 'earlier release' } }), 'db3: earlier release'],
   ['all', at('done', 'done', { report: { ...BEHIND, obstacles: ['edited'] } }), 'db3: edited'],
+  ['all', at('done', 'done', { report: 'off' }, { shortTtl: true }), 'raise ttl to 20'],
 ])('refuses case %#', (mode, facts, problem) => {
   expect(planOf(mode, facts, SETTING).problems).toEqual([expect.stringContaining(problem)]);
 });

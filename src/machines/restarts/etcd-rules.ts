@@ -2,7 +2,7 @@
 import { type EtcdState, nextEtcdChange, type Peer } from '../etcd-plan.ts';
 
 /** The lease has to outlast the stop, the check of the data and the start of the only voter. */
-const LEAST_TTL_SECONDS = 20;
+export const LEAST_TTL_SECONDS = 20;
 
 /** Null: it may. */
 export function whyEtcdMustRun(

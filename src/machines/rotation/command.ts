@@ -1,10 +1,10 @@
 /** `tenurectl rotate`. */
 
+import * as z from 'zod';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { RotateOptions } from '../../ctl/machine-commands.ts';
 import { runProcedure } from '../../ctl/maintenance/runner.ts';
 import type { Terminal } from '../../ctl/session.ts';
-import { tokenListSchema } from '../../protocol/tokens.ts';
 import { keysOf } from '../../store/codec/keys.ts';
 import { type Cluster, NAMESPACE } from '../cluster.ts';
 import { withCluster } from '../commands/readiness.ts';
@@ -20,6 +20,8 @@ import { type Facts, observe } from './facts.ts';
 import { type Action, nextStep, type State, stateSchema } from './next-step.ts';
 import { offLines, planOf } from './plan.ts';
 import { COMMANDS, type Mode } from './record.ts';
+
+const tokenNamesSchema = z.object({ tokens: z.array(z.object({ name: z.string() })) });
 
 const TITLES: Readonly<Record<Mode, string>> = {
   all: 'Rotating the credentials',
@@ -84,7 +86,7 @@ function whatRemains(mode: Mode, { layout }: Machine): string[] {
 /** What a removed machine may also know, and only the operator can replace. */
 async function keptCredentials({ machine, etcd }: Cluster): Promise<string[]> {
   const { kvs } = await etcd.read(keysOf(NAMESPACE, machine.scope).tokens, false);
-  const stored = tokenListSchema().safeParse(parseJson(kvs[0]?.value ?? '')).data;
+  const stored = tokenNamesSchema.safeParse(parseJson(kvs[0]?.value ?? '')).data;
   const tokens = (stored?.tokens ?? []).map(({ name }) => name);
   const secrets = secretNames(await readLocalSecrets(machine.layout));
   const lines = [

@@ -10,6 +10,7 @@ import { isReachable } from '../network.ts';
 import { requestPeer } from '../protocol.ts';
 import { type Entry, Refusal, vacated } from '../registry.ts';
 import { UNKNOWN_REQUEST } from '../restarts/client.ts';
+import { LEAST_TTL_SECONDS } from '../restarts/etcd-rules.ts';
 import { rotationOfRoles } from '../role-passwords.ts';
 import type { Machine } from '../settings.ts';
 import { isStandby, remoteSql } from '../sql.ts';
@@ -37,6 +38,8 @@ export interface Facts {
   readonly machines: readonly MachineFacts[];
   /** States of the cluster in which no rotation begins or advances. */
   readonly obstacles: readonly string[];
+  /** The leader's lease could run out while etcd restarts without a quorum. */
+  readonly shortTtl?: boolean;
   readonly removedHolders: readonly string[];
   readonly lateStandbys: readonly string[];
   /** Why a login with this machine's passwords and ca.crt fails. Tested once all machines have followed. */
@@ -59,6 +62,7 @@ export async function observe(cluster: Cluster): Promise<Facts> {
     rotation,
     machines,
     obstacles: obstaclesOf(snapshot, machines),
+    shortTtl: view.config.kind === 'valid' && Number(view.config.values.ttl) < LEAST_TTL_SECONDS,
     removedHolders: removedHolders(registry),
     lateStandbys: view.members.filter(replaysLate).map(({ name }) => name),
     loginFailure: null,

@@ -1,6 +1,7 @@
 /** The checks and the plan of `tenurectl rotate`, and what the operator is told afterwards. Pure. */
 import type { Plan } from '../../ctl/maintenance/procedure.ts';
 import type { Layout } from '../layout.ts';
+import { LEAST_TTL_SECONDS } from '../restarts/etcd-rules.ts';
 import type { Facts } from './facts.ts';
 import { rejoinAdvice } from './missed.ts';
 import { isLockedOut, removedHolderProblem, type State } from './next-step.ts';
@@ -57,6 +58,11 @@ function problemsOf(mode: Mode, facts: Facts): string[] {
   const exposed = mode === 'finish' ? removedHolderProblem(facts) : null;
   return [
     ...obstacles,
+    ...(facts.shortTtl && keepsQuorum(mode, facts) === false
+      ? [
+          `etcd must restart and has no voter to spare; first raise ttl to ${LEAST_TTL_SECONDS} or more`,
+        ]
+      : []),
     ...(exposed === null ? [] : [exposed]),
     ...machines.flatMap(({ name, report }) => {
       if (report === 'off') return [];
@@ -94,11 +100,18 @@ function finishLines({ layout }: Setting): string[] {
   ];
 }
 
-function etcdLines(mode: Mode, { machines }: Facts): string[] {
+/** Null: etcd is not restarted. */
+function keepsQuorum(mode: Mode, { machines }: Facts): boolean | null {
   const voters = machines.filter(({ voter }) => voter);
-  if (mode === 'passwords' || voters.length === 0) return [];
+  if (mode === 'passwords' || voters.length === 0) return null;
   const running = voters.filter(({ report }) => report !== 'off');
-  return 2 * (running.length - 1) > voters.length
+  return 2 * (running.length - 1) > voters.length;
+}
+
+function etcdLines(mode: Mode, facts: Facts): string[] {
+  const keeps = keepsQuorum(mode, facts);
+  if (keeps === null) return [];
+  return keeps
     ? ['Restarts etcd on one machine at a time, which keeps its quorum.']
     : [
         'Restarts etcd, which has no voter to spare. For some seconds, the primary serves but no failover is possible.',
