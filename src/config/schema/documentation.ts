@@ -58,7 +58,7 @@ const RULES = `## Value types
 
 ## Precedence
 
-From highest to lowest: environment variables, the local file, \`/config\`, built-in defaults.
+From highest to lowest: environment variables, the local file, \`/config\`, \`tenure.default_parameters\`, built-in defaults.
 
 - Cluster-wide settings are read only from \`/config\`. They include \`ttl\`, \`loop_wait\`, \`retry_timeout\`, \`use_slots\`
   and the PostgreSQL parameters that must match on all members, such as \`max_connections\`.
