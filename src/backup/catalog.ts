@@ -98,15 +98,21 @@ export const timelineOf = (segment: string): number => Number.parseInt(segment.s
 
 /** Null: the stanza does not exist. Offline backups are left out. */
 export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog | null> {
-  const [info] = infoSchema.parse(
-    JSON.parse(await tool.run(task, ['info'], { output: 'json' }, INFO)),
-  );
+  const output = await tool.run(task, ['info'], { output: 'json' }, INFO);
+  // With a wrong passphrase, pgBackRest quotes the bytes that it has read without escaping them.
+  const [info] = infoSchema.parse(JSON.parse(output.replace(/\p{Cc}/gu, ' ')));
   const { code, message } = info.repo[0]?.status ?? info.status;
   if (MISSING.includes(code)) return null;
   const current = info.db.at(-1);
   if (!READABLE.includes(code) || current === undefined) {
-    const cause = message.split('\n', 2).join(' ');
-    throw new Error(`cannot read the backup repository: ${tool.mask(cause)}`);
+    const cause = message
+      .split('\n', 2)
+      .join(' ')
+      .replace(/(?<=at line \d+): .*/s, '');
+    const hint = /(Crypto|Format)Error/.test(cause)
+      ? '; repo1-cipher-pass may be wrong, missing or not needed'
+      : '';
+    throw new Error(`cannot read the backup repository: ${tool.mask(cause)}${hint}`);
   }
   const earlier = info.db.slice(0, -1).map((system) => databaseOf(info, system));
   return { ...databaseOf(info, current), earlier };

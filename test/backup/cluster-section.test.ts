@@ -2,8 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
+import { readCatalog } from '../../src/backup/catalog.ts';
 import { PgBackRest } from '../../src/backup/pgbackrest.ts';
 import { restoredDynamic } from '../../src/backup/source-settings.ts';
+import type { Task } from '../../src/backup/task.ts';
 import {
   backupOverrides,
   keepBackupSection,
@@ -126,4 +128,13 @@ it.each([
   });
   const found = examine(facts).findings.filter(({ id }) => id === 'backup.member-cannot-archive');
   expect(found).toMatchObject([{ member: 'n2', problem: expect.stringContaining(text) }]);
+});
+
+it('names the passphrase when pgBackRest quotes bytes that it could not decrypt', async () => {
+  const message = 'FormatError: key/value found outside of section at line 1: Salted__\u0001';
+  const output = `[{"status":{"code":99,"message":"${message}"},"db":[],"backup":[]}]`;
+  const tool = { run: async () => output, mask: String } as unknown as PgBackRest;
+  await expect(readCatalog({} as Task, tool)).rejects.toThrow(
+    'at line 1; repo1-cipher-pass may be',
+  );
 });

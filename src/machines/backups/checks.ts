@@ -17,9 +17,10 @@ import { QUIET, repositoryConfig, type Stanza, unusedStanza } from './repository
 export async function backupProblems(
   { address, ports: { backup: port }, bin_dir: binDir }: Machine,
   section: Tree | undefined,
+  restoredVersion: number | null,
 ): Promise<string[]> {
   const version = binDir ? parseVersion(await output(join(binDir, 'postgres'), '--version')) : null;
-  const problems = [await programProblem(QUIET, version)];
+  const problems = [await programProblem(QUIET, restoredVersion ?? version)];
   if (section !== undefined) {
     problems.push(await directoryProblem(QUIET, repositoryConfig(section)));
     const server = await occupy(address, port);

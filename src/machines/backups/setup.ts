@@ -158,7 +158,7 @@ export class BackupSetup {
       problems.push(...(await spaceProblems(dataDirOf(machine), source.backup.databaseBytes)));
     }
     if (source === undefined && repository === undefined) return problems;
-    const local = await backupProblems(machine, repository?.section);
+    const local = await backupProblems(machine, repository?.section, this.version);
     if (repository === undefined || local.length > 0) return [...problems, ...local];
     try {
       const stanzas = await withRepository(repository, (tool) => readStanzas(tool, this.scope));

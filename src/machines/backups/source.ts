@@ -43,10 +43,7 @@ export function readSource(
   return withRepository(repository, async (any, config) => {
     const stanzas = await readStanzas(any, name);
     const stanza = chooseStanza(terminal, String(repository.section.repository), stanzas, name);
-    if (stanza.catalog === null)
-      throw new Error(
-        `${stanza.error}. If stanza ${stanza.name} is encrypted, --secrets-file needs its repo1-cipher-pass; otherwise it must have none`,
-      );
+    if (stanza.catalog === null) throw new Error(stanza.error);
     const tool = any.withStanza(stanza.name);
     const { database, backup } = await chooseRecovery(QUIET, tool, stanza.catalog, {
       target,
