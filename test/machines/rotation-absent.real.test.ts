@@ -1,6 +1,9 @@
 /** `tenurectl rotate` with machines that join, are off or were removed. Each test builds on the previous one. */
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect, Lab } from '../support/lab/index.ts';
+import { connect, Etcd, Lab, PostgresServer } from '../support/lab/index.ts';
 import { logs } from './etcd-site.ts';
 import {
   expectEtcdToReject,
@@ -91,3 +94,29 @@ describe('a rotation', { timeout: 360_000 }, () => {
     expect(await db1.values(STARTED)).toEqual(started);
   });
 });
+
+it("keeps an adopted server's password, and lets a machine catch up through an external etcd", async () => {
+  for (const machine of [db1, db2, witness]) await machine.powerOff();
+  const machine = siteIn(lab);
+  const [first, second] = [machine('first'), machine('second')];
+  const etcd = await Etcd.start(lab);
+  const sockets = lab.path('old');
+  const old = await PostgresServer.create(lab, {
+    name: 'old',
+    parameters: { unix_socket_directories: sockets },
+  });
+  writeFileSync(
+    join(old.dataDir, 'pg_hba.conf'),
+    'local all all peer\nhost all all 127.0.0.0/8 scram-sha-256\n',
+  );
+  await old.start();
+  const dsn = `host=${sockets} port=${old.port}`;
+  await second.join(first, await found(first, '--adopt', '--dsn', dsn, '--etcd', etcd.urls.join()));
+  await second.powerOff();
+  expect(await rotate(first)).toContain('stays, because Tenure did not make it');
+  expect(await rotate(first, '--finish')).toContain('external etcd are unchanged');
+  await second.powerOn();
+  const standbys = () => old.query("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'");
+  await expect.poll(standbys, SOON).toHaveLength(1);
+  expect(read(second.layout.caCert)).toBe(read(first.layout.caCert));
+}, 360_000);
