@@ -105,6 +105,12 @@ export class Machines {
   /** Boots db1, db2 and so on, at the addresses .11, .12 and so on, with the .deb in the user's home directory. They share /mnt/backups. */
   async boot(count: number): Promise<void> {
     await docker('network', 'create', '--internal', `--subnet=${this.subnet}0/24`, this.#network);
+    await this.replace(count);
+  }
+
+  /** Boots new machines in place of the present ones. Only /mnt/backups stays. */
+  async replace(count: number): Promise<void> {
+    await this.#removeMachines();
     const booted = await Promise.allSettled(
       Array.from({ length: count }, (_, index) => this.#boot(index + 1)),
     );
@@ -151,10 +157,14 @@ export class Machines {
     return [...this.#machines.values()].toSorted((a, b) => a.name.localeCompare(b.name));
   }
 
-  async remove(): Promise<void> {
+  async #removeMachines(): Promise<void> {
     const containers = this.all.map(({ name }) => `${this.#network}-${name}`);
     if (containers.length > 0) await docker('rm', '--force', '--volumes', ...containers);
     this.#machines.clear();
+  }
+
+  async remove(): Promise<void> {
+    await this.#removeMachines();
     await docker('volume', 'rm', '--force', this.#network);
     await docker('network', 'rm', this.#network);
   }

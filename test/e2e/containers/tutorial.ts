@@ -48,8 +48,9 @@ export class Tutorial {
   }
 
   /** Types the commands under a heading of the tutorial or another guide. Each must succeed and print what the page shows. */
-  async follow(heading: string, page?: string): Promise<void> {
-    for (const step of this.#steps(heading, page)) {
+  async follow(heading: string, page?: string, adapt = (command: string): string => command): Promise<void> {
+    for (const shown of this.#steps(heading, page)) {
+      const step = { ...shown, command: adapt(shown.command) };
       if (!REPORTS.test(step.command)) await this.#type(step);
       else await waitFor(step.command, 150_000, () => this.#type(step), 1000);
     }
