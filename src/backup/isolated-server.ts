@@ -5,7 +5,6 @@
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { escapeIdentifier } from 'pg';
 import { readIfThere, writeAtomically } from '../base/files.ts';
 import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
@@ -153,7 +152,8 @@ async function createSuperuser(
   { postgres, dataDir, superuser }: ServerRequest,
   folder: string,
 ): Promise<void> {
-  const [script, role] = [join(folder, 'superuser.sql'), escapeIdentifier(superuser)];
+  const script = join(folder, 'superuser.sql');
+  const role = `"${superuser.replaceAll('"', '""')}"`;
   await writeFile(script, `CREATE ROLE ${role}\nALTER ROLE ${role} LOGIN SUPERUSER\n`);
   const input = await open(script);
   const args = [

@@ -135,6 +135,8 @@ describe('the local configuration', () => {
       isActedOn(key) &&
       // Read only after the pooler module has been loaded.
       !/^tenure\.pooler_\w+_(timeout|delay)$/.test(key.path) &&
+      // Read only after the backup module has been loaded.
+      key.path !== 'tenure.secrets_dir' &&
       // Becomes /config as it is written; its keys are looked at below.
       !key.path.startsWith('bootstrap.dcs.') &&
       !WHOLE.some((path) => key.path.startsWith(`${path}.`)),
