@@ -5,11 +5,15 @@ import { requirementProblems } from '../../postgres/requirements/check.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
 import { isEmpty, mayAccess, nearestExisting } from '../folders.ts';
 import { pathsToSetAside } from '../leaving/former-data.ts';
-import { clock, output } from '../programs.ts';
+import { clock, findProgram } from '../programs.ts';
 import type { Offer } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
 import { spaceProblems } from './disk-space.ts';
 import type { Host } from './install.ts';
+
+/** A command may begin with one of these, which are no programs. */
+const SHELL_WORD =
+  /^(case|cd|command|eval|exec|exit|export|for|if|set|source|trap|ulimit|umask|unset|until|while)$/;
 
 /** The machine as the checks of programs and ports must see it. An earlier release reports no needs. */
 export function withPresentBackup(machine: Machine, { needs }: Offer): Machine {
@@ -45,11 +49,13 @@ export async function needProblems(
     else if (!isEmpty(path) && !vacated.includes(path))
       problems.push(`${path} must be empty for the tablespace ${name}; move its content away`);
   }
-  const search = `PATH=$PATH:$2; command -v "$1"`;
+  const isInstalled = (program: string): boolean =>
+    program.startsWith('/')
+      ? mayAccess(program, constants.X_OK)
+      : SHELL_WORD.test(program) ||
+        findProgram(program, `${process.env.PATH}:${machine.bin_dir}`) !== null;
   for (const [setting, program] of Object.entries(needs.programs))
-    await output('sh', '-c', search, 'sh', program, machine.bin_dir ?? '/bin').catch(() =>
-      problems.push(`${program}, which ${setting} runs, is not installed`),
-    );
+    if (!isInstalled(program)) problems.push(`${program}, which ${setting} runs, is not installed`);
   for (const [setting, path] of Object.entries(needs.files))
     if (!mayAccess(path, constants.R_OK))
       problems.push(`${owner.name} cannot read ${path} (${setting}); copy it from another machine`);
