@@ -111,6 +111,14 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
   });
 
   it('turns PgBouncer on, also for a machine that joins later', async () => {
+    // Like an adopted server's, these rules do not admit PgBouncer's role.
+    const users = `${db1.login(PORTS.postgres).user},rewinder,replicator`;
+    const rules = [
+      'local all all peer',
+      'local replication replicator scram-sha-256',
+      `hostssl all,replication ${users} all scram-sha-256`,
+    ];
+    await set(`postgresql.pg_hba=${JSON.stringify(rules)}`);
     expect(await set('tenure.pgbouncer=true')).not.toContain('cannot');
     await expect.poll(() => db1.values('SELECT 1', PORTS.pgbouncer), SOON).toEqual([1]);
     await db2.join(db1, token, '--data-dir', ownDataDir());
