@@ -2,9 +2,10 @@
 import { appendFileSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { readDatabase } from '../../src/machines/etcd/database-file.ts';
 import { isReachable } from '../../src/machines/network.ts';
 import { guarantee, Lab } from '../support/lab/index.ts';
-import { hasVoters, PATIENTLY } from './etcd-site.ts';
+import { dataDirOf, etcdctl, hasVoters, PATIENTLY } from './etcd-site.ts';
 import {
   CREATE,
   FORCE,
@@ -37,6 +38,17 @@ beforeAll(async () => {
   copiedAt = cloneTime();
 }, LIMIT_MS);
 afterAll(() => lab.close());
+
+it("reads the current keys from etcd's file, and rejects a damaged one", async () => {
+  const large = 'ü'.repeat(20_000);
+  for (const line of ['put /x/a old', 'put /x/b gone', `put /x/a ${large}`, 'del /x/b'])
+    await etcdctl(db1, ...line.split(' '));
+  const file = () => readFileSync(join(dataDirOf(db1), 'member/snap/db'));
+  await expect
+    .poll(() => readDatabase(file(), '/x/').kvs, PATIENTLY)
+    .toMatchObject([{ key: '/x/a', value: large, leaseId: null }]);
+  expect(() => readDatabase(file().fill(0, 8192), '/x/')).toThrow(/damaged/);
+});
 
 it(
   'moves one machine while the cluster runs, also after an interruption',
@@ -109,6 +121,25 @@ it(
     await guarantee('lost commit', () => hasRows(db2, ['one moved', 'only on db1', 'all moved']));
     expect(cloneTime()).toBe(copiedAt);
     expect(readFileSync(db2.layout.tenure, 'utf8')).toContain('# an edit');
+  },
+  LIMIT_MS,
+);
+
+it(
+  "recovers a second time, in strict mode and from the daemon's files alone",
+  async () => {
+    succeeded(await db1.ctl('edit-config', '--force', '-s', 'synchronous_mode_strict=true'));
+    await Promise.all([db1, db2, witness].map((one) => one.powerOff()));
+    for (const name of ['etcd', 'etcd-keys.json'])
+      rmSync(join(db2.layout.lib, name), { recursive: true });
+    await db2.powerOn();
+    expect(succeeded(await db2.run('recover', ...FORCE))).toMatch(
+      /as the daemon of db2 last saved.*commits wait.*db2 is the primary/s,
+    );
+    await guarantee('lost commit', () => hasRows(db2, ['one moved', 'only on db1', 'all moved']));
+    await Promise.all([db1.powerOn(), witness.powerOn()]);
+    await Promise.all([db1.stopped(), witness.stopped()]);
+    expect(readFileSync(witness.layout.removed, 'utf8')).toContain('recovered on db2');
   },
   LIMIT_MS,
 );

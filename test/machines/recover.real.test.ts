@@ -2,10 +2,9 @@
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { readDatabase } from '../../src/machines/etcd/database-file.ts';
 import { recoveryFiles } from '../../src/machines/recovery/files.ts';
 import { guarantee, Lab } from '../support/lab/index.ts';
-import { dataDirOf, etcdctl, PATIENTLY, setAsideOn } from './etcd-site.ts';
+import { PATIENTLY, setAsideOn } from './etcd-site.ts';
 import {
   CREATE,
   FORCE,
@@ -37,17 +36,6 @@ beforeAll(async () => {
   await db1.values(insert('replicated'));
 }, LIMIT_MS);
 afterAll(() => lab.close());
-
-it("reads the current keys from etcd's file, and rejects a damaged one", async () => {
-  const large = 'ü'.repeat(20_000);
-  for (const line of ['put /x/a old', 'put /x/b gone', `put /x/a ${large}`, 'del /x/b'])
-    await etcdctl(db3, ...line.split(' '));
-  const file = () => readFileSync(join(dataDirOf(db3), 'member/snap/db'));
-  await expect
-    .poll(() => readDatabase(file(), '/x/').kvs, PATIENTLY)
-    .toMatchObject([{ key: '/x/a', value: large, leaseId: null }]);
-  expect(() => readDatabase(file().fill(0, 8192), '/x/')).toThrow(/damaged/);
-});
 
 it(
   'refuses while etcd has a quorum',
