@@ -119,7 +119,7 @@ export class Commands implements BackupCommands {
       const { kvs } = await etcd.range(keys.prefix, { timeoutMs: ETCD_MS });
       if (kvs.some(({ key }) => !ofMachines.includes(key)))
         throw new Error(
-          `cluster ${config.scope} already exists in etcd; restore with the configuration file of a new cluster`,
+          `cluster ${config.scope} already exists in etcd; take it back in time with tenurectl backup restore --in-place, or restore with the configuration file of a new cluster`,
         );
       const tablespaces = resolve(tablespaceDir || `${config.postgresql.data_dir}.tablespaces`);
       const register = (value: string, dynamic: object): Promise<unknown> =>
