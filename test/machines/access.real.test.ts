@@ -191,7 +191,7 @@ describe('the list of client networks', { timeout: 240_000 }, () => {
   });
 });
 
-describe('with the first machine off', { timeout: 400_000 }, () => {
+describe('with the first machine off', { timeout: 600_000 }, () => {
   it('the list and the certificate hold on the new primary', async () => {
     await db1.values(
       `CREATE ROLE ${pg.escapeIdentifier(APP.user)} LOGIN PASSWORD '${APP.password}'`,

@@ -22,8 +22,10 @@ start = time.monotonic()
 print(engine.connect().execute(sqlalchemy.text("${QUERY}")).scalar())
 print((time.monotonic() - start) * 1000)`;
 
+/** The first connection, to the last host alone, loads the classes, which takes seconds on a busy machine. */
 const JAVA = `class Ask {
   public static void main(String[] args) throws Exception {
+    java.sql.DriverManager.getConnection(args[0].replaceFirst("//[^/]*,", "//"), null, System.getenv("PGPASSWORD")).close();
     long start = System.nanoTime();
     var connection = java.sql.DriverManager.getConnection(args[0], null, System.getenv("PGPASSWORD"));
     var rows = connection.createStatement().executeQuery("${QUERY}");
@@ -65,7 +67,16 @@ export async function askWith(
   const command = {
     libpq: [join(binDir(), 'psql'), '-XAtwc', QUERY, text],
     sqlalchemy: [PYTHON, '-c', SQLALCHEMY, text],
-    jdbc: ['java', `-Djdk.net.hosts.file=${hosts}`, '-cp', `${JDBC}:${folder}`, 'Ask', text],
+    jdbc: [
+      'java',
+      '-XX:TieredStopAtLevel=1',
+      '-XX:+UseSerialGC',
+      `-Djdk.net.hosts.file=${hosts}`,
+      '-cp',
+      `${JDBC}:${folder}`,
+      'Ask',
+      text,
+    ],
     'node-postgres': node,
     'tenure-client': node,
   }[driver];

@@ -52,7 +52,7 @@ const nodeLogin = ({ user, database, caFile }: Target): string => `\
 
 function nodePostgres(target: Target): string {
   return `import { readFileSync } from 'node:fs';
-import pg from 'pg';
+import pg from ${quoted('pg')};
 // pg takes one host. To connect while a machine is off, use tenure-client, or a
 // name in tenure.dns_names that resolves to all machines (Node.js 20 or later).
 export const pool = new pg.Pool({
