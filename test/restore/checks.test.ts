@@ -1,0 +1,21 @@
+import { tmpdir } from 'node:os';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { requireRoom } from '../../src/backup/room.ts';
+import { checkMember } from '../../src/restore/checks.ts';
+import { Folders } from '../../src/restore/folders.ts';
+import type { Work } from '../../src/restore/record.ts';
+
+it('refuses a restore in place in a container, and names the other way', async () => {
+  vi.stubEnv('KUBERNETES_SERVICE_HOST', 'unused.invalid');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const folders = new Folders('/absent/data', () => undefined);
+  expect(await checkMember({ context: {} } as Work, folders, {})).toEqual({
+    problems: [expect.stringMatching(/in a container; .* backup restore --from/)],
+  });
+});
+
+it('refuses a copy that does not fit', async () => {
+  await expect(requireRoom(tmpdir(), 2 ** 52, 'free some')).rejects.toThrow(
+    /needs at least \d+ MB more free space; free some/,
+  );
+});
