@@ -383,6 +383,19 @@ const TABLE: Record<string, readonly Row[]> = {
       { n1: archive({ needed: [[1, 0, 9]], archived: [[1, 0, 0]] }) },
       'unchecked archive',
     ],
+    [
+      'turned on later',
+      {
+        n1: archive({
+          needed: [[1, 0, 9]],
+          archived: [
+            [1, 0, 0],
+            [1, 4, 9],
+          ],
+        }),
+      },
+      '',
+    ],
     ['before the records', { n1: archive({ needed: [[1, 0, 9]], archived: [[2, 0, 20]] }) }, ''],
   ],
   etcd: [

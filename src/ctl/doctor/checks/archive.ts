@@ -140,9 +140,13 @@ function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Resul
   const reports = [...all.values()];
   const archived = mergeRanges(reports.flatMap((report) => report.archived));
   const [[oldest] = [Number.POSITIVE_INFINITY]] = archived;
-  for (const range of primary.needed) {
-    const [timeline] = range;
-    const gaps = timeline < oldest ? [] : missing(range, archived);
+  // Archiving may have been turned on during the oldest timeline.
+  const begin = archived.find(([timeline, from, to]) => timeline === oldest && from < to)?.[1] ?? 0;
+  for (const [timeline, from, to] of primary.needed) {
+    const gaps =
+      timeline < oldest
+        ? []
+        : missing([timeline, timeline === oldest ? Math.max(from, begin) : from, to], archived);
     if (gaps.length === 0) continue;
     if (reports.some(({ pending }) => pending > 0))
       yield { member: null, reason: `WAL of timeline ${timeline} is still being archived` };
