@@ -26,7 +26,10 @@ export interface Rollout {
 }
 
 function concernedMachines({ change, machines }: Rollout): readonly MachineProgress[] {
-  return MACHINE_KEYS.some((key) => changes(change, 'tenure', key)) ? (machines ?? []) : [];
+  const concerns =
+    changes(change, 'postgresql', 'pg_hba') ||
+    MACHINE_KEYS.some((key) => changes(change, 'tenure', key));
+  return concerns ? (machines ?? []) : [];
 }
 
 /** The members and machines that answer, but have not taken up the change. */

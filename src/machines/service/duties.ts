@@ -4,6 +4,7 @@ import { serverCertificateDuty } from '../access/certificate-duty.ts';
 import { haproxyClientsDuty, pgbouncerClientsDuty } from '../access/client-duties.ts';
 import { sourceAddressesDuty } from '../access/source-addresses.ts';
 import { pgbouncerDuty } from '../pgbouncer/duty.ts';
+import { pgbouncerReconnectDuty } from '../pgbouncer/reconnect-duty.ts';
 import { formerWorkersDuty } from '../restarts/former-workers.ts';
 import { secretsDuty } from '../secrets/duty.ts';
 import type { Duty, DutyContext } from './duty.ts';
@@ -17,4 +18,5 @@ export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
   haproxyClientsDuty,
   pgbouncerClientsDuty,
   pgbouncerDuty,
+  pgbouncerReconnectDuty,
 ];

@@ -1,0 +1,46 @@
+/** PostgreSQL applies pg_hba only at a login, so a user whom a new rule rejects would keep PgBouncer's pooled connections. */
+import { isObject } from '../../base/objects.ts';
+import { loadClient } from '../../config/client.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import { stateOf } from '../../ctl/member-status.ts';
+import { HttpMemberApi } from '../../ctl/rest.ts';
+import type { Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { tellPgBouncer } from '../restarts/pgbouncer.ts';
+import type { Duty, DutyContext } from '../service/duty.ts';
+import { processesOf } from '../service/processes.ts';
+
+const LEADER_MS = 3000;
+const POLL_MS = 200;
+
+export function pgbouncerReconnectDuty(context: DutyContext): Duty {
+  /** Null at first: the rules may have changed while this service was down. */
+  let applied: string | null = null;
+  return {
+    name: "apply pg_hba to PgBouncer's connections",
+    follow: async ({ view }) => {
+      const { machine } = context.cluster();
+      if (view.config.kind !== 'valid') return;
+      const { postgresql } = view.config.values;
+      const rules = JSON.stringify([isObject(postgresql) && postgresql.pg_hba]);
+      if (rules === applied) return;
+      if (applied !== null && processesOf(machine.layout, 'pgbouncer').length > 0)
+        await awaitLeader(machine.layout, view, view.config.modRevision);
+      await tellPgBouncer(machine, 'RECONNECT');
+      applied = rules;
+    },
+  };
+}
+
+/** @throws Error the leader may still have the former rules */
+async function awaitLeader(layout: Layout, view: ClusterView, revision: number): Promise<void> {
+  const leader = view.members.find(({ name }) => name === view.leader?.name);
+  if (leader === undefined) return;
+  const config = loadClient({ path: layout.tenure, storeUrl: undefined, insecure: false }, {});
+  const members = new HttpMemberApi(config);
+  for (const end = clock.now() + LEADER_MS; clock.now() < end; await clock.wait(POLL_MS)) {
+    const state = await stateOf({ members }, leader);
+    if (typeof state !== 'string' && (state.tenure?.config_revision ?? 0) >= revision) return;
+  }
+  throw new Error(`${leader.name} has not applied the change yet`);
+}
