@@ -42,9 +42,8 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     await ctl(1, 'init --scope shop --stop-postgresql --backup-repository /mnt/backups');
     for (const number of [2, 3]) await joinThrough(db(1), db(number));
     for (const one of machines.all) await one.run(asRoot(EDITS));
-    await expect
-      .poll(() => onAll('SHOW random_page_cost'), { timeout: 60_000, interval: 500 })
-      .toEqual(['1.1', '1.1', '1.1']);
+    for (const one of machines.all)
+      await eventually(one, "sudo -iu postgres psql -Atc 'SHOW random_page_cost'", /^1\.1$/);
     before = await onAll(IN_FORCE);
     writer = await SteadyWriter.start({ ...(await loginAt(db(2))), everyMs: 50 });
   }, 900_000);
