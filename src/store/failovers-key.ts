@@ -5,6 +5,7 @@
  */
 import type { Clock } from '../base/clock.ts';
 import type { ReleaseNote } from '../core/model/cluster.ts';
+import { restoredInitialize } from './codec/codecs.ts';
 import type { Keys } from './codec/keys.ts';
 import type { Change, KeyValue, KeyValueStore } from './keyvalue.ts';
 
@@ -27,6 +28,8 @@ export class FailoversKey {
   readonly #keys: Keys;
   readonly #clock: Pick<Clock, 'now'>;
   #last: Change | undefined;
+  /** `/initialize` as it was last read. */
+  #initialize: string | undefined;
   #events: LeaderEvents = { wroteAt: null, freed: null };
 
   constructor(store: Pick<KeyValueStore, 'transact'>, keys: Keys, clock: Pick<Clock, 'now'>) {
@@ -48,6 +51,7 @@ export class FailoversKey {
   beginRead(): (kvs: readonly KeyValue[]) => void {
     const before = this.#last;
     return (kvs) => {
+      this.#initialize = kvs.find(({ key }) => key === this.#keys.initialize)?.value;
       if (this.#last === before) this.#last = kvs.find(({ key }) => key === this.#keys.failovers);
     };
   }
@@ -72,10 +76,11 @@ export class FailoversKey {
   async replace(value: string, systemIdentifier: string): Promise<void> {
     const { failovers, initialize } = this.#keys;
     const modRevision = this.value === null ? 0 : (this.#last?.modRevision ?? 0);
+    const restored = restoredInitialize(systemIdentifier);
     await this.#store.transact(
       [
         { key: failovers, modRevision },
-        { key: initialize, value: systemIdentifier },
+        { key: initialize, value: this.#initialize === restored ? restored : systemIdentifier },
       ],
       [{ put: failovers, value }],
       [],

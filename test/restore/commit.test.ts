@@ -57,6 +57,15 @@ async function prepared(changes: Partial<Context> = {}) {
 }
 
 describe('the commit of a restore in place', () => {
+  it('lets later failovers be recorded', async () => {
+    const { store, work } = await prepared();
+    await commitStopped(work, request);
+    await store.read();
+    await store.failovers.replace('[]', SYSTEM);
+    await store.read();
+    expect(store.failovers.value).toBe('[]');
+  });
+
   it('elects the source alone, and locks out earlier releases', async () => {
     const { raw, store, leaseId, work } = await prepared();
     expect(await commitStopped(work, request)).toBe(true);
