@@ -47,6 +47,8 @@ import {
 } from './plan.ts';
 
 const KIND = 'restore';
+/** How far a relative time may have moved for `--force` to switch to its preview. */
+const PREVIEW_DRIFT_MS = 3_600_000;
 
 interface Call {
   readonly session: Session;
@@ -94,6 +96,7 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
   if (!pending && last && isSame(last) && (!isLater || view.procedure?.kind === KIND))
     return await follow(call, last);
   const id = pending && isSame(pending) ? pending.id : randomUUID();
+  if (id === pending?.id && options.force) refuseOldPreview(pending, point);
   if (id !== pending?.id) await startPreview(call, id, point);
   else if (!options.dryRun) await follow(call, pending);
   if (options.dryRun ? id !== pending?.id : options.preview) return;
@@ -109,6 +112,19 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
     },
     next: (facts, planned, found) => switchStep(facts, planned, found.restore),
   });
+}
+
+/** The preview may be left from an earlier incident, and nobody reads the plan before the switch. */
+function refuseOldPreview(
+  { phase, source, point }: RestoreRequest,
+  wanted: RestorePoint | null,
+): void {
+  if (phase !== 'preview' || point?.target.kind !== 'time' || wanted?.target.kind !== 'time')
+    return;
+  if (wanted.target.epochMs - point.target.epochMs > PREVIEW_DRIFT_MS)
+    throw new CtlError(
+      `${source} has a preview of ${point.text}, but this --time now means ${wanted.text}; switch to that preview with ${RESTORE_COMMAND}, or delete it with --cancel`,
+    );
 }
 
 async function startPreview(call: Call, id: string, point: RestorePoint | null): Promise<void> {

@@ -120,12 +120,15 @@ function* switchProblems(facts: Facts, checks: Checks, source: string): Generato
 }
 
 export function planSwitch(facts: Facts, checks: Checks, request: RestoreRequest): RestorePlan {
-  const { source, point } = request;
+  const { source, point, lastTransaction } = request;
+  // The archive goes on growing after the copy is made.
+  const lastKept =
+    point?.target.kind === 'end' ? (lastTransaction ?? 'the last one in the preview') : point?.text;
   const obstacle = checks.get(source)?.obstacle;
   if (obstacle !== undefined)
     return refusal(`${source} does not have the restored data: ${obstacle}`);
   const lines = [
-    `Every transaction committed after ${point?.text} will be lost, up to the moment of the switch.`,
+    `Every transaction committed after ${lastKept} will be lost, up to the moment of the switch.`,
     ...consequences(facts, checks, source, 'for --rollback, until --finish'),
     ...namesIn(checks, 'subscriptions').map(
       (name) =>
@@ -150,7 +153,9 @@ export function planRollback(
     ...modeProblems(facts),
     ...(checks.has(source)
       ? switchProblems(facts, checks, source)
-      : [`${source} keeps the abandoned data, but does not answer; start it`]),
+      : [
+          `${source} keeps the abandoned data, but does not answer; start it. If it is lost, restore to a time just before ${at}: in place after --finish or, without a primary, into a new cluster (docs/guide/restoring.md)`,
+        ]),
     ...(obstacle === undefined ? [] : [`${source} does not have the abandoned data: ${obstacle}`]),
   ];
   const lines = [

@@ -132,6 +132,27 @@ describe('the command', () => {
     expect(writes(scene)).toMatchObject([{ record: { request: { phase: 'restoring' } } }]);
   });
 
+  it('does not force a switch to an old preview of the same relative time', async () => {
+    const target = { kind: 'time', epochMs: 0, iso: '1970-01-01T00:00:00+00:00' } as const;
+    const point = { target, given: '{"time":"10 minutes ago"}', text: target.iso };
+    const scene = await sceneWith({
+      record: { request: { ...PREVIEW, point } },
+      daemons: toPreview(),
+    });
+    expect(await restore(scene, '--time', '10 minutes ago', '--force')).toMatch(
+      /has a preview of 1970.*--cancel/,
+    );
+    expect(writes(scene)).toEqual([]);
+  });
+
+  it('says that --end loses what was archived after the preview was made', async () => {
+    const scene = await sceneWith({
+      record: { request: { ...PREVIEW, lastTransaction: '11:00 UTC' } },
+    });
+    await restore(scene, '--dry-run');
+    expect(scene.person.output).toContain('committed after 11:00 UTC will be lost');
+  });
+
   it('does not repeat a confirmation that the daemons have withdrawn', async () => {
     const scene = await sceneWith({
       record: { request: PREVIEW },
