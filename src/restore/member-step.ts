@@ -8,6 +8,7 @@ import {
   type RestoreSwitch,
   whyWaiting,
 } from '../core/model/restore.ts';
+import { asksForStandbyCluster } from '../core/model/settings.ts';
 import type { Journal } from './journal.ts';
 
 /** The names of the folders in `<data_dir>.restore`. */
@@ -86,6 +87,8 @@ export function incomingFolder({ name, view, data, folders }: MemberFacts): stri
 /** A confirmation must not wait for hours and then take effect, when the cluster has many more commits to lose. */
 export function whyWithdrawn(view: ClusterView, { source }: RestoreRequest): string | null {
   if (isPaused(view)) return 'the cluster was paused';
+  if (view.config.kind === 'valid' && asksForStandbyCluster(view.config.values.standby_cluster))
+    return 'the cluster has become a standby cluster';
   return view.members.some(({ name, leaseId }) => name === source && leaseId !== null)
     ? null
     : `${source} has left the cluster`;

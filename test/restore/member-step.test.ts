@@ -72,6 +72,12 @@ describe("a member's step in a restore in place", () => {
     ['not before its promotion', 'n1', { ...prepared, runs: 'standby' }, null],
     ["not on an earlier daemon's lease", 'n1', { ...prepared, holdsLeaderKey: false }, null],
     ['not in a pause', 'n1', { ...prepared, ...PAUSED }, 'withdraw'],
+    [
+      'not after a change of sites',
+      'n1',
+      { ...prepared, config: { standby_cluster: { host: 'west.invalid' } } },
+      'withdraw',
+    ],
     ['not without the source', 'n1', { ...prepared, members: ['n1', 'n3'] }, 'withdraw'],
     ['a restore waits for a leader', 'n2', { ...prepared, leader: null }, null],
     ['a rollback does not', 'n1', { ...rollback, leader: null }, 'switch-without-leader'],
