@@ -10,6 +10,7 @@ import { formatLsn } from '../core/model/lsn.ts';
 import { restoreCopies } from '../postgres/conf/files.ts';
 import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { localTimelines } from '../postgres/wal/history.ts';
 import { describeDamage, readCatalog } from './catalog.ts';
 import { type Adaptation, type Detached, detachFiles } from './detach.ts';
 import { detachDatabases } from './detach-databases.ts';
@@ -18,6 +19,7 @@ import type { PgBackRest } from './pgbackrest.ts';
 import { planRecovery, QUERY_MS, replay, restoreFiles } from './recover.ts';
 import { missingFiles, outwardKeys } from './restore-checks.ts';
 import { RestoreReport } from './restore-report.ts';
+import { editHistory, withTrueParent } from './restored-history.ts';
 import { type Target, targetText } from './target.ts';
 import type { Task } from './task.ts';
 
@@ -121,6 +123,8 @@ export async function restoreData(
         for (const line of [...missing, ...outwardKeys(config)]) report.say(line);
       },
     });
+    const timeline = (await localTimelines(join(copy, 'pg_wal'))).at(-1);
+    if (timeline !== undefined) await editHistory(copy, timeline, withTrueParent);
     await chmod(dataDir, 0o700);
     await report.save(reportFolder);
   } catch (error) {

@@ -113,7 +113,8 @@ export function replayBounds(
 
 /** The file that recovery reads for the segment at `start`. A segment with a switch point belongs to the new timeline. */
 export function segmentAt({ history, timeline }: Lineage, start: number, size: number): string {
-  const ancestor = history.find(({ switchLsn }) => switchLsn >= start + size);
+  // From the newest, because an earlier release's restore to a time before a failover left switch points out of order.
+  const ancestor = history[history.findLastIndex(({ switchLsn }) => switchLsn < start + size) + 1];
   return segmentName(ancestor?.timeline ?? timeline, start, size);
 }
 

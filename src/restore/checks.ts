@@ -34,6 +34,17 @@ const INVENTORY = `SELECT NOT pg_is_in_recovery() AS "isPrimary", pg_tablespace_
   ARRAY(SELECT application_name FROM pg_stat_replication WHERE state <> 'backup'
     AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid)) AS readers`;
 
+/** Why the data directory cannot be moved aside, each with its remedy. */
+export async function moveProblems(
+  { dataDir }: Folders,
+  tablespaces: readonly string[] = [],
+): Promise<string[]> {
+  return (await renameProblems(dataDir, tablespaces)).map(
+    (problem) =>
+      `${problem}; follow "If the data directory cannot be renamed" in docs/guide/restoring.md`,
+  );
+}
+
 export async function checkMember(
   work: Work,
   folders: Folders,
@@ -42,9 +53,7 @@ export async function checkMember(
   const { parts } = work.context;
   if (isInContainer()) return { problems: [`it runs in a container; ${OTHER_WAY}`] };
   const inventory = await select<Inventory>(parts, INVENTORY).catch(() => null);
-  const problems = (await renameProblems(folders.dataDir, inventory?.tablespaces ?? [])).map(
-    (problem) => `${problem}; change that, or ${OTHER_WAY}`,
-  );
+  const problems = await moveProblems(folders, inventory?.tablespaces ?? []);
   const warnings: string[] = [];
   if (request.target !== undefined) {
     if ((await folders.names()).some(isAbandonedName))

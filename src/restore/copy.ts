@@ -4,6 +4,7 @@ import { mkdir, rm, symlink } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
 import { QUERY_MS, replay, restoreFiles } from '../backup/recover.ts';
+import { editHistory, withTrueParent } from '../backup/restored-history.ts';
 import { watchRoom } from '../backup/room.ts';
 import type { Task } from '../backup/task.ts';
 import { messageOf } from '../base/errors.ts';
@@ -19,7 +20,7 @@ import { controlOf, KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
 import { asideOf, enable, type Folders } from './folders.ts';
 import { RESTORED } from './member-step.ts';
 import { giveUp, updateRequest, type Work } from './record.ts';
-import { chooseTimeline, editHistory, skipTimelines, withTrueParent } from './timelines.ts';
+import { chooseTimeline, skipTimelines } from './timelines.ts';
 
 const PROGRESS_MS = 2000;
 /** Inside the copy, so that it is deleted with an unfinished one. */

@@ -1,6 +1,7 @@
 /** After a switch, every member moves its data directory aside, and the source moves the new data into place. */
 import { basename, join } from 'node:path';
 import { withSwitchTime } from '../backup/abandoned-histories.ts';
+import { editHistory } from '../backup/restored-history.ts';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
@@ -17,12 +18,12 @@ import { copyEntries } from '../postgres/provision/own-files.ts';
 import { emptyWithoutLinks } from '../postgres/provision/swap.ts';
 import { removePostgresFiles } from '../postgres/provision/tablespaces.ts';
 import { expectClone, forgetFormerData, forgetStandbys } from '../upgrade/switch.ts';
+import { moveProblems } from './checks.ts';
 import { clearServer } from './copy-server.ts';
 import type { Folders } from './folders.ts';
 import type { Journal } from './journal.ts';
 import { abandonedName } from './member-step.ts';
 import type { Work } from './record.ts';
-import { editHistory } from './timelines.ts';
 
 /** Stops PostgreSQL, and saves what the member needs of its data directory. @returns the first journal */
 export async function stopForReplacement(
@@ -38,6 +39,9 @@ export async function stopForReplacement(
   const becomeStandby = await exists(join(dataDir, 'PG_VERSION'));
   await postgres.stop('immediate', { becomeStandby, timeoutMs: timeoutsOf(parts).stallMs });
   await observe();
+  // An absent member was not checked, and a journal would tie it to this directory.
+  const [problem] = await moveProblems(folders);
+  if (problem !== undefined) throw new Error(problem);
   await saveUnarchivedWal().catch((error: unknown) =>
     parts.log('warning', `the archive may lack the end of the abandoned WAL: ${messageOf(error)}`),
   );

@@ -87,3 +87,12 @@ it("removes the settings that lead to the source's files and servers", () => {
   ];
   expect(withoutSourceSettings(lines.join('\n'))).toBe('work_mem = 8MB # kept');
 });
+
+it('reads the newest timeline after a restore that stopped before a failover', () => {
+  const history = [
+    { timeline: 1, switchLsn: 9 * SIZE, reason: 'the failover' },
+    { timeline: 2, switchLsn: 5 * SIZE, reason: 'the restore' },
+  ];
+  const lineage = { ...LINEAGE, timeline: 3, history };
+  expect(segmentAt(lineage, 6 * SIZE, SIZE)).toBe('000000030000000000000006');
+});

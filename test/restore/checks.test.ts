@@ -4,6 +4,8 @@ import { requireRoom } from '../../src/backup/room.ts';
 import { checkMember } from '../../src/restore/checks.ts';
 import { Folders } from '../../src/restore/folders.ts';
 import type { Work } from '../../src/restore/record.ts';
+import { stopForReplacement } from '../../src/restore/replace-data.ts';
+import { SWITCHED } from './records.ts';
 
 it('refuses a restore in place in a container, and names the other way', async () => {
   vi.stubEnv('KUBERNETES_SERVICE_HOST', 'unused.invalid');
@@ -18,4 +20,15 @@ it('refuses a copy that does not fit', async () => {
   await expect(requireRoom(tmpdir(), 2 ** 52, 'free some')).rejects.toThrow(
     /needs at least \d+ MB more free space; free some/,
   );
+});
+
+it('stops a returning member whose data directory cannot be renamed, and names the remedy', async () => {
+  const stop = vi.fn();
+  const parts = { options: {}, configuration: { settings: {} } };
+  const context = { parts, postgres: { stop }, endJob: vi.fn(), observe: vi.fn() };
+  const folders = new Folders('/absent/data', () => undefined);
+  await expect(
+    stopForReplacement({ context } as unknown as Work, folders, SWITCHED, undefined),
+  ).rejects.toThrow(/cannot write to .absent.*"If the data directory cannot be renamed"/);
+  expect(stop).toHaveBeenCalled();
 });

@@ -13,9 +13,9 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { withTrueParent } from '../../src/backup/restored-history.ts';
 import { allowsClone } from '../../src/restore/checks.ts';
 import { Folders } from '../../src/restore/folders.ts';
-import { withTrueParent } from '../../src/restore/timelines.ts';
 
 const crash = vi.hoisted(() => ({ afterRenames: Number.POSITIVE_INFINITY }));
 vi.mock('node:fs/promises', async (original) => {
