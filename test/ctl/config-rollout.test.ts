@@ -1,6 +1,6 @@
 /** `edit-config`: list items and the report after the write. */
 import { expect, it } from 'vitest';
-import { OLDER_DAEMON } from '../../src/ctl/config/member-checks.ts';
+import { dependsOnMachines, OLDER_DAEMON } from '../../src/ctl/config/member-checks.ts';
 import { type Rollout, rolloutLines } from '../../src/ctl/config/rollout-report.ts';
 import { Scene } from './scene.ts';
 
@@ -43,6 +43,12 @@ const machine = (status: NonNullable<Rollout['machines']>[number]['status']) => 
   machines: [{ name: 'db1', status }],
 });
 
+const RESTRICTION = { before: {}, after: { tenure: { client_networks: ['10.0.0.0/8'] } } };
+
+it('asks the members before it restricts the clients', () => {
+  expect(dependsOnMachines(RESTRICTION)).toBe(true);
+});
+
 it.each<[Partial<Rollout>, RegExp]>([
   [{}, /^Applied on db1$/],
   [member(running(6)), /^db1: has not applied/],
@@ -54,6 +60,10 @@ it.each<[Partial<Rollout>, RegExp]>([
   [machine({ problems: [] }), /^db1: tenure-machine is of an older release/],
   [machine(null), /^db1: tenure-machine does not answer/],
   [{ checks: new Map([['db1', OLDER_DAEMON]]) }, /^db1: .*ignores tenure.backup/],
+  [
+    { change: RESTRICTION, checks: new Map([['db1', OLDER_DAEMON]]) },
+    /^db1: .*ignores tenure.client_networks/,
+  ],
   [{ machines: null, slots: ['db1', 'db2'] }, /^Applied on db1\ndb2: is off/],
 ])('reports a rollout with %j', (changes, expected) => {
   const { applied, remarks } = rolloutLines({

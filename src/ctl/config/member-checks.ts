@@ -21,12 +21,17 @@ export function changes({ before, after }: ConfigChange, ...path: readonly strin
   return !isDeepStrictEqual(valueAt(before, path), valueAt(after, path));
 }
 
+/** The changed keys that an older daemon ignores, although it confirms their revision. */
+export function newerKeysIn(change: ConfigChange): string[] {
+  return ['backup', 'client_networks'].flatMap((key) =>
+    changes(change, 'tenure', key) ? `tenure.${key}` : [],
+  );
+}
+
 /** Other changes, such as a pause, must not wait for a member that is down. */
 export function dependsOnMachines(change: ConfigChange): boolean {
   return (
-    change.without !== undefined ||
-    changes(change, 'postgresql') ||
-    changes(change, 'tenure', 'backup')
+    change.without !== undefined || changes(change, 'postgresql') || newerKeysIn(change).length > 0
   );
 }
 

@@ -3,7 +3,13 @@ import { slotName } from '../../core/model/names.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
 import type { State } from '../member-status.ts';
 import type { MachineProgress } from './machine-progress.ts';
-import { byMembers, changes, type MemberChecks, OLDER_DAEMON } from './member-checks.ts';
+import {
+  byMembers,
+  changes,
+  type MemberChecks,
+  newerKeysIn,
+  OLDER_DAEMON,
+} from './member-checks.ts';
 
 /** The keys under `tenure` that tenure-machine acts on. */
 const MACHINE_KEYS = ['backup', 'pgbouncer', 'client_networks', 'dns_names'];
@@ -103,9 +109,10 @@ function daemonRemarks(state: State | string | null): string[] {
 function checkRemarks({ checks, change }: Rollout, name: string): string[] {
   const check = checks.get(name);
   if (check === undefined) return [];
-  if (check === OLDER_DAEMON && changes(change, 'tenure', 'backup'))
+  const ignored = check === OLDER_DAEMON ? newerKeysIn(change) : [];
+  if (ignored.length > 0)
     return [
-      'runs an older Tenure, which ignores tenure.backup in the dynamic configuration; upgrade it',
+      `runs an older Tenure, which ignores ${ignored.join(' and ')} in the dynamic configuration; upgrade it, and run tenurectl restart --rolling --pending`,
     ];
   if (typeof check === 'string') return ['its own file may override the change'];
   return [

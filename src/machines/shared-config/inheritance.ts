@@ -3,6 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parseDocument } from 'yaml';
 import { readIfThere, removeIfThere, writeAtomically } from '../../base/files.ts';
+import { accessListOf } from '../../config/access.ts';
 import type { Tree } from '../../config/merge.ts';
 import { pathOf } from '../../config/shared-keys.ts';
 import type { Snapshot } from '../cluster.ts';
@@ -36,9 +37,9 @@ function valuesOf({ view: { config } }: Snapshot): Tree {
 /** @throws Refusal the cluster holds settings that a machine of an earlier release would override or ignore */
 export function refuseOlderRelease(snapshot: Snapshot): void {
   const values = valuesOf(snapshot);
-  if (HBA in values || REPOSITORY in values)
+  if (HBA in values || REPOSITORY in values || accessListOf(snapshot.view, 'client_networks'))
     throw new Refusal(
-      "this machine has an older release of Tenure, which would not follow the cluster's pg_hba and backups; install the cluster's release",
+      "this machine has an older release of Tenure, which would not follow the cluster's pg_hba, client networks and backups; install the cluster's release",
     );
 }
 
