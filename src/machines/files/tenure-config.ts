@@ -27,7 +27,7 @@ export interface Adopted {
   readonly dataDir: string;
   readonly configDir: string | undefined;
   readonly sockets: string;
-  /** They become part of the dynamic configuration, so that every standby has them. */
+  /** Every standby gets them: from the dynamic configuration or, if they hold a secret, when it joins. */
   readonly parameters: Readonly<Record<string, unknown>>;
 }
 
@@ -74,18 +74,25 @@ export function hbaRules(
   ];
 }
 
-/** The rules of the first machine. Those with a secret stay in its file, and the others go into `/config`. */
-function rulesOf({ cluster }: Machine, passwords: Passwords, place: 'file' | 'cluster'): object {
-  const rules = { pg_hba: hbaRules(cluster, passwords), pg_ident: cluster.adopted?.ident ?? [] };
+type Place = 'file' | 'cluster';
+
+/** Values with a secret stay in the first machine's file, and the others go into `/config`. */
+function valuesFor(place: Place, values: object): object {
   return Object.fromEntries(
-    Object.entries(rules).filter(
-      ([key, lines]) => lines.length > 0 && holdsSecret(key, lines) === (place === 'file'),
-    ),
+    Object.entries(values).filter(([key, value]) => holdsSecret(key, value) === (place === 'file')),
   );
 }
 
+function rulesOf({ cluster }: Machine, passwords: Passwords, place: Place): object {
+  const ident = cluster.adopted?.ident ?? [];
+  return valuesFor(place, {
+    pg_hba: hbaRules(cluster, passwords),
+    ...(ident.length > 0 && { pg_ident: ident }),
+  });
+}
+
 function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adopted): object {
-  const parameters = adopted?.parameters ?? NEW_PARAMETERS;
+  const parameters = valuesFor('cluster', adopted?.parameters ?? NEW_PARAMETERS);
   return {
     dcs: {
       ttl: 30,
@@ -149,6 +156,7 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
     },
     ...(machine.first && rulesOf(machine, passwords, 'file')),
     parameters: {
+      ...valuesFor('file', adopted?.parameters ?? {}),
       unix_socket_directories: adopted?.sockets ?? layout.sockets,
       ssl: 'on',
       ssl_cert_file: layout.serverCert,
