@@ -5,6 +5,7 @@ import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
 import { valueAt } from '../config/errors.ts';
 import { hostOf, type Layout, type Ports, portsOf } from './layout.ts';
+import { hasOtherPoolers } from './pgbouncer/setting.ts';
 
 /** Valid in a certificate, a DNS name, etcd's member list and a file name. */
 export const NAME = /^[A-Za-z][\w-]{0,62}$/;
@@ -119,6 +120,7 @@ export async function readPasswords(layout: Layout): Promise<Passwords> {
   if (passwords === null) throw new Error(`${layout.passwords} does not exist`);
   const config: unknown = (await readDocument(layout.tenure))?.toJS();
   for (const name of Object.keys(passwords) as (keyof Passwords)[]) {
+    if (name === 'pgbouncer' && hasOtherPoolers(config)) continue;
     const used = textAt(config, PASSWORD_KEYS[name]);
     if (used) passwords[name] = used;
   }

@@ -13,7 +13,11 @@ import { LocalState } from '../../src/machines/rotation/local-state.ts';
 import { findObstacles } from '../../src/machines/rotation/obstacles.ts';
 import { followPasswords } from '../../src/machines/rotation/password-files.ts';
 import type { Authority } from '../../src/machines/rotation/record.ts';
-import { removedHolders, withEnvelopes } from '../../src/machines/rotation/registry-changes.ts';
+import {
+  removedHolders,
+  withEnvelopes,
+  withProgress,
+} from '../../src/machines/rotation/registry-changes.ts';
 import { endReplacement, replaceTogether } from '../../src/machines/rotation/replace-together.ts';
 import { signerFor } from '../../src/machines/rotation/signer.ts';
 import { type Machine, newPasswords, readPasswords } from '../../src/machines/settings.ts';
@@ -85,6 +89,7 @@ it.each([0, 1, 2, 3])(
       layout.tenure,
       `restapi: {authentication: {username: admin, password: old}}
 ctl: {authentication: {username: admin, password: old}}
+tenure: {poolers: ['postgresql://me@pool/pgbouncer'], pooler_password: for-my-pool}
 postgresql: {authentication: {superuser: {password: mine}, replication: {password: 1234}}}`,
     );
     expect(await readPasswords(layout)).toEqual({
@@ -109,6 +114,7 @@ postgresql: {authentication: {superuser: {password: mine}, replication: {passwor
     expect(roles()).toEqual([undefined, 'member']);
     expect(await readPasswords(layout)).toEqual(passwords);
     expect(read(layout.tenure)).toContain('mine');
+    expect(read(layout.tenure)).toContain('for-my-pool');
     expect(read(layout.tenure)).not.toContain('old');
     expect(read(layout.pgbouncerUsers)).toBe(
       `"tenure_pgbouncer" "${passwords.pgbouncer}"\n"mine" "b"\n`,
@@ -130,6 +136,14 @@ it('encrypts the secrets for one key of a database machine, and remembers who ha
   expect([unseal(envelope, privateKey), forWitness]).toEqual([secrets, undefined]);
   expect(() => unseal(envelope, newKeyPair().privateKey)).toThrow();
   expect(removedHolders(withoutMachine(registry, entry))).toEqual(['db2']);
+});
+
+it('remembers that a removed witness could get a certificate of the new CA', () => {
+  const witness = { ...ENTRY, witness: true };
+  const before = registryAt('open', '', [witness]);
+  const after = withProgress(before, witness.request, { request: 'new' });
+  expect(removedHolders(withoutMachine(before, witness))).toEqual([]);
+  expect(removedHolders(withoutMachine(after, witness))).toEqual(['db2']);
 });
 
 it("keeps the operator's CAs, drops an abandoned one, and takes no retired one back", async () => {

@@ -1,8 +1,13 @@
 /** pgbouncer.ini, and the edits that tenure-machine makes to it. */
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
-import { hostPort, localAddress } from '../layout.ts';
-import type { Machine } from '../settings.ts';
+import { hostPort, type Layout, localAddress, type Ports } from '../layout.ts';
+
+interface Machine {
+  readonly address: string;
+  readonly layout: Layout;
+  readonly ports: Ports;
+}
 
 export const PGBOUNCER_ROLE = 'tenure_pgbouncer';
 export const LOOKUP_DATABASE = 'tenure_pgbouncer';

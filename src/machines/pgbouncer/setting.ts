@@ -12,6 +12,16 @@ export function pgbouncerSetting({ config }: Pick<ClusterView, 'config'>): boole
   return parseBoolean(valueAt(config.values, ['tenure', 'pgbouncer'])) ?? undefined;
 }
 
+function poolersIn(tenure: unknown): string[] {
+  const listed = valueAt(tenure, ['poolers']) ?? [];
+  return (Array.isArray(listed) ? listed : String(listed).split(',')).map(String);
+}
+
+/** If so, `tenure.pooler_password` of this main.yml is the operator's too. */
+export function hasOtherPoolers(config: unknown): boolean {
+  return poolersIn(valueAt(config, ['tenure'])).some((url) => !OWN_URL.test(url));
+}
+
 /**
  * The edits of main.yml. The operator's own poolers stay, and so does their `pooler_password`.
  * @param urls of the machines' PgBouncers; none while it is off
@@ -21,8 +31,7 @@ export function poolerEdits(
   urls: readonly string[],
   password: string,
 ): Record<string, unknown> {
-  const listed = valueAt(tenure, ['poolers']) ?? [];
-  const before = (Array.isArray(listed) ? listed : String(listed).split(',')).map(String);
+  const before = poolersIn(tenure);
   const others = before.filter((url) => !OWN_URL.test(url));
   if (urls.length === 0 && others.length === before.length) return {};
   if (others.length > 0) {

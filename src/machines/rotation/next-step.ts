@@ -54,7 +54,7 @@ export function basisOf(
 
 export function removedHolderProblem({ removedHolders }: Facts): string | null {
   if (removedHolders.length === 0) return null;
-  return `${removedHolders.join(', ')} got the new CA's key and passwords before the removal; run ${COMMANDS.all} again first`;
+  return `${removedHolders.join(', ')} got the new CA's credentials or the new passwords before the removal; run ${COMMANDS.all} again first`;
 }
 
 export function nextStep(mode: Mode, facts: Facts, state: State): Next {

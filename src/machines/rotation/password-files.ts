@@ -3,6 +3,7 @@
 import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { editUsers, withPassword } from '../files/pgbouncer-users.ts';
 import type { Layout } from '../layout.ts';
+import { hasOtherPoolers } from '../pgbouncer/setting.ts';
 import { editYaml, PASSWORD_KEYS, type Passwords, readDocument, textAt } from '../settings.ts';
 import type { Context } from './context.ts';
 import type { Rotation } from './record.ts';
@@ -36,6 +37,7 @@ async function edits(layout: Layout, passwords: Passwords): Promise<Record<strin
   const keys = [...Object.entries(PASSWORD_KEYS), ['api', 'ctl.authentication.password'] as const];
   return Object.fromEntries(
     keys.flatMap(([name, key]) => {
+      if (name === 'pgbouncer' && hasOtherPoolers(config)) return [];
       const password = passwords[name as keyof Passwords];
       return password === undefined || textAt(config, key) === undefined ? [] : [[key, password]];
     }),

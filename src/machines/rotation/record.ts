@@ -10,7 +10,7 @@ const authoritySchema = z.looseObject({
   phase: z.enum(['open', 'switch', 'retire', 'done']),
   certificate: z.string(),
   previous: z.array(z.string()),
-  /** The machines that were sent the CA's key, by the ids that the list of removed machines uses. */
+  /** The machines that got the CA's key, a certificate of it or the passwords, by the ids that the list of removed machines uses. */
   holders: z.array(z.string()),
 });
 

@@ -12,26 +12,31 @@ export function awaitsSecrets({ rotation }: Registry, entry: Entry): boolean {
 
 /** Gives the secrets to every machine that awaits them. */
 export function withEnvelopes(registry: Registry, secrets: Secrets): Registry {
-  const { rotation } = registry;
   const served: string[] = [];
   const machines = registry.machines.map((entry) => {
     const asked = entry.rotation?.delivery;
     if (asked === undefined || !awaitsSecrets(registry, entry)) return entry;
-    served.push(sha256(entry.request));
+    served.push(entry.request);
     const delivery = { ...asked, envelope: seal(secrets, asked.key) };
     return { ...entry, rotation: { ...entry.rotation, delivery } };
   });
-  if (rotation?.authority?.phase !== 'open') return { ...registry, machines };
-  const holders = [...new Set([...rotation.authority.holders, ...served])];
-  const authority = { ...rotation.authority, holders };
-  return { ...registry, machines, rotation: { ...rotation, authority } };
+  return withHolders({ ...registry, machines }, served);
+}
+
+/** Records that the machines with these signing requests get credentials which `--finish` would leave valid. */
+export function withHolders(registry: Registry, requests: readonly string[]): Registry {
+  const { rotation } = registry;
+  if (rotation?.authority?.phase !== 'open') return registry;
+  const holders = [...new Set([...rotation.authority.holders, ...requests.map(sha256)])];
+  return { ...registry, rotation: { ...rotation, authority: { ...rotation.authority, holders } } };
 }
 
 export function withProgress(registry: Registry, request: string, change: Progress): Registry {
   const machines = registry.machines.map((entry) =>
     entry.request === request ? { ...entry, rotation: { ...entry.rotation, ...change } } : entry,
   );
-  return { ...registry, machines };
+  // The new CA signs a published request, also that of a witness.
+  return withHolders({ ...registry, machines }, change.request === undefined ? [] : [request]);
 }
 
 /** Identifies a machine by its new key. */
@@ -47,7 +52,7 @@ export function isPrepared(entry: Entry, { certificate }: Authority): boolean {
   return entry.rotation?.authority === fingerprintOf(certificate);
 }
 
-/** The removed machines that have the key of a CA which is not in use yet. */
+/** The removed machines that have credentials of the open rotation. */
 export function removedHolders({ rotation, removed }: Registry): string[] {
   const holders = rotation?.authority?.phase === 'open' ? rotation.authority.holders : [];
   return removed.filter(({ id }) => holders.includes(id)).map(({ name }) => name);

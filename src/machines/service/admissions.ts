@@ -16,6 +16,7 @@ import { clock } from '../programs.ts';
 import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
 import { COMMANDS, unfinished } from '../rotation/record.ts';
+import { withHolders } from '../rotation/registry-changes.ts';
 import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
@@ -49,7 +50,8 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
   const lingers = snapshot.members.some((one) => one.address === address);
   if (lingers && vacated(snapshot.registry, 'address').includes(address))
     throw new Refusal(`etcd still has the member of the machine that was removed from ${address}`);
-  return registry;
+  // A database machine gets the present passwords, even if its join then fails.
+  return withHolders(registry, applicant.witness ? [] : [applicant.request]);
 }
 
 /** Tells a token's holder what it needs for its checks, and changes nothing. */
@@ -71,7 +73,12 @@ export async function inspect(cluster: Cluster, application: Application): Promi
   const etcdVersion = oldestVersion(statuses.flatMap((one) => one?.version ?? []));
   return {
     scope: machine.scope,
-    cluster: { ...settings, pgbouncer: pgbouncerSetting(snapshot.view) ?? settings.pgbouncer },
+    cluster: {
+      ...settings,
+      pgbouncer: pgbouncerSetting(snapshot.view) ?? settings.pgbouncer,
+      // The rules may hold a password, as for LDAP.
+      ...(applicant.witness && settings.adopted && { adopted: { hba: [], ident: [] } }),
+    },
     needs,
     ...(await readDatabaseFacts(machine, snapshot)),
     upgrade: upgradeLine(snapshot.view.upgrade) ?? undefined,
