@@ -5,13 +5,14 @@ import type { ClusterView } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
 import type { Tree } from './merge.ts';
 import { type AccessKey, accessSettings } from './schema/access.ts';
+import { parseBoolean } from './schema/values.ts';
 
 /** Begins the names of tenure-machine's duties for the proxies, and so identifies their problems. */
 export const RESTRICT_CLIENTS = 'apply tenure.client_networks';
 
 export const LOOPBACK: readonly string[] = ['127.0.0.1/32', '::1/128'];
 
-const written = ({ tenure }: Tree, key: AccessKey): unknown =>
+const written = ({ tenure }: Tree, key: AccessKey | 'pgbouncer'): unknown =>
   (isObject(tenure) ? tenure[key] : undefined) ?? undefined;
 
 /** Null: the key is absent. Undefined: its value is invalid, so the previous one stays in force. */
@@ -63,12 +64,17 @@ export function ignoredAccessKeys(
   });
 }
 
-/** Refuses a change that sets one of these keys in a hand-written cluster. */
+/** Refuses a change that sets one of these keys, or `tenure.pgbouncer`, in a hand-written cluster. */
 export function accessFaults(
   before: Tree,
   after: Tree,
   view: Pick<ClusterView, 'machineAddresses'>,
 ): string[] {
+  const pools = (tree: Tree): boolean => parseBoolean(written(tree, 'pgbouncer')) === true;
+  if (view.machineAddresses === undefined && pools(after) && !pools(before))
+    return [
+      'tenure.pgbouncer works only in a cluster of tenurectl init; name your own PgBouncer in tenure.poolers',
+    ];
   return ignoredAccessKeys(after, view)
     .filter(({ key }) => accessList(after, key) !== undefined)
     .filter(({ key }) => accessList(after, key)?.join() !== accessList(before, key)?.join())

@@ -37,6 +37,7 @@ it('refuses the keys in a hand-written cluster, but neither their removal nor an
   expect(accessFaults({}, { tenure: { dns_names: 'db' } }, {})).toHaveLength(1);
   expect(accessFaults({}, networks([]), { machineAddresses: ['10.0.0.11'] })).toEqual([]);
   expect(accessFaults(networks([]), { ...networks([]), pause: true }, {})).toEqual([]);
+  expect(accessFaults({}, { tenure: { pgbouncer: true } }, {})).toHaveLength(1);
   expect(accessFaults(networks([]), {}, {})).toEqual([]);
 });
 

@@ -166,7 +166,12 @@ describe('the dynamic configuration', () => {
     ignore_slots: [{ name: 'other' }],
   };
 
-  const keys = keysOf(jsonSchema(dynamicSchema)).filter(isActedOn);
+  /** Read together with the registry of machines; see test/machines. */
+  const OF_MACHINES = /^tenure\.(pgbouncer|client_networks|dns_names)$/;
+
+  const keys = keysOf(jsonSchema(dynamicSchema)).filter(
+    (key) => isActedOn(key) && !OF_MACHINES.test(key.path),
+  );
   it.each(keys.map((key) => [key.path, key] as const))('%s changes something', (path, key) => {
     const base: [string, unknown][] = [];
     if (path.includes('standby_')) base.push(['standby_cluster.host', 'remote']);

@@ -37,6 +37,7 @@ const KINDS: readonly Kind[] = [
   { says: /^letters, digits/, good: 'main-2', bad: ['a/b', true, ...LISTS] },
   { says: /^a time in UTC/, good: 'Sat 22:30', bad: ['25:00', 1350, true, ...LISTS] },
   { says: /^a list of URLs/, good: ['postgresql://a@b:1/pgbouncer'], bad: [3, ['http://b:1']] },
+  { says: /^a list of up to \d+ (IP|DNS)/, good: ['10.0.0.1'], bad: [3, ['a b'], ['10.0.0.5/8']] },
   { says: /^a DNS name/, good: 'db.test', bad: ['http://db.test', 'db.test:53', 'a b', true] },
   { says: /^a map of settings$/, good: { work_mem: '1MB' }, bad: [3, 'text', ['a'], { a: [1] }] },
   {
