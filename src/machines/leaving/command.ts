@@ -183,6 +183,10 @@ async function report({ layout, owner }: Host, record: LeaveRecord): Promise<str
   ];
   if (standing === 'listed')
     lines.push(`If cluster ${scope} still lists it, run there: tenurectl member remove ${name}`);
+  if (standing !== 'last')
+    lines.push(
+      'Those files include credentials. To end them, run tenurectl rotate in the cluster.',
+    );
   if (standing === 'last' && !ownEtcd)
     lines.push(
       `The external etcd keeps the cluster's keys. To use its name again, run: tenurectl -d URL remove ${scope}`,

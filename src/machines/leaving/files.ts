@@ -46,7 +46,11 @@ async function emptyInto(folder: string, aside: string): Promise<void> {
 export async function setFilesAside(layout: Layout, { aside, server }: LeaveRecord): Promise<void> {
   if (server !== undefined) await releaseServer(layout, server, aside);
   await emptyInto(layout.lib, aside);
-  for (const path of ownFiles(layout)) await move(path, join(layout.etc, aside, basename(path)));
+  const copies = (await entriesOf(layout.etc)).filter((name) =>
+    /^(inherited$|main\.yml\.before-)/.test(name),
+  );
+  for (const path of [...copies.map((name) => join(layout.etc, name)), ...ownFiles(layout)])
+    await move(path, join(layout.etc, aside, basename(path)));
 }
 
 async function releaseServer(
