@@ -5,7 +5,7 @@ import { MAIN_PATHS } from './test/support/main-paths.ts';
 import { LongestFirst } from './test/support/order.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 import { Retries } from './test/support/retries.ts';
-import { filesLeftOut } from './test/support/rotation.ts';
+import { filesLeftOut, SERIAL_FILES } from './test/support/rotation.ts';
 import { Skips } from './test/support/skips.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
@@ -46,11 +46,23 @@ const realServers: Project = {
   sequence: { groupOrder: 1 },
 };
 
+const leftOut =
+  part === 'rest' ? [...MAIN_PATHS, ...filesLeftOut(process.env.TENURE_MUTANT_SHARE)] : [];
+
 const integration: Project = {
   ...realServers,
   name: 'integration',
   include: part === 'quick' ? MAIN_PATHS : ['test/**/*.real.test.ts'],
-  exclude: part === 'rest' ? [...MAIN_PATHS, ...filesLeftOut(process.env.TENURE_MUTANT_SHARE)] : [],
+  exclude: [...leftOut, ...SERIAL_FILES],
+};
+
+const serial: Project = {
+  ...realServers,
+  name: 'integration-serial',
+  include: part === 'quick' ? [] : [...SERIAL_FILES],
+  exclude: leftOut,
+  maxWorkers: 1,
+  sequence: { groupOrder: 2 },
 };
 
 /** Needs the packages that `npm run test:install` and `test:upgrade` prepare. */
@@ -100,6 +112,9 @@ export default defineConfig({
       : ['default'],
     slowTestThreshold: 60_000,
     ...(report ? { outputFile: { json: report }, includeTaskLocation: true } : {}),
-    projects: [unit, simulation, integration, ...prepared].map((test) => ({ extends: true, test })),
+    projects: [unit, simulation, integration, serial, ...prepared].map((test) => ({
+      extends: true,
+      test,
+    })),
   },
 });

@@ -14,7 +14,7 @@ suite() {
   [ -n "$again" ] || { status=1; return; }
   title once more: $again
   TENURE_TEST_REPORT=$report.again \
-    sh scripts/env/unprivileged.sh vitest run --configLoader native --project integration $again || status=1
+    sh scripts/env/unprivileged.sh vitest run --configLoader native --project 'integration*' $again || status=1
 }
 
 # The exit code of a run that failed but broke no guarantee (test/support/lab/failures.ts).

@@ -235,7 +235,7 @@ run_postgres() {
   docker run --rm --name "$machine" --init --network none --user root --shm-size 256m --tmpfs /tmp:exec --entrypoint sh \
     -v "$PWD:/checkout:ro" ${report:+-v "$(dirname "$report"):/report"} \
     ${report:+-e TENURE_TEST_REPORT="/report/$(basename "$report").$postgres$try"} -e CI=1 "$images/$lab" \
-    /checkout/scripts/env/unprivileged.sh vitest run --configLoader native --project integration "$@"
+    /checkout/scripts/env/unprivileged.sh vitest run --configLoader native --project 'integration*' "$@"
 }
 # With a report, files whose failures are known to be harmless run once more (test/support/retries.ts).
 run() {

@@ -1,8 +1,25 @@
 /** CI runs a sixth of the slowest real-server files for each commit, because all of them take too long. */
 import { shareOf } from '../mutants/share.ts';
 
+/** Each of these keeps two cores busy, so they run one at a time, after the others. */
+export const SERIAL_FILES: readonly string[] = [
+  'test/machines/access.real.test.ts',
+  'test/ctl/maintenance/restore/interrupted.real.test.ts',
+  'test/machines/rotation.real.test.ts',
+  'test/machines/services.real.test.ts',
+  'test/ctl/maintenance/restore/restore.real.test.ts',
+  'test/machines/rotation-absent.real.test.ts',
+  'test/machines/migrate-config.real.test.ts',
+  'test/machines/edit-config.real.test.ts',
+  'test/machines/backups.real.test.ts',
+  'test/machines/recover.real.test.ts',
+  'test/machines/addresses.real.test.ts',
+  'test/machines/restore-from.real.test.ts',
+];
+
 /** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
 export const ROTATED_FILES: readonly string[] = [
+  ...SERIAL_FILES,
   'test/postgres/rewind/rewind-standby.real.test.ts',
   'test/postgres/rewind/rejoin.real.test.ts',
   'test/e2e/cluster/logical-slots.real.test.ts',
