@@ -190,11 +190,11 @@ if [ -n "$packaging" ]; then
   deb=$PWD/$(tail -n 1 "$engine_work/package.log")
   say "built ${deb##*/}"
 fi
-# The first release with init, from which tutorial.release upgrades.
+# The first release with init, from which tutorial.release and tutorial.system upgrade.
 previous_deb=
 case $no_tutorial$tasks:$* in
   --no-tutorial*) ;;
-  *tests*:* | *tutorial: | *tutorial:-* | *tutorial:*release*)
+  *tests*:* | *tutorial: | *tutorial:-* | *tutorial:*release* | *tutorial:*system*)
     previous=$engine_work/previous
     rm -rf "$previous"
     mkdir "$previous"

@@ -10,6 +10,7 @@ import type { LeaveOptions } from '../../ctl/machine-commands.ts';
 import { confirmName } from '../../ctl/maintenance/runner.ts';
 import { keeperWarning } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { marked } from '../../postgres/archive/wal-files.ts';
 import { becomeOwner, type Host } from '../commands/install.ts';
 import { markRemoved, problemsOf } from '../commands/members.ts';
 import * as ready from '../commands/readiness.ts';
@@ -193,6 +194,11 @@ async function report({ layout, owner }: Host, record: LeaveRecord): Promise<str
     );
   if (server !== undefined && (await exists(join(server.dataDir, 'PG_VERSION')))) {
     const { binDir, configDir, dataDir } = server;
+    const waiting = standing === 'removed' ? [] : await marked(join(dataDir, 'pg_wal'), 'ready');
+    if (waiting.length > 0)
+      lines.push(
+        `Warning: WAL from ${waiting.toSorted()[0]} on is not archived, so the backups may lack commits that ${dataDir} has.`,
+      );
     const pgCtl = (...words: string[]): string =>
       `  ${shell('sudo', '-u', owner.name, join(binDir, 'pg_ctl'), '-D', dataDir, ...words)}`;
     const config =

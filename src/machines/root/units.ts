@@ -36,14 +36,21 @@ export async function updateServices(layout: Layout): Promise<boolean> {
   return true;
 }
 
-/** systemd stops the daemon before etcd and the proxies. The caller waits, because a shutdown checkpoint has no limit. */
+/** The caller waits, because a shutdown checkpoint has no limit. */
 export async function disableServices(layout: Layout): Promise<void> {
   const units: string[] = [];
   for (const { unit } of allServices(layout))
     if ((await stateOf(unit, 'LoadState')) === 'loaded') units.push(unit);
   if (units.length === 0) return;
   await output('systemctl', 'disable', ...units);
-  await output('systemctl', 'stop', '--no-block', ...units);
+  // Each unit is a job of its own, and waits only for jobs that exist. The daemon needs etcd to archive its last WAL.
+  const isDaemon = (unit: string): number => Number(unit === 'tenure@main');
+  await output(
+    'systemctl',
+    'stop',
+    '--no-block',
+    ...units.sort((a, b) => isDaemon(b) - isDaemon(a)),
+  );
 }
 
 /** @param folder holds the data directory; null: it is in the usual place */

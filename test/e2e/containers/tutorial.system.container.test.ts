@@ -235,7 +235,11 @@ describe('package updates', () => {
   it('keep Tenure until the machine has left its cluster', async () => {
     await expect(root('dpkg -r tenure')).rejects.toThrow('sudo tenurectl leave');
     await root('tenurectl leave --force --timeout 90; dpkg -P tenure');
+    const lastWal = await db(2).run(
+      "sudo -iu postgres psql -Atq -c 'CREATE TABLE last ()' -c 'SELECT pg_walfile_name(pg_current_wal_lsn())'",
+    );
     const printed = await db(2).run('echo shop | sudo tenurectl leave');
+    expect(await root('find /mnt/backups/archive')).toContain(`${lastWal}-`);
     for (const machine of machines.all) {
       const units = 'tenure@main tenure-{etcd,machine,haproxy,pgbouncer}';
       expect(await machine.run(`systemctl show -p ActiveState,UnitFileState ${units}`)).not.toMatch(
