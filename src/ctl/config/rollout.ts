@@ -29,6 +29,14 @@ export async function checkMembers(
     return [member.name, check] as const;
   });
   const checks = new Map(await Promise.all(asked));
+  // A hand-written configuration may give tenurectl access to etcd alone.
+  const lacksLogin = [...checks.values()].some(
+    (one) => typeof one === 'string' && one.includes('answered 401'),
+  );
+  if (refuse && lacksLogin && (await session.machineProgress?.()))
+    throw new CtlError(
+      'the members need a login to check this change; run it on a database machine, or with an API token. Nothing was changed.',
+    );
   const faults = [...findingsOf(checks, 'rejected'), ...findingsOf(checks, 'problems')];
   if (refuse && faults.length > 0)
     throw new CtlError(`${faults.join('; ').replace(/\.$/, '')}. Nothing was changed.`);
