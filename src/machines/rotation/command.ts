@@ -93,7 +93,7 @@ async function keptCredentials({ machine, etcd }: Cluster): Promise<string[]> {
     tokens.length > 0 &&
       `These API tokens stay valid: ${tokens.join(', ')}. End one with tenurectl token revoke.`,
     secrets.length > 0 &&
-      `A removed machine knows these secrets: ${secrets.join(', ')}. Replace them at their provider, and run tenurectl secret set.`,
+      `These secrets are unchanged: ${secrets.join(', ')}. If a removed machine had them, replace them at their provider, and run tenurectl secret set.`,
     !machine.cluster.own_etcd &&
       'The credentials for the external etcd are unchanged. A removed machine can use etcd until you replace them there.',
   ];

@@ -269,7 +269,9 @@ function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding
     standbys.length === 0
       ? [
           step(
-            'Start a daemon with the same scope on another machine, and follow its clone',
+            facts.services
+              ? 'Add a machine with tenurectl join-token create and tenurectl join, and follow its clone'
+              : 'Start a daemon with the same scope on another machine, and follow its clone',
             tenurectl(facts, 'list', [], ['-W']),
           ),
         ]
