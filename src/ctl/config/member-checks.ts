@@ -15,6 +15,7 @@ import type { MemberApi } from '../session.ts';
 /** By member. A text says why the member made no check. */
 export type MemberChecks = ReadonlyMap<string, ConfigCheck | string>;
 
+const PATRONI = 'it runs Patroni';
 export const OLDER_DAEMON = 'it runs an older Tenure';
 
 export function changes({ before, after }: ConfigChange, ...path: readonly string[]): boolean {
@@ -41,7 +42,7 @@ export async function checkOn(
   change: ConfigChange,
   timeoutMs: number,
 ): Promise<ConfigCheck | string> {
-  if (member.tenure === null) return 'it runs Patroni';
+  if (member.tenure === null) return PATRONI;
   const answer = await api
     .send(member, 'POST', 'api/db/config/check', timeoutMs, change)
     .catch(messageOf);
@@ -64,7 +65,8 @@ export function findingsOf(
   return byMembers(
     [...checks].flatMap(([member, check]) => {
       if (typeof check !== 'string') return check[kind].map((text) => [member, text] as const);
-      return kind === 'warnings'
+      // A mixed cluster is no fault, and the report after the write names its Patroni members.
+      return kind === 'warnings' && check !== PATRONI
         ? [[member, `the change was not checked there: ${check}`] as const]
         : [];
     }),

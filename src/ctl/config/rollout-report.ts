@@ -93,7 +93,7 @@ export function rolloutLines(rollout: Rollout): { applied: string[]; remarks: st
 }
 
 function daemonRemarks(state: State | string | null): string[] {
-  if (state === null) return ['runs Patroni, which applies the change within loop_wait'];
+  if (state === null) return ['runs Patroni, which applies the change unchecked within loop_wait'];
   if (typeof state === 'string')
     return [`does not answer (${state}); the change applies when the member returns`];
   if (state.state !== 'running')
