@@ -176,11 +176,15 @@ async function copyAndReplay(
   const workDir = join(layout.lib, 'init-restore');
   await remove(workDir);
   await makePrivateFolder(workDir);
-  const { dynamic, report } = await withRepository(
-    source.repository,
-    (tool) => restoreData(task, { ...request, tool }),
-    workDir,
-  ).finally(() => remove(workDir));
-  report.lines.forEach(show);
-  return { ...found, dynamic: hadPooler ? withFormerPooler(dynamic, show) : dynamic };
+  try {
+    const { dynamic, report } = await withRepository(
+      source.repository,
+      (tool) => restoreData(task, { ...request, tool }),
+      workDir,
+    );
+    report.lines.forEach(show);
+    return { ...found, dynamic: hadPooler ? withFormerPooler(dynamic, show) : dynamic };
+  } finally {
+    await remove(workDir);
+  }
 }

@@ -74,7 +74,11 @@ export async function eventually(machine: Machine, command: string, wanted: RegE
  * Kills `tenurectl` when it announces a step for the first time, and runs it again until it ends by itself.
  * @returns the number of kills
  */
-export async function killAtEachStep(machine: Machine, args: string, afterKill?: () => Promise<void>): Promise<number> {
+export async function killAtEachStep(
+  machine: Machine,
+  args: string,
+  afterKill?: () => Promise<void>,
+): Promise<number> {
   const seen = await machine.run('sudo mktemp -p /root');
   const script = `exec 3< <(exec tenurectl ${args} 2>&1); pid=$!
     while read -r line <&3; do

@@ -48,7 +48,11 @@ export class Tutorial {
   }
 
   /** Types the commands under a heading of the tutorial or another guide. Each must succeed and print what the page shows. */
-  async follow(heading: string, page?: string, adapt = (command: string): string => command): Promise<void> {
+  async follow(
+    heading: string,
+    page?: string,
+    adapt = (command: string): string => command,
+  ): Promise<void> {
     for (const shown of this.#steps(heading, page)) {
       const step = { ...shown, command: adapt(shown.command) };
       if (!REPORTS.test(step.command)) await this.#type(step);
