@@ -172,6 +172,7 @@ export function settings(more: Partial<ServerSettings> = {}): ServerSettings {
     recoveryConf: more.recoveryConf ?? {},
     useSlots: more.useSlots ?? true,
     synchronous: more.synchronous ?? false,
+    ...(more.admittedNetworks && { admittedNetworks: more.admittedNetworks }),
     ...(more.byRole && { byRole: more.byRole }),
     ...(more.replicaCreation && { replicaCreation: more.replicaCreation }),
   };

@@ -15,11 +15,11 @@ export const SERIAL_FILES: readonly string[] = [
   'test/machines/recover.real.test.ts',
   'test/machines/addresses.real.test.ts',
   'test/machines/restore-from.real.test.ts',
+  'test/machines/options.real.test.ts',
 ];
 
 /** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
 export const ROTATED_FILES: readonly string[] = [
-  ...SERIAL_FILES,
   'test/postgres/rewind/rewind-standby.real.test.ts',
   'test/postgres/rewind/rejoin.real.test.ts',
   'test/e2e/cluster/logical-slots.real.test.ts',
@@ -51,7 +51,7 @@ export const ROTATED_FILES: readonly string[] = [
   'test/backup/verify.real.test.ts',
   'test/backup/backup.real.test.ts',
   'test/machines/lifecycle.real.test.ts',
-  'test/machines/options.real.test.ts',
+  ...SERIAL_FILES,
   'test/e2e/cluster/tokens.real.test.ts',
   'test/ctl/maintenance/rolling/rolling.real.test.ts',
   'test/ctl/maintenance/rolling/killed.real.test.ts',
