@@ -36,13 +36,15 @@ describe('two machines', { timeout: 300_000 }, () => {
   it('gives up a clone that keeps failing, with the cause, and continues later', async () => {
     const passwords = readFileSync(db1.layout.passwords, 'utf8');
     const [, current = ''] = /^replication: (.*)/m.exec(passwords) ?? [];
-    writeFileSync(db1.layout.passwords, passwords.replace(current, 'stale'));
+    await db1.values("ALTER ROLE replicator PASSWORD 'other'");
     await expect(db2.join(db1, token)).rejects.toThrow(/Error: .*password authentication failed/);
     await db2.powerOff();
+    await db1.values(`ALTER ROLE replicator PASSWORD '${current.replaceAll('"', '')}'`);
     // With a separate WAL directory, this standby cannot be cloned while it keeps the data for a rollback.
-    const config = readFileSync(db2.layout.tenure, 'utf8')
-      .replace('stale', current)
-      .replace(/^( *- )checkpoint: fast/m, `$&\n$1waldir: ${lab.path('wal')}`);
+    const config = readFileSync(db2.layout.tenure, 'utf8').replace(
+      /^( *- )checkpoint: fast/m,
+      `$&\n$1waldir: ${lab.path('wal')}`,
+    );
     writeFileSync(db2.layout.tenure, config);
     await db2.powerOn();
     expect(succeeded(await tryJoin(db2, db1))).toContain('db2 is a streaming standby');
