@@ -10,12 +10,12 @@ import { RealClock } from './base/clock.ts';
 import { messageOf } from './base/errors.ts';
 import { become, isRoot, withAccountHint } from './base/users/account.ts';
 import { keptListing, readable } from './base/users/kept-files.ts';
-import type { MachineServices } from './ctl/machine-services.ts';
 import { run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
 import { CtlError, type Globals, type Inputs, NoClusterName, type Session } from './ctl/session.ts';
 import { StreamTerminal } from './ctl/terminal.ts';
 import { layoutOf, machineConfigFile } from './machines/layout.ts';
+import type { MachineServices } from './protocol/machine-services.ts';
 
 /** For one operation on etcd, ms: a login to one that is busy takes seconds. */
 const STORE_MS = 10_000;

@@ -2,12 +2,12 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { Member } from '../core/model/model.ts';
+import type { OwnEtcdFacts, RotationFacts } from '../health/facts.ts';
 import type { ImportRequest } from '../importer/request.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
+import type { MachineServices } from '../protocol/machine-services.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import type { MachineProgress } from './config/machine-progress.ts';
-import type { OwnEtcdFacts, RotationFacts } from './doctor/facts.ts';
-import type { MachineServices } from './machine-services.ts';
 
 /** Options of every command. */
 export interface Globals {

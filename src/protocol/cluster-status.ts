@@ -6,6 +6,7 @@
  */
 import type { BackupStatus } from './backup-status.ts';
 import type { FailoverRecord } from './failover-record.ts';
+import type { ClusterHealth } from './health.ts';
 
 export type ClusterState =
   | 'healthy'
@@ -23,6 +24,8 @@ export interface ClusterStatus {
   readonly state: ClusterState;
   /** One sentence for each thing that is wrong, stale or unknown. */
   readonly problems: readonly string[];
+  /** Older daemons omit it. */
+  readonly health?: ClusterHealth | undefined;
   /** While etcd is unreachable, the leader and the member list date from `lastReadAt`. */
   readonly etcd: { readonly reachable: boolean; readonly lastReadAt: string | null };
   /** Null: nobody held the leader key at the last read. */

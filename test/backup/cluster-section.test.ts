@@ -12,8 +12,8 @@ import {
   withClusterBackup,
 } from '../../src/config/cluster-backup.ts';
 import { dynamicFaults, effectiveSettings, loadConfig } from '../../src/config/index.ts';
-import { examine } from '../../src/ctl/doctor/examine.ts';
 import { Policy } from '../../src/daemon/policy.ts';
+import { examine } from '../../src/health/examine.ts';
 import { file, folder, MINIMAL } from '../config/files.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';
 

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { CLUSTER_METRICS } from '../../src/api/metrics/cluster-metrics.ts';
 import { exposition } from '../../src/api/metrics/exposition.ts';
 import { reportText } from '../../src/ctl/doctor/command.ts';
-import { examine } from '../../src/ctl/doctor/examine.ts';
+import { examine } from '../../src/health/examine.ts';
 import type { BackupStatus, RecoveryStatus } from '../../src/protocol/backup-status.ts';
 import { AT, clusterStatus } from '../api/monitoring/statuses.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { admits } from '../../src/ctl/doctor/hba-verdict.ts';
+import { admits } from '../../src/health/hba-verdict.ts';
 import { withClientsRule } from '../../src/machines/access/client-files.ts';
 import { accessFrom, defaultClientNetworks } from '../../src/machines/access/options.ts';
 import { restrictPgBouncer } from '../../src/machines/access/pgbouncer-clients.ts';

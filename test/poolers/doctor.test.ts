@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { examine } from '../../src/ctl/doctor/examine.ts';
+import { examine } from '../../src/health/examine.ts';
 import type { PoolerDiagnostics } from '../../src/protocol/diagnostics.ts';
 import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 

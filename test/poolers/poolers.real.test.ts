@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream';
 import { execa } from 'execa';
 import pg from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
-import type { Report } from '../../src/ctl/doctor/examine.ts';
+import type { Report } from '../../src/health/examine.ts';
 import {
   ACCOUNTS,
   binDir,

@@ -1,10 +1,11 @@
 /** `doctor`: prints what is wrong with a running cluster, why it matters and what to type. */
+
+import { examine, type Report } from '../../health/examine.ts';
+import type { Finding } from '../../health/facts.ts';
+import { hexEscape } from '../../health/remedies.ts';
 import { jsonText, yamlText } from '../formats.ts';
 import type { Globals, Session } from '../session.ts';
-import { examine, type Report } from './examine.ts';
-import type { Finding } from './facts.ts';
 import { gather } from './gather.ts';
-import { hexEscape } from './remedies.ts';
 
 /** @returns whether no error was found, and whether every check ran in full */
 export async function doctor(

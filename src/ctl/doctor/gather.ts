@@ -2,13 +2,13 @@
 import { messageOf } from '../../base/errors.ts';
 import { TlsError } from '../../base/net/tls.ts';
 import type { Known } from '../../core/model/known.ts';
+import type { Facts, MemberFacts } from '../../health/facts.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import { diagnosticsSchema } from '../../protocol/diagnostics.ts';
 import { listMembers } from '../member-list.ts';
 import { clusterStatusOf, fieldsOf, type MemberAddress } from '../member-status.ts';
 import { CtlError, type Session } from '../session.ts';
-import type { Facts, MemberFacts } from './facts.ts';
 
 /** Above the daemon's own limit for a collection. */
 const DIAGNOSTICS_MS = 7000;

@@ -2,10 +2,10 @@
 import { isObject } from '../../base/objects.ts';
 import { SLOT_KEYS, synchronousModeOf } from '../../core/model/settings.ts';
 import { upstreamOf } from '../../core/situation.ts';
+import { STANDBY_LIMITS } from '../../health/checks/settings.ts';
+import { settingOf } from '../../health/facts.ts';
+import { admits, anyOf } from '../../health/hba-verdict.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
-import { STANDBY_LIMITS } from '../doctor/checks/settings.ts';
-import { settingOf } from '../doctor/facts.ts';
-import { admits, anyOf } from '../doctor/hba-verdict.ts';
 import { configOf, possibleLeaders, type Site } from './site.ts';
 
 export interface Concern {

@@ -1,5 +1,5 @@
 /** Whether new pg_hba rules would lock out a login that Tenure depends on. Pure. */
-import { admits, anyOf } from '../../ctl/doctor/hba-verdict.ts';
+import { admits, anyOf } from '../../health/hba-verdict.ts';
 import { fieldsOf } from '../../postgres/conf/hba.ts';
 import { parseRules } from '../../postgres/diagnostics/hba-rules.ts';
 import type { Credentials } from '../../postgres/options.ts';

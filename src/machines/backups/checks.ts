@@ -4,8 +4,8 @@ import { backupProblem, directoryProblem, programProblem } from '../../backup/ac
 import { cachedDynamic, withClusterBackup } from '../../config/cluster-backup.ts';
 import { loadConfig } from '../../config/load.ts';
 import type { Tree } from '../../config/merge.ts';
-import { shell } from '../../ctl/doctor/remedies.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { shell } from '../../health/remedies.ts';
 import { parseVersion } from '../../postgres/exec/tools.ts';
 import { hostPort } from '../layout.ts';
 import { occupy } from '../network.ts';

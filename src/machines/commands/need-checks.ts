@@ -1,6 +1,6 @@
 /** Compares a joining machine with what the cluster has reported as its needs. */
 import { constants, existsSync } from 'node:fs';
-import { shell } from '../../ctl/doctor/remedies.ts';
+import { shell } from '../../health/remedies.ts';
 import { requirementProblems } from '../../postgres/requirements/check.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
 import { isEmpty, mayAccess, nearestExisting } from '../folders.ts';

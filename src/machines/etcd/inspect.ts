@@ -1,5 +1,5 @@
 /** Collects the facts of `tenurectl doctor` about an etcd that `init` set up. */
-import type { OwnEtcdFacts } from '../../ctl/doctor/facts.ts';
+import type { OwnEtcdFacts } from '../../health/facts.ts';
 import { Cluster } from '../cluster.ts';
 import { machineWithFile } from '../config-file.ts';
 import { statusOf } from '../protocol.ts';

@@ -4,7 +4,7 @@ import { createEmpty, exists, removeIfThere, writeAtomically } from '../../base/
 import { installAdvice } from '../../base/packages.ts';
 import { allProcesses, processArguments } from '../../base/proc.ts';
 import { valueAt } from '../../config/errors.ts';
-import { UPDATE_SERVICES } from '../../ctl/machine-services.ts';
+import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import { keysOf } from '../../store/codec/keys.ts';
 import { NAMESPACE, type Snapshot } from '../cluster.ts';
 import { PGBOUNCER_ROLE, pgbouncerConfig, poolerUrls } from '../files/pgbouncer-config.ts';

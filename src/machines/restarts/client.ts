@@ -9,7 +9,7 @@ import {
   type ServiceName,
   type ServiceReport,
   UPDATE_SERVICES,
-} from '../../ctl/machine-services.ts';
+} from '../../protocol/machine-services.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
 import { clock } from '../programs.ts';
 import { requestPeer } from '../protocol.ts';

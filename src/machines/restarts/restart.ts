@@ -4,13 +4,13 @@
  */
 import { messageOf } from '../../base/errors.ts';
 import { type ProcessEntry, signalProcess } from '../../base/proc.ts';
+import { waitUntilGone } from '../../postgres/process/wait-for-exit.ts';
 import {
   type Obstacle,
   type RestartRequest,
   SERVICE_TITLES,
   type ServiceName,
-} from '../../ctl/machine-services.ts';
-import { waitUntilGone } from '../../postgres/process/wait-for-exit.ts';
+} from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import { type Log, readEtcdFile } from '../etcd/data-directory.ts';
 import { joinProblem } from '../etcd/versions.ts';

@@ -6,7 +6,7 @@ import {
   type RunningService,
   type ServiceName,
   serviceSchema,
-} from '../../ctl/machine-services.ts';
+} from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import { shipped } from '../files/services.ts';
 import { type Layout, localAddress } from '../layout.ts';

@@ -2,8 +2,8 @@
 import { messageOf } from '../../base/errors.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
 import { asksForStandbyCluster } from '../../core/model/settings.ts';
-import { UPDATE_SERVICES } from '../../ctl/machine-services.ts';
 import { upgradeProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
+import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';

@@ -1,5 +1,5 @@
 /** Collects the facts of `tenurectl doctor` about a rotation. */
-import type { RotationFacts } from '../../ctl/doctor/facts.ts';
+import type { RotationFacts } from '../../health/facts.ts';
 import { withCluster } from '../commands/readiness.ts';
 import { machineWithFile } from '../config-file.ts';
 import { rejoinAdvice, whyLockedOut } from './missed.ts';

@@ -9,7 +9,7 @@ import type * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf } from '../../base/net/http.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
-import { restartRequestSchema } from '../../ctl/machine-services.ts';
+import { restartRequestSchema } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import { isOwnAddress } from '../network.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { examine } from '../../../src/ctl/doctor/examine.ts';
-import { voidRules } from '../../../src/ctl/doctor/void-rules.ts';
+import { examine } from '../../../src/health/examine.ts';
+import { voidRules } from '../../../src/health/void-rules.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 import { type Changes, factsWith, known, login } from './facts.ts';
 

@@ -1,7 +1,7 @@
 /** Each check on its fault, and on the nearest case that is none. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { examine } from '../../../src/ctl/doctor/examine.ts';
+import { examine } from '../../../src/health/examine.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
 import type {

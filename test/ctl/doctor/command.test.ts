@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { TlsError } from '../../../src/base/net/tls.ts';
 import { reportText } from '../../../src/ctl/doctor/command.ts';
-import { examine } from '../../../src/ctl/doctor/examine.ts';
-import { shell, tenurectl } from '../../../src/ctl/doctor/remedies.ts';
+import { examine } from '../../../src/health/examine.ts';
+import { shell, tenurectl } from '../../../src/health/remedies.ts';
 import { Scene } from '../scene.ts';
 import { diagnostics, endpoint, factsWith, known, UNKNOWN } from './facts.ts';
 

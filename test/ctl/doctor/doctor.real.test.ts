@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { Report } from '../../../src/ctl/doctor/examine.ts';
+import type { Report } from '../../../src/health/examine.ts';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import {
   Authority,

@@ -1,6 +1,6 @@
 /** The facts of a healthy cluster in which n1 leads and n2 streams, and changes to them. */
 
-import type { Facts } from '../../../src/ctl/doctor/facts.ts';
+import type { Facts } from '../../../src/health/facts.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster-status.ts';
 import type {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { admits } from '../../../src/ctl/doctor/hba-verdict.ts';
+import { admits } from '../../../src/health/hba-verdict.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 
 it.each([

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { examine } from '../../../src/ctl/doctor/examine.ts';
+import { examine } from '../../../src/health/examine.ts';
 import { type Changes, factsWith } from './facts.ts';
 
 const standby = (

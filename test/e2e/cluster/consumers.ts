@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import type { Finding } from '../../../src/ctl/doctor/facts.ts';
+import type { Finding } from '../../../src/health/facts.ts';
 import { CHECKOUT, type Lab, type Node } from '../../support/lab/index.ts';
 
 export interface Receiver {

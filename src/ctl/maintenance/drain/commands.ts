@@ -1,7 +1,7 @@
 /** `tenurectl drain` and `undrain`: their procedures and actions. */
 import { z } from 'zod';
 import { isDrained } from '../../../core/model/drain.ts';
-import { shell } from '../../doctor/remedies.ts';
+import { shell } from '../../../health/remedies.ts';
 import { refusalOf } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';
 import { type LiveCluster, liveMember, observeMembers } from '../members.ts';

@@ -1,8 +1,8 @@
 /** `tenurectl restart --rolling`. */
 import { messageOf } from '../../../base/errors.ts';
-import { shell } from '../../doctor/remedies.ts';
+import { shell } from '../../../health/remedies.ts';
+import type { MachineServices } from '../../../protocol/machine-services.ts';
 import { postAndWait } from '../../long-request.ts';
-import type { MachineServices } from '../../machine-services.ts';
 import { REFUSED } from '../../member-commands.ts';
 import { refusalOf } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';

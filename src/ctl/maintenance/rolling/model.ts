@@ -1,6 +1,10 @@
 /** What a rolling restart observes, remembers and does. */
 import { z } from 'zod';
-import { type MachineReport, type RestartRequest, serviceSchema } from '../../machine-services.ts';
+import {
+  type MachineReport,
+  type RestartRequest,
+  serviceSchema,
+} from '../../../protocol/machine-services.ts';
 import type { LiveCluster } from '../members.ts';
 import type { Reads } from '../reads.ts';
 import type { Unsteady } from '../steady-health.ts';

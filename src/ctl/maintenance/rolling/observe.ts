@@ -1,6 +1,6 @@
 /** Collects the facts of a rolling restart. */
 import type { ClusterView } from '../../../core/model/model.ts';
-import type { MachineServices } from '../../machine-services.ts';
+import type { MachineServices } from '../../../protocol/machine-services.ts';
 import { clusterStatusOf } from '../../member-status.ts';
 import type { Session } from '../../session.ts';
 import { type LiveCluster, observeMembers } from '../members.ts';

@@ -5,7 +5,7 @@ import {
   type MachineReport,
   type MachineServices,
   SERVICE_TITLES,
-} from '../../machine-services.ts';
+} from '../../../protocol/machine-services.ts';
 import type { Renewal } from './model.ts';
 import type { RollingPlan } from './plan.ts';
 import { renewalsOf, titleOf, uncheckedMachines } from './renewals.ts';

@@ -5,7 +5,7 @@ import {
   type RunningService,
   SERVICE_TITLES,
   type ServiceName,
-} from '../../machine-services.ts';
+} from '../../../protocol/machine-services.ts';
 import { liveMember, whyUnready } from '../members.ts';
 import { othersServeReads } from '../reads.ts';
 import type { Facts, Renewal, State, Turn } from './model.ts';

@@ -5,7 +5,7 @@ import type {
   Obstacle,
   RestartRequest,
   ServiceName,
-} from '../../../../src/ctl/machine-services.ts';
+} from '../../../../src/protocol/machine-services.ts';
 import { World } from './world.ts';
 
 const START_MS = 2000;

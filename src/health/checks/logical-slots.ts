@@ -1,7 +1,7 @@
 /** Logical consumers that may have missed changes, that are held up, or that a failover would leave without a slot. */
-import { slotName } from '../../../core/model/names.ts';
-import { parseTags } from '../../../core/model/tags.ts';
-import type { LogicalSlotFacts } from '../../../protocol/diagnostics.ts';
+import { slotName } from '../../core/model/names.ts';
+import { parseTags } from '../../core/model/tags.ts';
+import type { LogicalSlotFacts } from '../../protocol/diagnostics.ts';
 import {
   diagnosticsOf,
   type Facts,

@@ -1,7 +1,7 @@
 /** Whether `tenure.client_networks` is in force, and which pg_hba rules the proxies of `init` make void. */
-import { ALL_NETWORKS, covers } from '../../../base/net/networks.ts';
-import { RESTRICT_CLIENTS } from '../../../config/access.ts';
-import type { Diagnostics, HbaFacts } from '../../../protocol/diagnostics.ts';
+import { ALL_NETWORKS, covers } from '../../base/net/networks.ts';
+import { RESTRICT_CLIENTS } from '../../config/access.ts';
+import type { Diagnostics, HbaFacts } from '../../protocol/diagnostics.ts';
 import { diagnosticsOf, type Facts, type Results, type Step, step } from '../facts.ts';
 import { ruleText } from '../hba-verdict.ts';
 import { editConfig } from '../remedies.ts';

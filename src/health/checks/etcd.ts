@@ -1,7 +1,7 @@
 /** Whether etcd answers in time and has room for the writes of a failover. */
 
-import { renewalTimeoutMs } from '../../../core/model/timing.ts';
-import type { Diagnostics, EtcdEndpointFacts } from '../../../protocol/diagnostics.ts';
+import { renewalTimeoutMs } from '../../core/model/timing.ts';
+import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, megabytes, need, type Results, type Step, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
 import { checkOwnEtcd } from './own-etcd.ts';

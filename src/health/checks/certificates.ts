@@ -1,6 +1,6 @@
 /** The validity dates of the certificates of the REST API, PostgreSQL and etcd. */
-import { EXPIRY_WARNING_MS } from '../../../base/net/certificates.ts';
-import type { Validity } from '../../../protocol/diagnostics.ts';
+import { EXPIRY_WARNING_MS } from '../../base/net/certificates.ts';
+import type { Validity } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
   type Facts,

@@ -1,5 +1,5 @@
 /** Whether the PgBouncers in `tenure.poolers` admit their clients, and can hold them during a switchover. */
-import type { PoolerDiagnostics } from '../../../protocol/diagnostics.ts';
+import type { PoolerDiagnostics } from '../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, type Finding, mayBePrimary, type Results, step } from '../facts.ts';
 import { editLocalFile } from '../remedies.ts';
 

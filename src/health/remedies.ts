@@ -1,5 +1,5 @@
 /** Builds commands for the operator to paste. Every name is quoted for SQL, libpq, YAML and the shell as needed. */
-import type { Diagnostics } from '../../protocol/diagnostics.ts';
+import type { Diagnostics } from '../protocol/diagnostics.ts';
 import { diagnosticsOf, type Facts, type Step, statusOf, step } from './facts.ts';
 
 export function shell(...words: readonly string[]): string {

@@ -1,6 +1,6 @@
 /** Whether a takeover is possible where `tenure.takeover_after` asks for it, and other failures are as short. */
-import { hungAfterMs } from '../../../core/memory/unresponsive.ts';
-import type { ClusterStatus } from '../../../protocol/cluster-status.ts';
+import { hungAfterMs } from '../../core/memory/unresponsive.ts';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Facts, type Results, step } from '../facts.ts';
 import { editConfig, tenurectl } from '../remedies.ts';
 

@@ -1,5 +1,5 @@
 /** Whether all members sort text as the indexes were built. */
-import type { CollationFacts, NamedCollationFacts } from '../../../protocol/diagnostics.ts';
+import type { CollationFacts, NamedCollationFacts } from '../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, leaderOf, need, type Results, type Step, step } from '../facts.ts';
 import { identifier, psql, tenurectl } from '../remedies.ts';
 

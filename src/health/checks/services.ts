@@ -1,5 +1,5 @@
 /** Whether the services that `init` and `join` set up run the installed files. */
-import { SERVICE_TITLES, UPDATE_SERVICES } from '../../machine-services.ts';
+import { SERVICE_TITLES, UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import { type Facts, need, type Results, step } from '../facts.ts';
 import { tenurectl } from '../remedies.ts';
 

@@ -1,5 +1,5 @@
 /** Whether a former primary could rejoin with pg_rewind. Its login is checked in hba.ts. */
-import type { Diagnostics } from '../../../protocol/diagnostics.ts';
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
   type Facts,

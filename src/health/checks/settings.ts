@@ -1,6 +1,6 @@
 /** Whether a standby would run with the primary's settings after its promotion. */
-import { type Binaries, canRestart, outdatedText } from '../../../core/model/binaries.ts';
-import type { Diagnostics, ServerSetting } from '../../../protocol/diagnostics.ts';
+import { type Binaries, canRestart, outdatedText } from '../../core/model/binaries.ts';
+import type { Diagnostics, ServerSetting } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
   diagnosticsOf,

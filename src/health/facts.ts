@@ -1,10 +1,11 @@
 /** What the checks are given, and what they yield. */
 
-import type { Known } from '../../core/model/known.ts';
-import { parseTags, staysOutOfRace } from '../../core/model/tags.ts';
-import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
-import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
-import type { MachineReport } from '../machine-services.ts';
+import type { Known } from '../core/model/known.ts';
+import { parseTags, staysOutOfRace } from '../core/model/tags.ts';
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import type { Diagnostics, EtcdEndpointFacts } from '../protocol/diagnostics.ts';
+import type { Finding, Step } from '../protocol/health.ts';
+import type { MachineReport } from '../protocol/machine-services.ts';
 
 export interface Facts {
   readonly scope: string;
@@ -56,21 +57,7 @@ export interface MemberFacts {
   readonly pendingSettings?: readonly string[];
 }
 
-export interface Step {
-  readonly text: string;
-  /** A shell command. Null: the step is manual. */
-  readonly command: string | null;
-}
-
-export interface Finding {
-  readonly id: string;
-  readonly severity: 'error' | 'warning';
-  /** Null: the cluster or etcd. */
-  readonly member: string | null;
-  readonly problem: string;
-  readonly impact: string;
-  readonly remedy: readonly Step[];
-}
+export type { Finding, Step };
 
 export interface Unchecked {
   readonly member: string | null;

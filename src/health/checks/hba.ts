@@ -1,6 +1,6 @@
 /** Whether every member could log in to every other one as its primary, and whether clients would find the same rules there. */
 import { isIP } from 'node:net';
-import type { Diagnostics, HbaFacts, LoginAttempt } from '../../../protocol/diagnostics.ts';
+import type { Diagnostics, HbaFacts, LoginAttempt } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
   diagnosticsOf,

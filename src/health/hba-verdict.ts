@@ -1,6 +1,6 @@
 /** Predicts what pg_hba rules that are not loaded yet will say to a login. Pure. */
 import { BlockList, isIP } from 'node:net';
-import type { HbaRule } from '../../protocol/diagnostics.ts';
+import type { HbaRule } from '../protocol/diagnostics.ts';
 
 export interface Connection {
   /** Null: physical replication. */

@@ -1,9 +1,5 @@
 /** Whether there are backups, and whether those of `tenure.backup` are recent and known to restore. */
-import {
-  type BackupStatus,
-  type RecoveryFault,
-  windowText,
-} from '../../../protocol/backup-status.ts';
+import { type BackupStatus, type RecoveryFault, windowText } from '../../protocol/backup-status.ts';
 import { diagnosticsOf, type Facts, leaderOf, type Results, statusOf, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
 import { checkBackupMembers, wantsBackups } from './backup-members.ts';

@@ -1,9 +1,9 @@
 /** Replication slots that are unusable, or retain WAL for a consumer that is not connected. */
 
-import { slotName } from '../../../core/model/names.ts';
-import { IDLE_SLOT_BYTES } from '../../../core/slots/idle-slots.ts';
-import type { SlotStatus } from '../../../protocol/cluster-status.ts';
-import { UNUSABLE_LOGICAL_SLOT } from '../../../protocol/problem-texts.ts';
+import { slotName } from '../../core/model/names.ts';
+import { IDLE_SLOT_BYTES } from '../../core/slots/idle-slots.ts';
+import type { SlotStatus } from '../../protocol/cluster-status.ts';
+import { UNUSABLE_LOGICAL_SLOT } from '../../protocol/problem-texts.ts';
 import {
   diagnosticsOf,
   type Facts,

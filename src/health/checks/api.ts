@@ -1,5 +1,5 @@
 /** Whether the REST API has a login, and whether sample passwords are in use. Each is reported once for all members. */
-import type { Diagnostics } from '../../../protocol/diagnostics.ts';
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, type Results, type Step, step } from '../facts.ts';
 import { tenurectl } from '../remedies.ts';
 

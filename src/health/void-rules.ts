@@ -1,6 +1,6 @@
 /** Finds the pg_hba rules that do not hold behind HAProxy and PgBouncer, where PostgreSQL sees a machine's address. Pure. */
-import { ALL_NETWORKS, covers, networkOf } from '../../base/net/networks.ts';
-import type { HbaRule } from '../../protocol/diagnostics.ts';
+import { ALL_NETWORKS, covers, networkOf } from '../base/net/networks.ts';
+import type { HbaRule } from '../protocol/diagnostics.ts';
 
 export interface VoidRule {
   readonly rule: HbaRule;

@@ -1,6 +1,6 @@
 /** Whether the cluster would survive the loss of the leader's zone, where `synchronous_cross_zone` asks for that. */
-import { zoneOf } from '../../../core/model/tags.ts';
-import type { MemberStatus } from '../../../protocol/cluster-status.ts';
+import { zoneOf } from '../../core/model/tags.ts';
+import type { MemberStatus } from '../../protocol/cluster-status.ts';
 import { diagnosticsOf, type Facts, leaderOf, mayBePrimary, type Results, step } from '../facts.ts';
 import { askWhy, editConfig, editLocalFile } from '../remedies.ts';
 

@@ -1,10 +1,10 @@
 /** Whether the cluster has a leader, and a standby that could replace it. */
 
-import { NOT_PROMOTABLE } from '../../../core/model/promotion-obstacle.ts';
-import { parseTags } from '../../../core/model/tags.ts';
-import { WAL_REMOVED } from '../../../core/replica/standby-state.ts';
-import type { ClusterStatus, MemberStatus } from '../../../protocol/cluster-status.ts';
-import { COMMITS_WAIT, NO_REMOTE_STREAM, NO_REPORT_YET } from '../../../protocol/problem-texts.ts';
+import { NOT_PROMOTABLE } from '../../core/model/promotion-obstacle.ts';
+import { parseTags } from '../../core/model/tags.ts';
+import { WAL_REMOVED } from '../../core/replica/standby-state.ts';
+import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
+import { COMMITS_WAIT, NO_REMOTE_STREAM, NO_REPORT_YET } from '../../protocol/problem-texts.ts';
 import {
   type Facts,
   type Finding,

@@ -1,8 +1,8 @@
 /** Whether the WAL archive is complete, and would stay so after a failover. */
-import { covers, mergeRanges, type WalRange } from '../../../core/model/archive.ts';
-import { formatLsn } from '../../../core/model/lsn.ts';
-import type { ArchiveFacts } from '../../../protocol/diagnostics.ts';
-import { ARCHIVE_COMMAND } from '../../../protocol/problem-texts.ts';
+import { covers, mergeRanges, type WalRange } from '../../core/model/archive.ts';
+import { formatLsn } from '../../core/model/lsn.ts';
+import type { ArchiveFacts } from '../../protocol/diagnostics.ts';
+import { ARCHIVE_COMMAND } from '../../protocol/problem-texts.ts';
 import {
   diagnosed,
   diagnosticsOf,
