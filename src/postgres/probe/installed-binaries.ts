@@ -73,8 +73,9 @@ export class InstalledBinaries {
       stat(path),
       stat(`/proc/${pid}/exe`).catch(() => null),
     ]);
+    // Not by ctime, which changes between the two calls if the file is being replaced.
+    if (loaded?.dev === onDisk.dev && loaded.ino === onDisk.ino) return running;
     const file = identityOf(onDisk);
-    if (loaded !== null && identityOf(loaded) === file) return running;
     const asked = this.#asked;
     if (asked?.file === file && (asked.version !== null || clock.now() - asked.at < RETRY_MS))
       return asked.version;
