@@ -134,7 +134,9 @@ async function replaceConfig(
     ours.length > 0 ? await checkMembers(session, view, change, options.check !== false) : null;
   const checked = [...(checks?.values() ?? [])].some((check) => typeof check !== 'string');
   // Patroni knows keys that Tenure does not.
-  if (ours.length > 0 || patroni.length === 0) warn(await tools.warnings?.(before, after, checked));
+  const knowsKeys = ours.length > 0 || patroni.length === 0;
+  const warnings = (knowsKeys && (await tools.warnings?.(before, after, checked))) || [];
+  warn(warnings);
   if ((options.apply === '-' || options.replace === '-') && !options.force) {
     terminal.say('Use --force option to apply changes');
     return false;
@@ -145,7 +147,11 @@ async function replaceConfig(
     throw new CtlError('Config modification aborted due to concurrent changes');
   terminal.say('Configuration changed');
   if (checks !== null && options.wait !== false)
-    await reportRollout(session, change, checks, options.quiet === true);
+    await reportRollout(
+      session,
+      { change, checks, warned: warnings.length > 0 },
+      options.quiet === true,
+    );
   return true;
 }
 

@@ -51,6 +51,15 @@ it('asks the members before it restricts the clients', () => {
 
 it.each<[Partial<Rollout>, RegExp]>([
   [{}, /^Applied on db1$/],
+  [{ warned: true }, /^db1: has the change, but it may not work/],
+  [
+    {
+      checks: new Map([
+        ['db1', { problems: [], rejected: [], overrides: [], warnings: ['no pgbackrest'] }],
+      ]),
+    },
+    /^db1: has the change, but it may not work/,
+  ],
   [member(running(6)), /^db1: has not applied/],
   [member('timeout'), /^db1: does not answer/],
   [member(null), /^db1: runs Patroni/],

@@ -17,6 +17,8 @@ const MACHINE_KEYS = ['backup', 'pgbouncer', 'client_networks', 'dns_names'];
 export interface Rollout {
   readonly change: ConfigChange;
   readonly checks: MemberChecks;
+  /** The command has warned of the change itself, as of a misspelt key. */
+  readonly warned?: boolean;
   readonly revision: number;
   readonly members: readonly {
     readonly name: string;
@@ -86,10 +88,19 @@ export function rolloutLines(rollout: Rollout): { applied: string[]; remarks: st
         name,
         'tenure-machine applies the change; run tenurectl member list on a machine to see its problems',
       ]);
+  const doubtful = done.filter(({ name }) => hasWarning(rollout, name));
+  const clean = done.filter((member) => !doubtful.includes(member));
+  for (const { name } of doubtful)
+    remarks.push([name, 'has the change, but it may not work as meant; see the warnings above']);
   return {
-    applied: done.length > 0 ? [`Applied on ${done.map(({ name }) => name).join(', ')}`] : [],
+    applied: clean.length > 0 ? [`Applied on ${clean.map(({ name }) => name).join(', ')}`] : [],
     remarks: byMembers(remarks),
   };
+}
+
+function hasWarning({ checks, warned }: Rollout, name: string): boolean {
+  const check = checks.get(name);
+  return warned === true || (typeof check === 'object' && check.warnings.length > 0);
 }
 
 function daemonRemarks(state: State | string | null): string[] {

@@ -61,14 +61,13 @@ function keyWarnings({ before, after }: ConfigChange): string[] {
 /** Never fails, because the change is stored. */
 export async function reportRollout(
   session: Session,
-  change: ConfigChange,
-  checks: MemberChecks,
+  { change, checks, warned }: Required<Pick<Rollout, 'change' | 'checks' | 'warned'>>,
   quiet: boolean,
 ): Promise<void> {
   const { terminal } = session;
   try {
     const rollout = await waitForRollout(session, change, checks);
-    const { applied, remarks } = rolloutLines(rollout);
+    const { applied, remarks } = rolloutLines({ ...rollout, warned });
     if (quiet) for (const line of remarks) terminal.warn(line);
     else for (const line of [...applied, ...remarks]) terminal.say(line);
   } catch (error) {
