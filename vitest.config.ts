@@ -29,7 +29,7 @@ const simulation: Project = {
   name: 'simulation',
   include: [part === 'quick' ? 'test/**/schedules.sim.test.ts' : 'test/**/*.sim.test.ts'],
   exclude: part === 'rest' ? ['test/**/schedules.sim.test.ts'] : [],
-  maxWorkers: 5,
+  maxWorkers: 4,
   maxConcurrency: 2,
   sequence: { groupOrder: 1 },
 };
@@ -39,7 +39,7 @@ const realServers: Project = {
   globalSetup: ['test/support/initdb-cache.ts'],
   setupFiles: ['test/support/violations.ts', 'test/support/failure-logs.ts'],
   // More workers than cores, because these tests mostly wait for servers and leases.
-  maxWorkers: 5,
+  maxWorkers: 4,
   // A last resort: each wait has its own deadline, which says what was missing.
   testTimeout: 180_000,
   hookTimeout: 180_000,

@@ -1,5 +1,8 @@
-/** CI runs a sixth of the slowest real-server files for each commit, because all of them take too long. */
+/** CI runs a part of the real-server files for each commit, because all of them take too long. */
+import { globSync } from 'node:fs';
+import { join } from 'node:path';
 import { shareOf } from '../mutants/share.ts';
+import { MAIN_PATHS } from './main-paths.ts';
 
 /** Each of these keeps two cores busy, so they run one at a time, after the others. */
 export const SERIAL_FILES: readonly string[] = [
@@ -16,6 +19,10 @@ export const SERIAL_FILES: readonly string[] = [
   'test/machines/addresses.real.test.ts',
   'test/machines/restore-from.real.test.ts',
   'test/machines/options.real.test.ts',
+  'test/machines/lifecycle.real.test.ts',
+  'test/machines/pgbouncer.real.test.ts',
+  'test/machines/etcd-replacement.real.test.ts',
+  'test/machines/etcd-recovery.real.test.ts',
 ];
 
 /** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
@@ -50,7 +57,6 @@ export const ROTATED_FILES: readonly string[] = [
   'test/backup/repository.real.test.ts',
   'test/backup/verify.real.test.ts',
   'test/backup/backup.real.test.ts',
-  'test/machines/lifecycle.real.test.ts',
   ...SERIAL_FILES,
   'test/e2e/cluster/tokens.real.test.ts',
   'test/ctl/maintenance/rolling/rolling.real.test.ts',
@@ -64,13 +70,29 @@ export const ROTATED_FILES: readonly string[] = [
   'test/ctl/maintenance/drain/backups.real.test.ts',
   'test/machines/obstacles.real.test.ts',
   'test/e2e/cluster/failover-slots.real.test.ts',
-  'test/machines/etcd-replacement.real.test.ts',
   'test/e2e/cluster/unpromotable.real.test.ts',
-  'test/machines/etcd-recovery.real.test.ts',
-  'test/machines/pgbouncer.real.test.ts',
   'test/e2e/cluster/broken-archive.real.test.ts',
   'test/e2e/cluster/causes.real.test.ts',
 ];
+
+/** These check elections and fencing, so they run for every commit, like the main paths. */
+export const CONSTANT_FILES: readonly string[] = [
+  ...MAIN_PATHS,
+  'test/e2e/cluster/candidates.real.test.ts',
+  'test/e2e/cluster/guard.real.test.ts',
+  'test/e2e/cluster/lost-standbys.real.test.ts',
+  'test/e2e/cluster/promotion.real.test.ts',
+  'test/e2e/cluster/shutdown-lsn.real.test.ts',
+  'test/e2e/cluster/store.real.test.ts',
+  'test/e2e/cluster/takeover.real.test.ts',
+];
+
+/** All other real-server files run in every second share. */
+export const ALTERNATING_FILES: readonly string[] = globSync('test/**/*.real.test.ts', {
+  cwd: join(import.meta.dirname, '../..'),
+})
+  .filter((file) => !ROTATED_FILES.includes(file) && !CONSTANT_FILES.includes(file))
+  .sort();
 
 /**
  * The items that a run with this share takes: one of `parts` equal parts.
@@ -86,8 +108,8 @@ export function partOf<T>(
 }
 
 export function filesLeftOut(share: string | undefined): readonly string[] {
-  const taken = partOf(ROTATED_FILES, 6, share);
-  return ROTATED_FILES.filter((file) => !taken.includes(file));
+  const taken = [...partOf(ROTATED_FILES, 6, share), ...partOf(ALTERNATING_FILES, 2, share)];
+  return [...ROTATED_FILES, ...ALTERNATING_FILES].filter((file) => !taken.includes(file));
 }
 
 interface MachineTests {
