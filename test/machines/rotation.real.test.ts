@@ -130,7 +130,7 @@ describe('a rotation', { timeout: 480_000 }, () => {
     const formerKey = keyOf(db3);
     expect([await appWith(formerCa), await appWith(both)]).toEqual([accepted, accepted]);
     expect(await findings(db1)).toEqual(['certificates.two-authorities']);
-    expect(await rotateWithKills('--finish')).toMatch(/stay valid: alice.*these secrets: hook/s);
+    expect(await rotateWithKills('--finish')).toMatch(/stay valid: alice.*unchanged: hook/s);
     expect(await appWith(both)).toEqual(accepted);
     expect(await appWith(formerCa)).not.toContain('accepted');
     for (const machine of [db1, db2, db3]) await expectEtcdToReject(machine, formerKey);
