@@ -370,6 +370,7 @@ export class Daemon {
       clock: this.#clock,
       status,
       statistics: () => this.#postgres.statistics.read(),
+      disks: this.#postgres.statistics.disks,
       patroniBody,
       activity: () => ({ job: status.jobProgress(), decisions: status.recentDecisions() }),
       failovers: () => this.#runtime.failovers(),

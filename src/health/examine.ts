@@ -5,6 +5,8 @@ import { backupAges, backupOf, checkBackup, lacksBackups } from './checks/backup
 import { wantsBackups } from './checks/backup-members.ts';
 import { checkCertificates } from './checks/certificates.ts';
 import { checkCollations } from './checks/collations.ts';
+import { checkConnections } from './checks/connections.ts';
+import { checkDisks } from './checks/disks.ts';
 import { checkEtcd } from './checks/etcd.ts';
 import { checkFailover } from './checks/failover.ts';
 import { checkHba } from './checks/hba.ts';
@@ -14,6 +16,7 @@ import { checkServices } from './checks/services.ts';
 import { checkSettings } from './checks/settings.ts';
 import { checkSlots } from './checks/slots.ts';
 import { checkTiming } from './checks/timing.ts';
+import { checkWraparound } from './checks/wraparound.ts';
 import { type Facts, type Finding, type Results, type Unchecked, whySilent } from './facts.ts';
 
 const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
@@ -28,6 +31,9 @@ const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
   timing: checkTiming,
   api: checkApi,
   certificates: checkCertificates,
+  disk: checkDisks,
+  wraparound: checkWraparound,
+  connections: checkConnections,
 };
 
 export interface Report {

@@ -147,6 +147,7 @@ function memberStatus(
     ...(drained && { drained: { since: drained.since } }),
     health,
     server: report && serverStatus(report),
+    ...(report?.resources && { resources: report.resources }),
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),
     promotion,
     job: report?.job ?? null,

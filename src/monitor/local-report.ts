@@ -1,6 +1,7 @@
 /** Builds this member's report. All daemons that ask for it share one monitoring query. */
 import type { Clock } from '../base/clock.ts';
 import type { Known, SqlFacts } from '../core/model/model.ts';
+import type { Resources } from '../protocol/resources.ts';
 import type { StatisticsResult } from '../protocol/statistics.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type MonitorFields, notRunning } from './report.ts';
@@ -10,6 +11,10 @@ import { SharedRead } from './shared-read.ts';
 const CACHE_MS = 900;
 
 type Body = Readonly<Record<string, unknown>>;
+type Queried = { readonly result: StatisticsResult; readonly at: number };
+type ServerFields = Pick<MonitorFields, 'ageMs' | 'statistics' | 'problem'> & {
+  readonly sql: Known<SqlFacts>;
+};
 
 export interface LocalSources {
   readonly clock: Clock;
@@ -21,13 +26,14 @@ export interface LocalSources {
     readonly seenSince: number;
   };
   readonly statistics: () => Promise<StatisticsResult>;
+  readonly disks?: { read(): Promise<Resources['disks']>; forgetGrowth(): void };
   readonly patroniBody: (snapshot: Snapshot) => Body;
   readonly activity: () => Pick<MonitorFields, 'job' | 'decisions'>;
 }
 
 export class LocalReport {
   readonly #sources: LocalSources;
-  readonly #query: SharedRead<{ readonly result: StatisticsResult; readonly at: number }>;
+  readonly #query: SharedRead<Queried>;
 
   constructor(sources: LocalSources) {
     const { clock, status, statistics } = sources;
@@ -48,24 +54,38 @@ export class LocalReport {
   }
 
   async body(): Promise<Body> {
-    const { status, clock } = this.#sources;
+    const { status, patroniBody, activity } = this.#sources;
     const { state } = status.snapshot();
-    // A server that is starting or stopping would log each refused login.
-    if (state !== 'running') return this.#withoutServer(notRunning(state));
-    const { result, at } = await this.#query.get();
-    if (!result.known && !result.serving) return this.#withoutServer(noAnswer(result.why));
-    const sql = status.snapshot().postgres?.sql ?? { known: false, why: notRunning(state) };
+    if (state !== 'running') this.#sources.disks?.forgetGrowth();
+    const [queried, disks] = await Promise.all([
+      // A server that is starting or stopping would log each refused login.
+      state === 'running' ? this.#query.get() : null,
+      this.#sources.disks?.read(),
+    ]);
+    const { sql, ...fields } = queried ? this.#server(queried) : withoutServer(notRunning(state));
+    const { limits, noConnection } = queried?.result ?? {};
+    const snapshot = status.snapshot();
+    const postgres = snapshot.postgres && { ...snapshot.postgres, sql };
+    const monitor: MonitorFields = {
+      ...fields,
+      ...(disks && { resources: { disks, limits, noConnection } }),
+      ...activity(),
+    };
+    return { ...patroniBody({ ...snapshot, postgres }), monitor };
+  }
+
+  #server({ result, at }: Queried): ServerFields {
+    const { status, clock } = this.#sources;
+    const { state, postgres } = status.snapshot();
+    if (!result.known && !result.serving) return withoutServer(noAnswer(result.why));
+    const sql = postgres?.sql ?? { known: false, why: notRunning(state) };
     if (!result.known) {
-      if (!sql.known) return this.#withoutServer(noAnswer(result.why));
+      if (!sql.known) return withoutServer(noAnswer(result.why));
       const problem = `the monitoring query failed (${result.why}); showing the values of the last HA cycle`;
-      return this.#compose(sql, {
-        ageMs: Math.round(clock.now() - status.seenSince),
-        statistics: null,
-        problem,
-      });
+      return { sql, ageMs: Math.round(clock.now() - status.seenSince), statistics: null, problem };
     }
     const fields = { ageMs: Math.round(clock.now() - at), statistics: result.value, problem: null };
-    if (!sql.known) return this.#compose(sql, fields);
+    if (!sql.known) return { sql, ...fields };
     // The failover forecast compares the LSNs of the /patroni body.
     const { inRecovery, lsn, receiveLsn, receiver } = result.value;
     const value = {
@@ -74,20 +94,12 @@ export class LocalReport {
       ...(inRecovery ? { replayLsn: lsn, receiveLsn } : { currentLsn: lsn }),
       ...(receiver === null && { walReceiver: null }),
     };
-    return this.#compose({ known: true, value }, fields);
+    return { sql: { known: true, value }, ...fields };
   }
+}
 
-  #withoutServer(why: string): Body {
-    return this.#compose({ known: false, why }, { ageMs: 0, statistics: null, problem: why });
-  }
-
-  #compose(sql: Known<SqlFacts>, fields: Omit<MonitorFields, 'job' | 'decisions'>): Body {
-    const { status, patroniBody, activity } = this.#sources;
-    const snapshot = status.snapshot();
-    const postgres = snapshot.postgres && { ...snapshot.postgres, sql };
-    const monitor: MonitorFields = { ...fields, ...activity() };
-    return { ...patroniBody({ ...snapshot, postgres }), monitor };
-  }
+function withoutServer(why: string): ServerFields {
+  return { sql: { known: false, why }, ageMs: 0, statistics: null, problem: why };
 }
 
 function noAnswer(why: string): string {

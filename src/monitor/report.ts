@@ -8,6 +8,7 @@ import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import { peerFacts } from '../peers/peers.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import { type Resources, resources } from '../protocol/resources.ts';
 import type { SenderStatistics, Statistics } from '../protocol/statistics.ts';
 import { decisionSummary, jobProgress, lsnBytes, statistics } from '../protocol/status-schemas.ts';
 
@@ -16,6 +17,7 @@ export interface MonitorFields {
   /** Of the values from PostgreSQL. */
   readonly ageMs: number;
   readonly statistics: Statistics | null;
+  readonly resources?: Resources | undefined;
   /** Why there are no statistics. */
   readonly problem: string | null;
   readonly job: JobProgress | null;
@@ -82,6 +84,8 @@ const bodySchema = () =>
       .object({
         ageMs: z.int32().nonnegative(),
         statistics: statistics().nullable(),
+        // A newer daemon may report kinds that this one does not know.
+        resources: resources().optional().catch(undefined),
         problem: z.string().nullable(),
         job: jobProgress().nullable(),
         decisions: z.array(decisionSummary()),

@@ -7,6 +7,7 @@
 import type { BackupStatus } from './backup-status.ts';
 import type { FailoverRecord } from './failover-record.ts';
 import type { ClusterHealth } from './health.ts';
+import type { Resources } from './resources.ts';
 
 export type ClusterState =
   | 'healthy'
@@ -109,6 +110,8 @@ export interface MemberStatus {
     | undefined;
   readonly health: MemberHealth;
   readonly server: ServerStatus | null;
+  /** Absent: its daemon does not answer, or is older. */
+  readonly resources?: Resources | undefined;
   /** Null for the primary. */
   readonly replication: ReplicationStatus | null;
   /** Null for the leader. */

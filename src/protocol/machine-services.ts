@@ -1,5 +1,7 @@
 /** The services of the machines that `init` and `join` set up, as `restart --rolling` and `doctor` see them. */
 import { z } from 'zod';
+import type { Parsed } from './parsed.ts';
+import { disks } from './resources.ts';
 
 /** `haproxy-sessions` stands for the processes that keep HAProxy's sessions after a reload. Restarting it ends them. */
 export const serviceSchema = z.enum([
@@ -21,6 +23,14 @@ export const SERVICE_TITLES: Readonly<Record<ServiceName, string>> = {
   'haproxy-sessions': "HAProxy's former process",
 };
 
+export const SERVICE_UNITS = {
+  machine: 'tenure-machine',
+  etcd: 'tenure-etcd',
+  haproxy: 'tenure-haproxy',
+  pgbouncer: 'tenure-pgbouncer',
+  daemon: 'tenure@main',
+} as const;
+
 export const runningServiceSchema = z.object({
   service: serviceSchema,
   /** Differs after each restart. */
@@ -28,6 +38,41 @@ export const runningServiceSchema = z.object({
   ready: z.boolean(),
   /** Why it needs a restart. */
   outdated: z.string().nullable(),
+});
+
+const machineHealth = () =>
+  z.object({
+    /** The services that should run and do not. `frozen`: by SIGSTOP. */
+    stopped: z.array(
+      z.object({ service: serviceSchema.exclude(['haproxy-sessions']), frozen: z.boolean() }),
+    ),
+    /** Those of etcd. */
+    disks: disks(),
+    /** `dates` is null if the file cannot be read. */
+    certificates: z.array(
+      z.object({
+        file: z.string(),
+        dates: z.object({ notBefore: z.string(), notAfter: z.string() }).nullable(),
+      }),
+    ),
+    proxies: z.array(
+      z.object({
+        service: z.enum(['haproxy', 'pgbouncer']),
+        /** The section of `file` that the limit applies to. */
+        section: z.string().nullable(),
+        file: z.string(),
+        used: z.number(),
+        max: z.number(),
+      }),
+    ),
+  });
+
+export type MachineHealth = Parsed<typeof machineHealth>;
+export type ProxyLoad = MachineHealth['proxies'][number];
+
+export const serviceReportSchema = z.object({
+  services: z.array(runningServiceSchema),
+  health: machineHealth().optional(),
 });
 
 export const restartRequestSchema = z.object({
@@ -48,6 +93,8 @@ export type Obstacle = z.infer<typeof obstacleSchema>;
 export interface ServiceReport {
   /** Empty if there is an `error`. */
   readonly services: readonly RunningService[];
+  /** Older releases omit it. */
+  readonly health?: MachineHealth | undefined;
   readonly error?: string;
   /** Its tenure-machine is of a release that cannot restart services. */
   readonly older?: true;

@@ -15,6 +15,7 @@ import type {
   SlotStatus,
 } from './cluster-status.ts';
 import type { FailoverRecord } from './failover-record.ts';
+import { resources } from './resources.ts';
 
 const text = (): z.ZodType<string | null> => z.string().nullable();
 const number = (): z.ZodType<number | null> => z.number().nullable();
@@ -169,6 +170,7 @@ const member = (): z.ZodType<MemberStatus> =>
       .optional(),
     health: memberHealth(),
     server: server().nullable(),
+    resources: resources().optional(),
     replication: replication().nullable(),
     promotion: z.object({ eligible: z.boolean(), reason: text() }).nullable(),
     job: jobProgress().nullable(),

@@ -170,6 +170,15 @@ export const SERVER_METRICS: readonly Metric<ClusterStatus>[] = [
     samples: ofNode(({ server }) => number(server?.walDisk?.totalBytes ?? null)),
   },
   {
+    name: 'tenure_wal_disk_used_bytes',
+    type: 'gauge',
+    help: 'Used space on the file system that holds pg_wal, without the blocks reserved for root.',
+    samples: ofNode(({ resources }) => {
+      const disks = resources?.disks.known ? resources.disks.value : [];
+      return number(disks.find(({ uses }) => uses.includes('wal'))?.usedBytes ?? null);
+    }),
+  },
+  {
     name: 'tenure_archive_failing',
     type: 'gauge',
     help: '1 while WAL archiving fails, 0 while it works or is off.',

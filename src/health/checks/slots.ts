@@ -11,6 +11,7 @@ import {
   need,
   type Results,
   type Step,
+  statusOf,
   step,
 } from '../facts.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
@@ -45,20 +46,11 @@ function* checkSlot(
   { name, lost, retainedBytes }: SlotStatus,
   freeBytes = Number.POSITIVE_INFINITY,
 ): Results {
-  const owner = facts.members.find((one) => slotName(one.name) === name);
-  const isCopy = isFailoverCopy(facts, member, name);
   const expected =
-    owner !== undefined ||
-    isCopy ||
+    ownerOf(facts, name) !== undefined ||
+    isFailoverCopy(facts, member, name) ||
     diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
-  const otherwise = isCopy
-    ? [
-        step(
-          `This copy follows the primary's failover slot. Check its consumer, and PostgreSQL's log on ${member}.`,
-        ),
-      ]
-    : dropSteps(facts, member, name, expected === true);
-  const remedy = owner ? [step(`Make ${owner.name} stream again.`), askWhy(facts)] : otherwise;
+  const remedy = releaseSlot(facts, member, name);
   if (lost)
     return yield {
       id: 'slots.lost',
@@ -87,13 +79,31 @@ function* checkSlot(
     };
 }
 
-function dropSteps(facts: Facts, member: string, name: string, expected: boolean): Step[] {
+const ownerOf = ({ members }: Facts, slot: string): string | undefined =>
+  members.find(({ name }) => slotName(name) === slot)?.name;
+
+/** The steps after which a slot holds back neither WAL nor VACUUM. */
+export function releaseSlot(facts: Facts, member: string, name: string): Step[] {
+  const owner = ownerOf(facts, name);
+  if (owner !== undefined) return [step(`Make ${owner} stream again.`), askWhy(facts)];
+  if (isFailoverCopy(facts, member, name))
+    return [
+      step(
+        `This copy follows the primary's failover slot. Check its consumer, and PostgreSQL's log on ${member}.`,
+      ),
+    ];
+  const expected = diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
+  const active = statusOf(facts, member)?.server?.slots?.some(
+    (one) => one.name === name && one.active,
+  );
   const remove = step(
     `If ${name} is listed under slots and no longer needed, remove it there`,
     editConfig(facts),
   );
   const drop = step(
-    `If its consumer will not return, drop the slot on ${member}`,
+    active
+      ? `Let the consumer of ${name} catch up, or stop it for good and drop the slot on ${member}`
+      : `If its consumer will not return, drop the slot on ${member}`,
     psql(facts, member, [`SELECT pg_drop_replication_slot(${literal(name)})`]),
   );
   return expected ? [remove, drop] : [drop];

@@ -4,10 +4,10 @@ import { messageOf } from '../../base/errors.ts';
 import {
   type MachineServices,
   obstacleSchema,
-  runningServiceSchema,
   SERVICE_TITLES,
   type ServiceName,
   type ServiceReport,
+  serviceReportSchema,
   UPDATE_SERVICES,
 } from '../../protocol/machine-services.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
@@ -24,7 +24,6 @@ const POLL_MS = 250;
 /** How earlier releases refuse a request that they do not know. */
 export const UNKNOWN_REQUEST = /no such request|admits no machines/;
 
-const reportSchema = z.object({ services: z.array(runningServiceSchema) });
 const answerSchema = z.object({ obstacle: obstacleSchema.nullable() });
 
 export function machineServices(
@@ -58,7 +57,9 @@ export function machineServices(
 
 async function inspect(machine: Machine, address: string): Promise<ServiceReport> {
   try {
-    return reportSchema.parse(await requestPeer(machine, address, '/services', {}, INSPECT_MS));
+    return serviceReportSchema.parse(
+      await requestPeer(machine, address, '/services', {}, INSPECT_MS),
+    );
   } catch (error) {
     if (!(error instanceof Refusal && UNKNOWN_REQUEST.test(error.message)))
       return { services: [], error: `its tenure-machine does not answer (${messageOf(error)})` };

@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import type * as z from 'zod';
+import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf } from '../../base/net/http.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
@@ -23,7 +23,6 @@ import { isRecoveryRequest, type ReadBody } from '../recovery/requests.ts';
 import type { RecoveryWatch } from '../recovery/watch.ts';
 import { Refusal } from '../registry.ts';
 import { restartService } from '../restarts/restart.ts';
-import { runningServices } from '../restarts/running.ts';
 import type { Report } from '../rotation/record.ts';
 import type { Machine } from '../settings.ts';
 import {
@@ -32,15 +31,21 @@ import {
   fileEditSchema,
 } from '../shared-config/requests.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
+import type { HealthReport } from './health-report.ts';
 
 const MAX_CONNECTIONS = 64;
 const MAX_BODY_BYTES = 16_384;
 const CLIENT_MS = 5000;
+/** Longer than the pause between two rounds of a daemon's health checks. */
+const KEEP_ALIVE_MS = 40_000;
 const PEER_PATHS = ['/status', '/introduce', '/services', '/restart', '/rotation'];
+
+const servicesRequestSchema = z.object({ cached: z.boolean().default(false) });
 
 export interface Backend {
   readonly cluster: Cluster;
   readonly recovery: RecoveryWatch;
+  readonly healthReport: HealthReport;
   readonly rotation: { report(): Promise<Report> };
   status(): Promise<Status>;
   introduce(addresses: readonly string[]): void;
@@ -76,10 +81,12 @@ export async function listenWith(
     handshakeTimeout: CLIENT_MS,
     headersTimeout: CLIENT_MS,
     requestTimeout: CLIENT_MS,
+    keepAliveTimeout: KEEP_ALIVE_MS,
     connectionsCheckingInterval: CLIENT_MS,
   };
   const server = createServer(options, (request, response) => {
-    response.setHeader('connection', 'close');
+    const isRepeated = request.url === '/services' && (request.socket as TLSSocket).authorized;
+    if (!isRepeated) response.setHeader('connection', 'close');
     handle(request, (schema) => readBody(request, schema)).then(
       (body) => response.end(JSON.stringify(body)),
       (error: unknown) => {
@@ -111,7 +118,8 @@ async function answer(backend: Backend, request: IncomingMessage, body: ReadBody
       throw new Refusal("this request needs a certificate of the cluster's CA");
     if (request.url === '/status') return await backend.status();
     if (request.url === '/rotation') return await backend.rotation.report();
-    if (request.url === '/services') return { services: await runningServices(cluster) };
+    if (request.url === '/services')
+      return await backend.healthReport.read(cluster, (await body(servicesRequestSchema)).cached);
     if (request.url === '/restart') {
       const wanted = await body(restartRequestSchema);
       return { obstacle: await restartService(cluster, wanted.service, backend.log, wanted) };

@@ -30,6 +30,7 @@ import { ensureServerCertificate } from '../server-certificate.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { DUTIES } from './duties.ts';
 import type { Duty, DutyContext } from './duty.ts';
+import { HealthReport } from './health-report.ts';
 import { updateHaproxy, updateHosts } from './local-files.ts';
 import { PgBouncerLogins } from './pgbouncer-logins.ts';
 import { processesOf, reload } from './processes.ts';
@@ -66,6 +67,7 @@ class MachineService implements Backend {
   readonly #stopping = new Set<number>();
   readonly #monitor: EtcdMonitor;
   readonly recovery: RecoveryWatch;
+  readonly healthReport: HealthReport;
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
@@ -91,6 +93,7 @@ class MachineService implements Backend {
       : null;
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
+    this.healthReport = new HealthReport(machine);
     this.recovery = new RecoveryWatch(machine, log);
     const context: DutyContext = {
       cluster: () => this.cluster,
@@ -138,6 +141,7 @@ class MachineService implements Backend {
     await watching;
     await logins;
     server.close();
+    this.healthReport.close();
     this.cluster.close();
   }
 
@@ -276,6 +280,8 @@ class MachineService implements Backend {
     const { layout } = this.#machine;
     this.#reloadDue = true;
     this.#server?.setSecureContext(await secureContext(layout));
+    // They may have been authorized by the former CA.
+    this.#server?.closeIdleConnections();
     const former = this.cluster;
     this.cluster = new Cluster(await readMachine(layout));
     clock.after(RETIRE_MS, () => former.close());

@@ -3,14 +3,18 @@
 import { statfs } from 'node:fs/promises';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import type { Limits } from '../../protocol/resources.ts';
 import type { Statistics, StatisticsResult } from '../../protocol/statistics.ts';
 import type { Parts } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
+import { DiskWatch } from '../space/disk-watch.ts';
+import { memberDisks } from '../space/holders.ts';
 import { localSession } from '../sql/local-session.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
-import { readiness } from '../sql/session.ts';
+import { type Row, readiness, sqlState } from '../sql/session.ts';
 import { SessionPool } from '../sql/session-pool.ts';
+import { LIMITS_SQL, newestSessions } from './limits.ts';
 
 /** The wait for the login, and again for the query. A slower login continues and serves a later read. */
 const TIMEOUT_MS = 1000;
@@ -19,6 +23,11 @@ const SETTINGS = '-c statement_timeout=800 -c search_path=pg_catalog -c jit=off'
 /** Longer than the usual scrape interval of Prometheus. */
 const IDLE_MS = 20_000;
 const DISK_MS = 200;
+const LIMITS_MS = 400;
+/** After a timeout, which PostgreSQL logs. */
+const LIMITS_PAUSE_MS = 30_000;
+const QUERY_CANCELED = '57014';
+const TOO_MANY_CONNECTIONS = '53300';
 
 const iso = (time: string): string =>
   `to_char(${time} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`;
@@ -87,50 +96,73 @@ SELECT json_build_object(
 FROM server, backlog`.replace(/\s+/g, ' ');
 
 export class StatisticsReader {
+  readonly disks: DiskWatch;
   readonly #parts: Parts;
   readonly #pool: SessionPool;
   readonly #archiveProblems: () => string[];
   #disk: Promise<Statistics['walDisk']> | null = null;
+  #limitsPausedUntil = 0;
   #closed = false;
 
   constructor(parts: Parts, archiveProblems: () => string[]) {
     this.#archiveProblems = archiveProblems;
     this.#parts = parts;
     this.#pool = new SessionPool(parts.clock);
+    this.disks = new DiskWatch(parts.clock, memberDisks(parts));
   }
 
   /** Takes about two seconds at most. Never rejects. */
   async read(): Promise<StatisticsResult> {
     if (this.#closed) return { known: false, why: 'the daemon is stopping', serving: false };
     try {
-      const [[row], walDisk] = await Promise.all([
-        this.#pool.use(
-          'statistics',
-          () => localSession(this.#parts, () => undefined, SETTINGS),
-          TIMEOUT_MS,
-          { keepMs: IDLE_MS },
-          (query) => query(STATISTICS_SQL),
-        ),
-        this.#walDisk(),
-      ]);
+      const [[row], walDisk] = await Promise.all([this.#query(STATISTICS_SQL), this.#walDisk()]);
       const value: Statistics = {
         ...JSON.parse(row?.tenure_statistics ?? ''),
         walDisk,
         archiveProblems: this.#archiveProblems(),
       };
+      const limits = await within(this.#parts.clock, LIMITS_MS, 'limits', this.#limits()).catch(
+        () => undefined,
+      );
       const { used, max } = value.connections;
       // A promotion, pg_rewind and the DBA need the reserved connections.
       if (used > max - Number(row?.reserved)) this.#pool.close();
-      return { known: true, value };
+      return { known: true, value, limits };
     } catch (error) {
       const serving = error instanceof LoginPending || readiness(error) === 'accepting';
-      return { known: false, why: messageOf(error), serving };
+      const noConnection =
+        sqlState(error) === TOO_MANY_CONNECTIONS
+          ? { pids: newestSessions(this.#parts) }
+          : undefined;
+      return { known: false, why: messageOf(error), serving, noConnection };
     }
   }
 
   close(): void {
     this.#closed = true;
     this.#pool.close();
+  }
+
+  #query(sql: string): Promise<Row[]> {
+    return this.#pool.use(
+      'statistics',
+      () => localSession(this.#parts, () => undefined, SETTINGS),
+      TIMEOUT_MS,
+      { keepMs: IDLE_MS },
+      (query) => query(sql),
+    );
+  }
+
+  async #limits(): Promise<Limits | undefined> {
+    const { clock } = this.#parts;
+    if (this.#closed || clock.now() < this.#limitsPausedUntil) return undefined;
+    try {
+      return JSON.parse((await this.#query(LIMITS_SQL))[0]?.limits ?? '');
+    } catch (error) {
+      if (sqlState(error) === QUERY_CANCELED)
+        this.#limitsPausedUntil = clock.now() + LIMITS_PAUSE_MS;
+      return undefined;
+    }
   }
 
   /** One call at a time: on a hung disk, each would block another thread of libuv's pool. */

@@ -74,7 +74,7 @@ const TABLE: Record<string, readonly Row[]> = {
     [
       'a drained member that is switched off',
       { standby: { ...nofailover, drained: { since: null }, server: null } },
-      'warning failover.drained n2, unchecked slots n2, unchecked archive n2',
+      'warning failover.drained n2, unchecked slots n2, unchecked archive n2, unchecked connections n2',
       'undrain demo n2',
     ],
     [
@@ -103,7 +103,7 @@ const TABLE: Record<string, readonly Row[]> = {
     [
       'a standby whose first report is late',
       { status: { failoverCandidate: null }, standby: { server: null, stale: NO_REPORT_YET } },
-      'unchecked failover,slots,archive n2',
+      'unchecked failover,slots,archive,connections n2',
     ],
     [
       'paused',
@@ -145,7 +145,7 @@ const TABLE: Record<string, readonly Row[]> = {
     [
       'leader down',
       { primary: { server: null, stale: 'down' } },
-      'error failover.member-down n1, unchecked slots,archive n1',
+      'error failover.member-down n1, unchecked slots,archive,connections n1',
     ],
     ['not streaming', { standby: { state: 'running' } }, 'warning failover.not-streaming n2'],
     ['nostream', { standby: { state: 'running', tags: { nostream: true } } }, ''],

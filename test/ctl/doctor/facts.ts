@@ -127,7 +127,7 @@ function member(number: number): MemberStatus {
       time: null,
       version: null,
       lsn: null,
-      connections: null,
+      connections: { used: 2, max: 100, byState: { idle: 2 } },
       slots: [],
       walDisk: { freeBytes: 2 ** 34, totalBytes: 2 ** 36 },
       archive: {
@@ -136,6 +136,17 @@ function member(number: number): MemberStatus {
         lastArchivedWal: null,
         lastArchivedAt: null,
         lastFailedWal: null,
+      },
+    },
+    resources: {
+      disks: known([]),
+      limits: {
+        superuser: 'postgres',
+        reservedConnections: 3,
+        busiest: null,
+        freezeAge: { xid: 200e6, multixact: 400e6 },
+        oldDatabases: [],
+        horizons: [],
       },
     },
     replication: null,

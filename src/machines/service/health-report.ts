@@ -1,0 +1,127 @@
+/** The answer to `/services`. Every daemon asks for it in each round of its health checks. */
+import { readFile } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { certificateDates } from '../../base/net/certificates.ts';
+import { type ProcessEntry, readProcess } from '../../base/proc.ts';
+import { directorySizes, entriesOf } from '../../postgres/space/directory-sizes.ts';
+import { type DiskSources, DiskWatch } from '../../postgres/space/disk-watch.ts';
+import type {
+  MachineHealth,
+  RunningService,
+  ServiceReport,
+} from '../../protocol/machine-services.ts';
+import type { Cluster } from '../cluster.ts';
+import { readEtcdFile } from '../etcd/data-directory.ts';
+import { clock } from '../programs.ts';
+import { processOf, runningServices } from '../restarts/running.ts';
+import type { Machine } from '../settings.ts';
+import { processesOf } from './processes.ts';
+import { isPgBouncerOn, ProxyLoads } from './proxy-loads.ts';
+
+/** The search for replaced files reads the memory map of every service. */
+const SERVICES_MS = 120_000;
+const HEALTH_MS = 8000;
+
+type Stopped = MachineHealth['stopped'][number];
+type Measured = Omit<MachineHealth, 'stopped'>;
+
+export class HealthReport {
+  readonly #machine: Machine;
+  readonly #disks: DiskWatch;
+  readonly #proxies: ProxyLoads;
+  readonly #processes = new Map<Stopped['service'], ProcessEntry | undefined>();
+  #services: { readonly at: number; readonly value: readonly RunningService[] } | null = null;
+  #measured: { readonly at: number; readonly value: Promise<Measured> } | null = null;
+  #measuring = false;
+
+  constructor(machine: Machine) {
+    this.#machine = machine;
+    this.#disks = new DiskWatch(clock, etcdDisks(machine));
+    this.#proxies = new ProxyLoads(machine);
+  }
+
+  /** @param cached the caller accepts recent values */
+  async read(cluster: Cluster, cached: boolean): Promise<ServiceReport> {
+    const at = clock.now();
+    const stopped = this.#stopped();
+    if (!this.#measured || (!this.#measuring && (!cached || at - this.#measured.at > HEALTH_MS)))
+      this.#measured = { at, value: this.#measure() };
+    const measured = await this.#measured.value;
+    if (!cached || this.#services === null || at - this.#services.at > SERVICES_MS)
+      this.#services = { at, value: await runningServices(cluster) };
+    return { services: this.#services.value, health: { stopped, ...measured } };
+  }
+
+  close(): void {
+    this.#proxies.close();
+  }
+
+  /** Never rejects. */
+  async #measure(): Promise<Measured> {
+    this.#measuring = true;
+    const [disks, certificates, proxies] = await Promise.all([
+      this.#disks.read(),
+      certificatesOf(this.#machine),
+      this.#proxies.read(),
+    ]);
+    this.#measuring = false;
+    return { disks, certificates, proxies };
+  }
+
+  #stopped(): Stopped[] {
+    return expectedServices(this.#machine).flatMap((service): Stopped[] => {
+      const found = this.#find(service);
+      return found && found.state !== 'T' ? [] : [{ service, frozen: found !== undefined }];
+    });
+  }
+
+  /** Searches /proc only when the known process has gone. */
+  #find(service: Stopped['service']): ProcessEntry | undefined {
+    const { layout } = this.#machine;
+    const known = this.#processes.get(service);
+    const now = known && readProcess(known.pid);
+    if (now && now.startTicks === known.startTicks) return now;
+    // etcd's launcher waits while the machine has no member.
+    const found =
+      processOf(layout, service) ??
+      (service === 'etcd' ? processesOf(layout, 'etcd')[0] : undefined);
+    this.#processes.set(service, found);
+    if (found || known) this.#services = null;
+    return found;
+  }
+}
+
+function expectedServices({ layout, witness, cluster }: Machine): Stopped['service'][] {
+  const services: Stopped['service'][] = cluster.own_etcd ? ['etcd'] : [];
+  if (!witness) services.push('daemon', 'haproxy');
+  if (!witness && isPgBouncerOn(layout)) services.push('pgbouncer');
+  return services;
+}
+
+function etcdDisks({ layout, cluster }: Machine): DiskSources {
+  const directories = async (): Promise<string[]> => {
+    const file = cluster.own_etcd ? await readEtcdFile(layout) : null;
+    return file?.hasMember ? [file.dataDir, file.walDir] : [];
+  };
+  return {
+    directories: async () => (await directories()).map((path) => ['etcd', path]),
+    holders: async (disk) =>
+      await directorySizes(clock, disk, [
+        ...(await entriesOf('aside', layout.etcdData, /\.aside-/)),
+        ...(await entriesOf('aside', layout.lib, /^aside-/)),
+        ...(await directories()).map((name) => ({ kind: 'etcd' as const, name })),
+      ]),
+  };
+}
+
+function certificatesOf({ layout, witness }: Machine): Promise<MachineHealth['certificates']> {
+  const files = [layout.caCert, layout.cert, ...(witness ? [] : [layout.serverCert])];
+  return Promise.all(
+    files.map(async (file) => {
+      const dates = await readFile(file)
+        .then((pem) => certificateDates(file, pem, file === layout.caCert ? 'authority' : 'own'))
+        .catch(() => null);
+      return { file: basename(file), dates };
+    }),
+  );
+}
