@@ -149,7 +149,7 @@ describe('the new etcd', () => {
       sync: null,
       elected: null,
       failsafe: null,
-      drained: [{ name: 'db3' }],
+      drained: [{ name: 'db3', recovering: true }],
       removedMembers: ['db9', 'db1'],
       timelines: {
         claims: [

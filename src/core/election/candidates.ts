@@ -4,6 +4,7 @@
  */
 
 import { COMING_BACK_MS } from '../memory/former-members.ts';
+import { whyOutOfRace } from '../model/drain.ts';
 import { clusterTimeline, isAhead, type Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { ClusterView, Handover, PeerFacts, SyncKey } from '../model/model.ts';
@@ -91,7 +92,7 @@ function barred(situation: CandidateSituation): Candidacy | null {
   const given = handover?.candidate === name && handover.leader !== name;
   if (settings.paused && requested !== name && !given) return no('the cluster is paused');
   if (staysOutOfRace(settings.tags)) {
-    return no('the nofailover tag is set');
+    return no(`this member ${whyOutOfRace(cluster, name, settings.tags.raw)}`);
   }
   if (isDiskObstacle(situation.obstacle))
     return no(`this member ${describePromotionObstacle(situation.obstacle)}`);

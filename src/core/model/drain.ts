@@ -12,6 +12,8 @@ export interface DrainedMember extends Pick<Drain, 'etcd'> {
   readonly name: string;
   /** ISO 8601. Null: the value of the key is unreadable. */
   readonly since: string | null;
+  /** Not an operator's drain: `tenurectl recover` holds back the member's promotion. */
+  readonly recovering?: true;
 }
 
 /** What a drained member publishes in addition to its own tags. */
@@ -31,4 +33,15 @@ export function isDrained(
   name: string,
 ): boolean {
   return drained.some((member) => member.name === name);
+}
+
+/** Why a member stays out of the leader race, to follow its name. A drain sets the nofailover tag too. */
+export function whyOutOfRace(
+  cluster: { readonly drained?: readonly DrainedMember[] },
+  name: string,
+  tags: Readonly<Record<string, unknown>>,
+): string {
+  const drain = cluster.drained?.find((member) => member.name === name);
+  if (drain?.recovering) return 'waits for tenurectl recover to allow its promotion';
+  return drain || tags.drained === true ? 'is drained' : 'has the nofailover tag';
 }

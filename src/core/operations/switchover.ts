@@ -6,6 +6,7 @@
 import { bestContenders, type Contender } from '../election/ranking.ts';
 import { isRequestFinished, requestedFailover } from '../election/requested-candidate.ts';
 import { rankedFailoverCandidates } from '../election/successors.ts';
+import { whyOutOfRace } from '../model/drain.ts';
 import type {
   ClusterView,
   Decision,
@@ -226,14 +227,15 @@ export function candidateProblem(
   manual: boolean,
 ): string | null {
   const { tags } = member;
-  if (staysOutOfRace(tags)) return 'has the nofailover tag';
+  if (staysOutOfRace(tags)) return whyOutOfRace(cluster, member.name, tags.raw);
   const obstacle = member.tenure?.promotionObstacle;
   if (isDiskObstacle(obstacle)) return describePromotionObstacle(obstacle);
   const answer = peers.find((peer) => peer.name === member.name)?.answer;
   if (answer === undefined) return 'has not been queried';
   if (!answer.known) return `does not answer: ${answer.why}`;
   const { inRecovery, position, timeline, watchdogFailed } = answer.value;
-  if (staysOutOfRace(answer.value.tags)) return 'has the nofailover tag';
+  if (staysOutOfRace(answer.value.tags))
+    return whyOutOfRace(cluster, member.name, answer.value.tags.raw);
   if (!inRecovery) return 'runs as a primary already';
   if (watchdogFailed) return 'cannot use its required watchdog';
   if (timeline !== null && from.timeline !== null && timeline !== from.timeline)

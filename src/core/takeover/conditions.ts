@@ -1,7 +1,9 @@
 /** The conditions of a takeover, shared by the decision, `tenurectl why` and `tenurectl doctor`. */
+
 import { mayLead } from '../election/candidacy.ts';
 import { candidatesOutsideSync } from '../election/successors.ts';
 import type { ClusterView } from '../model/cluster.ts';
+import { isDrained } from '../model/drain.ts';
 import type { Settings } from '../model/settings.ts';
 import { isOwnSync, isSynchronous } from '../sync/eligibility.ts';
 
@@ -57,7 +59,9 @@ function voterObstacle(cluster: ClusterView, leader: string): string | null {
   const hasCandidate = voters.some(mayLead) || candidatesOutsideSync(cluster, leader).length > 0;
   if (hasCandidate) return null;
   const hindered = members.some(({ tenure }) => tenure?.promotionObstacle);
-  return hindered
-    ? 'no running standby can be promoted'
+  if (hindered) return 'no running standby can be promoted';
+  const drained = members.find(({ name }) => name !== leader && isDrained(cluster, name));
+  return drained
+    ? `${drained.name} is drained, and no other running standby can be promoted`
     : 'every running standby has the nofailover tag';
 }

@@ -3,6 +3,7 @@ import { wasRecentlyReset } from '../dcs-reset/restored.ts';
 import { isExcludedByFailsafe } from '../election/failsafe-exclusion.ts';
 import { failedFastForward, fastForward } from '../election/fast-forward.ts';
 import { promotionObstacle } from '../election/own-obstacle.ts';
+import { whyOutOfRace } from '../model/drain.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
 import { describePromotionObstacle } from '../model/promotion-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
@@ -136,7 +137,8 @@ function vote(voter: Voter): Decision | null {
 
 function whyNoCandidate({ observation, cluster, sql, otherLeader }: Voter): string | null {
   const { settings, memory, name } = observation;
-  if (staysOutOfRace(settings.tags)) return 'the nofailover tag is set';
+  if (staysOutOfRace(settings.tags))
+    return `this member ${whyOutOfRace(cluster, name, settings.tags.raw)}`;
   if (observation.watchdogFailure !== null)
     return `watchdog.mode is required, and ${observation.watchdogFailure}`;
   if (isExcludedByFailsafe(name, { settings, cluster }))

@@ -56,7 +56,7 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
     [keys.timeline]: newReservations(plan),
     [keys.failover]: failoverTo(own.name),
     // Keeps the member a standby until the command has seen it replay the archive.
-    [drainedKey(keys, own.name)]: '{}',
+    [drainedKey(keys, own.name)]: JSON.stringify({ recovering: true }),
     [machinesKey(keys)]: JSON.stringify(registry),
     [removedKey(keys)]: JSON.stringify(vacated(registry, 'name')),
   };

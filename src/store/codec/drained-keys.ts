@@ -16,11 +16,12 @@ export function decodeDrained(keys: Keys, kvs: readonly KeyValue[]): Pick<Cluste
     .filter(({ key }) => key.startsWith(prefix))
     .map(({ key, value }) => {
       const parsed = parseJson(value);
-      const { since, etcd } = isObject(parsed) ? parsed : {};
+      const { since, etcd, recovering } = isObject(parsed) ? parsed : {};
       return {
         name: key.slice(prefix.length),
         since: typeof since === 'string' ? since : null,
         etcd: Array.isArray(etcd) ? etcd.map(String) : null,
+        ...(recovering === true && { recovering: true as const }),
       };
     });
   return drained.length > 0 ? { drained } : {};

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { type Forecast, forecastFailover } from '../../../src/core/election/forecast.ts';
+import { DRAINED_TAGS } from '../../../src/core/model/drain.ts';
 import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import { parseTags } from '../../../src/core/model/tags.ts';
@@ -28,6 +29,14 @@ function forecast(
 
 describe('the failover forecast', () => {
   it.each<[string, boolean, ...Parameters<typeof forecast>]>([
+    ['this member is drained', false, [peer('n2', 5000, { tags: parseTags(DRAINED_TAGS) })]],
+    [
+      'waits for tenurectl recover',
+      false,
+      [peer('n2', 5000, { tags: parseTags(DRAINED_TAGS) })],
+      {},
+      { drained: [{ name: 'n2', since: null, etcd: null, recovering: true }] },
+    ],
     ['the nofailover tag', false, [peer('n2', 5000, { tags: parseTags({ nofailover: true }) })]],
     [
       'higher failover_priority 2',
