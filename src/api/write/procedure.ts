@@ -15,6 +15,7 @@ const Body = z.object({
       startedAt: z.string(),
       runner: z.string(),
       progress: z.string(),
+      members: z.object({ done: z.int(), total: z.int() }).optional(),
       withoutReads: z.string().optional(),
       state: z.unknown(),
     })

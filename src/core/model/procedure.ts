@@ -13,6 +13,8 @@ export interface ProcedureRecord {
   readonly runner: string;
   /** The current step, or why the procedure stopped. */
   readonly progress: string;
+  /** For a procedure that takes the members in turn. */
+  readonly members?: { readonly done: number; readonly total: number } | undefined;
   /** A member that gets no new reads while the procedure runs. */
   readonly withoutReads?: string | undefined;
   /** What the procedure must remember. Its format depends on `kind`. */

@@ -2,6 +2,7 @@
 
 import type { z } from 'zod';
 import type { ClusterView } from '../../core/model/model.ts';
+import type { ProcedureRecord } from '../../core/model/procedure.ts';
 import type { JobFailure } from '../job-failures.ts';
 
 export interface ProcedureOptions {
@@ -67,6 +68,8 @@ export interface ProcedureDefinition<Facts, State, Action> {
   warnings?(facts: Facts): readonly string[];
   /** Pure. An exception stops the procedure. */
   next(facts: Facts, state: State): Step<State, Action>;
+  /** Pure. For the dashboard's progress bar. */
+  membersDone?(facts: Facts, state: State): ProcedureRecord['members'];
   /** A failure stops the procedure. */
   act(action: Action): Promise<void>;
 }

@@ -125,6 +125,7 @@ class Run<Facts, State, Action> {
   /** The record of another, unfinished procedure, which this run leaves as it is. */
   readonly #kept: Content | null = null;
   #state: State;
+  #members: Content['members'];
   #withoutReads: string | undefined;
 
   constructor(
@@ -178,7 +179,10 @@ class Run<Facts, State, Action> {
           this.#claim.verify(view);
           return await definition.observe(view);
         },
-        next: (facts) => definition.next(facts, this.#state),
+        next: (facts) => {
+          this.#members = definition.membersDone?.(facts, this.#state);
+          return definition.next(facts, this.#state);
+        },
         record: (step) => this.#record(step),
         act: (action) => definition.act(action),
       },
@@ -210,6 +214,15 @@ class Run<Facts, State, Action> {
     if (this.#kept !== null) return this.#kept;
     const { kind, title, command } = this.#definition;
     const [startedAt, state, withoutReads] = [this.#startedAt, this.#state, this.#withoutReads];
-    return { kind, title, command, startedAt, progress, state, withoutReads };
+    return {
+      kind,
+      title,
+      command,
+      startedAt,
+      progress,
+      members: this.#members,
+      state,
+      withoutReads,
+    };
   }
 }

@@ -13,6 +13,7 @@ import { type Action, type Facts, type State, stateSchema } from './model.ts';
 import { nextStep } from './next-step.ts';
 import { Observer } from './observe.ts';
 import { planOf } from './plan.ts';
+import { membersDone } from './progress.ts';
 import { withRenewals } from './renewal-plan.ts';
 import { titleOf } from './renewals.ts';
 
@@ -40,6 +41,7 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
   readonly title = 'Rolling restart';
   readonly command: string;
   readonly stateSchema = stateSchema;
+  readonly membersDone = membersDone;
   question: string | null;
   readonly #session: Session;
   readonly #options: RollingOptions;
