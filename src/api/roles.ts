@@ -32,6 +32,9 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'GET /failover/status': 'viewer',
   'GET /failover/metrics': 'viewer',
   'GET /failover/history': 'viewer',
+  'GET /api/db/session': 'viewer',
+  'POST /api/db/session': 'viewer',
+  'DELETE /api/db/session': 'viewer',
 
   'POST /switchover': 'operator',
   'DELETE /switchover': 'operator',

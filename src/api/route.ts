@@ -4,6 +4,7 @@ import type { StatusSource } from '../status/status.ts';
 import type { View } from './answer.ts';
 import type { Caller } from './http/access.ts';
 import type { Login } from './http/login.ts';
+import type { Sessions } from './http/sessions.ts';
 import { type Operator, type Reply, reply } from './operator.ts';
 
 /** A JSON body or a query string, not yet validated. */
@@ -70,7 +71,13 @@ export interface ViewRoute extends BaseRoute {
 /** GET, HEAD and OPTIONS, answered by a handler that may wait. Its input is the query string. */
 export interface ReadRoute extends BaseRoute {
   readonly kind: 'read';
-  readonly handle: Handler<{ readonly status: StatusSource; readonly operator?: Operator }>;
+  readonly handle: Handler<{
+    readonly status: StatusSource;
+    readonly operator?: Operator;
+    readonly caller: Caller;
+  }>;
+  /** A wrong login is refused and rate-limited even where reads need none, because the answer reveals it. */
+  readonly checksLogin?: true;
   /** A caller without a valid login gets a health check instead of a refusal. */
   readonly healthCheckIfRefused?: true;
 }
@@ -79,6 +86,7 @@ export interface WriteContext extends Operator {
   readonly caller: Caller;
   /** Null on an API that asks for no login. */
   readonly login: Login | null;
+  readonly sessions: Sessions;
   /** The decoded values of the path's `:name` segments. */
   readonly params: Readonly<Record<string, string>>;
   /** Aborted when the caller disconnects. */
@@ -96,6 +104,8 @@ export interface WriteRoute extends BaseRoute {
   readonly optionalBody?: true;
   /** Ignores `allowlist_include_members`: without etcd, the members may be unknown. */
   readonly listedOnly?: true;
+  /** Changes nothing in the cluster, so the allowlist and `verify_client: optional` do not apply. */
+  readonly forReaders?: true;
 }
 
 export type Route = HealthRoute | ViewRoute | ReadRoute | WriteRoute;

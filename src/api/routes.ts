@@ -11,6 +11,7 @@ import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cl
 import { STATUS_ROUTES } from './cluster-status.ts';
 import { CONFIG_CHECK_ROUTE } from './config-check.ts';
 import { dashboardRoutes } from './dashboard/routes.ts';
+import { SESSION_ROUTES } from './dashboard/session.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
@@ -147,6 +148,7 @@ export const ROUTES: readonly Route[] = [
     responses: { 200: ['Ready.', null], 503: ['Not ready.', null] },
   },
   ...dashboardRoutes(),
+  ...SESSION_ROUTES,
   {
     kind: 'read',
     path: '/openapi.json',

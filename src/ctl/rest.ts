@@ -2,6 +2,8 @@
 
 import { messageOf } from '../base/errors.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
+import { INVOKING_USER } from '../base/users/account.ts';
+import { CTL_USER_HEADER } from '../protocol/identity.ts';
 import type { Answer, MemberApi } from './session.ts';
 
 export interface Access {
@@ -29,7 +31,8 @@ export class HttpMemberApi implements MemberApi {
       token === undefined
         ? { credentials }
         : { credentials: null, headers: { authorization: `Bearer ${token}` } };
-    const sent = { method, body: content, ...login };
+    const headers = { ...login.headers, [CTL_USER_HEADER]: encodeURIComponent(INVOKING_USER) };
+    const sent = { method, body: content, ...login, headers };
     const url = new URL(`/${path}`, apiUrl);
     const question = { url, tls: this.#tls(), sent };
     return await exchange(question, timeoutMs, async (response): Promise<Answer> => {

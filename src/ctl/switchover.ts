@@ -1,6 +1,7 @@
 /** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
 
 import { messageOf } from '../base/errors.ts';
+import { INVOKING_USER } from '../base/users/account.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { takesWrites } from '../core/operations/switchover-result.ts';
@@ -224,7 +225,8 @@ async function throughStore(
   terminal.warn(`No answer from the REST API: ${why}`);
   const text = `Could not ${action} using Patroni api, falling back to DCS`;
   terminal.say(`${timestamp(clock.wall())} ${text}`);
-  if (await store.writeFailover({ leader, candidate, scheduledAt }))
+  const requestedBy = `${INVOKING_USER} (tenurectl, through etcd)`;
+  if (await store.writeFailover({ leader, candidate, scheduledAt, requestedBy }))
     return scheduledAt === null ? 'otherwise' : 'done';
   terminal.say(
     `${titled(action)} failed, details: another switchover or failover is already in progress`,

@@ -1,6 +1,8 @@
 /** Roles, tokens and protected reads, on a listening API. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { identityOf } from '../../src/api/dashboard/session.ts';
 import { startApi } from '../../src/api/http/server.ts';
+import { Sessions } from '../../src/api/http/sessions.ts';
 import { decodeTokens, encodeTokens, generateToken } from '../../src/api/http/tokens.ts';
 import { ROUTE_ROLES, routeName } from '../../src/api/roles.ts';
 import { ROUTES } from '../../src/api/routes.ts';
@@ -56,9 +58,9 @@ test('the table has a role for every route, and for nothing else', () => {
   expect(Object.keys(ROUTE_ROLES).sort()).toEqual(routed.sort());
 });
 
-test('no write is open to a viewer', async () => {
+test('no write but the login and logout is open to a viewer', async () => {
   const writes = ROUTES.flatMap((route) =>
-    route.kind === 'write' && ROUTE_ROLES[routeName(route)] !== 'anyone' ? [route] : [],
+    route.kind === 'write' && route.path !== '/api/db/session' ? [route] : [],
   );
   for (const { method, path } of writes)
     expect(said(await ask(method, path, { pause: true }, as('viewer'))), path).toEqual([
@@ -205,5 +207,103 @@ describe('/api/db/tokens', () => {
       409,
       expect.stringContaining('set restapi.authentication'),
     ]);
+  });
+});
+
+describe('/api/db/session', () => {
+  const PATH = '/api/db/session';
+  const OPERATE = ['switchover', 'pause', 'restart'];
+  const ALL = [...OPERATE, 'reinitialize'];
+  const who = async (login = {}) => JSON.parse((await ask('GET', PATH, undefined, login)).text);
+  const open = async (login: Record<string, string>) => ({
+    'tenure-session': JSON.parse((await ask('POST', PATH, '', login)).text).session,
+  });
+
+  test.each([
+    ['password', 'admin', 'admin', ALL, ADMIN],
+    ['token', 'a-operator', 'operator', OPERATE, as('operator')],
+    ['token', 'a-viewer', 'viewer', [], basic(`admin:${SECRETS.viewer.secret}`)],
+    ['none', null, 'viewer', [], {}],
+  ])('names a caller by %s as %s', async (via, name, role, actions, login) => {
+    scene.access = { ...scene.access, protectReads: false };
+    expect(await who(login)).toEqual({
+      via,
+      name,
+      role,
+      actions,
+      acceptsLogin: true,
+      readOnly: null,
+    });
+  });
+
+  test('without a password, the certificate decides', () => {
+    const access = {
+      ...scene.access,
+      credentials: null,
+      tokens: undefined,
+      clientCertificates: true,
+    };
+    const caller = { address: '127.0.0.1', authorization: undefined, certified: false };
+    expect(identityOf(access, caller, null)).toMatchObject({
+      actions: [],
+      acceptsLogin: false,
+      readOnly: 'changes need a client certificate',
+    });
+    expect(
+      identityOf(access, { ...caller, certified: true, commonName: 'alice' }, null),
+    ).toMatchObject({ via: 'certificate', name: 'alice', role: 'admin', actions: ALL });
+  });
+
+  test('refuses a wrong login although reads are open', async () => {
+    scene.access = { ...scene.access, protectReads: false };
+    for (const method of ['GET', 'POST'])
+      expect(await status(method, PATH, undefined, basic('admin:wrong'))).toBe(401);
+  });
+
+  test('a session has the role and name of its login until the logout, and opens no other', async () => {
+    const session = await open(as('operator'));
+    expect(await open(session)).toEqual(session);
+    expect(await status('POST', '/reinitialize', {}, session)).toBe(403);
+    const body = { leader: 'n1', scheduled_at: '2099-01-01T00:00:00Z' };
+    await ask('POST', '/switchover', body, { ...session, 'tenure-ctl-user': 'zo%C3%AB' });
+    expect(scene.written[0]?.requestedBy).toBe(
+      'token:a-operator at 127.0.0.1 (tenurectl run by zoë)',
+    );
+    await ask('DELETE', PATH, undefined, session);
+    expect(await status('GET', '/config', undefined, session)).toBe(401);
+    expect(audit.join()).not.toContain(session['tenure-session']);
+  });
+
+  test('a session ends with its password or token', async () => {
+    const sessions = [await open(ADMIN), await open(as('viewer'))];
+    const reads = () =>
+      Promise.all(sessions.map((one) => status('GET', '/config', undefined, one)));
+    expect(await reads()).toEqual([200, 200]);
+    scene.access = {
+      ...scene.access,
+      credentials: { username: 'admin', password: 'new' },
+      tokens: [],
+    };
+    expect(await reads()).toEqual([401, 401]);
+  });
+
+  test('a caller outside the allowlist logs in, but only to read', async () => {
+    scene.access = { ...scene.access, allowlist: ['127.0.0.2'] };
+    const session = await open(ADMIN);
+    expect(await who(session)).toMatchObject({ name: 'admin', actions: [] });
+    expect(await status('POST', '/reload', '', session)).toBe(403);
+  });
+
+  test('sessions expire when unused, and are bounded for each user', () => {
+    let now = 0;
+    const sessions = new Sessions({ now: () => now++ });
+    const admin = sessions.open('admin', 'a');
+    const others = Array.from({ length: 101 }, () => sessions.open('token:x', 'x'));
+    expect(others.filter((id) => sessions.authorizationOf(id))).toEqual(others.slice(1));
+    const after = (hours: number) => {
+      now += hours * 3_600_000;
+      return sessions.authorizationOf(admin);
+    };
+    expect([11, 11, 13].map(after)).toEqual(['a', 'a', undefined]);
   });
 });

@@ -103,6 +103,7 @@ describe('a switchover', () => {
     const said = await scene.said('switchover', '--force', '--candidate', 'n3');
     expect(said).toContain('Could not switchover using Patroni api, falling back to DCS');
     expect(JSON.parse((await scene.value('failover')) ?? '')).toEqual({
+      requested_by: expect.stringContaining('(tenurectl, through etcd)'),
       leader: 'n1',
       member: 'n3',
     });
@@ -114,7 +115,10 @@ describe('a switchover', () => {
       request === 'GET patroni' ? new Error('no answer in 5000 ms') : {};
     expect(await scene.run('--strict', 'switchover', '--force')).toBe(1);
     expect(scene.requests).toEqual([]);
-    expect(JSON.parse((await scene.value('failover')) ?? '')).toEqual({ leader: 'n1' });
+    expect(JSON.parse((await scene.value('failover')) ?? '')).toEqual({
+      leader: 'n1',
+      requested_by: expect.stringContaining('(tenurectl, through etcd)'),
+    });
   });
 
   it('is not begun twice when only its answer was lost', async () => {

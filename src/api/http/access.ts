@@ -1,10 +1,13 @@
 /** Who may change something: allowlist, client certificate and login, in this order. */
 import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
+import querystring from 'node:querystring';
 import type { ClusterView } from '../../core/model/model.ts';
+import { CTL_USER_HEADER } from '../../protocol/identity.ts';
 import type { Access, Reply } from '../operator.ts';
 import { lacksRole, type Role } from './login.ts';
-import { isCertified } from './tls.ts';
+import { SESSION_HEADER } from './sessions.ts';
+import { commonNameOf, isCertified } from './tls.ts';
 
 export interface Caller {
   /** Of the connection. */
@@ -12,6 +15,11 @@ export interface Caller {
   readonly authorization: string | undefined;
   /** It has shown a certificate of an authority that is trusted with clients. */
   readonly certified: boolean;
+  /** Of that certificate. */
+  readonly commonName?: string | undefined;
+  readonly session?: string | undefined;
+  /** The system user that tenurectl reports. Not verified. */
+  readonly ctlUser?: string | undefined;
   /** The original caller's address, if a member forwarded the request. It can only restrict access. */
   readonly forwardedFor?: string;
 }
@@ -20,10 +28,14 @@ export const FORWARDED_FOR = 'tenure-forwarded-for';
 
 export function callerOf({ socket, headers }: IncomingMessage): Caller {
   const original = headers[FORWARDED_FOR]?.toString();
+  const ctlUser = headers[CTL_USER_HEADER]?.toString();
   return {
     address: socket.remoteAddress ?? 'unknown',
     authorization: headers.authorization,
     certified: isCertified(socket),
+    commonName: commonNameOf(socket),
+    session: headers[SESSION_HEADER]?.toString(),
+    ctlUser: ctlUser && querystring.unescape(ctlUser).slice(0, 64),
     ...(original !== undefined && { forwardedFor: isIP(original) === 0 ? 'unknown' : original }),
   };
 }
@@ -53,6 +65,11 @@ export function denied(
 export function listedOnly(access: Access): Access {
   const allowlist = access.allowlist?.length ? access.allowlist : null;
   return { ...access, allowlist, includeMembers: false };
+}
+
+/** For requests that every reader may send. */
+export function loginOnly(access: Access): Access {
+  return { ...access, allowlist: null, includeMembers: false, clientCertificates: false };
 }
 
 function isListed(access: Access, address: string, view: ClusterView | null): boolean {

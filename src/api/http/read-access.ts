@@ -16,7 +16,8 @@ export function readRefusal(
   { rate, refusals }: Gate,
 ): Reply | null {
   const role = roleOf(route);
-  if (role === 'anyone' || (role === 'viewer' && !access.protectReads)) return null;
+  const showsLogin = 'checksLogin' in route && request.headers.authorization !== undefined;
+  if (role === 'anyone' || (role === 'viewer' && !access.protectReads && !showsLogin)) return null;
   // OPTIONS returns no body, and a browser sends its CORS preflight without credentials.
   if (request.method === 'OPTIONS') return null;
   const { address, authorization } = callerOf(request);

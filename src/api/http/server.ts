@@ -29,6 +29,7 @@ import {
   refusalOf,
   send,
 } from '../write/dispatch.ts';
+import { callerOf } from './access.ts';
 import { AuditLog } from './audit.ts';
 import { type ChecksOptions, HealthChecks } from './checks.ts';
 import {
@@ -43,6 +44,7 @@ import { loginOf } from './login.ts';
 import { readRefusal } from './read-access.ts';
 import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
+import { SESSION_HEADER, Sessions } from './sessions.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './tls.ts';
 import { Wire } from './wire.ts';
 
@@ -133,6 +135,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
     rate: new RateLimit(clock, options.rate),
     refusals,
     audit,
+    sessions: new Sessions(clock),
     headers: headers ?? (() => ({})),
   };
   const queue = new RequestQueue();
@@ -174,6 +177,12 @@ function buildApi(options: ApiOptions): FastifyInstance {
       done();
     });
   }
+  app.addHook('onRequest', ({ raw }, _reply, done) => {
+    const id = raw.headers[SESSION_HEADER]?.toString();
+    const authorization = id && gate.sessions.authorizationOf(id);
+    if (authorization) raw.headers.authorization = authorization;
+    done();
+  });
   app.addHttpMethod('OPTIONS', { hasBody: false, overrideExisting: true });
   // Bodies are JSON texts without a content type in Patroni's own requests (C-3.8).
   app.removeAllContentTypeParsers();
@@ -285,7 +294,8 @@ function readHandler(
       ? answeringFresh(options, route.view)
       : answering(options.status, route.view);
   return async (request, reply) => {
-    const answer = await route.handle(options, request.query as Fields);
+    const caller = callerOf(request.raw);
+    const answer = await route.handle({ ...options, caller }, request.query as Fields);
     await queue.turn(request.raw.socket);
     return request.method === 'GET' ? send(reply, answer) : reply.code(answer.status).send();
   };
@@ -310,7 +320,7 @@ function writeRoute(
     },
     handler: async (request, reply) => {
       const login = loginOf(operator.access(), request.headers.authorization);
-      const answer = await answerWrite(operator, route, request, login);
+      const answer = await answerWrite(operator, route, request, login, gate.sessions);
       gate.audit.handled(request.raw, answer, route.periodic, login);
       return send(reply, answer);
     },

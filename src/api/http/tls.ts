@@ -43,6 +43,12 @@ export function isCertified(socket: Socket): boolean {
   );
 }
 
+/** Undefined without a verified client certificate that has one. */
+export function commonNameOf(socket: Socket): string | undefined {
+  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
+  return /^CN=(.+)$/m.exec(socket.getPeerX509Certificate()?.subject ?? '')?.[1];
+}
+
 /** Says which connections came to nothing, and why. */
 export function watchHandshakes(server: Server, refusals: Refusals): void {
   // The address is known for as long as the connection is, unless somebody has asked for it.

@@ -4,11 +4,12 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { isObject } from '../../base/objects.ts';
 import { isTooDeep } from '../../core/model/input-limits.ts';
 import { type ProblemName, problem } from '../errors.ts';
-import { callerOf, denied, listedOnly } from '../http/access.ts';
+import { callerOf, denied, listedOnly, loginOnly } from '../http/access.ts';
 import type { AuditLog } from '../http/audit.ts';
 import { networkOf, type RateLimit, type Refusals, WRONG_PASSWORD_COST } from '../http/limits.ts';
 import { type Login, lacksRole } from '../http/login.ts';
 import { DASHBOARD_HEADER, isCrossOrigin } from '../http/origin.ts';
+import type { Sessions } from '../http/sessions.ts';
 import { jsonText } from '../json.ts';
 import type { Operator, Reply } from '../operator.ts';
 import { roleForBody, roleOf } from '../roles.ts';
@@ -19,6 +20,7 @@ export interface Gate {
   readonly rate: RateLimit;
   readonly refusals: Refusals;
   readonly audit: AuditLog;
+  readonly sessions: Sessions;
   /** The configured extra response headers. */
   readonly headers: () => Readonly<Record<string, string>>;
 }
@@ -45,6 +47,7 @@ export async function answerWrite(
   route: WriteRoute,
   request: FastifyRequest,
   login: Login | null,
+  sessions: Sessions,
 ): Promise<Reply> {
   const { handle, optionalBody } = route;
   const fields = handle.schema === undefined ? {} : fieldsOf(request, optionalBody === true);
@@ -61,7 +64,7 @@ export async function answerWrite(
   try {
     const params = request.params as WriteContext['params'];
     const { signal } = disconnected;
-    return await handle({ ...operator, caller, login, params, signal }, fields);
+    return await handle({ ...operator, caller, login, sessions, params, signal }, fields);
   } catch (error) {
     if (error instanceof Error && /^Store/.test(error.name)) return problemReply('no_store');
     throw error;
@@ -89,7 +92,8 @@ export function refusalOf(
     refusals.add(address, `${name} was refused: too many requests`);
     return TOO_MANY_REQUESTS;
   }
-  const access = route.listedOnly ? listedOnly(operator.access()) : operator.access();
+  const rules = route.forReaders ? loginOnly(operator.access()) : operator.access();
+  const access = route.listedOnly ? listedOnly(rules) : rules;
   // Before the password, or a foreign page could make the browser prompt for it.
   const refusal = isCrossOrigin(request.headers, headers())
     ? CROSS_ORIGIN

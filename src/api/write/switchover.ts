@@ -13,8 +13,9 @@ import type { Settings } from '../../core/model/settings.ts';
 import { candidateProblem } from '../../core/operations/switchover.ts';
 import { isSynchronous } from '../../core/sync/eligibility.ts';
 import { type Operator, type Reply, reply, settingsNow, withReason } from '../operator.ts';
-import { withSchema } from '../route.ts';
+import { type WriteContext, withSchema } from '../route.ts';
 import { type Action, awaitLeader } from './await-leader.ts';
+import { requesterOf } from './requester.ts';
 import { checkSchedule, instantOf, Timestamp } from './schedule.ts';
 
 const MemberName = z
@@ -34,10 +35,12 @@ const LeaderChangeBody = z.object({
 });
 type LeaderChangeBody = z.output<typeof LeaderChangeBody>;
 
-export const postSwitchover = withSchema(LeaderChangeBody, (operator: Operator, body) =>
+type Requested = Operator & Pick<WriteContext, 'caller' | 'login'>;
+
+export const postSwitchover = withSchema(LeaderChangeBody, (operator: Requested, body) =>
   changeLeader(operator, 'switchover', body),
 );
-export const postFailover = withSchema(LeaderChangeBody, (operator: Operator, body) =>
+export const postFailover = withSchema(LeaderChangeBody, (operator: Requested, body) =>
   changeLeader(operator, 'failover', body),
 );
 
@@ -75,7 +78,7 @@ export async function checkRequest(
 }
 
 async function changeLeader(
-  operator: Operator,
+  operator: Requested,
   requested: Action,
   body: LeaderChangeBody,
 ): Promise<Reply> {
@@ -87,7 +90,10 @@ async function changeLeader(
   const { action: _action, ...request } = wish;
   let written: boolean;
   try {
-    written = await operator.store.writeFailover(request);
+    written = await operator.store.writeFailover({
+      ...request,
+      requestedBy: requesterOf(operator),
+    });
   } catch (error) {
     return withReason(503, 'failed to write failover key into DCS', messageOf(error));
   }

@@ -16,6 +16,10 @@ const NOBODY = 65_534;
 /** Variables that describe root's session. SUDO_COMMAND may hold a password. */
 const SESSION_VARIABLE = /^(SUDO_|XDG_|SSH_AUTH_SOCK$|MAIL$|OLDPWD$|NODE_COMPILE_CACHE$)/;
 
+/** Who started this program, also through sudo. Read at once, because a change of the account replaces these variables. */
+export const INVOKING_USER: string =
+  process.env.SUDO_USER || process.env.USER || `uid ${process.getuid?.()}`;
+
 let became: Account | null = null;
 
 export const isRoot = (): boolean => process.geteuid?.() === 0;

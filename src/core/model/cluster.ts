@@ -134,6 +134,8 @@ export interface FailoverRequest {
   readonly candidate: string | null;
   /** An ISO 8601 timestamp; null for an immediate request. */
   readonly scheduledAt: string | null;
+  /** For the failover history. Patroni and older releases omit it. */
+  readonly requestedBy?: string;
   readonly modRevision: number;
 }
 

@@ -36,6 +36,7 @@ import {
   takeoverVacancy,
   trackVacancy,
   type Vacancy,
+  withRequester,
 } from './vacancy.ts';
 
 export interface FailoverStorage {
@@ -92,7 +93,7 @@ export class FailoverRecorder implements LoopObserver {
     return failoverHistory(this.#copy?.stored ?? null, this.#copy?.timelines ?? []);
   }
 
-  decided(observation: Observation, { steps, why }: Decision): void {
+  decided(observation: Observation, { rule, steps, why }: Decision): void {
     const previous = this.#seen?.cluster;
     const wasHeld = previous?.known === true && previous.value.leader !== null;
     this.#seen = observation;
@@ -107,12 +108,14 @@ export class FailoverRecorder implements LoopObserver {
         });
       this.#ownWal = trackOwnWal(this.#ownWal, observation);
     });
+    const { cluster } = observation;
+    const request = rule === 'hand-over.requested' && cluster.known ? cluster.value.failover : null;
     if (
       steps.some(
         (step) => step.do === 'resign' || (step.do === 'startJob' && step.job.kind === 'handover'),
       )
     )
-      this.#releaseCause = why;
+      this.#releaseCause = withRequester(why, request?.requestedBy);
   }
 
   /** The local PostgreSQL has begun to accept writes. */

@@ -2,6 +2,7 @@
 
 import { reportedHandover } from '../../core/dcs-reset/overtaken-read.ts';
 import { leaderLoss, takeoverLoss } from '../../core/election/outage.ts';
+import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { clusterTimeline } from '../../core/model/history.ts';
 import type { ClusterView, Handover, Observation, Step } from '../../core/model/model.ts';
 import { memberNamed } from '../../core/situation.ts';
@@ -17,6 +18,8 @@ export interface Vacancy {
   readonly kind: 'failover' | 'switchover';
   readonly from: string;
   readonly cause: string;
+  /** Who asked for a manual failover to this member. */
+  readonly requestedBy?: string | undefined;
   /** The cluster's timeline by `/history` when it began. */
   readonly timeline: number;
   /** When the leader key was freed, monotonic ms. Null: this member was not watching. */
@@ -51,7 +54,13 @@ export function trackVacancy(
   if (observation.job?.kind === 'promote' && observation.job.outcome === null) return before;
   const timeline = clusterTimeline(cluster.history) ?? 1;
   const open = before !== null && before.timeline >= timeline ? before : null;
-  if (cluster.leader === null) return open ?? newVacancy(observation, cluster, events, timeline);
+  if (cluster.leader === null) {
+    const vacancy = open ?? newVacancy(observation, cluster, events, timeline);
+    // The request may arrive long after the leader was lost.
+    const isNamed = requestedFailover(cluster) === observation.name;
+    const requestedBy = isNamed ? cluster.failover?.requestedBy : undefined;
+    return vacancy && vacancy.requestedBy !== requestedBy ? { ...vacancy, requestedBy } : vacancy;
+  }
   const leader = memberNamed(cluster, cluster.leader.name);
   return leader?.role === 'primary' && leader.state === 'running' ? null : open;
 }
@@ -156,7 +165,7 @@ export interface Promoted {
 
 /** Null: the primary is the same member as before. */
 export function promotionOf(
-  { kind, from, cause, since, firstPhase, oldWal }: Vacancy,
+  { kind, from, cause, requestedBy, since, firstPhase, oldWal }: Vacancy,
   { name, timeline, startedAt, writableAt, at }: Promoted,
 ): Promotion | null {
   if (from === name) return null;
@@ -164,7 +173,23 @@ export function promotionOf(
   const phases = [...earlier, phase('promotion', writableAt - startedAt)].filter(
     (one) => one !== null,
   );
-  return { timeline, kind, from, to: name, cause, at, phases, oldWal };
+  return {
+    timeline,
+    kind,
+    from,
+    to: name,
+    cause: withRequester(cause, requestedBy),
+    at,
+    phases,
+    oldWal,
+  };
+}
+
+/** The requester is part of the cause, so every view shows it and an older leader keeps it in the records. */
+export function withRequester(cause: string, requestedBy: string | undefined): string {
+  if (requestedBy === undefined) return cause;
+  const ending = `; requested by ${requestedBy}`.slice(0, MAX_CAUSE_LENGTH / 2);
+  return cause.endsWith(ending) ? cause : cause.slice(0, MAX_CAUSE_LENGTH - ending.length) + ending;
 }
 
 function phase(name: string, ms: number): Phase {

@@ -189,6 +189,7 @@ export function encodeFailover(request: Omit<FailoverRequest, 'modRevision'>): s
     leader: request.leader ?? undefined,
     member: request.candidate ?? undefined,
     scheduled_at: request.scheduledAt ?? undefined,
+    requested_by: request.requestedBy,
   });
 }
 
@@ -207,7 +208,15 @@ export function decodeFailover(kv: KeyValue | undefined, report: Report): Failov
     }
     return null;
   }
-  return { leader, candidate, scheduledAt: name(fields.scheduled_at), modRevision: kv.modRevision };
+  // It is printed on terminals.
+  const requestedBy = name(fields.requested_by)?.replace(/\p{C}/gu, ' ');
+  return {
+    leader,
+    candidate,
+    scheduledAt: name(fields.scheduled_at),
+    ...(requestedBy && { requestedBy }),
+    modRevision: kv.modRevision,
+  };
 }
 
 /** `leader:candidate`, either of which may be missing. */

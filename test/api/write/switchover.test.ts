@@ -146,7 +146,14 @@ describe('switchover and failover', () => {
       200,
       'Successfully switched over to "n3"',
     ]);
-    expect(scene.written).toEqual([{ leader: 'n1', candidate: null, scheduledAt: null }]);
+    expect(scene.written).toEqual([
+      {
+        leader: 'n1',
+        candidate: null,
+        scheduledAt: null,
+        requestedBy: 'an anonymous caller at 127.0.0.1',
+      },
+    ]);
   });
 
   test.each([
@@ -192,7 +199,12 @@ describe('switchover and failover', () => {
     scene.answers = [given.peer('n2', 5)];
     const one = await ask('POST', '/failover', { candidate: 'n2' });
     expect(said(one)).toEqual([200, 'Successfully failed over to "n2"']);
-    expect(scene.written.at(-1)).toEqual({ leader: null, candidate: 'n2', scheduledAt: null });
+    expect(scene.written.at(-1)).toEqual({
+      leader: null,
+      candidate: 'n2',
+      scheduledAt: null,
+      requestedBy: 'an anonymous caller at 127.0.0.1',
+    });
   });
 
   test('a failover in pause is refused while a primary without its daemon sends WAL to the candidate', async () => {

@@ -105,3 +105,36 @@ it('masks the cause that it leaves in etcd', async () => {
   recorder.decided(given.leader(), { ...IDLE, why: 'a secret', steps });
   expect(key.releaseNote()).toEqual({ cause: 'a ***', downMs: null });
 });
+
+const REQUEST = {
+  leader: null,
+  candidate: 'n2',
+  scheduledAt: null,
+  modRevision: 80,
+  requestedBy: 'ann',
+};
+
+it.each([
+  ['hand-over.requested', 'why; requested by ann'],
+  ['lead.steady', 'why'],
+] as const)('a leader that steps down by %s leaves the cause "%s"', async (rule, cause) => {
+  const { recorder, key } = await start();
+  const steps = [{ do: 'resign', floorLsn: null, timeline: null, candidate: null }] as const;
+  const cluster = given.known(given.cluster({ failover: REQUEST }));
+  recorder.decided(given.leader({ cluster }), { ...IDLE, rule, why: 'why', steps });
+  expect(key.releaseNote()?.cause).toBe(cause);
+});
+
+it.each([
+  [{}, true],
+  [{ candidate: 'n3' }, false],
+  [{ leader: 'n1' }, false],
+])('after the loss of the leader, the request %j names its sender: %s', async (change, named) => {
+  const { recorder, cycle } = await start();
+  await cycle(given.contender());
+  const cluster = given.known(given.leaderless({ failover: { ...REQUEST, ...change } }));
+  await cycle(given.contender({ cluster }));
+  recorder.writable(2);
+  for (let n = 0; n < 3; n++) await cycle();
+  expect(recorder.history().records[0]?.cause?.endsWith('; requested by ann')).toBe(named);
+});
