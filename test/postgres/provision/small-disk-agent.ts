@@ -69,15 +69,26 @@ async function ended(node: Node): Promise<void> {
   });
 }
 
-/** Tries twice, because one page freed at the last moment lets a postmaster survive. */
-async function startWithoutRoom(node: Node, again = true): Promise<string> {
-  // At each phase, the last of them right before the postmaster.
+/** Free pages come and go as files are replaced, so the disk also gets no inode for postmaster.pid. */
+async function startWithoutRoom(node: Node): Promise<string> {
+  const fillAtLast = (phase: string): void => {
+    if (phase !== 'starting') return;
+    fill(0);
+    const { files, ffree } = statfsSync(disk);
+    remount(`nr_inodes=${files - ffree}`);
+  };
+  rmSync(filler);
   const said = await node.postgres
-    .start('standby', upstream, 20_000, () => fill(0), never)
+    .start('standby', upstream, 20_000, fillAtLast, never)
     .then(() => 'done', messageOf);
+  remount('nr_inodes=100000');
   rmSync(filler);
   await node.postgres.stop('immediate', { becomeStandby: true, timeoutMs: 20_000 });
-  return again && !said.includes('the disk is full') ? startWithoutRoom(node, false) : said;
+  return said;
+}
+
+function remount(option: string): void {
+  execFileSync('mount', ['-o', `remount,${option}`, disk]);
 }
 
 async function node(name: string, more: Partial<LocalPostgresOptions>): Promise<Node> {
@@ -154,7 +165,7 @@ async function story(): Promise<unknown> {
   const cramped = await clone();
   await startAndStream(two);
   await stop(two);
-  execFileSync('mount', ['-o', 'remount,size=400m', disk]);
+  remount('size=400m');
   const roomy = await clone();
   const left = inside();
   await startAndStream(two);
