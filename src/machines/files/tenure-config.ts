@@ -6,6 +6,7 @@ import { initialAccess } from '../access/options.ts';
 import { NAMESPACE } from '../cluster.ts';
 import { hostPort, localAddress } from '../layout.ts';
 import { type ClusterSettings, commented, type Machine, type Passwords } from '../settings.ts';
+import { diskBytes, diskSettings } from './disk-settings.ts';
 import { PGBOUNCER_ROLE, poolerUrls } from './pgbouncer-config.ts';
 
 const MB = 1024 * 1024;
@@ -92,7 +93,10 @@ function rulesOf({ cluster }: Machine, passwords: Passwords, place: Place): obje
 }
 
 function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adopted): object {
-  const parameters = valuesFor('cluster', adopted?.parameters ?? NEW_PARAMETERS);
+  const parameters = valuesFor(
+    'cluster',
+    adopted?.parameters ?? { ...NEW_PARAMETERS, ...diskSettings(diskBytes(dataDirOf(machine))) },
+  );
   return {
     dcs: {
       ttl: 30,
