@@ -11,7 +11,7 @@ import { describeFound, isSecretPath, pathText } from '../config/errors.ts';
 import type { Tree } from '../config/merge.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import { isControlled } from '../postgres/conf/commandline.ts';
-import { isGenerated } from '../postgres/conf/conffile.ts';
+import { isGenerated, withoutTemporary } from '../postgres/conf/conffile.ts';
 import {
   isRecoverySetting,
   parseSettingLine,
@@ -94,7 +94,7 @@ export async function detachFiles(
     for (const one of [file, `${file}.backup`]) await rm(join(dataDir, one), { force: true });
     return text;
   };
-  const main = await take(`${name}.conf`);
+  const main = withoutTemporary(await take(`${name}.conf`));
   // A server that no daemon managed has its own settings in the main file.
   const base = (await take(`${name}.base.conf`)) || (isGenerated(main) ? '' : main);
   const auto = await take(AUTO_CONF);

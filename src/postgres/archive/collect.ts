@@ -45,6 +45,8 @@ export interface SetAsideOptions {
   readonly moveLast?: boolean;
   /** Called when a checkpoint can no longer take the files away. */
   readonly onOpen?: (() => void) | undefined;
+  /** Called before `onOpen` if the spool has no room for all files. */
+  readonly onShortage?: () => Promise<void>;
   readonly progress?: ((phase: string) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -56,17 +58,26 @@ export interface SetAsideOptions {
 export async function setAside(
   state: ArchiveState,
   names: readonly string[],
-  { movableBefore = 0, moveLast = false, onOpen, progress, signal }: SetAsideOptions = {},
+  {
+    movableBefore = 0,
+    moveLast = false,
+    onOpen,
+    onShortage,
+    progress,
+    signal,
+  }: SetAsideOptions = {},
 ): Promise<void> {
   const { parts, spool, segmentSize } = state;
   const { wal } = parts.places;
   if (names.length === 0) return;
   await withOpenFiles(wal, names, async (paths) => {
-    onOpen?.();
+    if (onShortage === undefined) onOpen?.();
     let room = await spool.create().then(
       () => spool.room(segmentSize),
       () => 0,
     );
+    if (room < paths.size) await onShortage?.();
+    if (onShortage !== undefined) onOpen?.();
     const copy: SaveMethod = async (name, path) => {
       if (room-- <= 0) throw new Error('not enough free space');
       await spool.copy(path, name);

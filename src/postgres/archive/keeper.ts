@@ -11,6 +11,7 @@ import type { ArchiveBacklog } from '../../base/measures.ts';
 import { isAlive, type ProcessIdentity } from '../../base/proc.ts';
 import type { ArchiveReport } from '../../core/model/archive.ts';
 import type { Member, PostgresFacts } from '../../core/model/model.ts';
+import { applyTemporarySettings } from '../conf/reconfigure.ts';
 import { ctlTimeout, type Parts, readControl } from '../parts.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
 import { readHistory } from '../wal/history.ts';
@@ -309,6 +310,7 @@ export class ArchiveKeeper {
     if (marker !== null && (marker.folder === null || marker.replaces !== null)) return;
     const ready = await marked(places.wal, 'ready');
     this.#unsaved = 0;
+    if (ready.length === 0) await this.#keepWal(false);
     if (ready.length === 0 && !this.#isActive()) return;
     const control = await this.#control().catch(() => null);
     if (control === null) return await saveOrphanedWal(this.#parts, places.wal);
@@ -316,19 +318,29 @@ export class ArchiveKeeper {
     this.#mergeReports();
     if (wasPrimaryOn(control, state.knowledge.report.primaryOn) && !(await isNewCopy(places)))
       await this.#learnOwnRange(state);
-    if (ready.length === 0 || unless.includes((await archiveSettings(this.#parts)).mode)) return;
+    if (ready.length === 0 || unless.includes((await archiveSettings(this.#parts)).mode))
+      return await this.#keepWal(false);
     try {
-      await setAside(state, ready, { ...options, movableBefore: control.redoLsn });
+      const onShortage = (): Promise<void> => this.#keepWal(true);
+      await setAside(state, ready, { ...options, onShortage, movableBefore: control.redoLsn });
+      await this.#keepWal(false);
       log(
         'info',
         `saved ${ready.length} unarchived WAL files in ${state.spool.folder}; archiving them in the background`,
       );
     } catch (error) {
+      await this.#keepWal(true);
       this.#unsaved = (await marked(places.wal, 'ready')).length;
       throw error;
     } finally {
       this.#pending = await state.spool.names();
     }
+  }
+
+  /** Keeps the restartpoints of a standby from deleting the files that could not be saved. */
+  async #keepWal(keeps: boolean): Promise<void> {
+    this.#parts.configuration.temporary.set('keepsWal', keeps);
+    await applyTemporarySettings(this.#parts).catch((error: unknown) => this.#logError(error));
   }
 
   async #learnOwnRange({ knowledge, spool, segmentSize }: State): Promise<void> {

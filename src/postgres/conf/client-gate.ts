@@ -1,16 +1,17 @@
 /** The client gate: temporary pg_hba rules that let only the daemon and standbys connect to a restarted primary. */
-import { access, mkdir, readdir, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
-import { basename, dirname, join, resolve } from 'node:path';
+import { access, mkdir, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { exists, makePrivateFolder, readIfThere, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { sqlState } from '../sql/session.ts';
-import { rejectLinesIn, withRejectLines } from './client-networks.ts';
+import { rejectLinesIn } from './client-networks.ts';
 import { GATE_LINK, gateFileIn } from './conffile.ts';
 import { readSetting } from './conftext.ts';
-import { gateLines, type HbaFiles, quoteUser } from './hba.ts';
+import { gateLines, quoteUser } from './hba.ts';
+import { hbaFiles } from './hba-files.ts';
 
 /**
  * hba_file goes through the link <state>/tenure-hba. The link points to <state>/tenure-hba.shut/rules while the
@@ -24,22 +25,6 @@ const USER_LINK = 'own';
 const QUERY_MS = 2000;
 /** Timeout for opening the gate. */
 const OPEN_MS = 3000;
-
-const files: HbaFiles = {
-  text: async (path) =>
-    await readFile(path, 'utf8').then(
-      (text) => withRejectLines(text, []),
-      () => null,
-    ),
-  names: async (folder) => {
-    const names = await readdir(folder).catch(() => []);
-    return names
-      .filter((name) => name.endsWith('.conf') && !name.startsWith('.'))
-      .sort()
-      .map((name) => join(folder, name));
-  },
-  resolve: (from, name) => resolve(dirname(from), name),
-};
 
 function closedDirectory(gate: string): string {
   return join(dirname(dirname(gate)), CLOSED_DIRECTORY);
@@ -57,7 +42,7 @@ export async function createGate({ places, options }: Parts, own: string): Promi
     throw new PostgresError('hba_file is set by ALTER SYSTEM');
   const { superuser, rewind } = options;
   const accounts = [superuser.username, ...(rewind === undefined ? [] : [rewind.username])];
-  const lines = await gateLines(own, [...new Set(accounts)], files);
+  const lines = await gateLines(own, [...new Set(accounts)], hbaFiles);
   if (lines === null) throw new PostgresError(`${own} cannot be read`);
   // PostgreSQL does not start with an empty file, and the daemon must be able to connect.
   if (!lines.some((line) => line.includes(quoteUser(superuser.username))))

@@ -35,6 +35,7 @@ import {
   keptAfterPromotion,
   ownDefaults,
   type RecoverySection,
+  withoutTemporary,
 } from './conffile.ts';
 import { isSettingName, readSetting } from './conftext.ts';
 import {
@@ -48,6 +49,7 @@ import {
 } from './files.ts';
 import { readWithIncludes } from './included.ts';
 import { CHANGE_MS, SerialQueue } from './queue.ts';
+import { rulesWithoutClients, TemporarySettings } from './temporary.ts';
 import { SettingsValidator } from './validate.ts';
 
 const DEFAULTS: ServerSettings = {
@@ -101,6 +103,7 @@ export class Configuration {
   );
   /** Serializes all writes of the configuration files. */
   readonly queue: SerialQueue;
+  readonly temporary = new TemporarySettings();
   /** Forces a reload even if the generated files have not changed. */
   reloadRequested = false;
   /** Null: the cluster has no failover slot. Undefined: not known yet, so the file's settings stay. */
@@ -142,6 +145,10 @@ export class Configuration {
 
   get settings(): ServerSettings {
     return this.#settings;
+  }
+
+  get hasSettings(): boolean {
+    return this.#settings !== DEFAULTS;
   }
 
   set settings(settings: ServerSettings) {
@@ -233,7 +240,7 @@ export class Configuration {
   ): Promise<boolean> {
     const recovery = await this.#section(as);
     const found = await readIfThere(this.#places.conf);
-    const before = found ?? '';
+    const before = withoutTemporary(found ?? '');
     const role = as.role === 'standby' ? 'standby' : 'primary';
     // A recovery that is to pause at its target needs hot_standby, or the server would shut down there.
     this.#closed = as.role === 'recovering' && as.settings.recovery_target_action === 'promote';
@@ -271,10 +278,11 @@ export class Configuration {
       tried,
       validateNow,
     );
+    const complete = { ...valid, temporary: this.temporary.parameters(role) };
     const changed = await writeFiles(this.#places, {
-      conf: withFailoverSettings(valid, await this.#failoverFor(before), settings.synchronous),
+      conf: withFailoverSettings(complete, await this.#failoverFor(before), settings.synchronous),
       customConf: this.#options.customConf ?? null,
-      pgHba: settings.pgHba && [...this.#rejectLines, ...settings.pgHba],
+      pgHba: await this.#hbaRules(settings, role),
       pgIdent: settings.pgIdent,
       durable,
     });
@@ -282,6 +290,14 @@ export class Configuration {
     if (!durable) this.#needsSync ||= changed;
     else await this.syncConf();
     return (await this.#restrictOtherFiles(settings, gateFile)) || changed || cleaned;
+  }
+
+  async #hbaRules(settings: ServerSettings, role: RunsAs['role']): Promise<string[] | null> {
+    const rules =
+      role === 'primary' && this.temporary.refuses === 'clients'
+        ? await rulesWithoutClients(this.#options, settings, this.#places.hba)
+        : settings.pgHba;
+    return rules && [...this.#rejectLines, ...rules];
   }
 
   /** Applies `tenure.client_networks` to the rules that `writeFiles` does not write: the operator's file, and a closed gate's. */

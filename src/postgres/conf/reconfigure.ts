@@ -28,6 +28,18 @@ export async function applySettings(parts: Parts): Promise<void> {
   await write();
 }
 
+/** Does nothing unless they have changed. @throws PostgresError, TimeoutError */
+export async function applyTemporarySettings(parts: Parts): Promise<void> {
+  const { configuration, session } = parts;
+  const { version, applied } = configuration.temporary;
+  // They stay due until the server answers, because a start may have written its files already.
+  if (version === applied || !configuration.hasSettings || !session.connected) return;
+  // On a full disk, an earlier attempt may have failed between its write and its reload.
+  configuration.reloadRequested = true;
+  await applySettings(parts);
+  configuration.temporary.applied = version;
+}
+
 /**
  * For a standby. A promotion removes the override too, but if it is empty the promotion then has to wait for a
  * restartpoint.
