@@ -52,6 +52,7 @@ const wiring: Wiring = {
     return new Commands({ path, storeUrl, insecure }, env, terminal);
   },
   machines: async () => (await import('./machines/index.ts')).machineCommands(terminal),
+  isMachine: () => machineConfigFile(layoutOf('/')) !== undefined,
   runImport: async (request, operator) => {
     const { importTarget } = await import('./config/import-target.ts');
     const { runImport } = await import('./importer/import.ts');

@@ -4,11 +4,13 @@ import { publicKeysSchema } from '../protocol/public-keys.ts';
 import { DRAIN_ROUTES } from './drain.ts';
 import { anyObject, problem } from './openapi/schemas.ts';
 import { reply } from './operator.ts';
+import { recordRoute } from './record-route.ts';
 import type { Route } from './route.ts';
 import { swapConfig } from './write/config.ts';
 import { putProcedure } from './write/procedure.ts';
 
 const NO_KEYS = 'This server does not read etcd for its callers.';
+const NO_WRITES = 'This server does not write to etcd for its callers.';
 
 export const KEY_ROUTES: readonly Route[] = [
   {
@@ -49,9 +51,15 @@ export const KEY_ROUTES: readonly Route[] = [
       200: ['The new `modRevision`.', anyObject],
       400: 'A field is missing or invalid.',
       409: 'The record has another revision.',
-      501: 'This server does not write to etcd for its callers.',
+      501: NO_WRITES,
       503: 'This member cannot write to etcd.',
     },
   },
   ...DRAIN_ROUTES,
+  recordRoute('expected', {
+    title: 'expected members',
+    unsupported: NO_WRITES,
+    written: () => 'Recorded',
+  }),
+  recordRoute('silences', { title: 'silences', unsupported: NO_WRITES, written: () => 'Recorded' }),
 ];

@@ -86,6 +86,8 @@ export interface Operator {
     check(request: RestoreCheckRequest): Promise<RestoreCheck>;
     replace: NonNullable<Operator['upgrade']>['replace'];
   };
+  readonly expected?: Pick<NonNullable<Operator['upgrade']>, 'replace'>;
+  readonly silences?: Pick<NonNullable<Operator['upgrade']>, 'replace'>;
   /** Reads etcd after the call. */
   readonly publicKeys?: () => Promise<PublicKeys>;
   readonly peers: {

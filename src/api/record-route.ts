@@ -1,4 +1,4 @@
-/** The route with which `tenurectl` replaces the record of a procedure that the daemons carry out. */
+/** The route with which `tenurectl` replaces a record in etcd that the daemons read. */
 import { z } from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { type Operator, reply } from './operator.ts';
@@ -16,7 +16,7 @@ interface Texts {
 }
 
 export function recordRoute(
-  key: 'upgrade' | 'restore',
+  key: 'upgrade' | 'restore' | 'expected' | 'silences',
   { title, unsupported, written }: Texts,
 ): Route {
   return {
@@ -29,7 +29,7 @@ export function recordRoute(
       try {
         return (await store.replace(record, modRevision))
           ? reply(200, written(record))
-          : reply(409, `the ${key} has changed`);
+          : reply(409, `the ${key} record has changed`);
       } catch (error) {
         return reply(error instanceof TypeError ? 400 : 503, messageOf(error));
       }

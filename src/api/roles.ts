@@ -44,6 +44,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /reload': 'operator',
   'PUT /api/db/keys/procedure': 'operator',
   'PUT /api/db/keys/drained': 'operator',
+  'PUT /api/db/keys/silences': 'operator',
   'GET /api/db/etcd': 'operator',
   'PUT /api/db/etcd/leader': 'operator',
   'POST /failover/check-health': 'operator',
@@ -58,6 +59,8 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/upgrade/check': 'admin',
   'PUT /api/db/keys/restore': 'admin',
   'POST /api/db/restore/check': 'admin',
+  // A removed member loses its replication slots.
+  'PUT /api/db/keys/expected': 'admin',
   // These can discard committed transactions.
   'POST /failover': 'admin',
   'POST /failover/trigger': 'admin',

@@ -79,6 +79,18 @@ function readsThroughApi(members: MemberApi, urls: readonly string[], scope: str
 }
 
 export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
+  const replace = async (key: string, body: Record<string, unknown>): Promise<boolean> => {
+    const candidates = leaderFirst(await reads.read());
+    const { name, answer } = await sendToAny(
+      members,
+      candidates,
+      'PUT',
+      `api/db/keys/${key}`,
+      body,
+    );
+    if (answer.status !== 200 && answer.status !== 409) throw new CtlError(refusalOf(name, answer));
+    return answer.status === 200;
+  };
   return {
     read: () => reads.read(),
     leaseRemaining: (leaseId) => reads.leaseRemaining(leaseId),
@@ -101,20 +113,8 @@ export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
       const { name, answer } = await sendToAny(members, candidates, 'PUT', path, body);
       if (answer.status !== 200) throw new CtlError(refusalOf(name, answer));
     },
-    replaceConfig: async (config, modRevision) => {
-      const candidates = leaderFirst(await reads.read());
-      const body = { config, modRevision };
-      const { name, answer } = await sendToAny(
-        members,
-        candidates,
-        'PUT',
-        'api/db/keys/config',
-        body,
-      );
-      if (answer.status !== 200 && answer.status !== 409)
-        throw new CtlError(refusalOf(name, answer));
-      return answer.status === 200;
-    },
+    replaceConfig: (config, modRevision) => replace('config', { config, modRevision }),
+    writeList: (list, record, modRevision) => replace(list, { record, modRevision }),
   };
 }
 

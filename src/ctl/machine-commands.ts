@@ -104,10 +104,11 @@ export interface MachineCommands extends RecoveryCommands {
 }
 
 type Load = () => Promise<MachineCommands>;
+type Remove = (cluster: string | undefined, name: string, options: RemoveOptions) => Promise<void>;
 
 const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anything'] as const;
 
-export function addMachineCommands(program: Command, load: Load): void {
+export function addMachineCommands(program: Command, load: Load, remove: Remove): void {
   addInit(program, load);
   addServiceCommands(program, load);
   addConnection(program, load);
@@ -131,15 +132,11 @@ export function addMachineCommands(program: Command, load: Load): void {
   local(tokens, 'revoke', 'revoke a token')
     .argument('<id>')
     .action(async (id: string, options: RootOption) => (await load()).revokeToken(id, options));
-  const member = program.command('member').description('manage the machines of init and join');
+  const member = program.command('member').description('list the machines, or remove a member');
   listing(member, 'list the machines and their etcd members').action(
     async (options: ListingOptions) => (await load()).listMachines(options),
   );
-  withProcedureOptions(local(member, 'remove', 'take a living or dead machine out of the cluster'))
-    .argument('<name>')
-    .action(async (name: string, options: RemoveOptions) =>
-      (await load()).removeMachine(name, options),
-    );
+  addRemove(member, remove);
   addSetAddress(local(member, 'set-address', 'give this machine a new address'), load);
   addRecover(
     local(program, 'recover', "bring the cluster back after the loss of etcd's quorum"),
@@ -156,6 +153,21 @@ export function addMachineCommands(program: Command, load: Load): void {
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')
     .action(async (options: RootOption) => (await load()).serveRoot(options));
+}
+
+function addRemove(member: Command, remove: Remove): void {
+  withProcedureOptions(
+    local(member, 'remove', 'take a machine out of the cluster, or forget a stopped member'),
+  )
+    .usage('[options] [cluster] <name>')
+    .argument('<name...>')
+    .action((words: string[], options: RemoveOptions, command: Command) => {
+      if (words.length > 2) command.error('error: expected [cluster] <name>');
+      const [name = '', cluster] = words.toReversed();
+      if (cluster !== undefined && options.root !== undefined)
+        command.error('error: with --root, give only the name of the machine');
+      return remove(cluster, name, options);
+    });
 }
 
 function addMigration(program: Command, load: Load): void {

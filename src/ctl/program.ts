@@ -39,6 +39,7 @@ import {
   type Session,
   type Terminal,
 } from './session.ts';
+import { addSilences } from './silences/arguments.ts';
 import { demoteCluster, promoteCluster } from './sites/cluster-role.ts';
 import type { SiteOptions } from './sites/switchover-site.ts';
 import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
@@ -53,6 +54,8 @@ export interface Wiring {
   readonly runSql: RunSql;
   readonly backup?: (globals: Globals) => Promise<BackupCommands>;
   readonly machines?: () => Promise<MachineCommands>;
+  /** Whether `init` or `join` set up this machine. */
+  readonly isMachine?: () => boolean;
   readonly runImport?: RunImport;
   readonly editTools: () => Promise<EditTools>;
   /** One session for each cluster; for that of the configuration when none is named. */
@@ -101,17 +104,12 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   });
   addImport(program, commands, seconds);
   addTokens(program, commands);
+  addSilences(program, commands);
   addDrain(program, commands);
   addUpgrade(program, commands);
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
-  addMachineCommands(program, async () => {
-    if (wiring.machines === undefined) throw new CtlError('this command is not available');
-    const { configFile, dcsUrl, dcs } = program.opts<Globals & { readonly dcs?: string }>();
-    if ((configFile ?? dcsUrl ?? dcs) !== undefined)
-      throw new CtlError("this command acts on this machine's own cluster; leave out -c and -d");
-    return await wiring.machines();
-  });
+  addMachines(program, commands);
   addCompletion(program, wiring);
   groupCommands(program);
   for (const command of program.commands)
@@ -171,6 +169,29 @@ class Commands {
     const [session] = await this.sessions(cluster === undefined ? [] : [cluster], {}, inputs);
     if (session !== undefined) this.done = (await work(session)) !== false;
   }
+}
+
+function addMachines(program: Command, commands: Commands): void {
+  const { wiring } = commands;
+  const namesCluster = (): boolean => {
+    const { configFile, dcsUrl, dcs } = program.opts<Globals & { readonly dcs?: string }>();
+    return (configFile ?? dcsUrl ?? dcs) !== undefined;
+  };
+  const load = async (): Promise<MachineCommands> => {
+    if (wiring.machines === undefined) throw new CtlError('this command is not available');
+    if (namesCluster())
+      throw new CtlError("this command acts on this machine's own cluster; leave out -c and -d");
+    return await wiring.machines();
+  };
+  addMachineCommands(program, load, async (cluster, name, options) => {
+    if (
+      options.root !== undefined ||
+      (cluster === undefined && !namesCluster() && wiring.isMachine?.())
+    )
+      return await (await load()).removeMachine(name, options);
+    const { forgetMember } = await import('./forget-member.ts');
+    await commands.on(cluster, (session) => forgetMember(session, name, options));
+  });
 }
 
 function formatOption(): Option {

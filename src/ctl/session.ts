@@ -32,6 +32,7 @@ export interface Session {
     | 'removeCluster'
     | 'writeProcedure'
     | 'writeDrained'
+    | 'writeList'
     | 'leaseRemaining'
   > & { readonly failovers?: Pick<ClusterStore['failovers'], 'value'> };
   readonly members: MemberApi;

@@ -54,12 +54,14 @@ import { NodeStateFile } from '../state/node-state.ts';
 import type { Identity } from '../status/status.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
+import { VoterWatch } from '../store/etcd/voter-watch.ts';
 import { moveEtcdLeader, readVoters } from '../store/etcd/voters.ts';
 import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
 import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
+import { recordExpectedMembers } from './expected-members.ts';
 import { named } from './loggers.ts';
 import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';
@@ -94,6 +96,7 @@ export class Daemon {
   readonly #tokens: Tokens;
   readonly #upgrades: Upgrades;
   readonly #restores: Restores;
+  readonly #voters = new VoterWatch(() => this.#credentials.tls.store, this.#clock);
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
   #local: Config;
@@ -306,7 +309,7 @@ export class Daemon {
       if (!(error instanceof ApiListenError)) throw error;
       return { code: 1, message: error.message };
     }
-    const unwatch = this.#credentials.watch();
+    const unwatch = this.#startWatches();
     monitor.start();
     let restarts = false;
     try {
@@ -333,6 +336,24 @@ export class Daemon {
       this.#store.close();
       await this.#callbacks.stopped();
     }
+  }
+
+  /** Returns a function that stops them. */
+  #startWatches(): () => void {
+    const stopped = new AbortController();
+    stopped.signal.addEventListener('abort', this.#credentials.watch());
+    void this.#voters.run(stopped.signal);
+    void recordExpectedMembers(
+      {
+        clock: this.#clock,
+        log: this.#log,
+        store: this.#store,
+        snapshot: () => this.#runtime.status.snapshot(),
+        replicasFile: () => this.#local.tenure.replicas_file,
+      },
+      stopped.signal,
+    );
+    return () => stopped.abort();
   }
 
   /** Returns why the daemon cannot start, or null. */
@@ -375,6 +396,7 @@ export class Daemon {
       activity: () => ({ job: status.jobProgress(), decisions: status.recentDecisions() }),
       failovers: () => this.#runtime.failovers(),
       backup: () => this.#backups.status(),
+      etcdVoters: () => this.#voters.voters,
       leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
       credentials: () => {
@@ -407,6 +429,8 @@ export class Daemon {
       tokensKey: this.#store.tokens,
       writeProcedure: (write) => this.#store.writeProcedure(write),
       drains: this.#drains(),
+      expected: { replace: (...write) => this.#store.writeList('expected', ...write) },
+      silences: { replace: (...write) => this.#store.writeList('silences', ...write) },
       upgrade: this.#upgrades,
       restore: this.#restores,
       publicKeys: () => keys.run(),

@@ -51,6 +51,7 @@ export async function withSession<T>(
     removeCluster: async (...args) => await current().store.removeCluster(...args),
     writeProcedure: async (...args) => await current().store.writeProcedure(...args),
     writeDrained: async (...args) => await current().store.writeDrained(...args),
+    writeList: async (...args) => await current().store.writeList(...args),
     leaseRemaining: async (...args) => await current().store.leaseRemaining(...args),
   };
   const members: Session['members'] = {

@@ -2,7 +2,6 @@
 
 import { pendingRequest, restoreLine } from '../core/model/restore.ts';
 import { upgradeLine } from '../core/model/upgrade.ts';
-import { upstreamOf } from '../core/situation.ts';
 import { takeoverObstacle } from '../core/takeover/conditions.ts';
 import type {
   ClusterStatus,
@@ -11,8 +10,10 @@ import type {
   ServerStatus,
 } from '../protocol/cluster-status.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
+import { silencesInForce } from '../protocol/silences.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type Collected, type CollectedMember, sampledAt } from './collected.ts';
+import { addressesOf } from './expected-members.ts';
 import { forecastOf } from './promotions.ts';
 import { lsnText, replicationOf } from './replication.ts';
 import type { Report } from './report.ts';
@@ -32,11 +33,16 @@ export function buildStatus(collected: Collected): ClusterStatus {
     scope: snapshot.scope,
     source: snapshot.name,
     collectedAt: new Date(collected.wallMs).toISOString(),
-    etcd: { reachable, lastReadAt: isoTime(collected, snapshot.clusterReadAt) },
+    etcd: {
+      reachable,
+      lastReadAt: isoTime(collected, snapshot.clusterReadAt),
+      ...votersOf(collected),
+    },
+    ...silencesOf(collected),
     leader: leaderOf(collected),
     ttlMs: snapshot.settings.ttlMs,
     paused: snapshot.paused,
-    synchronousMode: snapshot.settings.synchronousMode,
+    ...modesOf(snapshot),
     failoverCandidate: forecast.winner,
     ...takeoverOf(snapshot, reachable),
     ...procedureOf(snapshot),
@@ -57,6 +63,35 @@ export function readsEtcd(
 ): boolean {
   if (clusterReadAt === null || readFailed) return false;
   return now - clusterReadAt < settings.loopWaitMs + ETCD_OVERDUE_MS;
+}
+
+function modesOf({
+  settings,
+}: Snapshot): Pick<ClusterStatus, 'synchronousMode' | 'synchronousModeStrict' | 'failsafeMode'> {
+  const { synchronousMode, synchronousModeStrict, failsafeMode } = settings;
+  return {
+    synchronousMode,
+    ...(synchronousMode !== 'off' && synchronousModeStrict && { synchronousModeStrict }),
+    ...(failsafeMode && { failsafeMode }),
+  };
+}
+
+function votersOf({ etcdVoters, snapshot }: Collected): Pick<ClusterStatus['etcd'], 'voters'> {
+  const { drained = [], expected } = snapshot.cluster ?? {};
+  const voters = etcdVoters?.map(({ id, ...voter }) => ({
+    ...voter,
+    drained: drained.some(
+      ({ name, etcd }) =>
+        etcd?.includes(id) ??
+        expected?.members.some((one) => one.name === name && one.host === voter.host),
+    ),
+  }));
+  return voters ? { voters } : {};
+}
+
+function silencesOf({ snapshot, wallMs }: Collected): Pick<ClusterStatus, 'silences'> {
+  const silences = silencesInForce(snapshot.cluster?.silences?.silences, wallMs);
+  return silences.length > 0 ? { silences } : {};
 }
 
 function procedureOf({ cluster }: Snapshot): Pick<ClusterStatus, 'procedure'> {
@@ -127,7 +162,9 @@ function memberStatus(
   promotion: Promotion | null,
 ): MemberStatus {
   const { name, key, report, health } = member;
-  const address = key && upstreamOf(key);
+  const address = key
+    ? addressesOf(key)
+    : collected.snapshot.cluster?.expected?.members.find((one) => one.name === name);
   const role = report?.role ?? roleByKey(collected.snapshot, member);
   const drained = collected.snapshot.cluster?.drained?.find((one) => one.name === name);
   const isPrimary = report?.server ? !report.server.inRecovery : role === 'primary';
@@ -135,7 +172,7 @@ function memberStatus(
     name,
     host: address?.host ?? null,
     port: address?.port ?? null,
-    apiUrl: key?.apiUrl ?? null,
+    apiUrl: address?.apiUrl ?? null,
     tags: key?.tags.raw ?? {},
     role,
     state: report?.state ?? 'unknown',

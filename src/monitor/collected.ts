@@ -1,6 +1,7 @@
 /** The input from which the cluster status is built. Times are monotonic ms. */
 import type { Member } from '../core/model/model.ts';
 import type { MemberStatus } from '../protocol/cluster-status.ts';
+import type { ObservedVoter } from '../protocol/etcd-voters.ts';
 import type { FailoverRecord } from '../protocol/failover-record.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { CheckResults, CheckTotals } from './member-checks.ts';
@@ -9,6 +10,7 @@ import type { WalTimes } from './wal-times.ts';
 export interface Collected {
   readonly snapshot: Snapshot;
   readonly etcdReadFailed: boolean;
+  readonly etcdVoters?: readonly ObservedVoter[] | undefined;
   /** Epoch ms at `snapshot.now`. */
   readonly wallMs: number;
   readonly members: readonly CollectedMember[];
@@ -27,7 +29,7 @@ export interface Collected {
 
 export interface CollectedMember extends CheckResults {
   readonly name: string;
-  /** The last member key seen. Null: this daemon has not seen its own yet. */
+  /** The last member key seen. Null: this daemon has seen none, or none for a long time. */
   readonly key: Member | null;
   /** Since when the key is missing from etcd. */
   readonly goneSince: number | null;

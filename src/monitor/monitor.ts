@@ -24,6 +24,7 @@ export interface MonitorOptions extends LocalSources {
   readonly leaseRemaining: LeaseRemaining;
   readonly failovers: () => Collected['failovers'];
   readonly backup?: () => ClusterStatus['backup'];
+  readonly etcdVoters?: () => Collected['etcdVoters'];
   readonly onError: (error: unknown) => void;
 }
 
@@ -119,6 +120,7 @@ export class Monitor {
     const status = buildStatus({
       snapshot,
       etcdReadFailed: this.#options.status.clusterUnreadable,
+      etcdVoters: this.#options.etcdVoters?.(),
       wallMs: this.#options.clock.wall().getTime(),
       members,
       leaseExpiresAt: this.#lease.of(snapshot.cluster?.leader?.leaseId ?? null),
@@ -151,7 +153,7 @@ export class Monitor {
       };
     }
     const peer = (): Peer => {
-      const { apiUrl = null, tenure = null } = this.#roster.keyOf(name) ?? {};
+      const { apiUrl, tenure } = this.#roster.addressOf(name);
       const credentials = this.#options.credentials?.() ?? null;
       return { scope, name, apiUrl, tenure, tls: this.#options.tls(), credentials };
     };
@@ -159,8 +161,14 @@ export class Monitor {
   }
 }
 
-/** A new leader, its promotion and a pause are shown at once rather than when the cache expires. */
+/** A new leader, its promotion, a pause, a removal and a silence are shown at once rather than when the cache expires. */
 function topologyOf({ cluster, paused }: Snapshot): string {
   const leader = cluster?.members.find(({ name }) => name === cluster.leader?.name);
-  return JSON.stringify([leader?.name, leader?.role, paused]);
+  return JSON.stringify([
+    leader?.name,
+    leader?.role,
+    paused,
+    cluster?.expected?.modRevision,
+    cluster?.silences?.modRevision,
+  ]);
 }

@@ -1,13 +1,13 @@
-/** The members to check: those in etcd, this daemon's own, drained ones, and those whose key went away recently. */
+/** The members to check: those in etcd, this daemon's own, expected and drained ones, and those whose key went away recently. */
+
+import { type ExpectedMember, MAX_ABSENT_MEMBERS } from '../core/model/health-lists.ts';
 import type { Member } from '../core/model/model.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { CollectedMember } from './collected.ts';
 import type { MemberChecks } from './member-checks.ts';
 
-/** With a shorter member_slots_ttl, a dead member would be forgotten before anybody is alerted. */
+/** For a member that `tenure/expected` never listed, as when etcd rejects writes. */
 const MIN_LISTED_MS = 5 * 60_000;
-/** Containers may come back under a new name each time. */
-const MAX_DEPARTED = 32;
 
 interface Entry {
   key: Member | null;
@@ -17,6 +17,7 @@ interface Entry {
 
 export class Roster {
   readonly #entries = new Map<string, Entry>();
+  #expected: readonly ExpectedMember[] = [];
   readonly #checksOf: (name: string) => MemberChecks;
 
   constructor(checksOf: (name: string) => MemberChecks) {
@@ -26,30 +27,40 @@ export class Roster {
   update({ cluster, name: own, now, settings }: Snapshot): void {
     const keys = new Map(cluster?.members.map((key) => [key.name, key]));
     const always = [own, ...(cluster?.drained ?? []).map(({ name }) => name)];
-    for (const name of [...always, ...keys.keys()]) {
+    const before = this.#expected.map(({ name }) => name);
+    this.#expected = cluster?.expected?.members ?? [];
+    const expected = this.#expected.map(({ name }) => name);
+    for (const name of [...always, ...expected, ...keys.keys()]) {
       if (!this.#entries.has(name))
         this.#entries.set(name, { key: null, goneSince: null, checks: this.#checksOf(name) });
     }
     if (cluster === null) return;
-    const departed: { name: string; forMs: number }[] = [];
+    const departed: { name: string; entry: Entry; forMs: number }[] = [];
     for (const [name, entry] of this.#entries) {
       entry.key = keys.get(name) ?? entry.key;
       entry.goneSince = keys.has(name) ? null : (entry.goneSince ?? now);
       if (entry.goneSince !== null && !always.includes(name))
-        departed.push({ name, forMs: now - entry.goneSince });
+        departed.push({ name, entry, forMs: now - entry.goneSince });
     }
-    // The cluster stops expecting a member back when it drops the member's slot.
     const listedMs = Math.max(MIN_LISTED_MS, settings.memberSlotsTtlMs);
-    for (const [rank, { name, forMs }] of departed.sort((a, b) => a.forMs - b.forMs).entries()) {
-      const removed = cluster.removedMembers?.includes(name) === true;
-      if (!removed && rank < MAX_DEPARTED && forMs < listedMs) continue;
-      this.#entries.get(name)?.checks.close();
+    for (const [rank, { name, entry, forMs }] of departed
+      .sort((a, b) => a.forMs - b.forMs)
+      .entries()) {
+      const removed =
+        cluster.removedMembers?.includes(name) ||
+        (expected.length > 0 && before.includes(name) && !expected.includes(name));
+      const recent = rank < MAX_ABSENT_MEMBERS && forMs < listedMs;
+      if (!recent) entry.key = null;
+      if (!removed && (recent || expected.includes(name))) continue;
+      entry.checks.close();
       this.#entries.delete(name);
     }
   }
 
-  keyOf(name: string): Member | null {
-    return this.#entries.get(name)?.key ?? null;
+  /** Without `tenure`, a check sends no login: another machine may have a long-absent member's address by now. */
+  addressOf(name: string): Pick<Member, 'apiUrl' | 'tenure'> {
+    const apiUrl = this.#expected.find((one) => one.name === name)?.apiUrl ?? null;
+    return this.#entries.get(name)?.key ?? { apiUrl, tenure: null };
   }
 
   async refresh(): Promise<void> {

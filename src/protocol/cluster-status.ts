@@ -4,7 +4,10 @@
  *
  * Null means unknown unless a field says otherwise. Times are ISO 8601, and LSNs are `X/Y`.
  */
+
+import type { Silence } from '../core/model/health-lists.ts';
 import type { BackupStatus } from './backup-status.ts';
+import type { ObservedVoter } from './etcd-voters.ts';
 import type { FailoverRecord } from './failover-record.ts';
 import type { ClusterHealth } from './health.ts';
 import type { Resources } from './resources.ts';
@@ -28,12 +31,22 @@ export interface ClusterStatus {
   /** Older daemons omit it. */
   readonly health?: ClusterHealth | undefined;
   /** While etcd is unreachable, the leader and the member list date from `lastReadAt`. */
-  readonly etcd: { readonly reachable: boolean; readonly lastReadAt: string | null };
+  readonly etcd: {
+    readonly reachable: boolean;
+    readonly lastReadAt: string | null;
+    /** Absent: they could not be listed. */
+    readonly voters?: readonly VoterStatus[] | undefined;
+  };
+  /** Those in force. Absent: none. */
+  readonly silences?: readonly Silence[] | undefined;
   /** Null: nobody held the leader key at the last read. */
   readonly leader: { readonly name: string; readonly leaseLeftMs: number | null } | null;
   readonly ttlMs: number;
   readonly paused: boolean;
   readonly synchronousMode: 'off' | 'on' | 'quorum';
+  /** Both are present while they are in force. */
+  readonly synchronousModeStrict?: true | undefined;
+  readonly failsafeMode?: true | undefined;
   /** The standby that would win a failover now. Null: none could. */
   readonly failoverCandidate: string | null;
   /** Present with `tenure.takeover_after`. `obstacle`: why a failover would wait for the lease all the same. */
@@ -47,7 +60,7 @@ export interface ClusterStatus {
         readonly unsetTimeouts?: readonly string[] | undefined;
       }
     | undefined;
-  /** Sorted by name. A member whose key has expired stays listed for a while. */
+  /** Sorted by name. A member whose key has expired stays listed until it is removed. */
   readonly members: readonly MemberStatus[];
   /** Newest first, switchovers included. */
   readonly failovers: readonly FailoverRecord[];
@@ -78,6 +91,11 @@ export interface ClusterStatus {
     /** Failed checks by `source`, since its start. */
     readonly healthCheckFailures: number;
   };
+}
+
+export interface VoterStatus extends Omit<ObservedVoter, 'id'> {
+  /** It runs on the machine of a drained member. */
+  readonly drained: boolean;
 }
 
 export interface MemberStatus {

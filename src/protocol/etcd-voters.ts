@@ -20,3 +20,9 @@ export const etcdVotersSchema = () =>
   });
 
 export type EtcdVoter = z.infer<ReturnType<typeof etcdVotersSchema>>['voters'][number];
+
+export interface ObservedVoter extends Pick<EtcdVoter, 'id' | 'name'> {
+  readonly host: string;
+  /** Null: it does not answer, but is not among the configured endpoints either. */
+  readonly healthy: boolean | null;
+}

@@ -197,11 +197,37 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     collectedAt: z.string(),
     state: clusterState(),
     problems: z.array(z.string()),
-    etcd: z.object({ reachable: z.boolean(), lastReadAt: text() }),
+    etcd: z.object({
+      reachable: z.boolean(),
+      lastReadAt: text(),
+      voters: z
+        .array(
+          z.object({
+            name: z.string(),
+            host: z.string(),
+            healthy: z.boolean().nullable(),
+            drained: z.boolean(),
+          }),
+        )
+        .optional(),
+    }),
+    silences: z
+      .array(
+        z.object({
+          id: z.string(),
+          member: z.string().optional(),
+          subject: z.string().optional(),
+          reason: z.string(),
+          until: z.string(),
+        }),
+      )
+      .optional(),
     leader: z.object({ name: z.string(), leaseLeftMs: number() }).nullable(),
     ttlMs: z.number(),
     paused: z.boolean(),
     synchronousMode: z.enum(['off', 'on', 'quorum']),
+    synchronousModeStrict: z.literal(true).optional(),
+    failsafeMode: z.literal(true).optional(),
     failoverCandidate: text(),
     takeover: z
       .object({

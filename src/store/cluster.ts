@@ -2,6 +2,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { Drain } from '../core/model/drain.ts';
+import type { HealthLists } from '../core/model/health-lists.ts';
 import type { HistoryEntry } from '../core/model/history.ts';
 import type {
   ClusterView,
@@ -16,6 +17,7 @@ import type { Takeover } from '../core/model/takeover.ts';
 import * as winning from './acquire-leader.ts';
 import { Calls } from './calls.ts';
 import { encodeHistory, encodeStatus, NO_FAILOVER, type StatusContent } from './codec/codecs.ts';
+import { LIST_PARSERS } from './codec/health-lists.ts';
 import { compactJson } from './codec/json.ts';
 import { keysOf, memberKey } from './codec/keys.ts';
 import { encodeMember, type PublishedMember } from './codec/members.ts';
@@ -29,6 +31,7 @@ import { leadershipCompares, refresh, renew } from './lease-renewal.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
 import * as operators from './operators.ts';
 import { writeProcedure } from './procedure.ts';
+import { writeRecord } from './record-write.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import { FormerReservations, restoreReservations } from './reset/former-reservations.ts';
 import { LastElection } from './reset/last-election.ts';
@@ -416,6 +419,13 @@ export class ClusterStore implements Store {
 
   writeDrained(name: string, drain: Drain | null): Promise<void> {
     return writeDrained(this.#calls, name, drain);
+  }
+
+  /** False: the key has another revision. @throws TypeError the value is invalid */
+  async writeList(list: keyof HealthLists, value: unknown, modRevision: number): Promise<boolean> {
+    const record = LIST_PARSERS[list](value);
+    if (record === null) throw new TypeError(`the record is not valid for tenure/${list}`);
+    return await writeRecord(this.#calls, { key: this.#calls.keys[list], record, modRevision });
   }
 
   writeProcedure(write: ProcedureWrite): Promise<number | null> {

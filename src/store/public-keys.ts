@@ -31,6 +31,8 @@ const PUBLIC = [
   'heartbeat',
   'upgrade',
   'restore',
+  'expected',
+  'silences',
 ] as const;
 
 export async function readPublicKeys(

@@ -137,6 +137,8 @@ describe('the local configuration', () => {
       !/^tenure\.pooler_\w+_(timeout|delay)$/.test(key.path) &&
       // Read only after the backup module has been loaded.
       key.path !== 'tenure.secrets_dir' &&
+      // Read only while a member is absent.
+      key.path !== 'tenure.replicas_file' &&
       // Becomes /config as it is written; its keys are looked at below.
       !key.path.startsWith('bootstrap.dcs.') &&
       !WHOLE.some((path) => key.path.startsWith(`${path}.`)),

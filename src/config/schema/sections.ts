@@ -217,6 +217,10 @@ export const tenureSchema = z
       }),
       backup: localBackupSchema.optional(),
       secrets_dir: secretsDirSchema.optional(),
+      replicas_file: optionalText('a file').meta({
+        description:
+          "A file with the number of replicas of this member's StatefulSet. An absent pod beyond that number is no longer expected. The Helm chart sets it.",
+      }),
       ...poolerKeys,
       guard: oneOf('required', 'off').default('required').meta({
         description:

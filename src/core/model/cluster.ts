@@ -3,6 +3,7 @@
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
 import type { DrainedMember } from './drain.ts';
+import type { HealthLists } from './health-lists.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Procedure } from './procedure.ts';
 import type { PromotionObstacle } from './promotion-obstacle.ts';
@@ -296,6 +297,10 @@ export interface ClusterView {
   readonly removedMembers?: readonly string[];
   /** The addresses from which the machines of `init` and `join` connect. Absent without their registry. */
   readonly machineAddresses?: readonly string[];
+  /** Those of the machines that are no witnesses. */
+  readonly databaseMachines?: readonly { readonly name: string; readonly address: string }[];
+  readonly expected?: HealthLists['expected'] & { readonly modRevision: number };
+  readonly silences?: HealthLists['silences'] & { readonly modRevision: number };
   /** Absent if no member is drained. */
   readonly drained?: readonly DrainedMember[];
   /** The maintenance procedure that is running or unfinished. */

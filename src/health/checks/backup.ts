@@ -46,7 +46,7 @@ const FAULTS = {
 } as const satisfies Record<RecoveryFault['kind'], { id: string; remedy: string }>;
 
 /** The primary looks at least every ten minutes. */
-const STALE_MS = 30 * 60_000;
+export const STALE_WINDOW_MS = 30 * 60_000;
 
 export const backupOf = ({ status }: Facts): BackupStatus | undefined =>
   status.known ? status.value.backup : undefined;
@@ -120,7 +120,7 @@ function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results
     return;
   }
   const { checkedAt, faults, restorable, windows } = recovery;
-  if (facts.now - Date.parse(checkedAt) > STALE_MS)
+  if (facts.now - Date.parse(checkedAt) > STALE_WINDOW_MS)
     yield { member: null, reason: `the restore window was last checked at ${checkedAt}` };
   const end = windows.at(-1)?.to;
   const lost = end ? `Nothing after ${end} can be restored.` : 'No backup is known to restore.';

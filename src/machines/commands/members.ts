@@ -3,6 +3,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
 import { slotName } from '../../core/model/names.ts';
+import { forgetMember } from '../../ctl/forget-member.ts';
 import { type Format, printRows } from '../../ctl/formats.ts';
 import type { RemoveOptions } from '../../ctl/machine-commands.ts';
 import type { ProcedureDefinition } from '../../ctl/maintenance/procedure.ts';
@@ -89,10 +90,15 @@ export async function removeMachine(
   const { machines } = snapshot.registry;
   const entry = machines.find((one) => one.name === name);
   // A machine that is already marked as removed is left from an interrupted run.
-  if (entry === undefined && !vacated(snapshot.registry, 'name').includes(name))
+  if (entry === undefined && !vacated(snapshot.registry, 'name').includes(name)) {
+    if (snapshot.view.expected?.members.some((one) => one.name === name))
+      return await withSession(cluster.machine, terminal, (one) =>
+        forgetMember(one, name, options),
+      );
     throw new Error(
       `cluster ${scope} has no machine ${name}, only ${machines.map((one) => one.name).join(', ')}`,
     );
+  }
   await withSession(cluster.machine, terminal, (session) =>
     runProcedure(session, removal(terminal, cluster.machine, name, entry), options),
   );

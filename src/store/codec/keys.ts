@@ -44,6 +44,10 @@ export interface Keys {
   readonly upgrade: string;
   /** The last restore in place. */
   readonly restore: string;
+  /** The members that the cluster expects, also while they are absent. */
+  readonly expected: string;
+  /** The silenced findings. No HA rule reads it. */
+  readonly silences: string;
   /** The name of the member that is bootstrapping while `initialize` is empty. */
   readonly bootstrap: string;
 }
@@ -78,6 +82,8 @@ export function keysOf(namespace: string, scope: string): Keys {
     heartbeat: `${base}/tenure/procedure-heartbeat`,
     upgrade: `${base}/tenure/upgrade`,
     restore: `${base}/tenure/restore`,
+    expected: `${base}/tenure/expected`,
+    silences: `${base}/tenure/silences`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }

@@ -7,7 +7,7 @@ import type { KeyValue } from '../keyvalue.ts';
 import type { Keys } from './keys.ts';
 import type { Report } from './problems.ts';
 
-/** The machines and join tokens. A daemon reads only the addresses. */
+/** The machines and join tokens. A daemon reads only the names and addresses. */
 export function machinesKey({ base }: Keys): string {
   return `${base}/tenure/machines`;
 }
@@ -34,9 +34,19 @@ export function decodeRemoved(
   return {};
 }
 
-export function decodeMachines(kv: KeyValue | undefined): Pick<ClusterView, 'machineAddresses'> {
+export function decodeMachines(
+  kv: KeyValue | undefined,
+): Pick<ClusterView, 'machineAddresses' | 'databaseMachines'> {
   const registry = kv && parseJson(kv.value);
   if (!isObject(registry) || !Array.isArray(registry.machines)) return {};
   const addresses = registry.machines.filter(isObject).flatMap((one) => [one.address, one.sources]);
-  return { machineAddresses: addresses.flat().filter((one) => typeof one === 'string') };
+  const databaseMachines = registry.machines
+    .filter(isObject)
+    .flatMap(({ name, address, witness }) =>
+      typeof name === 'string' && typeof address === 'string' && !witness ? { name, address } : [],
+    );
+  return {
+    machineAddresses: addresses.flat().filter((one) => typeof one === 'string'),
+    ...(databaseMachines.length > 0 && { databaseMachines }),
+  };
 }

@@ -19,9 +19,10 @@ import {
 } from './codecs.ts';
 import { DecodeCache, sameKeys } from './decode-cache.ts';
 import { decodeDrained } from './drained-keys.ts';
+import { decodeHealthLists } from './health-lists.ts';
 import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
-import { decodeMachines, decodeRemoved, machinesKey, removedKey } from './machine-keys.ts';
+import { decodeMachines, machinesKey } from './machine-keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
 import { decodeProcedure } from './procedure-key.ts';
@@ -91,7 +92,7 @@ export function decodeView(
     ...demotionOf(decodeHandover(...at(keys.demotion))),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
-    ...decodeRemoved(...at(removedKey(keys))),
+    ...decodeHealthLists(keys, at),
     ...decodeMachines(found.get(machinesKey(keys))),
     ...decodeDrained(keys, kvs),
     ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),

@@ -58,16 +58,19 @@ async function withEtcd<T>(
 }
 
 /** Asks the configured URLs, and the advertised ones of the voters that are not among them. */
-async function survey(admin: EtcdAdmin, configured: readonly string[]): Promise<Survey> {
+export async function survey(admin: EtcdAdmin, configured: readonly string[]): Promise<Survey> {
   const ask = (urls: readonly string[]): Promise<Answer>[] =>
     urls.map(async (url) => ({ ...(await admin.status(url)), url }));
   const settled = async (asked: Promise<Answer>[]): Promise<Answer[]> =>
     (await Promise.allSettled(asked)).flatMap((one) => ('value' in one ? [one.value] : []));
   const asked = ask(configured);
+  let listing: Promise<EtcdVoterUrls[]> | undefined;
   const lists = asked.map(async (answer) => {
     const { url, leaderId } = await answer;
     if (leaderId === null) throw new Error(`${url} knows of no leader`);
-    return await admin.voters(url);
+    // One list is enough, so a member is asked only if the faster ones fail.
+    listing = listing?.catch(() => admin.voters(url)) ?? admin.voters(url);
+    return await listing;
   });
   const voters = await Promise.any(lists).catch(({ errors }: AggregateError) => {
     throw new Error(errors.map(({ message }: Error) => message).join('; '));

@@ -340,7 +340,7 @@ function finish(facts: Facts, state: State): Next {
     ...skipped,
     ...uncheckedMachines(machines ?? []),
     // Only a cluster that init made has this key.
-    ...(machines === undefined && cluster.view.removedMembers ? [SERVICES_NEED_MACHINE] : []),
+    ...(machines === undefined && cluster.view.machineAddresses ? [SERVICES_NEED_MACHINE] : []),
   ];
   return { kind: 'done', why: `no restart is pending; ${notes.join('; ')}` };
 }

@@ -1,0 +1,58 @@
+/** `member remove` for a member that `init` and `join` did not set up: the cluster stops expecting it. */
+import { MAX_ABSENT_MEMBERS } from '../core/model/health-lists.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import { slotName } from '../core/model/names.ts';
+import { memberNames, readCluster, updateList } from './health-lists.ts';
+import type { ProcedureOptions } from './maintenance/procedure.ts';
+import { keeperWarning, switchProblem } from './maintenance/upgrade/in-progress.ts';
+import { CtlError, type Session } from './session.ts';
+
+export async function forgetMember(
+  session: Session,
+  name: string,
+  { force, dryRun }: Pick<ProcedureOptions, 'force' | 'dryRun'>,
+): Promise<void> {
+  const { scope, store, terminal } = session;
+  const view = await readCluster(session);
+  refuseObstacles(scope, view, name);
+  terminal.say(
+    `Cluster ${scope} stops expecting ${name} and drops its replication slots. It is expected again if its daemon starts.`,
+  );
+  const warning = keeperWarning(view, name);
+  if (warning !== null) terminal.warn(`Warning: ${warning}.`);
+  if (dryRun) return;
+  if (!force && !(await terminal.confirm(`Remove ${name} from cluster ${scope}?`)))
+    throw new CtlError(`${name} was not removed`);
+  await updateList(session, 'expected', (current) => {
+    refuseObstacles(scope, current, name);
+    const { members = [], removed = [] } = current.expected ?? {};
+    return {
+      members: members.filter((one) => one.name !== name),
+      removed: [...removed.filter((one) => one !== name), name].slice(-MAX_ABSENT_MEMBERS),
+    };
+  });
+  if (view.drained?.some((one) => one.name === name)) await store.writeDrained(name, null);
+  terminal.say(`Removed ${name} from cluster ${scope}.`);
+}
+
+function refuseObstacles(scope: string, view: ClusterView, name: string): void {
+  const names = memberNames(view);
+  // The REST API shows that there are machines, but not their names.
+  if (view.databaseMachines?.some((one) => one.name === name) ?? view.machineAddresses)
+    throw new CtlError(
+      `init set up cluster ${scope}; on one of its database machines, run: sudo tenurectl member remove ${name}`,
+    );
+  if (view.leader?.name === name)
+    throw new CtlError(`${name} is the leader; run tenurectl switchover, or wait for the failover`);
+  if (view.members.some((one) => one.name === name))
+    throw new CtlError(
+      `${name} still has its member key; stop its daemon, and wait up to ttl for the key to expire`,
+    );
+  // Only the slot is left of a member that died before the list was first written.
+  const slot = slotName(name);
+  const hasSlot = view.status.retainSlots.includes(slot) && !names.map(slotName).includes(slot);
+  if (!names.includes(name) && !view.removedMembers?.includes(name) && !hasSlot)
+    throw new CtlError(`cluster ${scope} has no member ${name}, only ${names.join(', ')}`);
+  const switching = switchProblem(view);
+  if (switching !== null) throw new CtlError(switching);
+}

@@ -1,0 +1,45 @@
+/** The arguments and options of `tenurectl silence`. */
+import { type Command, Option } from 'commander';
+import { FORMATS, type Format } from '../formats.ts';
+import type { Session } from '../session.ts';
+import type { AddOptions } from './commands.ts';
+
+interface Commands {
+  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
+}
+
+const load = () => import('./commands.ts');
+
+export function addSilences(program: Command, commands: Commands): void {
+  const silence = program.command('silence').description('silence a finding for a time');
+  const withId = (name: 'add' | 'remove', description: string): Command =>
+    silence
+      .command(name)
+      .description(description)
+      .usage('[options] [cluster] <id>')
+      .argument('<id...>')
+      .option('-m, --member <name>', 'only for this member')
+      .option('--subject <subject>', "only for this subject, such as a slot's name")
+      .action((words: string[], options: AddOptions, command: Command) => {
+        if (words.length > 2) command.error('error: expected [cluster] <id>');
+        if (name === 'add' && (options.for ?? options.until) === undefined)
+          command.error('error: a silence needs an end; give --for or --until');
+        const [id = '', cluster] = words.toReversed();
+        return commands.on(cluster, async (session) => (await load())[name](session, id, options));
+      });
+  withId('add', 'silence the findings with this id')
+    .requiredOption('--reason <text>', 'why; shown with the finding')
+    .option('--for <duration>', 'how long, such as 30min, 4h or 7d')
+    .addOption(new Option('--until <time>', 'when it ends (ISO 8601)').conflicts('for'));
+  silence
+    .command('list')
+    .description('list the silences in force')
+    .argument('[cluster]')
+    .addOption(
+      new Option('-f, --format <format>', 'output format').choices(FORMATS).default('pretty'),
+    )
+    .action((cluster: string | undefined, { format }: { format: Format }) =>
+      commands.on(cluster, async (session) => (await load()).list(session, format)),
+    );
+  withId('remove', 'lift the silences with this id');
+}

@@ -1,0 +1,122 @@
+/** Whether writes would continue after the loss of any one machine. Machines are told apart by their addresses. Pure. */
+import { parseTags } from '../core/model/tags.ts';
+import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/cluster-status.ts';
+import type { HealthSummary } from '../protocol/health.ts';
+import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
+import { diagnosticsOf, type Facts, settingOf } from './facts.ts';
+
+type Resilience = Pick<HealthSummary, 'survivesMachineLoss' | 'resilience'>;
+
+const no = (machine: string, why: string): Resilience => ({
+  survivesMachineLoss: false,
+  resilience: `The cluster would not survive the loss of ${machine}: ${why}.`,
+});
+
+const unknown = (why: string): Resilience => ({
+  survivesMachineLoss: null,
+  resilience: `Whether the cluster would survive the loss of a machine is unknown: ${why}.`,
+});
+
+export function resilienceOf(facts: Facts): Resilience {
+  if (!facts.status.known) return unknown(facts.status.why);
+  const status = facts.status.value;
+  if (!status.etcd.reachable) return unknown(`${status.source} cannot read etcd`);
+  const leader = status.members.find(({ name }) => name === status.leader?.name);
+  if (leader?.stale === NO_REPORT_YET) return unknown(`${leader.name} has not reported yet`);
+  if (!leader?.server)
+    return { survivesMachineLoss: false, resilience: 'The cluster has no working primary now.' };
+  const obstacles = [withoutLeader(status, leader), ...withoutVoters(status)].filter(
+    (one) => one !== null,
+  );
+  return (
+    obstacles.find(({ survivesMachineLoss }) => survivesMachineLoss === false) ??
+    obstacles[0] ?? {
+      survivesMachineLoss: true,
+      resilience: `The cluster would survive the loss of any one machine${lostCommits(facts, status, leader)}.`,
+    }
+  );
+}
+
+const isSynchronous = ({ replication }: MemberStatus): boolean =>
+  replication?.syncState === 'sync' || replication?.syncState === 'quorum';
+
+function withoutLeader(status: ClusterStatus, leader: MemberStatus): Resilience | null {
+  const { name, host } = leader;
+  if (status.paused) return no(name, 'it is paused, so there is no automatic failover');
+  const standbys = status.members.filter((one) => one !== leader);
+  const candidates = standbys.filter(({ promotion, drained }) => promotion?.eligible && !drained);
+  if (status.failoverCandidate === null || candidates.length === 0) {
+    const unreported = standbys.find(({ stale }) => stale === NO_REPORT_YET);
+    if (unreported) return unknown(`${unreported.name} has not reported yet`);
+    return no(name, standbys.length === 0 ? 'there is no standby' : 'no standby could be promoted');
+  }
+  if (candidates.every((one) => one.host === host))
+    return no(name, 'every failover candidate runs on the same machine');
+  // The election needs the answer of a standby that may be the only one with a commit.
+  const beside = standbys.find((one) => one.host === host && isSynchronous(one));
+  if (beside) return no(name, `the synchronous standby ${beside.name} runs on the same machine`);
+  if (leader.role === 'standby_leader') return null;
+  if (status.synchronousMode === 'off' && standbys.some(isSynchronous))
+    return unknown('commits wait for synchronous_standby_names, which Tenure does not manage here');
+  return status.synchronousModeStrict ? inStrictMode(status, leader, standbys) : null;
+}
+
+/** Commits need a standby, both after a failover and after the loss of a standby's machine. */
+function inStrictMode(
+  { failoverCandidate }: ClusterStatus,
+  leader: MemberStatus,
+  standbys: readonly MemberStatus[],
+): Resilience | null {
+  const why = 'with synchronous_mode_strict, no standby would be left to confirm commits';
+  const able = standbys.filter(({ state, tags, drained }) => {
+    const { nosync, syncPriority } = parseTags(tags);
+    return state === 'streaming' && !drained && !nosync && syncPriority > 0;
+  });
+  if (!able.some(({ name, host }) => name !== failoverCandidate && host !== leader.host))
+    return no(leader.name, why);
+  const only = able.find(({ host }) => able.every((other) => other.host === host));
+  return only ? no(only.name, why) : null;
+}
+
+function* withoutVoters({
+  etcd,
+  members,
+  source,
+  failsafeMode,
+}: ClusterStatus): Generator<Resilience> {
+  const { voters } = etcd;
+  if (voters === undefined) return yield unknown(`${source} has not listed etcd's voters`);
+  const quorum = Math.floor(voters.length / 2) + 1;
+  // A drained machine may be switched off at any time.
+  const usable = voters.filter(({ healthy, drained }) => healthy !== false && !drained);
+  for (const { name, host } of voters.filter(({ healthy }) => healthy !== false)) {
+    const left = usable.filter((other) => other.host !== host);
+    if (left.filter(({ healthy }) => healthy).length >= quorum) continue;
+    const member = members.find((one) => one.host === host);
+    const machine = member?.name ?? `the machine of the etcd member ${name}`;
+    if (left.length >= quorum) yield unknown(`${source} does not reach all of etcd's voters`);
+    else if (failsafeMode && member === undefined)
+      yield unknown(`without ${machine}, only failsafe_mode could keep the primary running`);
+    else yield no(machine, whyNoQuorum(voters, left.length));
+  }
+}
+
+function whyNoQuorum(voters: readonly VoterStatus[], left: number): string {
+  if (voters.length === 1) return "it runs etcd's only voter";
+  const causes = voters
+    .filter(({ healthy, drained }) => healthy === false || drained)
+    .map(({ name, drained }) => `${name} is ${drained ? 'drained' : 'down'}`);
+  const because = causes.length > 0 ? ` (${causes.join(', ')})` : '';
+  return `etcd would have no quorum, with ${left} of ${voters.length} voters${because}`;
+}
+
+function lostCommits(facts: Facts, status: ClusterStatus, leader: MemberStatus): string {
+  if (leader.role === 'standby_leader') return ', as a standby cluster';
+  const loses = (why: string): string => `, but could lose the latest commits: ${why}`;
+  if (status.synchronousMode === 'off') return loses('replication is asynchronous');
+  if (!status.members.some(isSynchronous)) return loses('no standby is synchronous');
+  const commit = settingOf(diagnosticsOf(facts, leader.name), 'synchronous_commit');
+  if (commit === 'off' || commit === 'local') return loses(`synchronous_commit is ${commit}`);
+  // A session or role may still turn synchronous_commit off.
+  return ', and lose no synchronous commit';
+}

@@ -1,0 +1,66 @@
+/** Follows which of etcd's voters answer, on connections that no lease depends on. */
+import type { Clock } from '../../base/clock.ts';
+import type { ObservedVoter } from '../../protocol/etcd-voters.ts';
+import { EtcdAdmin } from './admin.ts';
+import type { EtcdOptions } from './endpoints.ts';
+import { resolveEtcd } from './srv.ts';
+import { hostsOf, survey } from './voters.ts';
+
+const INTERVAL_MS = 20_000;
+/** Longer than an election in etcd. */
+const CONFIRM_MS = 2000;
+
+export class VoterWatch {
+  readonly #options: () => EtcdOptions;
+  readonly #clock: Clock;
+  #connected: { readonly options: EtcdOptions; readonly admin: EtcdAdmin } | undefined;
+  #voters: readonly ObservedVoter[] | undefined;
+
+  constructor(options: () => EtcdOptions, clock: Clock) {
+    this.#options = options;
+    this.#clock = clock;
+  }
+
+  /** Undefined: they could not be listed. */
+  get voters(): readonly ObservedVoter[] | undefined {
+    return this.#voters;
+  }
+
+  /** Runs until the signal. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    let wasSound = true;
+    // The daemon's first HA cycles go first.
+    await this.#clock.wait(CONFIRM_MS, signal);
+    while (!signal.aborted) {
+      const found = await this.#read().catch(() => undefined);
+      const sound = found?.every(({ healthy }) => healthy) === true;
+      const unconfirmed = wasSound && !sound;
+      if (!unconfirmed) this.#voters = found;
+      wasSound = sound;
+      await this.#clock.wait(unconfirmed ? CONFIRM_MS : INTERVAL_MS, signal);
+    }
+    this.#connected?.admin.close();
+  }
+
+  async #read(): Promise<ObservedVoter[]> {
+    const options = this.#options();
+    if (this.#connected?.options !== options) {
+      this.#connected?.admin.close();
+      this.#connected = { options, admin: new EtcdAdmin(options, this.#clock) };
+    }
+    const urls = options.srv ? await resolveEtcd(options.srv, options.tls ?? {}) : options.urls;
+    const { voters, answers } = await survey(this.#connected.admin, urls);
+    return voters.map(({ id, name, peerUrls, clientUrls }) => {
+      const answer = answers.find((one) => one.id === id);
+      // Behind a load balancer, a voter's own address may be closed to this machine.
+      const configured =
+        urls.length >= voters.length || clientUrls.some((url) => urls.includes(url));
+      const [host = URL.parse(peerUrls[0] ?? '')?.hostname ?? ''] = hostsOf(
+        [peerUrls, clientUrls],
+        answer?.url,
+      );
+      const healthy = answer !== undefined && answer.leaderId !== null;
+      return { id, name, host, healthy: answer !== undefined || configured ? healthy : null };
+    });
+  }
+}
