@@ -21,17 +21,24 @@ export const hexEscape = (character: string): string =>
 export const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 export const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
+/** On the machines of `init` and `join`, an operator's own account can read neither the configuration nor the passwords. */
+const needsSudo = ({ services, options }: Facts): boolean =>
+  services !== undefined && options.length === 0;
+
+const WITH_PASSWORD = `PGPASSWORD=$(sudo awk '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml)`;
+
 export function tenurectl(
-  { options, scope }: Facts,
+  facts: Facts,
   command: string,
   members: readonly string[] = [],
   flags: readonly string[] = [],
 ): string {
-  const names = [scope, ...members];
+  const names = [facts.scope, ...members];
   const rest = names.some((name) => name.startsWith('-'))
     ? [...flags, '--', ...names]
     : [...names, ...flags];
-  return shell('tenurectl', ...options, ...command.split(' '), ...rest);
+  const line = shell('tenurectl', ...facts.options, ...command.split(' '), ...rest);
+  return needsSudo(facts) ? `sudo ${line}` : line;
 }
 
 export function editConfig(facts: Facts, ...pairs: readonly string[]): string {
@@ -59,13 +66,15 @@ export function psql(
   const name = database ?? policy?.database ?? 'postgres';
   // psql would read such a name as a connection string.
   const target = /[=:]/.test(name) ? `dbname='${name.replace(/['\\]/g, '\\$&')}'` : name;
-  return shell(
+  const superuser = policy?.superuser ?? statusOf(facts, member)?.resources?.limits?.superuser;
+  const line = shell(
     'psql',
     ...addressOptions(facts, member),
-    ...['-U', policy?.superuser ?? 'postgres', '-d', target],
+    ...['-U', superuser ?? 'postgres', '-d', target],
     ...(statements.length > 1 ? ['-v', 'ON_ERROR_STOP=1'] : []),
     ...statements.flatMap((statement) => ['-c', statement]),
   );
+  return needsSudo(facts) ? `${WITH_PASSWORD} ${line}` : line;
 }
 
 export const RELOAD_SQL = 'SELECT pg_reload_conf()';

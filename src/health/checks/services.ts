@@ -1,7 +1,21 @@
-/** Whether the services that `init` and `join` set up run the installed files. */
-import { SERVICE_TITLES, UPDATE_SERVICES } from '../../protocol/machine-services.ts';
-import { type Facts, need, type Results, step } from '../facts.ts';
+/** Whether the services that `init` and `join` set up are running, with the installed files. */
+import {
+  type MachineReport,
+  SERVICE_TITLES,
+  SERVICE_UNITS,
+  UPDATE_SERVICES,
+} from '../../protocol/machine-services.ts';
+import { type Facts, type Finding, need, type Results, statusOf, step } from '../facts.ts';
 import { tenurectl } from '../remedies.ts';
+
+const IMPACTS: Readonly<Record<keyof typeof SERVICE_UNITS, string>> = {
+  machine:
+    "This machine's certificates are not renewed, its files do not follow changes of the cluster, and its other services are not checked.",
+  etcd: "This machine does not count toward etcd's quorum.",
+  haproxy: "Clients cannot connect through this machine's HAProxy or PgBouncer.",
+  pgbouncer: "Clients cannot connect through this machine's PgBouncer.",
+  daemon: 'This member cannot be the primary.',
+};
 
 export function* checkServices(facts: Facts): Results {
   const machines = facts.services && (yield* need(null, facts.services));
@@ -9,6 +23,7 @@ export function* checkServices(facts: Facts): Results {
     'Restart them, one machine at a time',
     tenurectl(facts, 'restart', [], ['--rolling', '--pending']),
   );
+  for (const machine of machines ?? []) yield* checkStopped(facts, machine);
   for (const { name, services, error, older } of machines ?? []) {
     const pending = services.flatMap(({ service, outdated }) =>
       outdated === null ? [] : `${SERVICE_TITLES[service]} (${outdated})`,
@@ -26,4 +41,37 @@ export function* checkServices(facts: Facts): Results {
         remedy: older ? [update, restart] : [restart],
       };
   }
+}
+
+function* checkStopped(facts: Facts, { name, health, error, older }: MachineReport): Results {
+  const stopped = (service: keyof typeof SERVICE_UNITS, state: string, action: string): Finding => {
+    const unit = SERVICE_UNITS[service];
+    return {
+      id: 'services.stopped',
+      severity: 'warning',
+      member: name,
+      subject: unit,
+      problem: `The service ${unit} ${state}.`,
+      impact: IMPACTS[service],
+      remedy: [
+        step(`Run on ${name}`, `sudo systemctl ${action} ${unit}`),
+        step(`If that does not help, journalctl -u ${unit} shows the cause.`),
+      ],
+    };
+  };
+  for (const { service, frozen } of health?.stopped ?? [])
+    yield frozen
+      ? stopped(service, 'is suspended by a signal', 'kill -s CONT')
+      : stopped(service, 'is not running', 'start');
+  // A service that rejects or presents a certificate is running.
+  if (error !== undefined && !older && !error.includes('certificate') && !seemsOff(facts, name))
+    yield stopped('machine', 'does not answer', 'restart');
+}
+
+/** Another check reports such a machine, as a member or a voter that is down. */
+function seemsOff(facts: Facts, name: string): boolean {
+  const member = statusOf(facts, name);
+  if (member !== undefined) return member.state === 'unknown';
+  const etcd = facts.ownEtcd?.known ? facts.ownEtcd.value : null;
+  return etcd?.machines.some((one) => one.name === name && one.voter && !one.compared) ?? false;
 }

@@ -23,7 +23,7 @@ const SERVICES_MS = 120_000;
 const HEALTH_MS = 8000;
 
 type Stopped = MachineHealth['stopped'][number];
-type Measured = Omit<MachineHealth, 'stopped'>;
+type Measured = Omit<MachineHealth, 'stopped' | 'certificates'>;
 
 export class HealthReport {
   readonly #machine: Machine;
@@ -46,10 +46,11 @@ export class HealthReport {
     const stopped = this.#stopped();
     if (!this.#measured || (!this.#measuring && (!cached || at - this.#measured.at > HEALTH_MS)))
       this.#measured = { at, value: this.#measure() };
+    const certificates = await certificatesOf(this.#machine);
     const measured = await this.#measured.value;
     if (!cached || this.#services === null || at - this.#services.at > SERVICES_MS)
       this.#services = { at, value: await runningServices(cluster) };
-    return { services: this.#services.value, health: { stopped, ...measured } };
+    return { services: this.#services.value, health: { stopped, certificates, ...measured } };
   }
 
   close(): void {
@@ -59,13 +60,9 @@ export class HealthReport {
   /** Never rejects. */
   async #measure(): Promise<Measured> {
     this.#measuring = true;
-    const [disks, certificates, proxies] = await Promise.all([
-      this.#disks.read(),
-      certificatesOf(this.#machine),
-      this.#proxies.read(),
-    ]);
+    const [disks, proxies] = await Promise.all([this.#disks.read(), this.#proxies.read()]);
     this.#measuring = false;
-    return { disks, certificates, proxies };
+    return { disks, proxies };
   }
 
   #stopped(): Stopped[] {

@@ -1,6 +1,7 @@
 /** The monitoring query. It has its own session, so that it cannot hold up the HA loop's. */
 
 import { statfs } from 'node:fs/promises';
+import { attempt } from '../../base/attempt.ts';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Limits } from '../../protocol/resources.ts';
@@ -101,6 +102,7 @@ export class StatisticsReader {
   readonly #pool: SessionPool;
   readonly #archiveProblems: () => string[];
   #disk: Promise<Statistics['walDisk']> | null = null;
+  #lastLimits: { readonly at: number; readonly value: Limits } | null = null;
   #limitsPausedUntil = 0;
   #closed = false;
 
@@ -121,9 +123,7 @@ export class StatisticsReader {
         walDisk,
         archiveProblems: this.#archiveProblems(),
       };
-      const limits = await within(this.#parts.clock, LIMITS_MS, 'limits', this.#limits()).catch(
-        () => undefined,
-      );
+      const limits = await this.#limits();
       const { used, max } = value.connections;
       // A promotion, pg_rewind and the DBA need the reserved connections.
       if (used > max - Number(row?.reserved)) this.#pool.close();
@@ -153,15 +153,23 @@ export class StatisticsReader {
     );
   }
 
+  /** Recent values stand in for a query that is slow or fails. */
   async #limits(): Promise<Limits | undefined> {
     const { clock } = this.#parts;
-    if (this.#closed || clock.now() < this.#limitsPausedUntil) return undefined;
+    if (!this.#closed && clock.now() >= this.#limitsPausedUntil)
+      await attempt(clock, LIMITS_MS, 'PostgreSQL', this.#queryLimits());
+    const last = this.#lastLimits;
+    return last && clock.now() - last.at < 2 * LIMITS_PAUSE_MS ? last.value : undefined;
+  }
+
+  async #queryLimits(): Promise<void> {
+    const { clock } = this.#parts;
     try {
-      return JSON.parse((await this.#query(LIMITS_SQL))[0]?.limits ?? '');
+      const [row] = await this.#query(LIMITS_SQL);
+      this.#lastLimits = { at: clock.now(), value: JSON.parse(row?.limits ?? '') };
     } catch (error) {
       if (sqlState(error) === QUERY_CANCELED)
         this.#limitsPausedUntil = clock.now() + LIMITS_PAUSE_MS;
-      return undefined;
     }
   }
 

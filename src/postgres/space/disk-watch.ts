@@ -12,6 +12,8 @@ import type { Known } from '../../core/model/known.ts';
 import type { Disk, SpaceHolder } from '../../protocol/resources.ts';
 
 const WAIT_MS = 500;
+/** How long the last values stand in for a measurement that is slow or fails. */
+const VALID_MS = 30_000;
 const SEARCH_PAUSE_MS = 10_000;
 /** On a disk with many files, the pause is this many times as long as the search. */
 const SEARCH_PAUSE_FACTOR = 20;
@@ -35,6 +37,7 @@ export class DiskWatch {
   readonly #samples = new Map<string, readonly Sample[]>();
   readonly #searches = new Map<string, Search>();
   #measuring: Promise<Known<Disk[]>> | null = null;
+  #last: { readonly at: number; readonly disks: Known<Disk[]> } | null = null;
   #searching: Promise<unknown> | null = null;
 
   constructor(clock: Clock, sources: DiskSources) {
@@ -47,7 +50,10 @@ export class DiskWatch {
     this.#measuring ??= this.#bounded(this.#measure(), () => {
       this.#measuring = null;
     });
-    const disks = await this.#measuring;
+    const measured = await this.#measuring;
+    const at = this.#clock.now();
+    if (measured.known) this.#last = { at, disks: measured };
+    const disks = this.#last && at - this.#last.at < VALID_MS ? this.#last.disks : measured;
     if (!disks.known) return disks;
     for (const disk of disks.value)
       if (shortageOf(disk) === null) this.#searches.delete(disk.mount);
