@@ -11,12 +11,13 @@ export function digestOf(value: string | Buffer = ''): string {
 }
 
 export function loadedCredentials(
-  { restapi, postgresql }: Config,
+  { restapi, postgresql, tenure }: Config,
   { rest, store }: TlsInForce,
 ): LoadedCredentials {
   return {
     'restapi.cafile': digestOf(rest?.ca),
     'restapi.certfile': digestOf(rest?.cert),
+    'tenure.secrets_dir': digestOf(tenure.secrets_dir),
     'etcd3.cacert': digestOf(store.tls.ca),
     'etcd3.cert': digestOf(store.tls.cert),
     'restapi.authentication.password': digestOf(restapi.authentication?.password),

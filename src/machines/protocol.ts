@@ -96,6 +96,8 @@ export const statusSchema = z.object({
   configRevision: z.int().optional(),
   /** Which state of the secrets its files have; see `versionOf`. Earlier releases omit it. */
   secrets: z.string().optional(),
+  /** Whether its daemon reads those files. Earlier releases omit it. */
+  daemonSecrets: z.enum(['read', 'pending', 'ignored', 'stopped']).optional(),
   problems: z.array(z.string()),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),

@@ -24,6 +24,7 @@ import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { RotationFollower } from '../rotation/follower.ts';
 import { deleteNextKeys } from '../rotation/local-state.ts';
 import { explainLockout } from '../rotation/missed.ts';
+import { daemonUse } from '../secrets/daemon-use.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
 import { ensureServerCertificate } from '../server-certificate.ts';
@@ -117,6 +118,7 @@ class MachineService implements Backend {
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
+      daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),
       problems: [...this.#problems.values()],
     };
   }

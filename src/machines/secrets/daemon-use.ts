@@ -1,0 +1,25 @@
+/** Whether this machine's daemon reads the directory of the secrets. */
+import { isObject } from '../../base/objects.ts';
+import { digestOf } from '../../config/loaded-credentials.ts';
+import type { Layout } from '../layout.ts';
+import type { Status } from '../protocol.ts';
+import { daemonRecord, processesOf } from '../service/processes.ts';
+
+type Use = NonNullable<Status['daemonSecrets']>;
+
+export async function daemonUse(layout: Layout): Promise<Use> {
+  const pids = processesOf(layout, 'tenure').map(({ pid }) => pid);
+  return useByRecord(pids, await daemonRecord(layout), layout.secrets);
+}
+
+export function useByRecord(
+  running: readonly number[],
+  { pid, loaded }: Readonly<Record<string, unknown>>,
+  folder: string,
+): Use {
+  if (running.length === 0) return 'stopped';
+  if (!running.some((one) => one === pid)) return 'pending';
+  const digest = isObject(loaded) ? loaded['tenure.secrets_dir'] : undefined;
+  if (digest === undefined) return 'ignored';
+  return digest === digestOf(folder) ? 'read' : 'pending';
+}
