@@ -17,6 +17,7 @@ import { idleFor, idleWithTakeover } from './idle.ts';
 import { machineMeasurements } from './machines/index.ts';
 import { isMachineRow } from './machines/rows.ts';
 import type { Measurement, SiteMeasurement } from './measurement.ts';
+import { failoverNotification } from './notification.ts';
 import { BadOption, type BenchOptions, parseOptions, USAGE } from './options.ts';
 import { idleSwitchover, loadedSwitchover, pooledSwitchover, terminated } from './planned.ts';
 import { play } from './play.ts';
@@ -52,6 +53,7 @@ function measurements(): readonly Measurement[] {
     idleWithTakeover(options.idleSeconds),
     killedInQuorumMode,
     frozenInQuorumMode,
+    failoverNotification,
     pooledSwitchover,
   ];
   return all.filter(isRequested);

@@ -12,6 +12,7 @@ export const ROW_IDS = [
   'death-lowest',
   'takeover-killed',
   'takeover-frozen',
+  'notification',
   'return',
   'return-rewound',
   'bootstrap',
@@ -96,6 +97,13 @@ export const ROWS: readonly Row[] = [
     title: "primary's node frozen, quorum mode",
     target: { median: 2 },
     ...fault,
+  },
+  {
+    id: 'notification',
+    title: "primary's node frozen, until the webhook has the failover",
+    target: { median: 5 },
+    ...fault,
+    losesRows: false,
   },
   {
     id: 'return',

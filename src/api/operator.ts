@@ -16,6 +16,7 @@ import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { ConfigChange, ConfigCheck } from '../protocol/config-check.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { EtcdVoter } from '../protocol/etcd-voters.ts';
+import type { TestReply } from '../protocol/notifications.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { PublicKeys } from '../protocol/public-keys.ts';
 import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
@@ -141,6 +142,10 @@ export interface Operator {
     readonly slots: Readonly<Record<string, number>>;
   }) => Promise<{ readonly status: number; readonly text: string } | null>;
   readonly diagnose?: () => Promise<Diagnostics>;
+  readonly notifications?: {
+    peerState(): Readonly<Record<string, unknown>> | undefined;
+    test(): Promise<TestReply>;
+  };
   /** As SIGHUP. */
   readonly reload: () => void;
   readonly access: () => Access;

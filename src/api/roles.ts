@@ -22,6 +22,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'GET /openapi.json': 'viewer',
   'GET /api/db/status': 'viewer',
   'GET /api/db/node': 'viewer',
+  'GET /api/db/notifications': 'viewer',
   'GET /api/db/keys': 'viewer',
   'GET /api/db/health': 'viewer',
   'GET /api/db/connections': 'viewer',
@@ -68,6 +69,8 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/members/:name/reinitialize': 'admin',
   // Shows pg_hba.conf and this member's own settings.
   'POST /api/db/diagnostics': 'admin',
+  // Runs the notification command, and shows its output.
+  'POST /api/db/notifications/test': 'admin',
   'GET /api/db/tokens': 'admin',
   'POST /api/db/tokens': 'admin',
   'DELETE /api/db/tokens/:name': 'admin',

@@ -18,6 +18,7 @@ import { check, liveness, readiness } from './health.ts';
 import { KEY_ROUTES } from './keys.ts';
 import { metricsAnswer } from './metrics/metrics.ts';
 import { MONITORING_ROUTES } from './monitoring/routes.ts';
+import { NOTIFICATION_ROUTES } from './notifications.ts';
 import { openApiDocument } from './openapi/document.ts';
 import * as schemas from './openapi/schemas.ts';
 import { type Reply, reply } from './operator.ts';
@@ -286,6 +287,7 @@ export const ROUTES: readonly Route[] = [
   },
   CONFIG_CHECK_ROUTE,
   DIAGNOSTICS_ROUTE,
+  ...NOTIFICATION_ROUTES,
   ...TOKEN_ROUTES,
   ...KEY_ROUTES,
   ...UPGRADE_ROUTES,

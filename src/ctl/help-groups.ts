@@ -16,7 +16,15 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Control failover:': ['switchover', 'failover', 'pause', 'resume', 'flush', 'recover'],
   'Maintain and upgrade:': ['restart', 'drain', 'undrain', 'upgrade', 'reinit', 'rotate'],
-  'Configure:': ['show-config', 'edit-config', 'migrate-config', 'reload', 'secret', 'token'],
+  'Configure:': [
+    'show-config',
+    'edit-config',
+    'migrate-config',
+    'reload',
+    'secret',
+    'notify',
+    'token',
+  ],
   'Back up and import:': ['backup', 'import'],
   'Manage standby clusters:': ['switchover-site', 'promote-cluster', 'demote-cluster'],
   'Set up and remove:': [

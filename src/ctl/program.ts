@@ -104,6 +104,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   });
   addImport(program, commands, seconds);
   addTokens(program, commands);
+  addNotify(program, commands);
   addSilences(program, commands);
   addDrain(program, commands);
   addUpgrade(program, commands);
@@ -313,6 +314,24 @@ function demotingCommand(program: Command, name: string, description: string): C
     .option('--restore-command <command>', 'command that fetches WAL of the remote primary')
     .option('--primary-slot-name <name>', 'replication slot on the remote primary')
     .option(...FORCE);
+}
+
+function addNotify(program: Command, commands: Commands): void {
+  program
+    .command('notify')
+    .description('test the notifications')
+    .addHelpText(
+      'after',
+      '\nSet a receiver with "tenurectl secret set NAME", where NAME is notify-webhook,\nnotify-command or notify-heartbeat.',
+    )
+    .command('test')
+    .description('make every daemon send a test message')
+    .argument(CLUSTER)
+    .action((cluster: string | undefined) =>
+      commands.on(cluster, async (session) =>
+        (await import('./notify.ts')).testNotifications(session),
+      ),
+    );
 }
 
 function addClusterRoles(program: Command, commands: Commands): void {

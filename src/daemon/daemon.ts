@@ -63,6 +63,7 @@ import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
 import { recordExpectedMembers } from './expected-members.ts';
 import { named } from './loggers.ts';
+import { Notifications } from './notifications.ts';
 import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
@@ -94,6 +95,7 @@ export class Daemon {
   readonly #addresses = new AddressCache(this.#clock);
   readonly #credentials: Credentials;
   readonly #tokens: Tokens;
+  readonly #notifications: Notifications = this.#newNotifications();
   readonly #upgrades: Upgrades;
   readonly #restores: Restores;
   readonly #voters = new VoterWatch(() => this.#credentials.tls.store, this.#clock);
@@ -201,6 +203,17 @@ export class Daemon {
     };
     const awaitPoolers = async (): Promise<void> => await this.#poolerLoader.poolers?.close();
     return [new Upgrades(options), new Restores({ ...options, awaitPoolers })];
+  }
+
+  #newNotifications(): Notifications {
+    return new Notifications({
+      clock: this.#clock,
+      log: (...record) => this.#log(...record),
+      config: () => this.#local,
+      snapshot: () => this.#runtime.status.snapshot(),
+      failovers: () => this.#runtime.failovers().records,
+      access: () => this.#credentials.access,
+    });
   }
 
   #newTokens(): Tokens {
@@ -315,6 +328,7 @@ export class Daemon {
     try {
       await Promise.all([this.#runtime.observeAtStartup(), this.#backups.start()]);
       await this.#poolerLoader.configure(this.#local);
+      void this.#notifications.refresh();
       onStarted();
       const [exit] = await Promise.all([this.#runtime.run(), this.#record()]);
       restarts = exit.restarts === true;
@@ -329,6 +343,7 @@ export class Daemon {
       // The next daemon resumes the poolers, once the upgraded primary runs.
       if (!restarts) await this.#poolerLoader.poolers?.close();
       unwatch();
+      this.#notifications.close();
       this.#backups.close();
       monitor.close();
       await api.close();
@@ -393,7 +408,11 @@ export class Daemon {
       statistics: () => this.#postgres.statistics.read(),
       disks: this.#postgres.statistics.disks,
       patroniBody,
-      activity: () => ({ job: status.jobProgress(), decisions: status.recentDecisions() }),
+      activity: () => ({
+        job: status.jobProgress(),
+        decisions: status.recentDecisions(),
+        notifications: this.#notifications.receivers(),
+      }),
       failovers: () => this.#runtime.failovers(),
       backup: () => this.#backups.status(),
       etcdVoters: () => this.#voters.voters,
@@ -474,6 +493,7 @@ export class Daemon {
         credentials: this.#credentials,
         postgres: this.#postgres.diagnostics,
       }),
+      notifications: this.#notifications,
       reload: () => process.kill(process.pid, 'SIGHUP'),
       access: () => ({
         ...this.#credentials.access.rest,
@@ -530,6 +550,7 @@ export class Daemon {
       this.#postgres.requestReload();
       this.#policy.reload(config);
       void this.#backups.apply();
+      void this.#notifications.refresh();
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');
       void this.#record();

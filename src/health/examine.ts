@@ -10,6 +10,7 @@ import { checkDisks } from './checks/disks.ts';
 import { checkEtcd } from './checks/etcd.ts';
 import { checkFailover } from './checks/failover.ts';
 import { checkHba } from './checks/hba.ts';
+import { checkNotifications, hasNotifications } from './checks/notifications.ts';
 import { checkPoolers, hasPoolers } from './checks/poolers.ts';
 import { checkRewind } from './checks/rewind.ts';
 import { checkServices } from './checks/services.ts';
@@ -65,6 +66,7 @@ export function examine(facts: Facts): Report {
   const checks = {
     ...CHECKS,
     ...((backup || wantsBackups(facts) || lacksBackups(facts)) && { backup: checkBackup }),
+    ...(hasNotifications(facts) && { notifications: checkNotifications }),
     ...(hasPoolers(facts) && { poolers: checkPoolers }),
     ...(facts.services && { services: checkServices }),
   };

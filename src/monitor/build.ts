@@ -187,6 +187,7 @@ function memberStatus(
     ...(report?.resources && { resources: report.resources }),
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),
     promotion,
+    notifications: report?.notifications,
     job: report?.job ?? null,
     decisions: report?.decisions ?? [],
   };

@@ -28,7 +28,7 @@ export interface LocalSources {
   readonly statistics: () => Promise<StatisticsResult>;
   readonly disks?: { read(): Promise<Resources['disks']>; forgetGrowth(): void };
   readonly patroniBody: (snapshot: Snapshot) => Body;
-  readonly activity: () => Pick<MonitorFields, 'job' | 'decisions'>;
+  readonly activity: () => Pick<MonitorFields, 'job' | 'decisions' | 'notifications'>;
 }
 
 export class LocalReport {

@@ -8,6 +8,7 @@ import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import { peerFacts } from '../peers/peers.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import { type ReceiverStatus, receiverStatus } from '../protocol/notifications.ts';
 import { type Resources, resources } from '../protocol/resources.ts';
 import type { SenderStatistics, Statistics } from '../protocol/statistics.ts';
 import { decisionSummary, jobProgress, lsnBytes, statistics } from '../protocol/status-schemas.ts';
@@ -22,6 +23,7 @@ export interface MonitorFields {
   readonly problem: string | null;
   readonly job: JobProgress | null;
   readonly decisions: readonly DecisionSummary[];
+  readonly notifications?: readonly ReceiverStatus[] | undefined;
 }
 
 export interface Report extends MonitorFields {
@@ -89,6 +91,7 @@ const bodySchema = () =>
         problem: z.string().nullable(),
         job: jobProgress().nullable(),
         decisions: z.array(decisionSummary()),
+        notifications: z.array(receiverStatus()).optional(),
       })
       .optional(),
   });

@@ -10,6 +10,7 @@ import type { BackupStatus } from './backup-status.ts';
 import type { ObservedVoter } from './etcd-voters.ts';
 import type { FailoverRecord } from './failover-record.ts';
 import type { ClusterHealth } from './health.ts';
+import type { ReceiverStatus } from './notifications.ts';
 import type { Resources } from './resources.ts';
 
 export type ClusterState =
@@ -126,6 +127,8 @@ export interface MemberStatus {
         readonly replaced: readonly string[];
       }
     | undefined;
+  /** Absent: it sends no notifications, or does not answer. */
+  readonly notifications?: readonly ReceiverStatus[] | undefined;
   readonly health: MemberHealth;
   readonly server: ServerStatus | null;
   /** Absent: its daemon does not answer, or is older. */

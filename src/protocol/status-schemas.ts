@@ -15,6 +15,7 @@ import type {
   SlotStatus,
 } from './cluster-status.ts';
 import type { FailoverRecord } from './failover-record.ts';
+import { receiverStatus } from './notifications.ts';
 import { resources } from './resources.ts';
 
 const text = (): z.ZodType<string | null> => z.string().nullable();
@@ -175,6 +176,7 @@ const member = (): z.ZodType<MemberStatus> =>
     promotion: z.object({ eligible: z.boolean(), reason: text() }).nullable(),
     job: jobProgress().nullable(),
     decisions: z.array(decisionSummary()),
+    notifications: z.array(receiverStatus()).optional(),
   });
 
 export const failoverRecord = (): z.ZodType<FailoverRecord> =>

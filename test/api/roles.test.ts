@@ -85,6 +85,7 @@ test.each([
   ['POST', '/api/db/members/n2/reinitialize', {}, 403],
   ['POST', '/failover', { candidate: 'n2' }, 403],
   ['POST', '/failover/trigger', {}, 403],
+  ['POST', '/api/db/notifications/test', undefined, 403],
   ['POST', '/api/db/diagnostics', undefined, 403],
   ['POST', '/api/db/tokens', { name: 'more', role: 'admin' }, 403],
   ['GET', '/api/db/tokens', undefined, 403],

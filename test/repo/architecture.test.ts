@@ -63,6 +63,7 @@ const LIBRARY: Record<string, string[]> = {
     'postgres types',
   ],
   backup: [...SHARED, 'config', 'postgres', 'store', 'status types', 'protocol'],
+  notify: [...SHARED, 'postgres', 'protocol', 'config types'],
   importer: [...SHARED, 'postgres'],
   upgrade: [...SHARED, 'postgres', 'ha types', 'protocol types', 'state types', 'store types'],
   restore: [

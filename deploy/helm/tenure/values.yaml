@@ -138,6 +138,9 @@ backup:
     # A time with its zone, an LSN, or end.
     target: end
 
+# A Secret with keys such as notify-webhook and notify-heartbeat (docs/guide/monitoring.md).
+notificationSecret: ""
+
 networkPolicy:
   enabled: true
   # NetworkPolicy peers that may use the two Services. The default is every pod of the namespace.

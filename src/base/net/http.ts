@@ -1,5 +1,5 @@
 /** The HTTP client for members' REST APIs, with limits on time and size, and readable errors. */
-import { request as httpRequest, type IncomingMessage } from 'node:http';
+import { type Agent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { sharedLookup } from './dns.ts';
 import { connectionProblem, isTlsFailure, TlsError, type TlsNames } from './tls.ts';
@@ -40,6 +40,8 @@ export interface MemberRequest {
   /** Absent: GET. */
   readonly sent?: RequestPayload;
   readonly signal?: AbortSignal;
+  /** Absent: a direct connection. */
+  readonly agent?: Agent;
   /** Called when the TLS handshake has completed. */
   readonly onSecured?: () => void;
 }
@@ -111,9 +113,10 @@ function open({
   sent,
   patienceMs,
   signal,
+  agent,
 }: MemberRequest): ReturnType<typeof httpRequest> {
   const options = {
-    agent: false,
+    agent: agent ?? false,
     lookup,
     signal,
     method: sent?.method ?? 'GET',

@@ -126,6 +126,7 @@ function targets(): Map<string, Target> {
   add(['tenure'], '', ['POOLER_DRAIN_TIMEOUT', 'POOLER_PAUSE_TIMEOUT']);
   add(['tags'], 'TAGS_', ['ZONE']);
   map.set('STATE_DIR', [['tenure', 'state_dir'], 'text']);
+  map.set('SECRETS_DIR', [['tenure', 'secrets_dir'], 'text']);
   map.set('DROP_UNKNOWN_SLOTS', [['tenure', 'drop_unknown_slots'], 'text']);
   add(['tenure', 'backup'], 'BACKUP_', ['REPOSITORY', 'STANZA']);
   map.set('GUARD', [['tenure', 'guard'], 'text']);

@@ -151,7 +151,7 @@ export const localBackupSchema = backupSchema.partial({ repository: true }).meta
 
 export const secretsDirSchema = path().meta({
   description:
-    'A directory with one file for each secret. A file that is named like a secret option of pgBackRest, such as repo1-s3-key, sets that option.',
+    'A directory with one file for each secret. A file that is named like a secret option of pgBackRest, such as repo1-s3-key, sets that option. The files notify-webhook, notify-command, notify-heartbeat, notify-ca and notify-proxy set up the notifications.',
 });
 
 export type BackupSection = z.output<typeof backupSchema>;

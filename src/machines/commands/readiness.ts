@@ -183,6 +183,7 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   terminal.say(`\n${connectionSummary(cluster.machine, snapshot)}`);
   terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
   terminal.say(`  Passwords:  ${layout.passwords}`);
+  terminal.say('  Alerts:     sudo tenurectl secret set notify-webhook  (asks for the URL)');
   if (settings.pgbouncer) await warnOfOldPgBouncer(terminal);
   if (settings.adopted !== undefined)
     terminal.say(`

@@ -2,11 +2,12 @@
 import { backupProblem } from '../../backup/access-check.ts';
 import { cachedDynamic, withClusterBackup } from '../../config/cluster-backup.ts';
 import { loadConfig } from '../../config/load.ts';
+import { NOTIFY_PREFIX } from '../../config/notifications.ts';
 import { type Format, printRows } from '../../ctl/formats.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { clock } from '../programs.ts';
-import { statusOf } from '../protocol.ts';
+import { type Status, statusOf } from '../protocol.ts';
 import { overriddenSecrets, problemAfter, replacedPassphrases } from './backup-guard.ts';
 import { checkName, checkSize } from './input.ts';
 import {
@@ -74,6 +75,8 @@ export async function changeSecrets(
   reportDelivery(terminal, found);
   if (found.some(({ state }) => state === 'behind' || state === 'unable'))
     throw new Error('the change is stored, but has not reached every running machine');
+  if (!removes && names.some((name) => name.startsWith(NOTIFY_PREFIX)))
+    terminal.say('Send a test message with: sudo tenurectl notify test');
 }
 
 interface Request {
@@ -126,18 +129,43 @@ async function deliveries(cluster: Cluster): Promise<Delivery[]> {
   const snapshot = await cluster.read();
   const wanted = versionOf((await openSecrets(cluster.machine.layout, snapshot)).secrets);
   const databases = snapshot.registry.machines.filter(({ witness }) => !witness);
-  const asked = databases.map(async ({ name, address }): Promise<Delivery> => {
-    const status = await statusOf(cluster.machine, address);
-    if (status === null)
-      return { name, state: 'down', text: 'does not answer, and catches up when it returns' };
-    if (status.secrets === wanted) return { name, state: 'current', text: '' };
-    if (status.secrets !== undefined)
-      return { name, state: 'behind', text: ['is not up to date', ...status.problems].join('; ') };
-    const text = 'runs an earlier release; upgrade it, and run tenurectl restart --rolling';
-    return { name, state: 'unable', text };
-  });
+  const asked = databases.map(async ({ name, address }) => ({
+    name,
+    ...deliveryOf(await statusOf(cluster.machine, address), wanted),
+  }));
   return await Promise.all(asked);
 }
+
+/** A machine is up to date when it has the files and its daemon reads them. */
+export function deliveryOf(
+  status: Pick<Status, 'secrets' | 'daemonSecrets' | 'problems'> | null,
+  wanted: string,
+): Omit<Delivery, 'name'> {
+  if (status === null)
+    return { state: 'down', text: 'does not answer, and catches up when it returns' };
+  const { secrets, daemonSecrets, problems } = status;
+  if (daemonSecrets === undefined)
+    return {
+      state: 'unable',
+      text: 'runs an earlier release; upgrade it, and run tenurectl restart --rolling',
+    };
+  if (secrets !== wanted)
+    return { state: 'behind', text: ['is not up to date', ...problems].join('; ') };
+  return BY_DAEMON[daemonSecrets];
+}
+
+const BY_DAEMON = {
+  read: { state: 'current', text: '' },
+  stopped: { state: 'down', text: 'has the files, but its daemon is not running' },
+  pending: {
+    state: 'behind',
+    text: "has the files, but its daemon has not loaded tenure.secrets_dir; see the daemon's log",
+  },
+  ignored: {
+    state: 'unable',
+    text: 'has the files, but its daemon is of an earlier release and ignores them; run sudo tenurectl restart --rolling',
+  },
+} as const;
 
 function reportDelivery(terminal: Terminal, found: readonly Delivery[]): void {
   const current = found.flatMap(({ name, state }) => (state === 'current' ? [name] : []));

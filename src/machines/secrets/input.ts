@@ -4,6 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isRoot } from '../../base/users/account.ts';
 import { keepPipes, readable } from '../../base/users/kept-files.ts';
 import { controllerOf } from '../../base/users/path-control.ts';
+import { notifySecretFault } from '../../config/notifications.ts';
 import { FILE_OPTION, STORED_OPTION } from '../../config/schema/backup.ts';
 import type { SecretOptions } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
@@ -34,6 +35,8 @@ function checkedValue(name: string, text: string): string {
   if (line.trim() === '') throw new Error(`the value of ${name} is empty`);
   if (line.includes('\0') || line.includes('\uFFFD'))
     throw new Error(`the value of ${name} is not UTF-8 text`);
+  const fault = notifySecretFault(name, line);
+  if (fault !== null) throw new Error(fault);
   if (!STORED_OPTION.test(name) || FILE_OPTION.test(name)) return line.includes('\n') ? text : line;
   // pgBackRest ignores the space around a value.
   if (/^\P{Cc}+$/u.test(line.trim())) return line.trim();

@@ -38,6 +38,8 @@ export interface RunRequest {
   readonly locale?: 'C' | 'inherited';
   /** A file descriptor for standard input; default: none. */
   readonly stdin?: number;
+  /** Text for standard input, instead of `stdin`. */
+  readonly input?: string;
   /** How much of the end of stdout is kept; default 256 kB. */
   readonly keptBytes?: number;
   readonly onStart?: (pid: number) => void;
@@ -116,6 +118,13 @@ function toolEnvironment(request: RunRequest): Record<string, string> {
   return { ...kept, ...(request.locale === 'inherited' ? {} : { LC_ALL: 'C' }), ...request.env };
 }
 
+function stdinOf({ input, stdin }: RunRequest): Uint8Array | 'ignore' | 3 {
+  // Any descriptor will do; the library's type has only the first ones.
+  return input === undefined
+    ? ((stdin ?? 'ignore') as 'ignore' | 3)
+    : new TextEncoder().encode(input);
+}
+
 /** Never rejects; a tool that could not be started is a result too. */
 export async function run(request: RunRequest): Promise<RunResult> {
   const { clock, signal } = request;
@@ -123,8 +132,7 @@ export async function run(request: RunRequest): Promise<RunResult> {
   const child = execa(request.file, [...request.args], {
     detached: true,
     cleanup: false,
-    // Any descriptor will do; the library's type has only the first ones.
-    stdin: (request.stdin ?? 'ignore') as 'ignore' | 3,
+    stdin: stdinOf(request),
     stdout: 'pipe',
     stderr: 'pipe',
     buffer: false,
@@ -296,7 +304,7 @@ export function failureOf(result: RunResult, timeoutMs: number = result.duration
   return `${tool} ${howItEnded(result, timeoutMs)}${output} (${result.what})`;
 }
 
-function howItEnded(result: RunResult, timeoutMs: number): string {
+export function howItEnded(result: RunResult, timeoutMs: number): string {
   if (result.cancelled) return 'was cancelled';
   if (result.stalledMs !== undefined) return `made no progress for ${result.stalledMs / 1000} s`;
   if (result.timedOut) return `timed out after ${Math.round(timeoutMs)} ms`;

@@ -39,6 +39,9 @@ watchdog:
   mode: "off"
 tenure:
   state_dir: /var/lib/postgresql/data.tenure
+  {{- if .Values.notificationSecret }}
+  secrets_dir: /etc/notifications
+  {{- end }}
   {{- if .Values.pgbouncer.enabled }}
   poolers:
     {{- range until (int .Values.haproxy.replicas) }}

@@ -68,6 +68,9 @@
             {{- if $etcd.authSecret }}
             - {name: etcd-auth, mountPath: /etc/etcd-auth}
             {{- end }}
+            {{- if .Values.notificationSecret }}
+            - {name: notifications, mountPath: /etc/notifications}
+            {{- end }}
             {{- if .Values.backup.existingClaim }}
             - {name: backup, mountPath: /backup}
             {{- end }}
@@ -116,6 +119,10 @@
         {{- end }}
         {{- with $etcd.authSecret }}
         - {name: etcd-auth, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+        {{- with .Values.notificationSecret }}
+        # A missing Secret must not keep PostgreSQL from starting.
+        - {name: notifications, secret: {secretName: {{ quote . }}, optional: true}}
         {{- end }}
         {{- with .Values.backup.existingClaim }}
         - {name: backup, persistentVolumeClaim: {claimName: {{ quote . }}}}

@@ -1,0 +1,82 @@
+/** What is worth a message, and its words. Pure. */
+import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
+import type { TrackedFinding } from '../protocol/health.ts';
+import type { Announcement } from './journal.ts';
+import { clipped, idOf, PROMPT } from './message.ts';
+
+const TITLE_LENGTH = 500;
+
+/** Something that lasts, and is announced when it begins and when it ends. */
+export interface Condition extends Announcement {
+  readonly muted?: 'silence' | 'maintenance' | undefined;
+}
+
+function mutedBy({ silenced, maintenance }: TrackedFinding): Condition['muted'] {
+  if (silenced) return 'silence';
+  return maintenance === undefined ? undefined : 'maintenance';
+}
+
+export function findingCondition(finding: TrackedFinding): Condition {
+  const { id, member, subject = null, since, severity, problem, impact, remedy } = finding;
+  return {
+    key: JSON.stringify([id, member, subject]),
+    muted: mutedBy(finding),
+    content: {
+      event: 'finding',
+      state: 'open',
+      severity,
+      title: clipped(problem, TITLE_LENGTH),
+      details: [
+        `Finding: ${id}${member === null ? '' : ` on ${member}`}, since ${since}`,
+        `Impact: ${impact}`,
+        ...remedy.flatMap(({ text, command }) => [
+          `Remedy: ${text}`,
+          ...(command === null ? [] : [PROMPT + command]),
+        ]),
+      ],
+      finding: { id, member, subject, since },
+    },
+  };
+}
+
+export function isolation(member: string): Condition {
+  return {
+    key: `isolated ${member}`,
+    content: {
+      event: 'isolated',
+      state: 'open',
+      severity: 'error',
+      title: `${member} reaches neither etcd nor any other member.`,
+      details: ['Either its network has failed, or the other machines are down.'],
+    },
+  };
+}
+
+export const failoverKey = ({ timeline, at }: FailoverRecord): string =>
+  `failover ${timeline} ${at}`;
+
+export function failover(cluster: string, record: FailoverRecord): Announcement {
+  const { from, to, cause, timeline, phases, bytesLost, bytesLostExact } = record;
+  const durationMs = totalMs(phases);
+  const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+  const duration = durationMs === null ? 'unknown' : seconds(durationMs);
+  const lost = bytesLostExact
+    ? `${bytesLost} bytes`
+    : `${bytesLost ? `at least ${bytesLost} bytes` : 'unknown'} until ${from} returns`;
+  return {
+    key: failoverKey(record),
+    content: {
+      id: idOf(cluster, failoverKey(record)),
+      event: 'failover',
+      state: null,
+      severity: 'warning',
+      title: `Failover from ${from} to ${to}.`,
+      details: [
+        `Cause: ${cause ?? 'unknown'}`,
+        `Duration: ${duration} (${phases.map(({ name, ms }) => `${name} ${seconds(ms)}`).join(', ')})`,
+        `WAL that was not replicated: ${lost}`,
+      ],
+      failover: { from, to, cause, timeline, durationMs, bytesLost, bytesLostExact },
+    },
+  };
+}

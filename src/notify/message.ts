@@ -1,0 +1,35 @@
+/** A notification, before it is formatted for a receiver. */
+import { createHash } from 'node:crypto';
+import { z } from 'zod';
+
+export const messageSchema = z.looseObject({
+  id: z.string().regex(/^[\w-]+$/),
+  event: z.string(),
+  /** Null: the event has no duration. */
+  state: z.enum(['open', 'cleared']).nullable(),
+  severity: z.enum(['error', 'warning', 'info']),
+  at: z.string(),
+  title: z.string(),
+  details: z.array(z.string()),
+  finding: z.record(z.string(), z.unknown()).optional(),
+  failover: z.record(z.string(), z.unknown()).optional(),
+  dropped: z.int().optional(),
+});
+
+export type Message = z.infer<typeof messageSchema>;
+export type Content = Pick<
+  Message,
+  'event' | 'state' | 'severity' | 'title' | 'details' | 'finding' | 'failover' | 'dropped'
+>;
+export type Outgoing = Message & { readonly cluster: string; readonly sender: string };
+
+/** Starts a line of `details` that is a shell command. */
+export const PROMPT = '  $ ';
+
+export function idOf(...parts: readonly unknown[]): string {
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24);
+}
+
+export function clipped(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length).toWellFormed()}...` : text;
+}

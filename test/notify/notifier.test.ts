@@ -1,0 +1,225 @@
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { checkNotifications } from '../../src/health/checks/notifications.ts';
+import type { Facts } from '../../src/health/facts.ts';
+import { MAX_PENDING } from '../../src/notify/journal.ts';
+import type { FailoverRecord } from '../../src/protocol/failover-record.ts';
+import type { TrackedFinding } from '../../src/protocol/health.ts';
+import { Members, NAMES, SET } from './members.ts';
+
+const ISOLATED = 'db3 reaches neither etcd nor any other member.';
+let site: Members;
+
+const finding = (subject: string, more: Partial<TrackedFinding> = {}): TrackedFinding => ({
+  id: 'slots.inactive',
+  severity: 'warning',
+  member: 'db1',
+  subject,
+  problem: subject,
+  impact: 'WAL grows.',
+  remedy: [],
+  since: 'then',
+  ...more,
+});
+
+const record = (more: Partial<FailoverRecord> = {}): FailoverRecord => ({
+  timeline: 2,
+  kind: 'failover',
+  from: 'db1',
+  to: 'db3',
+  cause: 'the lease expired',
+  at: site.clock.wall().toISOString(),
+  phases: [
+    { name: 'detection', ms: 1000 },
+    { name: 'promotion', ms: 200 },
+  ],
+  bytesLost: 0,
+  bytesLostExact: false,
+  ...more,
+});
+
+async function show(seconds: number, ...findings: TrackedFinding[]): Promise<void> {
+  site.findings = findings;
+  await site.pass(seconds);
+}
+
+function checked(): unknown[] {
+  const status = { known: true, value: site.status('db1') };
+  return [...checkNotifications({ scope: 'shop', options: [], status } as unknown as Facts)];
+}
+
+beforeEach(async () => {
+  site = new Members();
+  for (const name of NAMES) site.start(name);
+  await site.pass(90);
+});
+afterEach(() => expect(site.log.filter((line) => line.startsWith('error'))).toEqual([]));
+
+it('sends a finding once when it appears, worsens and clears, each time with a new id', async () => {
+  await show(60, finding('a'));
+  await show(60, finding('a', { problem: 'another measurement' }));
+  await show(60, finding('a', { severity: 'error' }));
+  await show(60);
+  await show(60, finding('a'));
+  expect(site.told).toEqual(['open a', 'open a', 'cleared a', 'open a']);
+  expect(new Set(site.delivered.map(({ id }) => id)).size).toBe(4);
+});
+
+it('sends a failover at once from the new primary, but no switchover or earlier failover', async () => {
+  site.kill('db1');
+  site.failovers = [
+    record({ timeline: 4 }),
+    record({ timeline: 3, kind: 'switchover' }),
+    record({ at: new Date(0).toISOString() }),
+  ];
+  await site.pass(1);
+  expect(site.delivered).toMatchObject([
+    { sender: 'db3', failover: { timeline: 4, cause: 'the lease expired', durationMs: 1200 } },
+  ]);
+  site.start('db1');
+  await site.pass(200);
+  expect(site.delivered).toHaveLength(1);
+});
+
+it('repeats nothing after a failover, a lost state file or a restart of all members', async () => {
+  await show(60, finding('a'));
+  site.kill('db1');
+  site.primary = 'db2';
+  await site.pass(60);
+  site.files.set('db1', '{damaged');
+  site.start('db1');
+  await site.pass(60);
+  for (const name of NAMES) site.kill(name);
+  for (const name of NAMES) site.start(name);
+  await site.pass(60);
+  await show(60);
+  expect(site.told).toEqual(['open a', 'cleared a']);
+});
+
+it.each([0, 7])(
+  'keeps the id when etcd and the sender die %i s into an attempt',
+  async (seconds) => {
+    site.answer = ({ sender }) => (sender === 'db1' ? 'hang' : 'ok');
+    site.findings = [finding('a')];
+    await site.pass(60, () => site.attempts.length > 0);
+    await site.pass(seconds);
+    site.kill('db1');
+    site.hasEtcd = false;
+    await site.pass(30);
+    expect(site.attempts[0]?.sender).toBe('db1');
+    expect(site.delivered).toMatchObject([{ sender: 'db2', id: site.attempts[0]?.id }]);
+  },
+);
+
+it('sends from the only member that reaches the receiver', async () => {
+  site.answer = ({ sender }) => (sender === 'db3' ? 'ok' : 'down');
+  await show(40, finding('a'));
+  expect(site.told).toEqual(['open a']);
+});
+
+it('delivers once and in order after all daemons restart without etcd, and clears nothing unknown', async () => {
+  site.answer = () => 'down';
+  await show(60, finding('a'), finding('b'));
+  await show(60, finding('b'));
+  site.hasEtcd = false;
+  for (const name of NAMES) site.kill(name);
+  for (const name of NAMES) site.start(name);
+  site.answer = () => 'ok';
+  await show(120);
+  expect(site.told).toEqual(['open a', 'open b', 'cleared a']);
+});
+
+it('sends nothing for maintenance, and a silenced finding when its silence ends', async () => {
+  const silenced = { reason: 'known', until: 'later' };
+  await show(60, finding('a'));
+  await show(
+    60,
+    finding('a', { silenced }),
+    finding('b', { silenced }),
+    finding('c', { maintenance: 'drain' }),
+  );
+  expect(site.told).toEqual(['open a']);
+  await show(60, finding('a'), finding('b'));
+  expect(site.told).toEqual(['open a', 'open a', 'open b']);
+});
+
+it('sends few messages for a flapping finding, and its last state', async () => {
+  for (let round = 0; round < 30; round++) {
+    await show(30, finding('a'));
+    await show(45);
+  }
+  expect(site.told).toEqual(['open a', 'cleared a', 'open a', 'cleared a', 'open a']);
+  expect(site.delivered[4]?.details?.at(-1)).toContain('gone for 2 minutes');
+  await site.pass(120);
+  expect(site.told.slice(5)).toEqual(['cleared a']);
+});
+
+it('follows one member when they disagree', async () => {
+  site.ownFindings = { db1: [finding('a')] };
+  await site.pass(300);
+  expect(site.told).toEqual(['open a']);
+});
+
+it('does not deliver the false alarms of a member that had no network', async () => {
+  site.cutOff = 'db3';
+  site.answer = ({ sender }) => (sender === site.cutOff ? 'down' : 'ok');
+  site.ownFindings = { db3: [finding('no primary')] };
+  await site.pass(120);
+  site.cutOff = '';
+  site.ownFindings = {};
+  await site.pass(150);
+  expect(site.told).toEqual([`open ${ISOLATED}`, `cleared ${ISOLATED}`]);
+});
+
+it('sends from the last survivor', async () => {
+  site.kill('db1');
+  site.kill('db2');
+  site.hasEtcd = false;
+  await show(60, finding('no primary'));
+  expect(site.told).toEqual([`open ${ISOLATED}`, 'open no primary']);
+});
+
+it('serves the command while the webhook hangs, and makes the webhook a finding', async () => {
+  site.settings = { webhook: SET, command: SET };
+  site.answer = ({ receiver }) => (receiver === 'webhook' ? 'hang' : 'ok');
+  await show(17, finding('a'), finding('b'), finding('c'));
+  expect(site.told).toEqual(['open a', 'open b', 'open c']);
+  expect(checked()).toEqual([]);
+  await site.pass(90);
+  expect(checked()).toMatchObject([{ id: 'notifications.failing', subject: 'webhook' }]);
+  site.answer = () => 'ok';
+  await site.pass(90);
+  expect(checked()).toEqual([]);
+});
+
+it('lets other messages pass one that the receiver refuses', async () => {
+  site.answer = ({ title }) => (title === 'a' ? 'refuse' : 'ok');
+  await show(120, finding('a'), finding('b'));
+  expect(new Set(site.told)).toEqual(new Set(['open b']));
+});
+
+it('bounds the queue, drops outdated messages first, and says which', async () => {
+  site.answer = () => 'down';
+  await show(30, finding('old'), finding('a'));
+  await show(45, finding('old'));
+  const many = Array.from({ length: MAX_PENDING - 2 }, (_, index) => finding(`slot ${index}`));
+  await show(30, finding('old'), ...many);
+  site.kill('db2');
+  site.kill('db3');
+  site.answer = () => 'ok';
+  await site.pass(40);
+  expect(site.told).toHaveLength(MAX_PENDING + 1);
+  expect(site.told.slice(0, 2)).toEqual(['open old', 'cleared a']);
+  expect(site.delivered.at(-1)).toMatchObject({
+    dropped: 1,
+    details: [expect.stringContaining('open: a')],
+  });
+  expect(site.log).toContainEqual(expect.stringMatching(/queue is full; dropped \w+: "a"/));
+});
+
+it('sends a heartbeat from each member every minute, and asks the peers no more often', async () => {
+  site.settings = { heartbeat: SET };
+  site.peerRequests = 0;
+  await show(300, finding('a'));
+  expect(site.delivered.map(({ receiver }) => receiver)).toEqual(Array(15).fill('heartbeat'));
+  expect(site.peerRequests).toBeLessThanOrEqual(30);
+});

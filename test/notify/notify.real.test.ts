@@ -1,0 +1,95 @@
+/** Notifications in a cluster of `init` and `join`. The cases share the cluster and build on each other. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../machines/site.ts';
+import { Lab, waitFor } from '../support/lab/index.ts';
+import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
+
+const TOKEN = 'T0K3N';
+
+let lab: Lab;
+let receiver: Receiver;
+let db1: TestMachine;
+let db2: TestMachine;
+let db3: TestMachine;
+
+const arrival = (matches: (message: Receiver['messages'][number]) => boolean) =>
+  waitFor('a message', 120_000, (seen) => {
+    seen(
+      receiver.messages.map(({ sender, state, title }) => `${sender} ${state} ${title}`).join('\n'),
+    );
+    return receiver.messages.find(matches);
+  });
+
+beforeAll(async () => {
+  lab = Lab.open();
+  receiver = await startReceiver();
+  const machine = siteIn(lab);
+  [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
+  const text = await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET));
+  expect(text).toContain('sudo tenurectl secret set notify-webhook');
+  const timeouts = ['takeover_after=8s', 'standby_timeout=20s', 'hang_timeout=60'];
+  succeeded(
+    await db1.ctl('edit-config', '--force', ...timeouts.flatMap((one) => ['-s', `tenure.${one}`])),
+  );
+  await db2.join(db1, tokenIn(text));
+  await db3.join(db1, tokenIn(text));
+}, 400_000);
+afterAll(async () => {
+  receiver.close();
+  await lab.close();
+});
+
+it('is set with one command, and tested through every daemon', async () => {
+  expect(await db1.ctl('notify', 'test')).toEqual({
+    code: 1,
+    text: expect.stringContaining('no receiver is set'),
+  });
+  writeFileSync(
+    lab.path('secrets'),
+    `notify-webhook=${receiver.url}/${TOKEN}\nnotify-heartbeat=${receiver.url}/beat-${TOKEN}\nnotify-command=tee -a ${lab.path('mail')}`,
+  );
+  expect(
+    succeeded(await db2.run('secret', 'set', '--secrets-file', lab.path('secrets'))),
+  ).toContain('Up to date: db1, db2, db3.');
+  await arrival(({ finding }) => finding?.id === 'backup.not-configured');
+  expect(receiver.requests.map(({ line }) => line)).toContain(`GET /beat-${TOKEN}`);
+  expect(succeeded(await db3.ctl('notify', 'test')).match(/status 200|code 0/g)).toHaveLength(9);
+  expect(readFileSync(lab.path('mail'), 'utf8')).toContain(
+    'Subject: [shop] INFO: Test message from db2.',
+  );
+  receiver.answer = 404;
+  const failed = await db3.ctl('notify', 'test');
+  receiver.answer = 200;
+  expect(failed).toEqual({
+    code: 1,
+    text: expect.stringContaining('db1: webhook: FAILED: answered with HTTP status 404'),
+  });
+});
+
+it('reports a failover, also when its sender and etcd die, and then that there is no primary', async () => {
+  receiver.answer = 'never';
+  await db1.powerOff();
+  const first = await arrival(({ event }) => event === 'failover');
+  expect(first.failover).toMatchObject({ from: 'db1', cause: expect.stringContaining('db1') });
+  const [sender, survivor] = first.sender === 'db2' ? [db2, db3] : [db3, db2];
+  const journal = join(survivor.layout.databases, 'shop.tenure/notifications.json');
+  await waitFor('the copy', 60_000, () => readFileSync(journal, 'utf8').includes(first.id));
+  await sender.powerOff();
+  await survivor.powerOff();
+  receiver.answer = 200;
+  const restartedAt = performance.now();
+  await survivor.powerOn();
+  await arrival(({ id, arrivedAt }) => id === first.id && arrivedAt > restartedAt);
+  await arrival(({ finding }) => finding?.id === 'failover.no-primary');
+}, 400_000);
+
+it('has repeated no open finding, and logged no URL', () => {
+  expect(
+    receiver.messages.filter(({ finding }) => finding?.id === 'backup.not-configured'),
+  ).toHaveLength(1);
+  const logs = lab.logs.map((file) => readFileSync(file, 'utf8')).join('');
+  expect(logs).toContain('notify-webhook: delivered');
+  expect(logs).not.toContain(TOKEN);
+});
