@@ -69,7 +69,9 @@ export class Announcer {
     const { etcd, members } = status;
     return (
       !etcd.reachable ||
-      this.#shared.keepMembers(members.map(({ name }) => name)) ||
+      this.#shared.keepMembers(
+        members.flatMap(({ name, state }) => (state === 'unknown' ? [] : name)),
+      ) ||
       now - (this.#shared.syncedAt ?? 0) > IDLE_SYNC_MS ||
       members.some(({ notifications }) => notifications?.some(({ pending }) => pending > 0)) ||
       (this.#shared.ownReceivers.length > 0 && this.#differences(status).length > 0)
@@ -86,10 +88,11 @@ export class Announcer {
     const knowsMembers = status.etcd.lastReadAt !== null;
     const conditions = (status.health?.findings ?? []).map(findingCondition);
     if (this.#isIsolated(status)) conditions.unshift(isolation(this.#context.name));
+    const down = status.members.flatMap(({ name, state }) => (state === 'unknown' ? name : []));
     const isUnknown = ({ key, content }: Change): boolean =>
       content.event === 'finding'
         ? !knowsMembers || this.#isIsolated(status)
-        : unreachable.some((name) => isolation(name).key === key);
+        : [...unreachable, ...down].some((name) => isolation(name).key === key);
     return differences(journal, conditions).filter(
       (change) => change.kind !== 'better' || !isUnknown(change),
     );

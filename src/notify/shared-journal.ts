@@ -79,8 +79,12 @@ export class SharedJournal {
     this.#save();
   }
 
-  /** Forgets the addresses of removed members. Returns whether there is a new member. */
-  keepMembers(names: readonly string[]): boolean {
+  /**
+   * Forgets the members that neither answer nor have a key, because another machine may get their address.
+   * @returns whether there is a new member
+   */
+  keepMembers(answering: readonly string[]): boolean {
+    const names = [...answering, ...this.#context.members().map(({ name }) => name)];
     this.#addresses = new Map([...this.#addresses].filter(([name]) => names.includes(name)));
     return this.#learnAddresses();
   }
