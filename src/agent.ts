@@ -17,12 +17,11 @@ import {
   secretsOf,
   securityWarnings,
 } from './config/index.ts';
-import { Daemon } from './daemon/daemon.ts';
+import { Daemon, type MachineHooks } from './daemon/daemon.ts';
 import { startAgain, takeLauncherVariables } from './daemon/launcher.ts';
 import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
-import type { BeforeCycle } from './ha/runtime.ts';
 import { layoutWithDaemonFile } from './machines/layout.ts';
 import { PostgresError } from './postgres/postgres.ts';
 import { leaveRoot, validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
@@ -66,10 +65,10 @@ async function main(): Promise<number> {
     process.stderr.write(`tenure: ${messageOf(error)}\n`);
     return 1;
   }
-  const beforeCycle = options['validate-config'] ? undefined : await checkMachine(path);
+  const hooks = options['validate-config'] ? {} : await checkMachine(path);
   const loaded = readConfig(path, options['validate-config'] !== true);
   if (loaded === null) return 1;
-  if (!options['validate-config']) return serve(path, loaded, notifySocket, beforeCycle);
+  if (!options['validate-config']) return serve(path, loaded, notifySocket, hooks);
   return await validate(path, loaded, {
     print: options.print ?? false,
     ignorePorts: options['ignore-listen-port'] ?? false,
@@ -77,13 +76,17 @@ async function main(): Promise<number> {
 }
 
 /** Only on a machine of `init` or `join`. A recovery may change the configuration meanwhile, so it is read afterwards. */
-async function checkMachine(path: string | undefined): Promise<BeforeCycle | undefined> {
+async function checkMachine(path: string | undefined): Promise<MachineHooks> {
   const layout = path === undefined ? null : layoutWithDaemonFile(path);
-  if (layout === null) return undefined;
+  if (layout === null) return {};
   const { DaemonCheck } = await import('./machines/recovery/daemon-check.ts');
   const check = new DaemonCheck(layout, (line) => process.stderr.write(`tenure: ${line}\n`));
   await check.beforeStart();
-  return (seen, loopWaitMs) => check.beforeCycle(seen, loopWaitMs);
+  const { MachineFacts } = await import('./machines/health/machine-facts.ts');
+  return {
+    beforeCycle: (seen, loopWaitMs) => check.beforeCycle(seen, loopWaitMs),
+    machines: new MachineFacts(layout),
+  };
 }
 
 type Options = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
@@ -128,7 +131,7 @@ async function serve(
   path: string | undefined,
   loaded: Loaded & { readonly problem?: string },
   notifySocket: number | null,
-  beforeCycle: BeforeCycle | undefined,
+  hooks: MachineHooks,
 ): Promise<number> {
   const { config, warnings, problem } = loaded;
   const logging = logOptions(config.log);
@@ -153,7 +156,7 @@ async function serve(
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
     { event: 'daemon.started' },
   );
-  const daemon = createDaemon(config, log, logger.mask, beforeCycle);
+  const daemon = createDaemon(config, log, logger.mask, hooks);
   if (daemon === null) {
     await logger.close();
     return 1;
@@ -221,10 +224,10 @@ function createDaemon(
   config: Config,
   log: Log,
   mask: (text: string) => string,
-  beforeCycle: BeforeCycle | undefined,
+  hooks: MachineHooks,
 ): Daemon | null {
   try {
-    return new Daemon(config, log, mask, beforeCycle);
+    return new Daemon(config, log, mask, hooks);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof PostgresError)) throw error;
     log('critical', error.message, { event: 'daemon.failed' });

@@ -5,6 +5,7 @@ import { reply } from './operator.ts';
 import type { Route } from './route.ts';
 
 const NO_MONITOR = 'This server does not collect the cluster status.';
+const NOT_A_MEMBER = 'The caller is not a daemon of this cluster, or nothing was collected yet.';
 
 export const STATUS_ROUTES: readonly Route[] = [
   {
@@ -32,5 +33,15 @@ export const STATUS_ROUTES: readonly Route[] = [
       200: ['The body of /patroni, with statistics under `monitor`.', anyObject],
       501: NO_MONITOR,
     },
+  },
+  {
+    kind: 'read',
+    path: '/api/db/node/diagnostics',
+    summary: "Show this member's last diagnostics (read by daemons)",
+    handle: async ({ operator, caller: { memberKey } }) => {
+      const diagnostics = memberKey && (await operator?.diagnosticsFor?.(memberKey));
+      return diagnostics ? reply(200, { ...diagnostics }) : reply(404, NOT_A_MEMBER);
+    },
+    responses: { 200: ['The body of POST /api/db/diagnostics.', anyObject], 404: NOT_A_MEMBER },
   },
 ];

@@ -142,6 +142,8 @@ export interface Operator {
     readonly slots: Readonly<Record<string, number>>;
   }) => Promise<{ readonly status: number; readonly text: string } | null>;
   readonly diagnose?: () => Promise<Diagnostics>;
+  /** The last collection. Null: there is none, or the key is not that of a member. */
+  readonly diagnosticsFor?: (memberKey: string) => Promise<Diagnostics | null>;
   readonly notifications?: {
     peerState(): Readonly<Record<string, unknown>> | undefined;
     test(): Promise<TestReply>;

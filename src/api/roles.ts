@@ -22,6 +22,8 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'GET /openapi.json': 'viewer',
   'GET /api/db/status': 'viewer',
   'GET /api/db/node': 'viewer',
+  // The handler also requires the key of a member's daemon.
+  'GET /api/db/node/diagnostics': 'viewer',
   'GET /api/db/notifications': 'viewer',
   'GET /api/db/keys': 'viewer',
   'GET /api/db/health': 'viewer',

@@ -60,8 +60,9 @@ import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
 import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
-import { diagnoser } from './diagnostics.ts';
+import { collectDiagnostics } from './diagnostics.ts';
 import { recordExpectedMembers } from './expected-members.ts';
+import { HealthService, type MachineSource } from './health/service.ts';
 import { named } from './loggers.ts';
 import { Notifications } from './notifications.ts';
 import { Policy } from './policy.ts';
@@ -77,6 +78,12 @@ const CACHE_MS = 1000;
 /** Between two reads of etcd for `GET /api/db/keys`. It bounds the load that callers can cause. */
 const KEYS_INTERVAL_MS = 100;
 
+/** Only on a machine of `init` or `join`. */
+export interface MachineHooks {
+  readonly beforeCycle?: BeforeCycle;
+  readonly machines?: MachineSource;
+}
+
 export class Daemon {
   readonly #config: Config;
   readonly #log: Log;
@@ -89,6 +96,7 @@ export class Daemon {
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
   readonly #backups: Backups;
+  readonly #health: HealthService;
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
@@ -111,7 +119,7 @@ export class Daemon {
     config: Config,
     baseLog: Log,
     mask?: (text: string) => string,
-    beforeCycle?: BeforeCycle,
+    { beforeCycle, machines }: MachineHooks = {},
   ) {
     const log = this.#withPosition(baseLog);
     const clock = this.#clock;
@@ -184,11 +192,11 @@ export class Daemon {
       onSeen: () => this.#onObserved(),
       exclusiveWork: async (seen) => (await this.#upgrades.see(seen)) ?? this.#restores.see(seen),
     });
-    const { status } = this.#runtime;
-    this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log }, this.#policy);
+    this.#backups = this.#newBackups();
     this.#poolerLoader = this.#newPoolerLoader();
     this.#tokens = this.#newTokens();
     [this.#upgrades, this.#restores] = this.#newProcedures();
+    this.#health = this.#newHealth(machines);
   }
 
   #newProcedures(): [Upgrades, Restores] {
@@ -213,6 +221,35 @@ export class Daemon {
       snapshot: () => this.#runtime.status.snapshot(),
       failovers: () => this.#runtime.failovers().records,
       access: () => this.#credentials.access,
+    });
+  }
+
+  #newBackups(): Backups {
+    const options = { config: this.#config, clock: this.#clock, etcd: this.#etcd, log: this.#log };
+    return new Backups({ ...options, status: this.#runtime.status }, this.#policy);
+  }
+
+  #newHealth(machines: MachineSource | undefined): HealthService {
+    const sources = {
+      backups: () => this.#backups.diagnose(),
+      poolers: () => this.#poolerLoader.poolers?.diagnostics(),
+      clock: this.#clock,
+      local: () => this.#local,
+      status: this.#runtime.status,
+      policy: this.#policy,
+      credentials: this.#credentials,
+      postgres: this.#postgres.diagnostics,
+    };
+    return new HealthService({
+      clock: this.#clock,
+      stateDir: this.#config.tenure.state_dir,
+      monitor: this.#monitor(),
+      status: this.#runtime.status,
+      diagnose: (earlier) => collectDiagnostics(sources, earlier),
+      access: () => this.#credentials.access.peers,
+      lastFailover: () => this.#runtime.failovers().records[0],
+      machines,
+      warn: (text) => this.#log('warning', text),
     });
   }
 
@@ -297,7 +334,7 @@ export class Daemon {
     if (obstacle !== null) return { code: 1, message: obstacle };
     // Bind the REST port first, so that a second daemon fails before it changes anything.
     const { host, port } = restOptions(this.#config).listen;
-    const monitor = this.#monitor();
+    const monitor = this.#health;
     const apiLog = named('api', this.#log);
     const api = new RestListener({
       status: this.#runtime.status,
@@ -323,6 +360,7 @@ export class Daemon {
       return { code: 1, message: error.message };
     }
     const unwatch = this.#startWatches();
+    monitor.subscribe((status) => this.#notifications.observe(status));
     monitor.start();
     let restarts = false;
     try {
@@ -483,16 +521,8 @@ export class Daemon {
       lastConfig: () => this.#policy.seenConfig,
       agree: (request) => this.#runtime.failsafe.agree(request),
       pools: () => this.#poolerLoader.poolers?.pools(),
-      diagnose: diagnoser({
-        backups: () => this.#backups.diagnose(),
-        poolers: () => this.#poolerLoader.poolers?.diagnostics(),
-        clock: this.#clock,
-        local: () => this.#local,
-        status: this.#runtime.status,
-        policy: this.#policy,
-        credentials: this.#credentials,
-        postgres: this.#postgres.diagnostics,
-      }),
+      diagnose: () => this.#health.diagnose(),
+      diagnosticsFor: (key) => this.#health.diagnosticsFor(key),
       notifications: this.#notifications,
       reload: () => process.kill(process.pid, 'SIGHUP'),
       access: () => ({
@@ -553,6 +583,7 @@ export class Daemon {
       void this.#notifications.refresh();
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');
+      this.#health.reloaded();
       void this.#record();
     };
   }

@@ -1,4 +1,4 @@
-/** Assembles this member's diagnostics on demand. `tenurectl doctor` judges them. */
+/** Assembles this member's diagnostics for the costly health checks. */
 
 import type { Clock } from '../base/clock.ts';
 import { certificateDates } from '../base/net/certificates.ts';
@@ -34,34 +34,18 @@ interface Sources {
   readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
-/** Concurrent callers share one collection. Nothing is cached, so a repair shows at once. */
-export function diagnoser(sources: Sources): () => Promise<Diagnostics> {
-  let running: Promise<Diagnostics> | null = null;
-  return () => {
-    running ??= collect(sources).finally(() => {
-      running = null;
-    });
-    return running;
-  };
-}
-
-async function collect({
-  clock,
-  local,
-  status,
-  policy,
-  credentials,
-  postgres,
-  backups,
-  poolers: readPoolers,
-}: Sources): Promise<Diagnostics> {
+/** @param earlier its logins to the other members are taken over instead of being tried again */
+export async function collectDiagnostics(
+  { clock, local, status, policy, credentials, postgres, backups, poolers: readPoolers }: Sources,
+  earlier?: Diagnostics,
+): Promise<Diagnostics> {
   const snapshot = status.snapshot();
   const { scope, name, cluster } = snapshot;
   const others = (cluster?.members ?? [])
     .filter((member) => member.name !== name)
     .flatMap((member) => upstreamOf(member) ?? []);
   const [server, backup, etcd, poolers] = await Promise.all([
-    postgres.read(others),
+    postgres.read(earlier ? [] : others),
     backups?.(),
     inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
     readPoolers?.(),
@@ -79,11 +63,21 @@ async function collect({
     samplePasswords: samplePasswordKeys(local()),
     certificates: loadedCertificates(credentials.tls, local()),
     ...server,
+    ...(earlier && loginsOf(earlier, server.logicalSlots)),
     access: accessOf(snapshot),
     backup,
     etcd,
     poolers,
   };
+}
+
+function loginsOf(
+  { logins, logicalSlots: before }: Diagnostics,
+  now: Diagnostics['logicalSlots'],
+): Pick<Diagnostics, 'logins' | 'logicalSlots'> {
+  if (!before?.known || !now?.known) return { logins };
+  const { refusedLogins } = before.value;
+  return { logins, logicalSlots: { known: true, value: { ...now.value, refusedLogins } } };
 }
 
 function accessOf({ cluster }: Snapshot): Diagnostics['access'] {

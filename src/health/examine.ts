@@ -1,4 +1,5 @@
 /** Runs every check over the facts. Pure. */
+
 import { checkApi } from './checks/api.ts';
 import { checkArchive } from './checks/archive.ts';
 import { backupAges, backupOf, checkBackup, lacksBackups } from './checks/backup.ts';
@@ -9,6 +10,7 @@ import { checkConnections } from './checks/connections.ts';
 import { checkDisks } from './checks/disks.ts';
 import { checkEtcd } from './checks/etcd.ts';
 import { checkFailover } from './checks/failover.ts';
+import { remainingFaults } from './checks/faults.ts';
 import { checkHba } from './checks/hba.ts';
 import { checkNotifications, hasNotifications } from './checks/notifications.ts';
 import { checkPoolers, hasPoolers } from './checks/poolers.ts';
@@ -76,6 +78,13 @@ export function examine(facts: Facts): Report {
       'id' in result
         ? result
         : { member: result.member, reason: whySilent(facts, result.member) ?? result.reason },
+    );
+    results.push(
+      ...remainingFaults(
+        facts,
+        name,
+        results.filter((one) => 'id' in one),
+      ),
     );
     if (results.length === 0) passed.push(name);
     else if (

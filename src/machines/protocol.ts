@@ -199,7 +199,7 @@ export function post(options: RequestOptions, body: object, timeoutMs: number): 
     const signal = AbortSignal.timeout(timeoutMs);
     const fail = (error: unknown): void =>
       reject(new Error(`${options.host}: ${signal.aborted ? 'no answer' : messageOf(error)}`));
-    const all = { ...options, method: 'POST', agent: false, rejectUnauthorized: true, signal };
+    const all = { agent: false, ...options, method: 'POST', rejectUnauthorized: true, signal };
     const request = httpsRequest(all, (response) => {
       bodyOf(response)
         .then((text) => {

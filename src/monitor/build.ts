@@ -14,6 +14,7 @@ import { silencesInForce } from '../protocol/silences.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type Collected, type CollectedMember, sampledAt } from './collected.ts';
 import { addressesOf } from './expected-members.ts';
+import { membersOf } from './procedure-members.ts';
 import { forecastOf } from './promotions.ts';
 import { lsnText, replicationOf } from './replication.ts';
 import type { Report } from './report.ts';
@@ -97,7 +98,18 @@ function silencesOf({ snapshot, wallMs }: Collected): Pick<ClusterStatus, 'silen
 function procedureOf({ cluster }: Snapshot): Pick<ClusterStatus, 'procedure'> {
   if (cluster?.procedure === undefined) return {};
   const { kind, title, progress, command, startedAt, heartbeat } = cluster.procedure;
-  return { procedure: { kind, title, progress, command, startedAt, running: heartbeat !== null } };
+  const members = membersOf(cluster.procedure);
+  return {
+    procedure: {
+      kind,
+      title,
+      progress,
+      command,
+      startedAt,
+      running: heartbeat !== null,
+      ...(members.length > 0 && { members }),
+    },
+  };
 }
 
 function upgradeOf({ cluster }: Snapshot): Pick<ClusterStatus, 'upgrade'> {

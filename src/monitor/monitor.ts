@@ -1,7 +1,9 @@
 /** Collects the cluster status for all viewers of this daemon. The HA loop never waits for it. */
+
 import type { Credentials, PeerTls } from '../base/net/http.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { PeerChecks } from '../protocol/health-schemas.ts';
 import type { Snapshot } from '../status/status.ts';
 import { buildStatus, readsEtcd } from './build.ts';
 import { type Collected, primaryOf, sampledAt } from './collected.ts';
@@ -80,6 +82,15 @@ export class Monitor {
 
   nodeReport(): Promise<Readonly<Record<string, unknown>>> {
     return this.#local.body();
+  }
+
+  /** What the other daemons last reported about their health checks, by member. */
+  peerChecks(): ReadonlyMap<string, PeerChecks> {
+    return new Map(
+      this.#roster
+        .members()
+        .flatMap(({ name, report }) => (report?.checks ? [[name, report.checks]] : [])),
+    );
   }
 
   #followEtcd(): void {

@@ -2,12 +2,14 @@
  * Reads a member's report: the body of `/patroni`, to which `/api/db/node` adds `monitor`. One format
  * thus covers Patroni, older daemons, and a daemon whose monitoring query failed.
  */
+
 import { z } from 'zod';
 import { isObject } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import { peerFacts } from '../peers/peers.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import { type PeerChecks, peerChecks } from '../protocol/health-schemas.ts';
 import { type ReceiverStatus, receiverStatus } from '../protocol/notifications.ts';
 import { type Resources, resources } from '../protocol/resources.ts';
 import type { SenderStatistics, Statistics } from '../protocol/statistics.ts';
@@ -36,6 +38,8 @@ export interface Report extends MonitorFields {
   readonly server: ServerReport | null;
   /** The same answer as the leader race reads it. */
   readonly facts: PeerFacts;
+  /** Absent: its daemon runs no health checks. */
+  readonly checks?: PeerChecks;
 }
 
 export interface ServerReport
@@ -82,6 +86,7 @@ const bodySchema = () =>
         lease: z.object({ time_left_ms: z.number().nullish() }).optional(),
       })
       .optional(),
+    checks: peerChecks().optional().catch(undefined),
     monitor: z
       .object({
         ageMs: z.int32().nonnegative(),
@@ -126,6 +131,7 @@ export function parseReport(member: MemberIdentity, text: string): Report {
     leaseLeftMs: body.tenure?.lease?.time_left_ms ?? null,
     server,
     facts: peerFacts(member.name, text),
+    ...(body.checks && { checks: body.checks }),
   };
 }
 

@@ -1,7 +1,12 @@
 /** The cluster's state and the list of its problems. Pure. */
 
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
-import type { ClusterState, ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import type {
+  ClusterState,
+  ClusterStatus,
+  FaultId,
+  MemberStatus,
+} from '../protocol/cluster-status.ts';
 import {
   ARCHIVE_COMMAND,
   NO_REMOTE_STREAM,
@@ -33,21 +38,31 @@ const RECOVERY_STATES: readonly string[] = [
 
 type Built = Omit<ClusterStatus, 'state' | 'problems'>;
 
-/** A fault degrades the cluster, a recovery is a fault that is being repaired, and a note changes no state. */
-type Problem = readonly [kind: 'fault' | 'recovery' | 'note', text: string];
+/** A fault degrades the cluster and becomes a finding, a recovery is a fault that is being repaired, and a note changes no state. */
+type Problem = readonly [kind: FaultId | 'recovery' | 'note', text: string, member?: string];
+
+const isFault = ([kind]: Problem): boolean => kind !== 'recovery' && kind !== 'note';
 
 export function assess(
   collected: Collected,
   status: Built,
-): Pick<ClusterStatus, 'state' | 'problems'> {
+): Pick<ClusterStatus, 'state' | 'problems' | 'faults'> {
   const problems = [
     ...clusterProblems(collected, status),
     ...standbyClusterProblems(collected),
-    ...status.members.flatMap((member) => [...memberProblems(collected, member)]),
+    ...status.members.flatMap((member) =>
+      [...memberProblems(collected, member)].map(
+        ([kind, text]): Problem => [kind, text, member.name],
+      ),
+    ),
   ];
+  const faults = problems
+    .filter(isFault)
+    .map(([id, text, member = null]) => ({ id, member, text }));
   return {
     state: stateOf(collected, status, problems),
     problems: problems.map(([, text]) => text),
+    ...(faults.length > 0 && { faults }),
   };
 }
 
@@ -60,7 +75,7 @@ function stateOf(collected: Collected, status: Built, problems: readonly Problem
   const recent = primaryChangedAt !== null && snapshot.now - primaryChangedAt < COMPLETE_MS;
   if (recent && primary !== undefined && primary.name === status.leader?.name)
     return 'failover_complete';
-  if (problems.some(([kind]) => kind === 'fault')) return 'degraded';
+  if (problems.some(isFault)) return 'degraded';
   return problems.some(([kind]) => kind === 'recovery') ? 'recovery_in_progress' : 'healthy';
 }
 
@@ -80,38 +95,53 @@ function awaitsPromotion({ server, role }: MemberStatus): boolean {
 
 function* standbyClusterProblems(collected: Collected): Generator<Problem> {
   const { standbyCluster, remoteServers = [] } = collected.snapshot.settings;
-  const { name, key, report } = primaryOf(collected) ?? {};
+  const { name = '', key, report } = primaryOf(collected) ?? {};
   if (!standbyCluster || !report?.server) return;
   if (!report.server.inRecovery)
-    yield ['fault', `standby_cluster is set, but ${name} still runs as a primary`];
+    yield [
+      'failover.not-demoted',
+      `standby_cluster is set, but ${name} still runs as a primary`,
+      name,
+    ];
   else if (remoteServers.length > 0 && !report.server.streaming && !key?.tags.nostream)
-    yield ['fault', `${name}: ${NO_REMOTE_STREAM}`];
+    yield ['failover.no-remote-stream', `${name}: ${NO_REMOTE_STREAM}`, name];
 }
 
 function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Problem> {
   const { etcd, leader, members, source } = status;
   if (etcd.lastReadAt === null)
-    yield ['fault', `${source} has not read etcd yet; the leader and the members are unknown`];
+    yield [
+      'etcd.unreachable',
+      `${source} has not read etcd yet; the leader and the members are unknown`,
+      source,
+    ];
   else if (!etcd.reachable)
     yield [
-      'fault',
+      'etcd.unreachable',
       `${source} cannot read etcd; the leader and the member list date from ${etcd.lastReadAt}`,
+      source,
     ];
-  else if (leader === null) yield ['fault', 'no member holds the leader key'];
-  if (snapshot.cluster?.full) yield ['fault', 'etcd is over its quota; no failover is possible'];
+  else if (leader === null) yield ['failover.no-leader', 'no member holds the leader key'];
+  if (snapshot.cluster?.full)
+    yield ['etcd.alarm', 'etcd is over its quota; no failover is possible'];
   if (status.paused) yield ['note', 'the cluster is paused; automatic failover is off'];
   const primaries = members.filter(({ server }) => server?.inRecovery === false);
   if (primaries.length > 1)
     yield [
-      'fault',
+      'failover.several-primaries',
       `several members run as primary: ${primaries.map(({ name }) => name).join(', ')}`,
     ];
   if (leader === null) return;
   const holder = members.find(({ name }) => name === leader.name);
-  if (holder === undefined) yield ['fault', `the leader ${leader.name} has no member key`];
-  else if (awaitsPromotion(holder)) yield ['fault', `the leader ${leader.name} is in recovery`];
+  if (holder === undefined)
+    yield ['failover.no-primary', `the leader ${leader.name} has no member key`];
+  else if (awaitsPromotion(holder))
+    yield ['failover.no-primary', `the leader ${leader.name} is in recovery`];
   else if (holder.server && status.synchronousMode !== 'off' && !members.some(isSynchronous))
-    yield ['fault', 'synchronous_mode is enabled, but no standby is synchronous'];
+    yield [
+      'failover.no-synchronous-standby',
+      'synchronous_mode is enabled, but no standby is synchronous',
+    ];
 }
 
 function isSynchronous({ replication }: MemberStatus): boolean {
@@ -128,7 +158,7 @@ function* logicalSlotProblems(
     const slot = server.slots.find((one) => one.name === wanted.name && one.type === 'logical');
     if (slot === undefined || slot.lost)
       yield [
-        'fault',
+        'slots.logical-unusable',
         `${name}: ${UNUSABLE_LOGICAL_SLOT} ${wanted.name} is ${slot ? 'invalidated' : 'missing'}`,
       ];
   }
@@ -145,14 +175,17 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   if (member.drained) yield ['note', `${name} is drained`];
   if (member.drained && name !== collected.snapshot.cluster?.leader?.name) return;
   const obstacle = key?.tenure?.promotionObstacle;
-  if (obstacle) yield ['fault', `${name}: ${describePromotionObstacle(obstacle)}`];
+  if (obstacle)
+    yield ['failover.not-promotable', `${name}: ${describePromotionObstacle(obstacle)}`];
   if (job !== null && RECOVERY_JOBS.includes(job.kind))
     return yield ['recovery', `${name}: ${job.kind} in progress`];
   if (RECOVERY_STATES.includes(state)) return yield ['recovery', `${name}: ${state}`];
-  if (server === null) return yield ['fault', `${name}: ${stale}`];
+  if (server === null) return yield ['failover.member-down', `${name}: ${stale}`];
   if (stale !== null) yield ['note', `${name}: ${stale}`];
-  if (goneSince !== null) yield ['fault', `${name}: its member key is missing from etcd`];
-  if (server.archive?.state === 'failing') yield ['fault', `${name}: WAL archiving is failing`];
+  if (goneSince !== null)
+    yield ['failover.no-member-key', `${name}: its member key is missing from etcd`];
+  if (server.archive?.state === 'failing')
+    yield ['archive.failing', `${name}: WAL archiving is failing`];
   for (const problem of report?.statistics?.archiveProblems ?? [])
     yield ['note', `${name}: ${ARCHIVE_COMMAND}: ${problem}`];
   yield* logicalSlotProblems(collected, member);
@@ -160,16 +193,16 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   const streams = report?.server?.streaming || replication.upstream !== null;
   // Without a primary, that is the problem to report.
   if (!streams && !key?.tags.nostream && primaryOf(collected) !== undefined)
-    yield ['fault', `${name}: the standby is not streaming`];
+    yield ['failover.not-streaming', `${name}: the standby is not streaming`];
   const commitsWait = isSynchronous(member) ? whyCommitsWait(collected, member) : null;
-  if (commitsWait !== null) yield ['fault', `${name}: ${commitsWait}`];
+  if (commitsWait !== null) yield ['failover.commits-wait', `${name}: ${commitsWait}`];
   if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];
   const seconds = Math.round(replication.lagSeconds ?? 0);
   const farBehind = (replication.lagBytes ?? 0) > collected.snapshot.settings.maximumLagOnFailover;
   // A standby that is delayed on purpose has the nofailover tag.
   if (farBehind && seconds > TOLERATED_LAG_SECONDS)
     yield [
-      key?.tags.nofailover ? 'note' : 'fault',
+      key?.tags.nofailover ? 'note' : 'failover.lagging',
       `${name}: replay is ${seconds} s behind the primary`,
     ];
 }

@@ -21,6 +21,32 @@ export type ClusterState =
   | 'recovery_in_progress'
   | 'unknown';
 
+/** The id of the finding that a fault leads to. */
+export type FaultId =
+  | 'etcd.unreachable'
+  | 'etcd.alarm'
+  | 'failover.no-leader'
+  | 'failover.no-primary'
+  | 'failover.several-primaries'
+  | 'failover.not-demoted'
+  | 'failover.no-remote-stream'
+  | 'failover.no-synchronous-standby'
+  | 'failover.member-down'
+  | 'failover.no-member-key'
+  | 'failover.not-promotable'
+  | 'failover.not-streaming'
+  | 'failover.commits-wait'
+  | 'failover.lagging'
+  | 'archive.failing'
+  | 'slots.logical-unusable';
+
+export interface Fault {
+  /** A `FaultId` of the daemon's release. */
+  readonly id: string;
+  readonly member: string | null;
+  readonly text: string;
+}
+
 export interface ClusterStatus {
   readonly scope: string;
   /** The member that collected this. */
@@ -29,6 +55,8 @@ export interface ClusterStatus {
   readonly state: ClusterState;
   /** One sentence for each thing that is wrong, stale or unknown. */
   readonly problems: readonly string[];
+  /** Those of `problems` that degrade the cluster. Absent: none, or the daemon is older. */
+  readonly faults?: readonly Fault[] | undefined;
   /** Older daemons omit it. */
   readonly health?: ClusterHealth | undefined;
   /** While etcd is unreachable, the leader and the member list date from `lastReadAt`. */
@@ -77,6 +105,8 @@ export interface ClusterStatus {
         readonly command: string;
         readonly startedAt: string;
         readonly running: boolean;
+        /** The members that its present step takes out of service. */
+        readonly members?: readonly string[] | undefined;
       }
     | undefined;
   /** A major upgrade or its rollback, until `tenurectl upgrade --finish`. `text` is one line for people. */

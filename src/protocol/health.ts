@@ -24,6 +24,10 @@ export interface TrackedFinding extends Finding {
   readonly silenced?: { readonly reason: string; readonly until: string } | undefined;
   /** The planned maintenance that explains it. */
   readonly maintenance?: string | undefined;
+  /** It comes from the checks that run rarely. */
+  readonly costly?: boolean | undefined;
+  /** Its check lacks facts now, so it is shown as it was last found. */
+  readonly unverified?: boolean | undefined;
 }
 
 export interface HealthSummary {

@@ -1,4 +1,5 @@
 /** Schemas of the status model, for peers' reports and the OpenAPI document. An idle daemon builds none. */
+
 import { z } from 'zod';
 import { backupStatus } from './backup-schema.ts';
 import type {
@@ -15,6 +16,7 @@ import type {
   SlotStatus,
 } from './cluster-status.ts';
 import type { FailoverRecord } from './failover-record.ts';
+import { clusterHealth } from './health-schemas.ts';
 import { receiverStatus } from './notifications.ts';
 import { resources } from './resources.ts';
 
@@ -199,6 +201,8 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     collectedAt: z.string(),
     state: clusterState(),
     problems: z.array(z.string()),
+    faults: z.array(z.object({ id: z.string(), member: text(), text: z.string() })).optional(),
+    health: clusterHealth().optional(),
     etcd: z.object({
       reachable: z.boolean(),
       lastReadAt: text(),
@@ -252,6 +256,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
         command: z.string(),
         startedAt: z.string(),
         running: z.boolean(),
+        members: z.array(z.string()).optional(),
       })
       .optional(),
     totals: z.object({

@@ -1,8 +1,10 @@
 /** Who may change something: allowlist, client certificate and login, in this order. */
+
 import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
 import querystring from 'node:querystring';
 import type { ClusterView } from '../../core/model/model.ts';
+import { MEMBER_KEY_HEADER } from '../../protocol/health-schemas.ts';
 import { CTL_USER_HEADER } from '../../protocol/identity.ts';
 import type { Access, Reply } from '../operator.ts';
 import { lacksRole, type Role } from './login.ts';
@@ -20,6 +22,8 @@ export interface Caller {
   readonly session?: string | undefined;
   /** The system user that tenurectl reports. Not verified. */
   readonly ctlUser?: string | undefined;
+  /** What a daemon sends to read the diagnostics. */
+  readonly memberKey?: string | undefined;
   /** The original caller's address, if a member forwarded the request. It can only restrict access. */
   readonly forwardedFor?: string;
 }
@@ -33,6 +37,7 @@ export function callerOf({ socket, headers }: IncomingMessage): Caller {
     address: socket.remoteAddress ?? 'unknown',
     authorization: headers.authorization,
     certified: isCertified(socket),
+    memberKey: headers[MEMBER_KEY_HEADER]?.toString(),
     commonName: commonNameOf(socket),
     session: headers[SESSION_HEADER]?.toString(),
     ctlUser: ctlUser && querystring.unescape(ctlUser).slice(0, 64),

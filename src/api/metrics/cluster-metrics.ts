@@ -10,6 +10,7 @@ import {
 } from '../monitoring/members.ts';
 import { BACKUP_METRICS } from './backup-metrics.ts';
 import { flag, type Metric, number, type Sample } from './exposition.ts';
+import { FINDING_METRIC } from './finding-metric.ts';
 
 type Samples = Metric<ClusterStatus>['samples'];
 
@@ -85,6 +86,7 @@ export const CLUSTER_METRICS: readonly Metric<ClusterStatus>[] = [
     samples: (status) =>
       CLUSTER_STATES.map((state) => ({ labels: { state }, value: Number(state === status.state) })),
   },
+  FINDING_METRIC,
   {
     name: 'tenure_switchovers_total',
     type: 'counter',

@@ -1,11 +1,10 @@
 /** `doctor`: prints what is wrong with a running cluster, why it matters and what to type. */
 
-import { examine, type Report } from '../../health/examine.ts';
-import type { Finding } from '../../health/facts.ts';
 import { hexEscape } from '../../health/remedies.ts';
 import { jsonText, yamlText } from '../formats.ts';
 import type { Globals, Session } from '../session.ts';
 import { gather } from './gather.ts';
+import { type DoctorReport, examineWithHistory } from './with-history.ts';
 
 /** @returns whether no error was found, and whether every check ran in full */
 export async function doctor(
@@ -18,7 +17,7 @@ export async function doctor(
     ...(dcsUrl ? ['-d', dcsUrl] : []),
     ...(insecure ? ['-k'] : []),
   ];
-  const report = examine(await gather(session, options));
+  const report = examineWithHistory(await gather(session, options));
   if (format === 'pretty') session.terminal.say(reportText(report));
   else session.terminal.say(format === 'json' ? jsonText(report) : yamlText(report));
   return { healthy: report.errors === 0, complete: report.unchecked.length === 0 };
@@ -33,9 +32,18 @@ export function reportText({
   passed,
   partlyPassed,
   backups,
-}: Report): string {
+  summary,
+  maintenance = [],
+}: DoctorReport): string {
   const incomplete = new Set(unchecked.flatMap(({ checks }) => checks)).size;
   return [
+    ...(summary
+      ? [
+          `${summary.resilience} ${summary.restore}`,
+          ...maintenance.map((text) => `Maintenance: ${text}`),
+          '',
+        ]
+      : []),
     ...findings.flatMap(findingLines),
     ...unchecked.flatMap(({ member, checks, reason }) => [
       `NOT CHECKED ${checks.join(', ')}${on(member)}`,
@@ -57,15 +65,22 @@ function passedLines(fully: readonly string[], partly: readonly string[]): strin
   return lines.length > 0 ? lines : ['Passed: none'];
 }
 
-function findingLines({ id, severity, member, problem, impact, remedy }: Finding): string[] {
+function findingLines(finding: DoctorReport['findings'][number]): string[] {
+  const { id, severity, member, problem, impact, remedy, since, silenced, maintenance } = finding;
+  const label = maintenance === undefined ? severity.toUpperCase() : 'MAINTENANCE';
   const steps = remedy.flatMap(({ text, command }) =>
     command === null ? [text] : [`${text}:`, `  ${command}`],
   );
   return [
-    `${severity.toUpperCase()} ${id}${on(member)}`,
+    `${silenced ? 'SILENCED' : label} ${id}${on(member)}`,
     `  Problem: ${problem}`,
     `  Impact:  ${impact}`,
     ...steps.map((line, index) => `${index === 0 ? '  Remedy:  ' : '           '}${line}`),
+    ...(since
+      ? [`  Since:   ${since}${finding.unverified ? '; it cannot be checked now' : ''}`]
+      : []),
+    ...(maintenance ? [`  Planned: ${maintenance}`] : []),
+    ...(silenced ? [`  Silence: until ${silenced.until} (${silenced.reason})`] : []),
     '',
   ];
 }

@@ -27,6 +27,13 @@ export function differ(a: Sample, b: Sample): boolean {
   return a !== b && (a.clusterId !== b.clusterId || contradicts(a, b) || contradicts(b, a));
 }
 
+/** The addresses of the members that a majority contradicts or, without a majority, of all that differ from another. */
+export function differing(all: readonly Sample[]): string[] {
+  const wrong = all.filter((one) => majorityAgainst(one, all).length > 0);
+  const found = wrong.length > 0 ? wrong : all.filter((a) => all.some((b) => differ(a, b)));
+  return found.map(({ address }) => address);
+}
+
 function contradicts(a: Sample, b: Sample): boolean {
   if (b.laterRevision !== null && (a.revision > b.laterRevision || isOnlyVoter(a))) return true;
   return Object.entries(a.digests).some(([name, digest]) => (b.digests[name] ?? digest) !== digest);

@@ -4,7 +4,7 @@ import { Cluster } from '../cluster.ts';
 import { machineWithFile } from '../config-file.ts';
 import { statusOf } from '../protocol.ts';
 import { knownVoters } from '../settings.ts';
-import { differ, majorityAgainst } from './comparison.ts';
+import { differing } from './comparison.ts';
 import { describeFault } from './data-directory.ts';
 import { sampleMembers } from './samples.ts';
 import { revokesLiveLeases } from './versions.ts';
@@ -48,7 +48,6 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
 
 interface Comparison {
   readonly compared: readonly string[];
-  /** The members that a majority contradicts or, without a majority, all that differ from another. */
   readonly differing: readonly string[];
 }
 
@@ -56,11 +55,9 @@ interface Comparison {
 async function compareTwice(cluster: Cluster, addresses: readonly string[]): Promise<Comparison> {
   const compare = async (): Promise<Comparison> => {
     const all = await sampleMembers(cluster, addresses);
-    const wrong = all.filter((one) => majorityAgainst(one, all).length > 0);
-    const found = wrong.length > 0 ? wrong : all.filter((a) => all.some((b) => differ(a, b)));
     return {
       compared: all.map(({ address }) => address),
-      differing: found.map(({ address }) => address),
+      differing: differing(all),
     };
   };
   const first = await compare();

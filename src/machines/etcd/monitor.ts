@@ -1,11 +1,13 @@
 /** The part of tenure-machine that compares the running etcd members, and stops one whose data differ. */
+
 import type { Cluster } from '../cluster.ts';
+import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import { introduce } from '../protocol.ts';
 import { etcdProcesses, killEtcd } from '../service/processes.ts';
 import { editYaml, readMachine } from '../settings.ts';
-import { differenceFrom, majorityAgainst, type Sample } from './comparison.ts';
+import { differenceFrom, differing, majorityAgainst, type Sample } from './comparison.ts';
 import {
   faultText,
   type Log,
@@ -24,6 +26,7 @@ const STUCK_MS = 20_000;
 export class EtcdMonitor {
   /** Machines that another one has named. A machine with an etcd of its own may have forgotten all others. */
   introduced: readonly string[] = [];
+  compared: Overview['compared'] = [];
   readonly #log: Log;
   #position: Position | null = null;
   #comparedAt = Number.NEGATIVE_INFINITY;
@@ -50,6 +53,12 @@ export class EtcdMonitor {
     this.#comparedAt = clock.now();
     const { layout, address, peers } = await readMachine(cluster.machine.layout);
     const samples = await sampleMembers(cluster, [address, ...peers, ...this.introduced]);
+    const different = differing(samples);
+    this.compared = samples.map((one) => ({
+      address: one.address,
+      version: one.version,
+      differs: different.includes(one.address),
+    }));
     const own = samples.find((one) => one.address === address);
     const wrong = samples.filter((one) => majorityAgainst(one, samples).length > 0);
     const confirmed = wrong.filter(({ id }) => this.#suspects.includes(id));

@@ -11,7 +11,7 @@ export async function sampleMembers(
   cluster: Cluster,
   addresses: readonly string[],
   more: readonly number[] = [],
-): Promise<Sample[]> {
+): Promise<(Sample & { readonly version: string })[]> {
   const { etcd, prefix } = cluster;
   const statuses = await answered(
     [...new Set(addresses)].map(async (address) => ({

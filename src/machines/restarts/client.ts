@@ -61,11 +61,15 @@ async function inspect(machine: Machine, address: string): Promise<ServiceReport
       await requestPeer(machine, address, '/services', {}, INSPECT_MS),
     );
   } catch (error) {
-    if (!(error instanceof Refusal && UNKNOWN_REQUEST.test(error.message)))
-      return { services: [], error: `its tenure-machine does not answer (${messageOf(error)})` };
-    const remedy = `install this release there, and run ${UPDATE_SERVICES}`;
-    return { services: [], older: true, error: `it runs an older tenure-machine; ${remedy}` };
+    return failedReport(error);
   }
+}
+
+export function failedReport(error: unknown): ServiceReport {
+  if (!(error instanceof Refusal && UNKNOWN_REQUEST.test(error.message)))
+    return { services: [], error: `its tenure-machine does not answer (${messageOf(error)})` };
+  const remedy = `install this release there, and run ${UPDATE_SERVICES}`;
+  return { services: [], older: true, error: `it runs an older tenure-machine; ${remedy}` };
 }
 
 /** Returns when the service serves again, or at once if it does not run. @throws Error with the cause */

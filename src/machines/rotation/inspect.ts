@@ -1,10 +1,30 @@
 /** Collects the facts of `tenurectl doctor` about a rotation. */
+
 import type { RotationFacts } from '../../health/facts.ts';
 import { withCluster } from '../commands/readiness.ts';
 import { machineWithFile } from '../config-file.ts';
+import type { Registry } from '../registry.ts';
+import type { Machine } from '../settings.ts';
 import { rejoinAdvice, whyLockedOut } from './missed.ts';
 import { COMMANDS, unfinished } from './record.ts';
 import { isPrepared } from './registry-changes.ts';
+
+const lockedOut = (name: string) => ({ name, remedy: rejoinAdvice(name) });
+
+export function rotationIn(registry: Registry, machine: Machine): RotationFacts {
+  const authority = registry.rotation?.authority;
+  const mode = unfinished(registry.rotation);
+  const open = authority?.phase === 'open';
+  const left =
+    authority && !open && machine.cluster.own_etcd
+      ? registry.machines.filter((one) => !isPrepared(one, authority))
+      : [];
+  return {
+    open,
+    unfinished: mode && COMMANDS[mode],
+    lockedOut: left.map(({ name }) => lockedOut(name)),
+  };
+}
 
 /** Null: the file is not that of a machine of this cluster. */
 export async function inspectRotation(
@@ -13,21 +33,9 @@ export async function inspectRotation(
 ): Promise<RotationFacts | null> {
   const machine = await machineWithFile(configFile);
   if (machine?.scope !== scope) return null;
-  const lockedOut = (name: string) => ({ name, remedy: rejoinAdvice(name) });
   try {
     const { registry } = await withCluster(machine.layout, (cluster) => cluster.read());
-    const authority = registry.rotation?.authority;
-    const mode = unfinished(registry.rotation);
-    const open = authority?.phase === 'open';
-    const left =
-      authority && !open && machine.cluster.own_etcd
-        ? registry.machines.filter((one) => !isPrepared(one, authority))
-        : [];
-    return {
-      open,
-      unfinished: mode && COMMANDS[mode],
-      lockedOut: left.map(({ name }) => lockedOut(name)),
-    };
+    return rotationIn(registry, machine);
   } catch (error) {
     if ((await whyLockedOut(machine)) === null) throw error;
     return { open: false, unfinished: null, lockedOut: [lockedOut(machine.name)] };

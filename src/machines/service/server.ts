@@ -11,6 +11,7 @@ import { bodyOf } from '../../base/net/http.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import { restartRequestSchema } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
+import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
 import { isOwnAddress } from '../network.ts';
 import {
@@ -48,6 +49,7 @@ export interface Backend {
   readonly healthReport: HealthReport;
   readonly rotation: { report(): Promise<Report> };
   status(): Promise<Status>;
+  overview(): Promise<Overview>;
   introduce(addresses: readonly string[]): void;
   log(line: string): void;
 }
@@ -119,7 +121,10 @@ async function answer(backend: Backend, request: IncomingMessage, body: ReadBody
     if (request.url === '/status') return await backend.status();
     if (request.url === '/rotation') return await backend.rotation.report();
     if (request.url === '/services')
-      return await backend.healthReport.read(cluster, (await body(servicesRequestSchema)).cached);
+      return {
+        ...(await backend.healthReport.read(cluster, (await body(servicesRequestSchema)).cached)),
+        overview: await backend.overview(),
+      };
     if (request.url === '/restart') {
       const wanted = await body(restartRequestSchema);
       return { obstacle: await restartService(cluster, wanted.service, backend.log, wanted) };

@@ -15,6 +15,7 @@ import { EtcdMonitor } from '../etcd/monitor.ts';
 import { removeFaultyMember, updateEtcdFile } from '../etcd/own-member.ts';
 import { repairEtcdFile } from '../etcd/repair.ts';
 import { describeChange, type EtcdChange, nextEtcdChange } from '../etcd-plan.ts';
+import type { Overview } from '../health/overview.ts';
 import { httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import type { Status } from '../protocol.ts';
@@ -22,6 +23,7 @@ import { serveWhileHeld } from '../recovery/held-service.ts';
 import { RecoveryWatch } from '../recovery/watch.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { RotationFollower } from '../rotation/follower.ts';
+import { rotationIn } from '../rotation/inspect.ts';
 import { deleteNextKeys } from '../rotation/local-state.ts';
 import { explainLockout } from '../rotation/missed.ts';
 import { daemonUse } from '../secrets/daemon-use.ts';
@@ -69,6 +71,8 @@ class MachineService implements Backend {
   readonly #monitor: EtcdMonitor;
   readonly recovery: RecoveryWatch;
   readonly healthReport: HealthReport;
+  #lastRead: Snapshot | null = null;
+  #quorum = false;
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
@@ -123,6 +127,23 @@ class MachineService implements Backend {
     };
   }
 
+  async overview(): Promise<Overview> {
+    const { registry, voters = [], members = [] } = this.#lastRead ?? {};
+    return {
+      quorum: this.#quorum,
+      machines: (registry?.machines ?? []).map(({ name, address }) => ({
+        name,
+        address,
+        voter: voters.includes(address),
+        learner: members.some((one) => one.address === address && one.learner),
+      })),
+      compared: this.#monitor.compared,
+      rotation: registry ? rotationIn(registry, this.#machine) : null,
+      problems: [...this.#problems.values()],
+      etcdFault: await describeFault(this.#machine.layout).catch(() => null),
+    };
+  }
+
   async run(): Promise<void> {
     const server = await listen(this);
     this.#server = server;
@@ -160,8 +181,11 @@ class MachineService implements Backend {
 
   async #read(): Promise<Snapshot> {
     try {
-      return await this.cluster.read();
+      this.#lastRead = await this.cluster.read();
+      this.#quorum = true;
+      return this.#lastRead;
     } catch (error) {
+      this.#quorum = false;
       const { address, peers, cluster } = await readMachine(this.#machine.layout);
       if (cluster.own_etcd)
         this.cluster.useAddresses([address, ...peers, ...this.#monitor.introduced]);

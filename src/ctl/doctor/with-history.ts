@@ -1,0 +1,57 @@
+/** Adds to the report of `doctor` what only the cluster knows: since when, silences, and findings that tenurectl could not check. Pure. */
+import { examine, type Report } from '../../health/examine.ts';
+import { diagnosticsOf, type Facts, leaderOf } from '../../health/facts.ts';
+import { checkOf, findingKey } from '../../health/identity.ts';
+import { explain, maintenanceIn } from '../../health/maintenance.ts';
+import { silenceOf } from '../../health/silences.ts';
+import { summarize } from '../../health/summary.ts';
+import type { Finding, HealthSummary, TrackedFinding } from '../../protocol/health.ts';
+
+export interface DoctorReport extends Report {
+  /** Without `since` while the cluster has not confirmed them. */
+  readonly findings: readonly (Finding & Partial<TrackedFinding>)[];
+  readonly summary?: HealthSummary;
+  readonly maintenance?: readonly string[];
+}
+
+export function examineWithHistory(facts: Facts): DoctorReport {
+  const report = { ...examine(facts), summary: summarize(facts), maintenance: [] };
+  if (!facts.status.known) return report;
+  const [status, { now }] = [facts.status.value, facts];
+  const tracked = new Map(status.health?.findings.map((one) => [findingKey(one), one]));
+  const own = report.findings.map((finding) => {
+    const known = tracked.get(findingKey(finding));
+    const maintenance = known ? known.maintenance : explain(finding, status, { now });
+    const silenced = silenceOf(status.silences, finding, now);
+    return {
+      ...finding,
+      ...(known && { since: known.since }),
+      ...(maintenance && { maintenance }),
+      ...(silenced && { silenced }),
+    };
+  });
+  for (const finding of own) tracked.delete(findingKey(finding));
+  const added = [...tracked.values()].filter((finding) => couldMiss(facts, report, finding));
+  const { error = [], warning = [] } = Object.groupBy(
+    [...own, ...added],
+    ({ severity }) => severity,
+  );
+  const passes = (check: string): boolean => !added.some((finding) => checkOf(finding) === check);
+  return {
+    ...report,
+    errors: error.filter(({ silenced }) => !silenced).length,
+    warnings: warning.filter(({ silenced }) => !silenced).length,
+    findings: [...error, ...warning],
+    passed: report.passed.filter(passes),
+    partlyPassed: report.partlyPassed.filter(passes),
+    maintenance: maintenanceIn(status, now),
+  };
+}
+
+/** Otherwise tenurectl has newer facts than the cluster, and the finding is gone. */
+function couldMiss(facts: Facts, { unchecked }: Report, finding: TrackedFinding): boolean {
+  if (finding.unverified) return unchecked.some(({ checks }) => checks.includes(checkOf(finding)));
+  if (finding.costly)
+    return diagnosticsOf(facts, finding.member ?? leaderOf(facts) ?? '') === undefined;
+  return facts.services?.known !== true && checkOf(finding) !== 'failover';
+}

@@ -1,0 +1,104 @@
+/** Makes a finding of each fault that degrades the cluster's `state`, unless a check has described it in more detail. */
+import type { ClusterStatus, Fault, FaultId } from '../../protocol/cluster-status.ts';
+import { NO_REPORT_YET } from '../../protocol/problem-texts.ts';
+import { type Facts, type Finding, type Step, step } from '../facts.ts';
+import { askWhy } from '../remedies.ts';
+
+interface Description extends Pick<Finding, 'severity' | 'impact'> {
+  readonly advice?: string;
+  /** A finding that names the cause. */
+  readonly coveredBy?: string;
+}
+
+const NO_WRITES = 'The cluster accepts no writes.';
+const NO_CANDIDATE = 'It cannot take over from the primary.';
+
+const FAULTS: Readonly<Record<FaultId, Description>> = {
+  'etcd.unreachable': {
+    severity: 'error',
+    impact:
+      'There is no failover, and the primary is demoted unless failsafe_mode keeps it running.',
+    advice: "Start etcd's members, or repair the network to them.",
+  },
+  'etcd.alarm': {
+    severity: 'error',
+    impact: 'etcd rejects writes.',
+    advice: 'Compact and defragment etcd; tenurectl doctor prints the commands.',
+  },
+  'failover.no-leader': { severity: 'error', impact: NO_WRITES },
+  'failover.no-primary': { severity: 'error', impact: NO_WRITES },
+  'failover.several-primaries': {
+    severity: 'error',
+    impact: 'Writes to a primary that is not the leader will be lost.',
+    advice: 'Stop PostgreSQL on those that do not hold the leader key.',
+  },
+  'failover.not-demoted': { severity: 'error', impact: 'Both sites can accept writes.' },
+  'failover.no-remote-stream': { severity: 'error', impact: 'The standby cluster falls behind.' },
+  'failover.no-synchronous-standby': {
+    severity: 'warning',
+    impact: 'New commits exist only on the primary, or wait in strict mode.',
+    coveredBy: 'failover.no-candidate',
+  },
+  'failover.member-down': { severity: 'warning', impact: NO_CANDIDATE },
+  'failover.no-member-key': {
+    severity: 'warning',
+    impact: NO_CANDIDATE,
+    advice: 'Check that its daemon reaches etcd.',
+  },
+  'failover.not-promotable': { severity: 'error', impact: NO_CANDIDATE },
+  'failover.not-streaming': {
+    severity: 'warning',
+    impact: 'It falls behind.',
+    coveredBy: 'failover.wal-gone',
+  },
+  'failover.commits-wait': { severity: 'error', impact: 'Commits do not return.' },
+  'failover.lagging': {
+    severity: 'warning',
+    impact: 'Its reads are old, and its promotion has to wait for the replay.',
+    advice:
+      'On that member, look for paused replay, a query that blocks it, or a slow disk or network.',
+  },
+  'archive.failing': { severity: 'error', impact: 'The waiting WAL files fill the disk.' },
+  'slots.logical-unusable': { severity: 'error', impact: 'Its consumer receives no changes.' },
+};
+
+/** An outage has one id, whichever faults cause it. */
+function faultsIn({ faults = [], members }: ClusterStatus): readonly Fault[] {
+  const id = 'failover.no-primary';
+  const unreported = members.flatMap(({ name, stale }) => (stale === NO_REPORT_YET ? name : []));
+  const serves = members.some(({ name, server, role }) =>
+    server
+      ? !server.inRecovery || role === 'standby_leader'
+      : role === 'primary' && unreported.includes(name),
+  );
+  // One slow answer shows no fault of that member.
+  const known = faults.filter(
+    (one) => one.id !== 'failover.member-down' || !unreported.includes(one.member ?? ''),
+  );
+  if (serves || known.length === 0 || known.some((one) => one.id === id)) return known;
+  return [{ id, member: null, text: 'No member answers as the primary' }, ...known];
+}
+
+/** @param found what the check of this name has found */
+export function* remainingFaults(
+  facts: Facts,
+  check: string,
+  found: readonly Finding[],
+): Generator<Finding> {
+  for (const { id, member, text } of facts.status.known ? faultsIn(facts.status.value) : []) {
+    // tenurectl reads the leader key itself, and a daemon of a later release may know more faults.
+    if (
+      !id.startsWith(`${check}.`) ||
+      !(id in FAULTS) ||
+      (id === 'failover.no-leader' && facts.leader.known)
+    )
+      continue;
+    const { severity, impact, advice, coveredBy } = FAULTS[id as FaultId];
+    const covers = (one: Finding): boolean =>
+      [id, coveredBy].includes(one.id) &&
+      one.member === member &&
+      [severity, 'error'].includes(one.severity);
+    const remedy: Step[] = [...(advice ? [step(advice)] : []), askWhy(facts)];
+    if (!found.some(covers)) yield { id, severity, member, problem: `${text}.`, impact, remedy };
+  }
+}

@@ -1,0 +1,70 @@
+/** Runs the checks, and tells which facts each finding rests on. Pure. */
+import { examine, type Report } from './examine.ts';
+import { type Facts, type Finding, leaderOf, statusOf, whySilent } from './facts.ts';
+import { byKey, checkOf, findingKey } from './identity.ts';
+
+/** These cannot be judged while their check lacks any fact about the cluster. */
+const NEED_WHOLE_CHECK: readonly string[] = [
+  'failover.no-leader',
+  'failover.no-candidate',
+  'etcd.members-differ',
+];
+
+export class Evidence {
+  readonly facts: Facts;
+  readonly report: Report;
+  readonly findings: ReadonlyMap<string, Finding>;
+  #withoutDiagnostics: Report | undefined;
+
+  constructor(facts: Facts) {
+    this.facts = facts;
+    this.report = examine(facts);
+    this.findings = byKey(this.report.findings);
+  }
+
+  /** Whether it takes the members' diagnostics to find it. */
+  isCostly(key: string): boolean {
+    return !this.#cheap.findings.some((one) => findingKey(one) === key);
+  }
+
+  /** Names the missing facts that could hide the finding. */
+  gaps(finding: Finding, costly: boolean): string[] {
+    const { facts } = this;
+    const check = checkOf(finding);
+    const within = ({ unchecked }: Report): Report['unchecked'] =>
+      unchecked.filter(({ checks }) => checks.includes(check));
+    const nameOf = ({ member, reason }: Report['unchecked'][number]): string =>
+      member ?? reason.replace(/:.*|\d+/gs, '');
+    if (costly)
+      return [
+        ...within(this.report).map(nameOf),
+        ...facts.members.flatMap(({ name, diagnostics }) =>
+          diagnostics.known ? [] : `${name}: diagnostics`,
+        ),
+      ];
+    const about = finding.member ?? leaderOf(facts);
+    const sources = [facts.services, facts.ownEtcd, facts.rotation].flatMap((one) =>
+      one?.known === false ? one.why : [],
+    );
+    const gaps = within(this.report).filter(({ member, reason }) =>
+      member === null
+        ? sources.includes(reason) || NEED_WHOLE_CHECK.includes(finding.id)
+        : member === about &&
+          within(this.#cheap).some((one) => one.member === member && one.reason === reason),
+    );
+    const isDown = about !== null && statusOf(facts, about)?.server === null;
+    return [...gaps.map(nameOf), ...(isDown ? [about] : [])];
+  }
+
+  get #cheap(): Report {
+    const { facts } = this;
+    const diagnostics = { known: false, why: 'left out' } as const;
+    this.#withoutDiagnostics ??= examine({
+      ...facts,
+      members: facts.members.map((one) =>
+        whySilent(facts, one.name) ? one : { ...one, diagnostics },
+      ),
+    });
+    return this.#withoutDiagnostics;
+  }
+}

@@ -1,0 +1,148 @@
+/** When a daemon collects its diagnostics. No I/O; times are monotonic ms. */
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { Diagnostics } from '../protocol/diagnostics.ts';
+import type { TrackedFinding } from '../protocol/health.ts';
+
+const MINUTE_MS = 60_000;
+const INTERVAL_MS = 15 * MINUTE_MS;
+/** How long the leader must have served without a procedure. */
+const SETTLED_MS = 14_000;
+/** Between two collections, whatever asks for them. */
+const LEAST_MS = 14_000;
+/** For a change to reach PostgreSQL on all members. */
+const CHANGE_MS = 4000;
+/** Only a change of the configuration clears these, and that causes a collection anyway. */
+const FOLLOWS_CONFIGURATION =
+  /^(api\.|timing\.|rewind\.disabled|backup\.not-configured|settings\.not-shared)/;
+
+export interface Situation {
+  readonly at: number;
+  /** Epoch ms. */
+  readonly now: number;
+  readonly status: ClusterStatus;
+  /** Changes with whatever decides a login: configurations, pg_hba rules, the members and their leader. */
+  readonly configuration: string;
+  readonly open: readonly TrackedFinding[];
+  /** The costly findings that wait for another collection. */
+  readonly suspected: readonly { readonly finding: TrackedFinding; readonly suspectAt: number }[];
+}
+
+const clamp = (value: number, least: number, most: number): number =>
+  Math.min(most, Math.max(least, value));
+
+export class Schedule {
+  readonly #leader = new Unchanged();
+  readonly #configuration = new Unchanged();
+  readonly #servers = new Unchanged();
+  #collectedAt = Number.NEGATIVE_INFINITY;
+  #loginsAt = Number.NEGATIVE_INFINITY;
+  /** Collections in a row that were incomplete, and attempts in a row in which a login failed. */
+  #incomplete = 0;
+  #failedLogins = 0;
+  #missedServer = false;
+
+  /** `soon`: a collection is wanted, but has to wait. */
+  next(situation: Situation): { readonly logins: boolean } | 'soon' | null {
+    const { at, status, suspected } = situation;
+    const settled = isSettled(status);
+    const settledAt = this.#leader.since(settled ? `${status.leader?.name}` : '', at);
+    const configuredAt = this.#configuration.since(situation.configuration, at);
+    const serversAt = this.#servers.since(serversOf(status), at);
+    if (!settled) return null;
+    const logins =
+      configuredAt > this.#loginsAt ||
+      (this.#missedServer && serversAt > this.#loginsAt) ||
+      suspected.some(
+        ({ finding, suspectAt }) => /^hba\.|login/.test(finding.id) && suspectAt >= this.#loginsAt,
+      ) ||
+      // PostgreSQL logs each rejected login.
+      at - this.#loginsAt >= backOff(this.#failedLogins, 4 * INTERVAL_MS);
+    const wanted =
+      logins ||
+      suspected.length > 0 ||
+      Math.max(settledAt, serversAt) > this.#collectedAt ||
+      at - this.#collectedAt >= this.#intervalMs(situation);
+    if (!wanted) return null;
+    const earliest = Math.max(
+      settledAt + SETTLED_MS,
+      configuredAt + CHANGE_MS,
+      this.#collectedAt + LEAST_MS,
+    );
+    return at < earliest ? 'soon' : { logins };
+  }
+
+  /** Also for the collections that `doctor` asks for. */
+  collected(at: number, diagnostics: Diagnostics, withLogins: boolean): void {
+    const { settings, hba, rewind, collations, archive, logins, logicalSlots } = diagnostics;
+    const complete = [settings, hba, rewind, collations, archive].every(({ known }) => known);
+    this.#collectedAt = at;
+    this.#incomplete = complete ? 0 : this.#incomplete + 1;
+    if (!withLogins) return;
+    const outcomes = logins.known ? logins.value.map(({ outcome }) => outcome) : ['unknown'];
+    const failed =
+      outcomes.some((one) => one !== 'accepted') ||
+      (logicalSlots?.known === true && logicalSlots.value.refusedLogins.length > 0);
+    this.#loginsAt = at;
+    this.#failedLogins = failed ? this.#failedLogins + 1 : 0;
+    this.#missedServer = outcomes.includes('unreachable') || outcomes.includes('unknown');
+  }
+
+  /** A new finding is likely to be repaired soon. */
+  #intervalMs({ open, now }: Situation): number {
+    return Math.min(
+      backOff(this.#incomplete, INTERVAL_MS),
+      ...open
+        .filter(
+          ({ id, costly, maintenance }) =>
+            costly && !maintenance && !FOLLOWS_CONFIGURATION.test(id),
+        )
+        .map(({ since }) => clamp((now - Date.parse(since)) / 10, 2 * LEAST_MS, 5 * MINUTE_MS)),
+    );
+  }
+}
+
+function backOff(failures: number, mostMs: number): number {
+  return failures === 0 ? INTERVAL_MS : Math.min(mostMs, (MINUTE_MS / 2) * 2 ** (failures - 1));
+}
+
+function isSettled({
+  state,
+  etcd,
+  leader,
+  source,
+  members,
+  procedure,
+  upgrade,
+  restore,
+}: ClusterStatus): boolean {
+  const serves = (name?: string): boolean =>
+    members.some((one) => one.name === name && one.server !== null);
+  const rests = [upgrade, restore].every(
+    (one) => !one || ['switched', 'preview', 'restoring'].includes(one.phase),
+  );
+  const moves = state === 'failover_in_progress' || procedure?.running === true;
+  return etcd.reachable && serves(leader?.name) && serves(source) && rests && !moves;
+}
+
+/** The cheap facts whose change makes diagnostics outdated. */
+function serversOf({ members, etcd }: ClusterStatus): string {
+  return JSON.stringify([
+    { ...etcd, lastReadAt: null },
+    members.map(({ name, health, pendingRestart, server }) => [
+      name,
+      health.healthy,
+      pendingRestart,
+      server?.version,
+    ]),
+  ]);
+}
+
+class Unchanged {
+  #value: string | undefined;
+  #since = 0;
+
+  since(value: string, at: number): number {
+    if (value !== this.#value) [this.#value, this.#since] = [value, at];
+    return this.#since;
+  }
+}

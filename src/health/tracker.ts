@@ -1,0 +1,189 @@
+/** Follows findings over time: when one has lasted long enough to count, and when it is known to be gone. No I/O. */
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { Finding, TrackedFinding } from '../protocol/health.ts';
+import type { PeerChecks } from '../protocol/health-schemas.ts';
+import type { Evidence } from './evidence.ts';
+import { findingKey } from './identity.ts';
+import { explain } from './maintenance.ts';
+
+/** How long a finding must last. Just under two rounds of 5 s. */
+const BRIEF_MS = 9000;
+/** The same for what load, a start or the end of maintenance causes for a while. */
+const PASSING_MS = 60_000;
+const PASSING: readonly string[] = [
+  'archive.backlog',
+  'etcd.slow',
+  'etcd.voters',
+  'failover.lagging',
+  'settings.pending-restart',
+];
+/** Passing only while all members answer: a burst of writes or a new standby causes them. */
+const PASSING_UNDER_LOAD: readonly string[] = [
+  'failover.no-candidate',
+  'failover.no-takeover',
+  'failover.no-synchronous-standby',
+];
+const PASSING_JOBS: readonly string[] = ['start', 'restart', 'rewind', 'handover', 'promote'];
+/** How long a costly finding waits for a member that does not collect again. */
+const SECOND_COLLECTION_MS = 120_000;
+/** After a start, parts of the status are missing without being reported as unknown. */
+const STARTUP_MS = 10_000;
+
+export interface OpenFinding {
+  readonly finding: TrackedFinding;
+  /** It has counted as a fault. Otherwise maintenance explains it. */
+  readonly raised: boolean;
+  /** The facts that were missing when it was last found, and that it therefore does not need. */
+  readonly gaps: readonly string[];
+}
+
+interface Entry extends OpenFinding {
+  readonly shown: boolean;
+  readonly firstAt: number;
+  /** When it was first found, or last explained by maintenance. */
+  readonly suspectAt: number;
+  /** Summed up, so that a clone which fails again and again counts in the end. */
+  readonly unexplainedMs: number;
+}
+
+/** Times are monotonic ms. */
+export interface Observation {
+  readonly at: number;
+  readonly evidence: Evidence;
+  readonly status: ClusterStatus;
+  /** When the oldest and the newest diagnostics among the facts were collected. */
+  readonly diagnosedAt: { readonly oldest: number; readonly newest: number };
+  /** The open findings of each other daemon that answers. */
+  readonly peers: readonly PeerChecks['open'][];
+}
+
+export class Tracker {
+  readonly #entries = new Map<string, Entry>();
+  #startedAt: number | null = null;
+  #lastAt = 0;
+
+  constructor(saved: readonly OpenFinding[] = []) {
+    const times = { firstAt: 0, suspectAt: 0, unexplainedMs: 0 };
+    for (const one of saved)
+      this.#entries.set(findingKey(one.finding), { ...one, ...times, shown: true });
+  }
+
+  get open(): OpenFinding[] {
+    return [...this.#entries.values()].flatMap(({ shown, finding, raised, gaps }) =>
+      shown ? { finding, raised, gaps } : [],
+    );
+  }
+
+  /** The findings that will count unless they pass. */
+  get suspected(): readonly Pick<Entry, 'finding' | 'suspectAt' | 'unexplainedMs'>[] {
+    return [...this.#entries.values()].filter(
+      ({ raised, finding, suspectAt }) =>
+        !raised &&
+        !finding.unverified &&
+        (finding.maintenance === undefined || suspectAt < this.#lastAt),
+    );
+  }
+
+  update(seen: Observation): void {
+    const { at, evidence } = seen;
+    if (this.#startedAt === null) this.#reconcile(seen);
+    this.#startedAt ??= at;
+    for (const [key, entry] of this.#entries) {
+      if (evidence.findings.has(key)) continue;
+      const { finding, raised, gaps } = entry;
+      const hidden =
+        at - this.#startedAt < STARTUP_MS ||
+        evidence.gaps(finding, finding.costly === true).some((gap) => !gaps.includes(gap));
+      if (raised && hidden)
+        this.#entries.set(key, { ...entry, finding: { ...finding, unverified: true } });
+      else this.#entries.delete(key);
+    }
+    for (const [key, finding] of evidence.findings)
+      this.#entries.set(key, this.#follow(key, finding, seen));
+    this.#lastAt = at;
+  }
+
+  /** What was saved may have cleared, or cleared and returned, while this daemon was down. */
+  #reconcile({ at, peers }: Observation): void {
+    this.#lastAt = at;
+    if (peers.length === 0) return;
+    for (const [key, entry] of this.#entries) {
+      const since = peers.flat().find((one) => one.key === key)?.since;
+      if (since === undefined) this.#entries.delete(key);
+      else this.#entries.set(key, { ...entry, finding: { ...entry.finding, since } });
+    }
+  }
+
+  #follow(key: string, found: Finding, seen: Observation): Entry {
+    const { at, evidence, status, peers } = seen;
+    const { now } = evidence.facts;
+    const before = this.#entries.get(key);
+    const elsewhere = peers.flat().filter((one) => one.key === key);
+    const since = Math.min(
+      before ? Date.parse(before.finding.since) : now,
+      ...elsewhere.map((one) => Date.parse(one.since)),
+    );
+    const wasRaised = before?.raised === true || elsewhere.some((one) => one.raised);
+    const explanation = explain(found, status, { now, since, raised: wasRaised });
+    const explained = explanation !== undefined;
+    const costly = evidence.isCostly(key);
+    const finding: TrackedFinding = {
+      ...found,
+      since: new Date(since).toISOString(),
+      ...(costly && { costly }),
+    };
+    const times = timesAfter(before, at, explained ? null : at - this.#lastAt);
+    // A member needs a moment to catch up after its maintenance.
+    const maintenance = explanation ?? before?.finding.maintenance;
+    const raised = !explained && (wasRaised || hasLasted({ ...finding, maintenance }, times, seen));
+    const lasts = elsewhere.length > 0 || at - times.firstAt >= BRIEF_MS;
+    return {
+      ...times,
+      finding: raised || maintenance === undefined ? finding : { ...finding, maintenance },
+      raised,
+      shown: raised || before?.shown === true || (explained && lasts),
+      gaps: evidence.gaps(found, costly),
+    };
+  }
+}
+
+type Times = Pick<Entry, 'firstAt' | 'suspectAt' | 'unexplainedMs'>;
+
+/** @param passedMs null while maintenance explains the finding */
+function timesAfter(before: Entry | undefined, at: number, passedMs: number | null): Times {
+  if (before === undefined) return { firstAt: at, suspectAt: at, unexplainedMs: 0 };
+  const { firstAt, suspectAt, unexplainedMs, raised } = before;
+  return passedMs === null
+    ? { firstAt, suspectAt: at, unexplainedMs: raised ? 0 : unexplainedMs }
+    : { firstAt, suspectAt, unexplainedMs: unexplainedMs + passedMs };
+}
+
+function hasLasted(
+  finding: TrackedFinding,
+  { suspectAt, unexplainedMs }: Times,
+  { status, diagnosedAt }: Observation,
+): boolean {
+  const passing = mayPass(finding, status);
+  if (unexplainedMs < (passing ? PASSING_MS : BRIEF_MS)) return false;
+  if (!finding.costly) return true;
+  // One slow answer, or members that were asked before and after a change, must not count.
+  return diagnosedAt[unexplainedMs < SECOND_COLLECTION_MS ? 'oldest' : 'newest'] > suspectAt;
+}
+
+function mayPass(
+  { id, member, maintenance }: TrackedFinding,
+  { members, leader, procedure }: ClusterStatus,
+): boolean {
+  if (maintenance !== undefined || PASSING.includes(id)) return true;
+  const isBusy = ({ job, state }: (typeof members)[number]): boolean =>
+    PASSING_JOBS.includes(job?.kind ?? '') || state === 'starting' || state === 'restarting';
+  if (PASSING_UNDER_LOAD.includes(id))
+    return members.every((one) => one.server !== null || isBusy(one));
+  if (id === 'failover.no-primary')
+    return members.some(
+      ({ name, job }) => name === leader?.name && ['restart', 'handover'].includes(job?.kind ?? ''),
+    );
+  // A rotation restarts services without recording where.
+  if (procedure?.running && procedure.kind === 'rotate') return id !== 'failover.no-leader';
+  return id.startsWith('failover.') && members.some((one) => one.name === member && isBusy(one));
+}

@@ -1,0 +1,143 @@
+/** The daemon's source of the facts about services, etcd and rotation: one request to each tenure-machine, on a kept connection. */
+import { readFile } from 'node:fs/promises';
+import { Agent } from 'node:https';
+import { messageOf } from '../../base/errors.ts';
+import type { Facts, OwnEtcdFacts } from '../../health/facts.ts';
+import { type ServiceReport, serviceReportSchema } from '../../protocol/machine-services.ts';
+import { revokesLiveLeases } from '../etcd/versions.ts';
+import type { Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { post } from '../protocol.ts';
+import { failedReport } from '../restarts/client.ts';
+import { knownVoters, type Machine, readMachine } from '../settings.ts';
+import { type Overview, overviewSchema } from './overview.ts';
+
+const ANSWER_MS = 4000;
+/** An older tenure-machine logs each request that it refuses. */
+const OLDER_MS = 60_000;
+
+const answerSchema = serviceReportSchema.extend({ overview: overviewSchema().optional() });
+
+type Answer = ServiceReport & { readonly overview?: Overview | undefined };
+type Found = Pick<Facts, 'services' | 'ownEtcd' | 'rotation'>;
+
+export class MachineFacts {
+  readonly #layout: Layout;
+  readonly #answers = new Map<string, { readonly at: number; readonly answer: Answer }>();
+  /** By address. These stay while a machine does not answer. */
+  readonly #versions = new Map<string, string>();
+  readonly #faults = new Map<string, string | null>();
+  #listed: Overview['machines'] = [];
+  #client: { readonly machine: Machine; readonly agent: Agent; readonly files: string } | null =
+    null;
+  #why = 'no tenure-machine has reported on the cluster';
+
+  constructor(layout: Layout) {
+    this.#layout = layout;
+  }
+
+  get facts(): Found {
+    const unknown = { known: false, why: this.#why } as const;
+    const machine = this.#client?.machine;
+    const machines = machine ? this.#machines(machine) : [];
+    const voters = machines.filter(({ voter }) => voter);
+    const reports = machines.flatMap(({ name, address, voter }) => {
+      const { answer } = this.#answers.get(address) ?? {};
+      return answer ? { ...answer, name, address, onlyVoter: voter && voters.length === 1 } : [];
+    });
+    const overview = this.#overview();
+    const own =
+      machine?.cluster.own_etcd === false ? null : overview && this.#ownEtcd(overview, machines);
+    return {
+      services:
+        machine && reports.length === machines.length ? { known: true, value: reports } : unknown,
+      ownEtcd: own === undefined ? unknown : { known: true, value: own },
+      rotation: overview?.rotation ? { known: true, value: overview.rotation } : unknown,
+    };
+  }
+
+  /** Never rejects. */
+  async refresh(): Promise<void> {
+    try {
+      const { machine, agent } = await this.#connect();
+      const addresses = this.#machines(machine).map(({ address }) => address);
+      for (const address of this.#answers.keys())
+        if (!addresses.includes(address)) this.#answers.delete(address);
+      await Promise.all(addresses.map((address) => this.#ask(machine, agent, address)));
+    } catch (error) {
+      this.#answers.clear();
+      this.#why = `tenure-machine cannot be asked: ${messageOf(error)}`;
+    }
+  }
+
+  async #connect(): Promise<{ machine: Machine; agent: Agent }> {
+    const layout = this.#layout;
+    const texts = await Promise.all(
+      [layout.caCert, layout.cert, layout.key, layout.machine].map((path) =>
+        readFile(path, 'utf8'),
+      ),
+    );
+    const [ca, cert, key] = texts;
+    const files = texts.join();
+    if (this.#client?.files === files) return this.#client;
+    const machine = await readMachine(layout);
+    this.#client?.agent.destroy();
+    this.#client = { machine, files, agent: new Agent({ ca, cert, key, keepAlive: true }) };
+    return this.#client;
+  }
+
+  async #ask({ ports }: Machine, agent: Agent, host: string): Promise<void> {
+    const last = this.#answers.get(host);
+    if (last?.answer.older && clock.now() - last.at < OLDER_MS) return;
+    const answer: Answer = await post(
+      { host, port: ports.machine, path: '/services', agent },
+      { cached: true },
+      ANSWER_MS,
+    )
+      .then((body) => answerSchema.parse(body))
+      .catch(failedReport);
+    this.#answers.set(host, { at: clock.now(), answer });
+    if (answer.overview === undefined) return;
+    this.#faults.set(host, answer.overview.etcdFault);
+    for (const { address, version } of answer.overview.compared)
+      this.#versions.set(address, version);
+    const { machines = [] } = this.#overview() ?? {};
+    if (machines.length > 0) this.#listed = machines;
+  }
+
+  #overview(): Overview | undefined {
+    const all = [...this.#answers.values()]
+      .sort((a, b) => b.at - a.at)
+      .flatMap(({ answer }) => answer.overview ?? []);
+    return all.find(({ quorum }) => quorum) ?? all[0];
+  }
+
+  /** machine.yml has only the addresses of the others. */
+  #machines(machine: Machine): Overview['machines'] {
+    if (this.#listed.length > 0) return this.#listed;
+    return [...new Set([machine.address, ...machine.peers])].map((address) => ({
+      name: address === machine.address ? machine.name : address,
+      address,
+      voter: knownVoters(machine).includes(address),
+      learner: false,
+    }));
+  }
+
+  #ownEtcd({ quorum, compared }: Overview, machines: Overview['machines']): OwnEtcdFacts {
+    return {
+      quorum,
+      machines: machines.map(({ address, ...entry }) => {
+        const sample = compared.find((one) => one.address === address);
+        const version = this.#versions.get(address);
+        return {
+          ...entry,
+          compared: sample !== undefined,
+          differs: sample?.differs ?? false,
+          fault: this.#faults.get(address) ?? null,
+          unsafeVersion: version && revokesLiveLeases(version) ? version : null,
+          problems: this.#answers.get(address)?.answer.overview?.problems ?? ['it does not answer'],
+        };
+      }),
+    };
+  }
+}

@@ -1,0 +1,26 @@
+/** What tenure-machine knows of the cluster from its own rounds. The daemons' health checks read it, which costs etcd nothing. */
+import * as z from 'zod';
+import type { Parsed } from '../../protocol/parsed.ts';
+
+export const overviewSchema = () =>
+  z.object({
+    /** Its last read of etcd succeeded. Otherwise `machines` and `rotation` are from an earlier one. */
+    quorum: z.boolean(),
+    /** Empty until it has read etcd. */
+    machines: z.array(
+      z.object({ name: z.string(), address: z.string(), voter: z.boolean(), learner: z.boolean() }),
+    ),
+    /** The etcd members that answered in the last comparison. */
+    compared: z.array(z.object({ address: z.string(), version: z.string(), differs: z.boolean() })),
+    rotation: z
+      .object({
+        open: z.boolean(),
+        unfinished: z.string().nullable(),
+        lockedOut: z.array(z.object({ name: z.string(), remedy: z.string() })),
+      })
+      .nullable(),
+    problems: z.array(z.string()),
+    etcdFault: z.string().nullable(),
+  });
+
+export type Overview = Parsed<typeof overviewSchema>;
