@@ -63,6 +63,7 @@ export function serverSettings(
       preferred,
       warnings,
     ),
+    diskReserveBytes: read.values.tenure?.disk_reserve,
     timeouts: {
       stallMs: config.tenure.stall_timeout,
       stopMs: config.tenure.stop_timeout,

@@ -67,13 +67,17 @@ export function psql(
   // psql would read such a name as a connection string.
   const target = /[=:]/.test(name) ? `dbname='${name.replace(/['\\]/g, '\\$&')}'` : name;
   const superuser = policy?.superuser ?? statusOf(facts, member)?.resources?.limits?.superuser;
+  const { role, port, resources } = statusOf(facts, member) ?? {};
+  // Such a primary admits the superuser only through its socket.
+  const isLocal = role === 'primary' && resources?.reserve?.refuses === 'clients';
   const line = shell(
     'psql',
-    ...addressOptions(facts, member),
+    ...(isLocal ? ['-p', String(port ?? 5432)] : addressOptions(facts, member)),
     ...['-U', superuser ?? 'postgres', '-d', target],
     ...(statements.length > 1 ? ['-v', 'ON_ERROR_STOP=1'] : []),
     ...statements.flatMap((statement) => ['-c', statement]),
   );
+  if (isLocal) return `sudo -u postgres ${line}`;
   return needsSudo(facts) ? `${WITH_PASSWORD} ${line}` : line;
 }
 

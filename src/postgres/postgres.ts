@@ -23,6 +23,8 @@ export interface ServerSettings {
   /** If null, the section is not set and the file is left unchanged. */
   readonly pgHba: readonly string[] | null;
   readonly pgIdent: readonly string[] | null;
+  /** `tenure.disk_reserve` */
+  readonly diskReserveBytes?: number | undefined;
   /** From `tenure.client_networks`. Other addresses are rejected before any pg_hba rule. */
   readonly admittedNetworks?: readonly string[];
   /** The daemon may bypass restore_command. Absent in a standby cluster, which may have no other source of WAL. */

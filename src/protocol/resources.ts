@@ -1,6 +1,7 @@
 /** What a member can run out of: disk space, transaction IDs and connections. */
 import { z } from 'zod';
 import type { Known } from '../core/model/known.ts';
+import { reserveStatus } from './disk-reserve.ts';
 import type { Parsed } from './parsed.ts';
 
 const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
@@ -91,6 +92,7 @@ export const resources = () =>
   z.object({
     /** Also reported while PostgreSQL is down. */
     disks: disks(),
+    reserve: reserveStatus().optional(),
     limits: limits().optional(),
     /** Present while even a superuser gets no connection. `pids`: a few sessions, preferably idle ones. */
     noConnection: z.object({ pids: z.array(z.int().positive()) }).optional(),

@@ -96,6 +96,10 @@ export const dynamicSchema = z.looseObject(
             description:
               'How long the PostgreSQL server or the data disk of the leader may be unresponsive before the leader kills PostgreSQL and releases the leader key. Minimum 3s. Default: ttl, and at least 10s.',
           }),
+          disk_reserve: bytes(0).optional().meta({
+            description:
+              'Space that each member holds on the file systems of its data and WAL. When one fills up, the member releases it and refuses writes until there is room. From 64MB to a quarter of the file system; 0 turns this off. Default: 2%, from 128MB to 512MB.',
+          }),
           pgbouncer: boolean().optional().meta({
             description:
               'Run PgBouncer on every database machine that tenurectl init or join has set up. Other members ignore it. Default: each machine stays as it is.',

@@ -47,6 +47,7 @@ function stepsFor(facts: Facts, member: string, { kind, name }: SpaceHolder): St
         step(
           `On ${leaderOf(facts) ?? 'the primary'}, DROP or TRUNCATE tables that you do not need. DELETE frees no space, and VACUUM FULL needs room for a copy.`,
         ),
+        ...despiteReadOnly(facts),
       ];
     case 'logs':
       // PostgreSQL keeps the current file open, so deleting it would free nothing.
@@ -83,4 +84,16 @@ function stepsFor(facts: Facts, member: string, { kind, name }: SpaceHolder): St
     case 'etcd':
       return [];
   }
+}
+
+/** Not a command to paste: only the operator knows which table may go. */
+function despiteReadOnly(facts: Facts): Step[] {
+  const leader = leaderOf(facts);
+  if (leader === null || !statusOf(facts, leader)?.resources?.reserve?.refuses) return [];
+  const statements = ['SET default_transaction_read_only = off', 'DROP TABLE name'];
+  return [
+    step(
+      `Stop the writer first. While ${leader} refuses writes, run there: ${psql(facts, leader, statements, 'DATABASE')}`,
+    ),
+  ];
 }

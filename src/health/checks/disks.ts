@@ -5,6 +5,7 @@ import { type Disk, holderText, type SpaceHolder, sizeText } from '../../protoco
 import { type Facts, need, type Results, type Step, statusOf, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
 import { freeingSteps } from './disk-remedies.ts';
+import { checkReserve } from './disk-reserve.ts';
 
 const USES = { data: 'data', wal: 'WAL', tablespace: 'tablespace', etcd: 'etcd' } as const;
 /** A holder with a smaller share of the used space is not mentioned. */
@@ -26,6 +27,7 @@ export function* checkDisks(facts: Facts): Results {
   }
   for (const [name, disks] of machines)
     for (const disk of disks) {
+      yield* checkReserve(facts, name, disk, () => spaceCause(facts, name, disk));
       yield* checkSpace(facts, name, disk);
       yield* checkInodes(name, disk);
     }
@@ -61,11 +63,7 @@ function* checkSpace(facts: Facts, member: string, disk: Disk): Results {
 }
 
 /** A sentence about what holds the space, and the steps that free it. */
-export function spaceCause(
-  facts: Facts,
-  member: string,
-  disk: Disk,
-): { text: string; remedy: Step[] } {
+function spaceCause(facts: Facts, member: string, disk: Disk): { text: string; remedy: Step[] } {
   const { mount } = disk;
   const holders = notableHolders(disk, statusOf(facts, member));
   const text =
@@ -139,7 +137,7 @@ const titleOf = ({ mount, uses }: Disk): string =>
 
 function impactOf({ uses }: Disk): string {
   const effects: string[] = [];
-  if (uses.includes('wal')) effects.push('PostgreSQL stops');
+  if (uses.includes('wal')) effects.push('PostgreSQL refuses writes or stops');
   else if (uses.some((use) => use !== 'etcd')) effects.push("PostgreSQL's writes fail");
   if (uses.includes('etcd')) effects.push("this machine's etcd member stops");
   return `When it is full, ${effects.join(', and ')}.`;

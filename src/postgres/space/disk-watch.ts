@@ -9,6 +9,7 @@ import type { Clock } from '../../base/clock.ts';
 import { isMissing } from '../../base/files.ts';
 import { growthOf, type Sample, shortageOf, withSample } from '../../base/free-space.ts';
 import type { Known } from '../../core/model/known.ts';
+import type { ReserveStatus } from '../../protocol/disk-reserve.ts';
 import type { Disk, SpaceHolder } from '../../protocol/resources.ts';
 
 const WAIT_MS = 500;
@@ -46,7 +47,7 @@ export class DiskWatch {
   }
 
   /** Takes a second at most. Never rejects. */
-  async read(): Promise<Known<Disk[]>> {
+  async read(reserve?: ReserveStatus): Promise<Known<Disk[]>> {
     this.#measuring ??= this.#bounded(this.#measure(), () => {
       this.#measuring = null;
     });
@@ -56,9 +57,9 @@ export class DiskWatch {
     const disks = this.#last && at - this.#last.at < VALID_MS ? this.#last.disks : measured;
     if (!disks.known) return disks;
     for (const disk of disks.value)
-      if (shortageOf(disk) === null) this.#searches.delete(disk.mount);
+      if (shortageOf(disk) === null && !reserve?.refuses) this.#searches.delete(disk.mount);
       else if (this.#isSearchDue(disk))
-        this.#searching ??= this.#bounded(this.#search(disk), () => {
+        this.#searching ??= this.#bounded(this.#search(disk, reserve), () => {
           this.#searching = null;
         });
     await this.#searching;
@@ -114,10 +115,12 @@ export class DiskWatch {
     return this.#clock.now() >= last.pausedUntil + (isCurrent ? SEARCH_AGAIN_MS : 0);
   }
 
-  async #search(disk: Disk): Promise<void> {
+  async #search(disk: Disk, reserve?: ReserveStatus): Promise<void> {
+    const held = reserve?.disks.find(({ use }) => disk.uses.includes(use))?.heldBytes ?? 0;
+    const files = { ...disk, usedBytes: disk.usedBytes - held };
     const startedAt = this.#clock.now();
     // The finding states that the holders are unknown.
-    const holders = await this.#sources.holders(disk).catch(() => undefined);
+    const holders = await this.#sources.holders(files).catch(() => undefined);
     const now = this.#clock.now();
     const pausedUntil = now + Math.max(SEARCH_PAUSE_MS, SEARCH_PAUSE_FACTOR * (now - startedAt));
     this.#searches.set(disk.mount, { holders, usedBytes: disk.usedBytes, pausedUntil });

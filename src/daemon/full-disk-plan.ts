@@ -1,0 +1,66 @@
+/** What a member whose disk is full or nearly full concludes from the state of the others. Pure. */
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import { type DiskReserve, isReleased, type Refusal } from '../protocol/disk-reserve.ts';
+
+/** Members with the same data differ by up to this much, mostly in pg_wal. */
+const spread = ({ totalBytes }: DiskReserve): number => Math.min(2 * 1024 ** 3, totalBytes / 10);
+const disksOf = (member: MemberStatus): readonly DiskReserve[] =>
+  member.resources?.reserve?.disks ?? [];
+
+export const isNearlyFull = (disk: DiskReserve): boolean => disk.usableBytes < spread(disk);
+
+export function refusal(
+  disks: readonly DiskReserve[],
+  cluster: ClusterStatus | null,
+): Refusal | null {
+  if (disks.some(({ heldBytes }) => heldBytes === 0)) return 'clients';
+  if (disks.some(isReleased)) return 'writes';
+  if (cluster === null || cluster.leader?.name !== cluster.source) return null;
+  // Further writes would leave no standby able to replay the DROP TABLE, and could stop most of etcd.
+  const standbys = cluster.members
+    .filter(({ name }) => name !== cluster.source)
+    .filter((member) => member.health.healthy || disksOf(member).length > 0);
+  const allFull = standbys.length > 0 && standbys.every((one) => disksOf(one).some(isReleased));
+  return allFull && disks.some(isNearlyFull) ? 'writes' : null;
+}
+
+/** While another member accepts writes, their WAL would use up the last part of a standby's reserve for nothing. */
+export function receivesWrites({ members, leader, source }: ClusterStatus): boolean {
+  const primary = members.find(({ name }) => name === leader?.name && name !== source);
+  return (
+    primary?.health.healthy === true &&
+    primary.server?.inRecovery === false &&
+    !primary.resources?.reserve?.refuses
+  );
+}
+
+/**
+ * The standby that should replace a primary with a full disk. Null if the cause would fill that standby too, as tables,
+ * slots and a failing archive do (rule S11).
+ */
+export function successor(disks: readonly DiskReserve[], cluster: ClusterStatus): string | null {
+  const full = disks.find(({ lackingBytes }) => lackingBytes > 0);
+  const { source, members, leader, paused, procedure, upgrade, restore } = cluster;
+  if (!full || leader?.name !== source || paused || procedure?.running || upgrade || restore)
+    return null;
+  const { archive, slots } = members.find(({ name }) => name === source)?.server ?? {};
+  if (!archive || !slots || archive.state === 'failing' || (archive.pendingFiles ?? 0) > 1)
+    return null;
+  if (slots.some(({ retainedBytes }) => (retainedBytes ?? 0) > spread(full))) return null;
+  const hasRoom = (member: MemberStatus): boolean => {
+    const theirs = disksOf(member);
+    // An older daemon reports only the disk of its WAL.
+    const free =
+      theirs.length > 0
+        ? theirs.map((one) => one.usableBytes)
+        : [member.server?.walDisk?.freeBytes ?? 0];
+    return (
+      Math.min(...free) >
+      2 * spread(full) + (member.replication?.lagBytes ?? Number.POSITIVE_INFINITY)
+    );
+  };
+  const names = members
+    .filter((one) => one.promotion?.eligible && one.state === 'streaming' && hasRoom(one))
+    .map(({ name }) => name);
+  return names.find((name) => name === cluster.failoverCandidate) ?? names[0] ?? null;
+}

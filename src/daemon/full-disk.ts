@@ -1,0 +1,194 @@
+/** Keeps PostgreSQL running on a disk that fills up. It works beside the HA loop, which never waits for it. */
+import { stat, statfs } from 'node:fs/promises';
+import { messageOf } from '../base/errors.ts';
+import { isMissing } from '../base/files.ts';
+import { WarnOnce } from '../base/warn-once.ts';
+import { applyTemporarySettings } from '../postgres/conf/reconfigure.ts';
+import type { LocalPostgres } from '../postgres/local.ts';
+import type { Parts } from '../postgres/parts.ts';
+import { Relief } from '../postgres/reserve/relief.ts';
+import { Reserve } from '../postgres/reserve/reserve.ts';
+import { spaceHolders } from '../postgres/space/holders.ts';
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import {
+  type DiskReserve,
+  isReleased,
+  type Refusal,
+  type ReserveStatus,
+} from '../protocol/disk-reserve.ts';
+import { holderText } from '../protocol/resources.ts';
+import type { Snapshot } from '../status/status.ts';
+import type { ClusterStore } from '../store/cluster.ts';
+import { isNearlyFull, receivesWrites, refusal, successor } from './full-disk-plan.ts';
+
+/** The next measurement comes before a writer of this speed could fill the disk. */
+const BYTES_PER_MS = 1024 ** 2;
+const SHORTEST_MS = 100;
+const LONGEST_MS = 5000;
+const WRITERS_MS = 250;
+const CLUSTER_MS = 1000;
+/** Stopping the writers and a checkpoint may free enough space in this time. */
+const SWITCHOVER_AFTER_MS = 3000;
+const SWITCHOVER_EVERY_MS = 300_000;
+
+export interface FullDiskOptions {
+  readonly postgres: LocalPostgres;
+  readonly store: Pick<ClusterStore, 'writeFailover'>;
+  /** `tenure.disk_reserve` */
+  readonly configured: () => number | undefined;
+  readonly snapshot: () => Snapshot;
+}
+
+export class FullDisk {
+  readonly #options: FullDiskOptions;
+  readonly #parts: Parts;
+  readonly #data: Reserve;
+  readonly #wal: Reserve;
+  readonly #failures = new WarnOnce((text) => this.#parts.log('warning', text));
+  readonly #running = new Set<string>();
+  #wake = new AbortController();
+  #closed = false;
+  #relief: Relief | null = null;
+  /** Null while the disks have plenty of room. */
+  #cluster: ClusterStatus | null = null;
+  #switchoverAt = Number.NEGATIVE_INFINITY;
+
+  constructor(options: FullDiskOptions) {
+    this.#options = options;
+    this.#parts = options.postgres.parts;
+    const { clock, places } = this.#parts;
+    this.#data = new Reserve(clock, places.stateDir, 'data');
+    this.#wal = new Reserve(clock, places.stateDir, 'wal');
+    options.postgres.onHint(() => this.#wake.abort());
+  }
+
+  get status(): ReserveStatus {
+    return {
+      disks: [this.#data.status, this.#wal.status].filter((disk) => disk !== null),
+      refuses: this.#parts.configuration.temporary.refuses,
+    };
+  }
+
+  /** Runs until {@link close}. Never rejects. */
+  async run(clusterStatus: () => Promise<ClusterStatus>): Promise<void> {
+    while (!this.#closed) {
+      this.#wake = new AbortController();
+      await this.#adjustReserves().catch((error: unknown) => {
+        if (!isMissing(error))
+          this.#failures.warn(`cannot keep the disk reserve: ${messageOf(error)}`);
+      });
+      if (this.#closed) break;
+      const { disks } = this.status;
+      if (disks.some(isNearlyFull))
+        this.#background('compare the disks of the members', CLUSTER_MS, async () => {
+          this.#cluster = await clusterStatus();
+          await this.#switchOver(this.#cluster);
+        });
+      else this.#cluster = null;
+      this.#refuse(refusal(disks, this.#cluster));
+      this.#relieve();
+      const ms = Math.min(LONGEST_MS, ...disks.map((disk) => disk.usableBytes / BYTES_PER_MS));
+      await this.#parts.clock.wait(Math.max(SHORTEST_MS, ms), this.#wake.signal);
+    }
+    await Promise.allSettled([this.#data.close(), this.#wal.close()]);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#wake.abort();
+    this.#relief?.close();
+  }
+
+  async #adjustReserves(): Promise<void> {
+    const { dataDir, stateDir, wal } = this.#parts.places;
+    const { leaderDeadline, job } = this.#options.snapshot();
+    // Their tools must not find a file of ours in the directories.
+    const replacesData =
+      job?.outcome === null && /bootstrap|clone|reinitialize|rewind/.test(job.kind);
+    if (replacesData && this.status.disks.length === 0) return;
+    // One call at a time: on a hung disk, each would block a thread of libuv's pool.
+    const { dev } = await stat(dataDir);
+    const hasWalDisk = (await stat(wal)).dev !== dev;
+    const folder = (await stat(stateDir)).dev === dev ? stateDir : dataDir;
+    const keepsLast =
+      leaderDeadline === null && (this.#cluster === null || receivesWrites(this.#cluster));
+    const configured = this.#options.configured();
+    try {
+      await this.#data.adjust(folder, configured, keepsLast);
+    } finally {
+      await (hasWalDisk ? this.#wal.adjust(wal, configured, keepsLast) : this.#wal.remove());
+    }
+  }
+
+  #refuse(refuses: Refusal | null): void {
+    const { configuration, clock, log } = this.#parts;
+    if (refuses === configuration.temporary.refuses) return;
+    configuration.temporary.set('refuses', refuses);
+    if (refuses === null) {
+      this.#relief?.close();
+      this.#relief = null;
+      this.#failures.clear();
+      log('info', 'the restrictions for a full disk have ended');
+      return;
+    }
+    this.#relief ??= new Relief(this.#parts);
+    this.#switchoverAt = Math.max(this.#switchoverAt, clock.now() + SWITCHOVER_AFTER_MS);
+    const full = this.status.disks.find(isReleased);
+    this.#background(`log why ${refuses} are refused`, 0, async () => {
+      const cause = full ? await this.#describe(full) : 'the disks of all standbys are full';
+      log(
+        'error',
+        `${cause}; as the primary, this member refuses ${refuses} until space is freed; run tenurectl doctor`,
+      );
+    });
+  }
+
+  async #describe({ use, heldBytes }: DiskReserve): Promise<string> {
+    const { dataDir, wal } = this.#parts.places;
+    const mount = use === 'wal' ? wal : dataDir;
+    const { blocks, bfree, bsize } = await statfs(mount);
+    const usedBytes = (blocks - bfree) * bsize - heldBytes;
+    const holders = await spaceHolders(this.#parts, { mount, usedBytes }).catch(() => []);
+    const largest = holders.slice(0, 4).map(holderText).join(', ');
+    return `the disk of ${mount} is full${largest && ` of ${largest}`}; released ${heldBytes > 0 ? 'half' : 'all'} of the reserve`;
+  }
+
+  #relieve(): void {
+    const relief = this.#relief;
+    const { state, postgres } = this.#options.snapshot();
+    const apply = (): Promise<void> => applyTemporarySettings(this.#parts);
+    this.#background('apply the settings for a full disk', 0, apply);
+    if (relief === null || state !== 'running' || !postgres?.sql.known) return;
+    const isPrimary = !postgres.sql.value.inRecovery;
+    if (isPrimary)
+      this.#background('stop the sessions that write', WRITERS_MS, () => relief.stopWriters());
+    this.#background('remove old WAL', 0, () => apply().then(() => relief.removeOldWal(isPrimary)));
+  }
+
+  async #switchOver(cluster: ClusterStatus): Promise<void> {
+    const { clock, log } = this.#parts;
+    const candidate = successor(this.status.disks, cluster);
+    if (candidate === null || this.#closed || clock.now() < this.#switchoverAt) return;
+    const request = { leader: cluster.source, candidate, scheduledAt: null };
+    if (!(await this.#options.store.writeFailover(request))) return;
+    this.#switchoverAt = clock.now() + SWITCHOVER_EVERY_MS;
+    log(
+      'warning',
+      `requested a switchover to ${candidate}: it has room, and this member's disk is full`,
+    );
+  }
+
+  /** Starts `work` unless it runs or ended less than `pauseMs` ago. A slow server must not delay a measurement. */
+  #background(what: string, pauseMs: number, work: () => Promise<void>): void {
+    if (this.#running.has(what)) return;
+    this.#running.add(what);
+    void work()
+      .catch((error: unknown) => {
+        // The message may hold a temporary file's name, which differs each time.
+        const why = (error as NodeJS.ErrnoException).code ?? messageOf(error);
+        if (!this.#closed) this.#failures.warn(`could not ${what}: ${why}`);
+      })
+      .then(() => (pauseMs > 0 && !this.#closed ? this.#parts.clock.wait(pauseMs) : undefined))
+      .then(() => this.#running.delete(what));
+  }
+}
