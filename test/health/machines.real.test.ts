@@ -1,0 +1,137 @@
+/** What tenure-machine reports to `doctor`, on two database machines and a witness. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execa } from 'execa';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import type { Report } from '../../src/health/examine.ts';
+import { issue } from '../../src/machines/certificates.ts';
+import { clock } from '../../src/machines/programs.ts';
+import { askHaproxy } from '../../src/machines/service/haproxy-socket.ts';
+import { pgbouncerConnection } from '../../src/machines/service/pgbouncer-connection.ts';
+import { OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
+import { CHECKOUT, Lab, waitFor } from '../support/lab/index.ts';
+import { needs } from '../support/needs.ts';
+
+const DEADLINE_MS = 90_000;
+const OWN_MOUNTS = ['unshare', '--user', '--map-current-user', '--keep-caps', '--mount'];
+const mounts = await execa({ reject: false })`${OWN_MOUNTS} mount -t tmpfs tmpfs /mnt`;
+const CHECKS = /^(services|certificates|connections|disk)/;
+
+describe('the machines of init', { timeout: 300_000 }, () => {
+  let lab: Lab;
+  let [db1, db2, witness] = [] as unknown as [TestMachine, TestMachine, TestMachine];
+
+  beforeAll(async () => {
+    lab = Lab.open();
+    const machine = siteIn(lab);
+    [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
+    const options = [
+      '--port-offset',
+      String(OFFSET),
+      '--pgbouncer',
+      '--certificate-lifetime',
+      '1d',
+    ];
+    await db1.setUp('init', '--scope', 'shop', ...options);
+    const relaxed = ['takeover_after=10s', 'standby_timeout=15s', 'hang_timeout=60s'];
+    succeeded(
+      await db1.ctl('edit-config', '--force', ...relaxed.flatMap((one) => ['-s', `tenure.${one}`])),
+    );
+    const token = await db1.newToken('--uses', '2');
+    await db2.join(db1, token);
+    await witness.join(db1, token, '--witness');
+  }, 400_000);
+  afterAll(() => lab?.close());
+
+  /** Waits for exactly these findings of the checks above, apart from those about the host's own disk. */
+  const finds = (...expected: string[]) =>
+    waitFor(`findings [${expected}]`, DEADLINE_MS, async (seen) => {
+      const report: Report = JSON.parse((await db1.ctl('doctor', '-f', 'json')).text);
+      const findings = report.findings.filter(
+        ({ id, subject }) =>
+          CHECKS.test(id) && (!id.startsWith('disk') || subject?.startsWith(lab.folder)),
+      );
+      const labels = findings.map(({ id, member, subject }) => `${id} ${member} ${subject}`);
+      seen(`${labels} ${JSON.stringify(report.unchecked)}`);
+      return `${labels.sort()}` === `${expected.sort()}` && { ...report, findings };
+    });
+
+  /** Stands in for systemctl. */
+  async function startAsPrinted(machine: TestMachine, { findings }: Report): Promise<void> {
+    const words: Record<string, string> = {
+      'sudo systemctl start tenure@main': 'bin/tenure',
+      'sudo systemctl start tenure-etcd': 'tenure-etcd',
+      'sudo systemctl start tenure-haproxy': 'haproxy',
+      'sudo systemctl start tenure-pgbouncer': 'tenure-pgbouncer',
+      'sudo systemctl restart tenure-machine': 'serve-machine',
+    };
+    for (const command of new Set(findings.map(({ remedy }) => remedy[0]?.command)))
+      await machine.start(words[command ?? ''] ?? expect.unreachable(`${command}`));
+    await finds();
+  }
+
+  it('accepts short-lived certificates', async () => {
+    await expect
+      .poll(async () => (await finds()).passed, { timeout: DEADLINE_MS })
+      .toEqual(expect.arrayContaining(['certificates', 'services', 'connections', 'wraparound']));
+  });
+
+  it("counts the proxies' clients", async () => {
+    const admin = pgbouncerConnection(
+      db1.layout,
+      { host: db1.address, port: PORTS.pgbouncer },
+      'pgbouncer',
+    );
+    const limit = async (count: number): Promise<void> => {
+      await admin.query(`SET max_client_conn = ${count}`, DEADLINE_MS);
+      await askHaproxy(db1.layout, [`set maxconn frontend primary ${count}`], /^$/);
+    };
+    const client = await db1.connect(PORTS.primary);
+    await limit(1);
+    await finds(
+      'connections.near-limit db1 PgBouncer',
+      'connections.near-limit db1 HAProxy (primary)',
+    );
+    await limit(1000);
+    await finds();
+    admin.close();
+    await client.end();
+  });
+
+  it('names each stopped service', async () => {
+    await db2.stop('bin/tenure', 'tenure-pgbouncer', 'haproxy', 'tenure-etcd');
+    const units = ['tenure@main', 'tenure-pgbouncer', 'tenure-haproxy', 'tenure-etcd'];
+    await startAsPrinted(db2, await finds(...units.map((unit) => `services.stopped db2 ${unit}`)));
+  });
+
+  it("finds a witness's certificate that nothing renews", async () => {
+    const { name, address, layout } = witness;
+    await witness.stop('serve-machine');
+    const subject = { name, address, witness: true, request: readFileSync(layout.request, 'utf8') };
+    vi.spyOn(clock, 'wall').mockReturnValueOnce(new Date(Date.now() - 20 * 3_600_000));
+    writeFileSync(layout.cert, await issue(db1.layout, subject, 86_400));
+    await startAsPrinted(
+      witness,
+      await finds('services.stopped w tenure-machine', 'certificates.expiring w machine.crt'),
+    );
+  });
+
+  it('reports no service of a machine that is off', async () => {
+    await witness.powerOff();
+    expect((await finds()).passed).not.toContain('services');
+  });
+
+  it("measures a witness's disk", needs(!mounts.failed, 'mount namespaces'), async () => {
+    const { etcd, etcdData, root } = witness.layout;
+    const script = `cp -a "$0" copy && mount -t tmpfs -o size=1500m,mode=0700 tmpfs "$0" && cp -a copy/. "$0" &&
+      fallocate -l 1290M "$0/filler" && { "$1/tenure-etcd" "$2" & exec "$1/tenurectl" serve-machine --root "$3"; }`;
+    const command = [...OWN_MOUNTS, 'sh', '-c', script, etcdData, `${CHECKOUT}/bin`, etcd, root];
+    const { pid } = await lab.spawn(command, { name: 'small-disk', cwd: root });
+    await expect
+      .poll(async () => (await finds(`disk.space w ${etcdData}`)).findings[0]?.problem, {
+        timeout: DEADLINE_MS,
+      })
+      .toMatch(/\(etcd\) is .*files outside/);
+    rmSync(`/proc/${pid}/root${etcdData}/filler`);
+    await finds();
+  });
+});
