@@ -62,6 +62,7 @@ import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
 import { collectDiagnostics } from './diagnostics.ts';
 import { recordExpectedMembers } from './expected-members.ts';
+import { FullDisk } from './full-disk.ts';
 import { HealthService, type MachineSource } from './health/service.ts';
 import { named } from './loggers.ts';
 import { Notifications } from './notifications.ts';
@@ -106,6 +107,7 @@ export class Daemon {
   readonly #notifications: Notifications = this.#newNotifications();
   readonly #upgrades: Upgrades;
   readonly #restores: Restores;
+  readonly #fullDisk: FullDisk;
   readonly #voters = new VoterWatch(() => this.#credentials.tls.store, this.#clock);
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
@@ -194,7 +196,7 @@ export class Daemon {
     });
     this.#backups = this.#newBackups();
     this.#poolerLoader = this.#newPoolerLoader();
-    this.#tokens = this.#newTokens();
+    [this.#tokens, this.#fullDisk] = [this.#newTokens(), this.#newFullDisk()];
     [this.#upgrades, this.#restores] = this.#newProcedures();
     this.#health = this.#newHealth(machines);
   }
@@ -250,6 +252,15 @@ export class Daemon {
       lastFailover: () => this.#runtime.failovers().records[0],
       machines,
       warn: (text) => this.#log('warning', text),
+    });
+  }
+
+  #newFullDisk(): FullDisk {
+    return new FullDisk({
+      postgres: this.#postgres,
+      store: this.#store,
+      configured: () => this.#policy.server.diskReserveBytes,
+      snapshot: () => this.#runtime.status.snapshot(),
     });
   }
 
@@ -362,6 +373,7 @@ export class Daemon {
     const unwatch = this.#startWatches();
     monitor.subscribe((status) => this.#notifications.observe(status));
     monitor.start();
+    void this.#fullDisk.run(() => monitor.clusterStatus());
     let restarts = false;
     try {
       await Promise.all([this.#runtime.observeAtStartup(), this.#backups.start()]);
@@ -381,6 +393,7 @@ export class Daemon {
       // The next daemon resumes the poolers, once the upgraded primary runs.
       if (!restarts) await this.#poolerLoader.poolers?.close();
       unwatch();
+      this.#fullDisk.close();
       this.#notifications.close();
       this.#backups.close();
       monitor.close();
@@ -445,6 +458,7 @@ export class Daemon {
       status,
       statistics: () => this.#postgres.statistics.read(),
       disks: this.#postgres.statistics.disks,
+      reserve: () => this.#fullDisk.status,
       patroniBody,
       activity: () => ({
         job: status.jobProgress(),

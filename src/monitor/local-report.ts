@@ -1,6 +1,7 @@
 /** Builds this member's report. All daemons that ask for it share one monitoring query. */
 import type { Clock } from '../base/clock.ts';
 import type { Known, SqlFacts } from '../core/model/model.ts';
+import type { ReserveStatus } from '../protocol/disk-reserve.ts';
 import type { Resources } from '../protocol/resources.ts';
 import type { StatisticsResult } from '../protocol/statistics.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -26,7 +27,11 @@ export interface LocalSources {
     readonly seenSince: number;
   };
   readonly statistics: () => Promise<StatisticsResult>;
-  readonly disks?: { read(): Promise<Resources['disks']>; forgetGrowth(): void };
+  readonly reserve?: () => ReserveStatus;
+  readonly disks?: {
+    read(reserve?: ReserveStatus): Promise<Resources['disks']>;
+    forgetGrowth(): void;
+  };
   readonly patroniBody: (snapshot: Snapshot) => Body;
   readonly activity: () => Pick<MonitorFields, 'job' | 'decisions' | 'notifications'>;
 }
@@ -57,10 +62,11 @@ export class LocalReport {
     const { status, patroniBody, activity } = this.#sources;
     const { state } = status.snapshot();
     if (state !== 'running') this.#sources.disks?.forgetGrowth();
+    const reserve = this.#sources.reserve?.();
     const [queried, disks] = await Promise.all([
       // A server that is starting or stopping would log each refused login.
       state === 'running' ? this.#query.get() : null,
-      this.#sources.disks?.read(),
+      this.#sources.disks?.read(reserve),
     ]);
     const { sql, ...fields } = queried ? this.#server(queried) : withoutServer(notRunning(state));
     const { limits, noConnection } = queried?.result ?? {};
@@ -68,7 +74,7 @@ export class LocalReport {
     const postgres = snapshot.postgres && { ...snapshot.postgres, sql };
     const monitor: MonitorFields = {
       ...fields,
-      ...(disks && { resources: { disks, limits, noConnection } }),
+      ...(disks && { resources: { disks, reserve, limits, noConnection } }),
       ...activity(),
     };
     return { ...patroniBody({ ...snapshot, postgres }), monitor };
