@@ -49,6 +49,8 @@ export interface MemberFacts {
   readonly diagnostics: Known<Diagnostics>;
   /** Its daemon gave no answer at all, not even a refusal. */
   readonly unreachable?: true;
+  /** Its daemon denied the request. */
+  readonly refused?: true;
   /** An expired REST certificate prevents the very request that would report it. */
   readonly tlsFailure?: string;
   /** It has no member key, so it was not asked. */

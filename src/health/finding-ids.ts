@@ -42,6 +42,7 @@ export const FINDING_IDS: readonly string[] = [
   'failover.drained',
   'failover.lagging',
   'failover.member-down',
+  'failover.no-access',
   'failover.no-candidate',
   'failover.no-daemon',
   'failover.no-hang-timeout',

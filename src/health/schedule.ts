@@ -4,7 +4,7 @@ import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { TrackedFinding } from '../protocol/health.ts';
 
 const MINUTE_MS = 60_000;
-const INTERVAL_MS = 15 * MINUTE_MS;
+export const COLLECTION_INTERVAL_MS = 15 * MINUTE_MS;
 /** How long the leader must have served without a procedure. */
 const SETTLED_MS = 14_000;
 /** Between two collections, whatever asks for them. */
@@ -56,7 +56,7 @@ export class Schedule {
         ({ finding, suspectAt }) => /^hba\.|login/.test(finding.id) && suspectAt >= this.#loginsAt,
       ) ||
       // PostgreSQL logs each rejected login.
-      at - this.#loginsAt >= backOff(this.#failedLogins, 4 * INTERVAL_MS);
+      at - this.#loginsAt >= backOff(this.#failedLogins, 4 * COLLECTION_INTERVAL_MS);
     const wanted =
       logins ||
       suspected.length > 0 ||
@@ -90,7 +90,7 @@ export class Schedule {
   /** A new finding is likely to be repaired soon. */
   #intervalMs({ open, now }: Situation): number {
     return Math.min(
-      backOff(this.#incomplete, INTERVAL_MS),
+      backOff(this.#incomplete, COLLECTION_INTERVAL_MS),
       ...open
         .filter(
           ({ id, costly, maintenance }) =>
@@ -102,7 +102,9 @@ export class Schedule {
 }
 
 function backOff(failures: number, mostMs: number): number {
-  return failures === 0 ? INTERVAL_MS : Math.min(mostMs, (MINUTE_MS / 2) * 2 ** (failures - 1));
+  return failures === 0
+    ? COLLECTION_INTERVAL_MS
+    : Math.min(mostMs, (MINUTE_MS / 2) * 2 ** (failures - 1));
 }
 
 function isSettled({

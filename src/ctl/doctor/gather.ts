@@ -97,7 +97,13 @@ async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'sta
 export async function askMember(session: Session, member: MemberAddress): Promise<MemberFacts> {
   const { name } = member;
   try {
-    return { name, diagnostics: await fetchDiagnostics(session, member) };
+    const answer = await session.members.send(member, 'POST', 'api/db/diagnostics', DIAGNOSTICS_MS);
+    const refused = answer.status === 401 || answer.status === 403;
+    return {
+      name,
+      diagnostics: diagnosticsIn(answer, session.scope, member),
+      ...(refused && { refused }),
+    };
   } catch (error) {
     const diagnostics = unknown(`its daemon cannot be reached: ${messageOf(error)}`);
     return {
@@ -109,11 +115,11 @@ export async function askMember(session: Session, member: MemberAddress): Promis
   }
 }
 
-async function fetchDiagnostics(
-  { members, scope }: Session,
+function diagnosticsIn(
+  answer: { readonly status: number; readonly text: string },
+  scope: string,
   member: MemberAddress,
-): Promise<Known<Diagnostics>> {
-  const answer = await members.send(member, 'POST', 'api/db/diagnostics', DIAGNOSTICS_MS);
+): Known<Diagnostics> {
   if (answer.status === 403 && answer.text.startsWith('token ')) return unknown(answer.text);
   if (answer.status !== 200)
     return unknown(REFUSALS[answer.status] ?? `its REST API answered with status ${answer.status}`);

@@ -20,6 +20,15 @@ import { askWhy, editLocalFile, psql, tenurectl } from '../remedies.ts';
 import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
+const NO_ACCESS: Finding = {
+  id: 'failover.no-access',
+  severity: 'error',
+  member: null,
+  problem: 'The members deny tenurectl both their status and their diagnostics.',
+  impact: 'Nothing is known about PostgreSQL.',
+  remedy: [step('Run tenurectl doctor on a database machine, or set ctl.token to an API token.')],
+};
+
 export function* checkFailover(facts: Facts): Results {
   if (facts.members.length === 0 && !facts.leader.known)
     yield {
@@ -39,6 +48,7 @@ export function* checkFailover(facts: Facts): Results {
       impact: 'If the daemons are down, there is no failover.',
       remedy: [step('Start the daemons, or run tenurectl from a machine that reaches them.')],
     };
+  if (!facts.status.known && facts.members.some(({ refused }) => refused)) yield NO_ACCESS;
   if (facts.leader.known && facts.leader.value === null)
     yield {
       id: 'failover.no-leader',

@@ -54,6 +54,7 @@ function* checkConsumers(
     if (forkFile !== null)
       yield {
         id: 'slots.consumer-ahead',
+        subject: name,
         severity: 'error',
         member,
         problem: `The consumer of logical slot ${name} may have been ahead of the standby that a failover promoted.`,
@@ -73,6 +74,7 @@ function* checkConsumers(
     const owner = facts.members.find((one) => slotName(one.name) === name)?.name;
     yield {
       id: 'slots.consumers-wait',
+      subject: name,
       severity: 'error',
       member,
       problem: `synchronized_standby_slots names slot ${name}, which is ${state}.`,
@@ -94,6 +96,7 @@ function* checkCopies(facts: Facts, member: string, { slots }: LogicalSlotFacts)
     if (failover && usable && !slots.some((copy) => copy.name === name && copy.usable))
       yield {
         id: 'slots.not-synchronized',
+        subject: name,
         severity: 'warning',
         member,
         problem: `${member} has no usable copy of failover slot ${name}.`,
@@ -118,6 +121,7 @@ function* checkLogins(facts: Facts, member: string, { refusedLogins }: LogicalSl
     if (mayBePrimary(facts, target))
       yield {
         id: 'slots.sync-login',
+        subject: target,
         severity: target === leaderOf(facts) ? 'error' : 'warning',
         member,
         problem: `${member} cannot log in to ${target} to synchronize failover slots: ${error}`,

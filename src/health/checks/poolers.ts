@@ -4,6 +4,8 @@ import { diagnosed, type Facts, type Finding, mayBePrimary, type Results, step }
 import { editLocalFile } from '../remedies.ts';
 
 const MAX_LOGIN_RETRY_SECONDS = 1;
+/** Such a failure says nothing about the URL or the password. */
+const NO_ANSWER = /no answer|ETIMEDOUT|EHOSTUNREACH/;
 
 export function hasPoolers({ members }: Facts): boolean {
   return members.some(({ diagnostics }) => diagnostics.known && diagnostics.value.poolers?.length);
@@ -27,11 +29,19 @@ export function* checkPoolers(facts: Facts): Results {
       );
     for (const { address, result } of poolers) {
       if (!result.known) {
-        yield cannotPause(
+        const finding = cannotPause(
           'poolers.unreachable',
           `The admin console of ${address} cannot be used: ${result.why}.`,
           'correct the URL or password in tenure.poolers if PgBouncer is running',
         );
+        const check = step(
+          `Check that PgBouncer at ${address} runs and is not overloaded, and that ${name} can reach it.`,
+        );
+        yield {
+          ...finding,
+          subject: address,
+          ...(NO_ANSWER.test(result.why) && { remedy: [check] }),
+        };
         continue;
       }
       if (!result.value.admin)
@@ -52,6 +62,7 @@ const warningsOn =
     id,
     severity: 'warning',
     member: null,
+    subject: address,
     problem: `On pooler ${address}, ${problem}.`,
     impact,
     remedy: [step(remedy)],
@@ -138,6 +149,7 @@ function* checkLookup(address: string, { lookup }: PoolerDiagnostics): Results {
   for (const [why, group] of Map.groupBy(failed, (one) => one.why))
     yield {
       id: 'poolers.lookup-fails',
+      subject: address,
       severity: 'error',
       member: null,
       problem: `On pooler ${address}, auth_query fails in ${group
@@ -155,6 +167,7 @@ function* checkLookup(address: string, { lookup }: PoolerDiagnostics): Results {
   if (missingRoles.length > 0)
     yield {
       id: 'poolers.roles-missing',
+      subject: address,
       severity: 'error',
       member: null,
       problem: `On pooler ${address}, auth_file lacks these roles: ${missingRoles.join(', ')}.`,

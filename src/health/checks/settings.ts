@@ -166,6 +166,7 @@ function* compare(
   ];
   yield {
     id: 'settings.differ',
+    subject: parameter,
     severity: tooLow ? 'error' : 'warning',
     member: name,
     problem,

@@ -54,6 +54,7 @@ function* checkSlot(
   if (lost)
     return yield {
       id: 'slots.lost',
+      subject: name,
       severity: 'warning',
       member,
       problem: `Replication slot ${name} is invalidated.`,
@@ -66,6 +67,7 @@ function* checkSlot(
   if (fillsDisk || retainedBytes >= IDLE_SLOT_BYTES || expected === false)
     yield {
       id: 'slots.idle',
+      subject: name,
       severity: fillsDisk ? 'error' : 'warning',
       member,
       problem: `Replication slot ${name} is inactive and retains ${megabytes(retainedBytes)} of WAL${fillsDisk ? `; ${megabytes(freeBytes)} are free` : ''}.`,

@@ -10,8 +10,8 @@ import { diagnostics, endpoint, factsWith, known, UNKNOWN } from './facts.ts';
 
 it.each([
   ['Patroni or an older Tenure', { status: 501 }, 0],
-  ['ctl.authentication', { status: 401 }, 0],
-  ['restapi.allowlist', { status: 403 }, 0],
+  ['ctl.authentication', { status: 401 }, 1],
+  ['restapi.allowlist', { status: 403 }, 1],
   ['cannot read its diagnostics', { text: '{"name": 1}' }, 0],
   ['leads to n1 of cluster demo', { text: JSON.stringify(diagnostics('n1')) }, 0],
   ['ERROR failover.no-daemon', new Error('connection refused'), 1],
