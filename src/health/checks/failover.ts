@@ -29,7 +29,7 @@ const NO_ACCESS: Finding = {
   remedy: [step('Run tenurectl doctor on a database machine, or set ctl.token to an API token.')],
 };
 
-export function* checkFailover(facts: Facts): Results {
+function* checkReadable(facts: Facts): Results {
   if (facts.members.length === 0 && !facts.leader.known)
     yield {
       id: 'failover.cluster-unreadable',
@@ -49,6 +49,10 @@ export function* checkFailover(facts: Facts): Results {
       remedy: [step('Start the daemons, or run tenurectl from a machine that reaches them.')],
     };
   if (!facts.status.known && facts.members.some(({ refused }) => refused)) yield NO_ACCESS;
+}
+
+export function* checkFailover(facts: Facts): Results {
+  yield* checkReadable(facts);
   if (facts.leader.known && facts.leader.value === null)
     yield {
       id: 'failover.no-leader',
