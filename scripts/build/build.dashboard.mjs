@@ -5,7 +5,9 @@ import { notices } from './build.notices.mjs';
 const SOURCE = 'src/dashboard';
 const STYLES = [
   'node_modules/uplot/dist/uPlot.min.css',
-  ...['base', 'layout', 'topology', 'panels'].map((name) => `${SOURCE}/styles/${name}.css`),
+  ...['base', 'layout', 'health', 'topology', 'panels'].map(
+    (name) => `${SOURCE}/styles/${name}.css`,
+  ),
 ];
 
 const assets = {

@@ -1,13 +1,20 @@
 /** Requests to the daemon that served the page. Paths are relative, to work below a proxy's prefix. */
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { Identity } from '../protocol/identity.ts';
 import type { SwitchoverPlan } from '../protocol/switchover-plan.ts';
 
 const STATUS_TIMEOUT_MS = 5000;
+const SESSION_PATH = 'api/db/session';
 const PLAN_TIMEOUT_MS = 20_000;
 
 export interface Credentials {
   readonly username: string;
   readonly password: string;
+}
+
+export interface Login {
+  readonly credentials?: Credentials;
+  readonly session?: string | null;
 }
 
 export interface Change {
@@ -17,19 +24,38 @@ export interface Change {
 }
 
 export interface Outcome {
-  readonly kind: 'done' | 'unauthenticated' | 'forbidden' | 'failed';
+  readonly kind: 'done' | 'failed';
   readonly text: string;
 }
 
-/** The daemon protects its reads, and the login is missing or wrong. */
+/** The login is missing or wrong. */
 export class LoginRequired extends Error {}
 
-export function fetchStatus(login: Credentials | null): Promise<ClusterStatus> {
+export function fetchStatus(login: Login | null): Promise<ClusterStatus> {
   return read('api/db/status', 'collectedAt', STATUS_TIMEOUT_MS, login);
 }
 
+export function fetchIdentity(login: Login | null): Promise<Identity> {
+  return read(SESSION_PATH, 'via', STATUS_TIMEOUT_MS, login);
+}
+
+/** Returns the session of `login` if the daemon still knows it. */
+export async function openSession(login: Login): Promise<string> {
+  return (
+    await read<{ session: string }>(SESSION_PATH, 'session', STATUS_TIMEOUT_MS, login, 'POST')
+  ).session;
+}
+
+export async function closeSession(session: string): Promise<void> {
+  await fetch(SESSION_PATH, {
+    method: 'DELETE',
+    headers: headersFor({ session }),
+    keepalive: true,
+  });
+}
+
 /** @param candidate empty for the best one */
-export function fetchPlan(candidate: string, login: Credentials | null): Promise<SwitchoverPlan> {
+export function fetchPlan(candidate: string, login: Login | null): Promise<SwitchoverPlan> {
   const query = candidate === '' ? '' : `?${new URLSearchParams({ candidate })}`;
   return read(`api/db/switchover/plan${query}`, 'possible', PLAN_TIMEOUT_MS, login);
 }
@@ -39,7 +65,8 @@ async function read<Body>(
   path: string,
   field: keyof Body,
   timeoutMs: number,
-  login: Credentials | null,
+  login: Login | null,
+  method = 'GET',
 ): Promise<Body> {
   const signal = AbortSignal.timeout(timeoutMs);
   const unanswered = (): never => {
@@ -47,7 +74,9 @@ async function read<Body>(
       signal.aborted ? `no answer within ${timeoutMs / 1000} s` : 'the connection failed',
     );
   };
-  const response = await fetch(path, { signal, headers: headersFor(login) }).catch(unanswered);
+  const response = await fetch(path, { method, signal, headers: headersFor(login) }).catch(
+    unanswered,
+  );
   const text = await response.text().catch(unanswered);
   if (response.status === 401) throw new LoginRequired(refusal(response, text));
   if (!response.ok) throw new Error(refusal(response, text));
@@ -57,16 +86,13 @@ async function read<Body>(
 }
 
 /** Never retries, and has no timeout: a restart takes as long as its checkpoint. */
-export async function send(
-  { method, path, body }: Change,
-  login: Credentials | null,
-): Promise<Outcome> {
+export async function send({ method, path, body }: Change, login: Login | null): Promise<Outcome> {
   const headers = { 'content-type': 'application/json', ...headersFor(login) };
   try {
     const response = await fetch(path, { method, headers, body: JSON.stringify(body) });
     const text = await response.text();
     if (response.ok) return { kind: 'done', text };
-    return { kind: kindOfRefusal(response, text), text: refusal(response, text) };
+    return { kind: 'failed', text: refusal(response, text) };
   } catch {
     return {
       kind: 'failed',
@@ -75,17 +101,12 @@ export async function send(
   }
 }
 
-function kindOfRefusal({ status }: Response, text: string): Outcome['kind'] {
-  if (status === 401) return 'unauthenticated';
-  // Another login helps only if the role of a token is the cause.
-  return status === 403 && text.startsWith('token ') ? 'forbidden' : 'failed';
-}
-
-function headersFor(login: Credentials | null): Record<string, string> {
+function headersFor(login: Login | null): Record<string, string> {
   return {
     // The daemon then sends no challenge, so the browser neither asks for the password nor caches it.
     'tenure-dashboard': '1',
-    ...(login && { authorization: basic(login) }),
+    ...(login?.credentials && { authorization: basic(login.credentials) }),
+    ...(login?.session && { 'tenure-session': login.session }),
   };
 }
 

@@ -2,62 +2,69 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Action, Actions } from './actions/actions.tsx';
 import { LoginPage } from './actions/login.tsx';
-import type { Credentials } from './api.ts';
-import { label } from './model/format.ts';
+import { verdictOf } from './model/verdict.ts';
+import { Account } from './panels/account.tsx';
 import { Backups } from './panels/backups.tsx';
-import { Disconnected, Problems } from './panels/banners.tsx';
+import { Disconnected } from './panels/banners.tsx';
 import { Decisions } from './panels/decisions.tsx';
-import { Failovers } from './panels/failovers.tsx';
+import { Failovers, LastFailover } from './panels/failovers.tsx';
+import { Findings } from './panels/findings.tsx';
 import { Forecast } from './panels/forecast.tsx';
 import { Header } from './panels/header.tsx';
+import { Health } from './panels/health.tsx';
 import { Lag } from './panels/lag.tsx';
 import { Procedure, Restore, Upgrade } from './panels/maintenance.tsx';
 import { Members } from './panels/members.tsx';
 import { Slots } from './panels/slots.tsx';
 import { Summary } from './panels/summary.tsx';
 import { Topology } from './panels/topology.tsx';
+import { useIdentity, useLogin } from './use-login.ts';
 import { useStatus } from './use-status.ts';
 import { useTheme } from './use-theme.ts';
 
 export function App(): VNode {
-  const [login, setLogin] = useState<Credentials | null>(null);
-  const { status, history, error, refused } = useStatus(login);
+  const loginState = useLogin();
+  const { login, logIn } = loginState;
+  const { status, history, error, outdated, refused } = useStatus(login);
+  const live = status !== null && error === null && !outdated;
+  const identity = useIdentity(loginState, live);
   const [theme, setTheme] = useTheme();
   const [action, setAction] = useState<Action | null>(null);
-  const live = error === null;
+  const title = status ? `${status.scope}: ${verdictOf(status, live).text} · Tenure` : 'Tenure';
   useEffect(() => {
-    if (status !== null)
-      document.title = `${status.scope}: ${live ? label(status.state) : 'No answer'} · Tenure`;
-  }, [status, live]);
+    document.title = title;
+  }, [title]);
+  // The next login must not find the dialog of the last one.
+  useEffect(() => setAction(null), [login]);
 
-  if (refused !== undefined)
-    return <LoginPage wrong={login !== null && refused === login} onLogin={setLogin} />;
+  if (refused === login) return <LoginPage logIn={logIn} ended={login !== null} />;
   if (status === null)
     return (
       <main>
-        {live ? (
+        {error === null ? (
           <p class="empty">Loading the cluster status…</p>
         ) : (
           <Disconnected status={null} error={error} />
         )}
       </main>
     );
+  const controls = { status, live, permitted: identity?.actions ?? [], onAction: setAction };
   return (
     <>
-      <Header
-        status={status}
-        live={live}
-        theme={theme}
-        onTheme={setTheme}
-        onAction={setAction}
-        signedIn={login !== null}
-      />
+      <Header {...controls} theme={theme} onTheme={setTheme}>
+        <Account {...loginState} identity={identity} />
+      </Header>
       <main>
-        {live && <Procedure status={status} />}
-        {live && <Upgrade status={status} />}
-        {live && <Restore status={status} />}
-        {live ? <Problems status={status} /> : <Disconnected status={status} error={error} />}
+        {error !== null && <Disconnected status={status} error={error} />}
+        <Health status={status} live={live} />
         <div class={live ? 'grid' : 'grid outdated'}>
+          <div class="events full">
+            {live && <Procedure status={status} />}
+            {live && <Upgrade status={status} />}
+            {live && <Restore status={status} />}
+            <LastFailover status={status} />
+          </div>
+          <Findings status={status} />
           <Summary status={status} />
           <Backups status={status} />
           <Topology status={status} />
@@ -66,7 +73,7 @@ export function App(): VNode {
           <Slots status={status} />
           <Failovers status={status} />
           <Decisions status={status} />
-          <Members status={status} live={live} onAction={setAction} />
+          <Members {...controls} />
         </div>
       </main>
       <Actions status={status} login={login} action={action} onClose={() => setAction(null)} />

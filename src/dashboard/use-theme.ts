@@ -1,4 +1,5 @@
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import { storage } from './storage.ts';
 
 export type Theme = 'light' | 'dark';
 
@@ -6,17 +7,8 @@ const STORAGE_KEY = 'tenure-theme';
 const prefersDark = matchMedia('(prefers-color-scheme: dark)');
 const systemTheme = (): Theme => (prefersDark.matches ? 'dark' : 'light');
 
-/** Browsers that block site data throw on any access to `localStorage`. */
-function storage(): Storage | null {
-  try {
-    return localStorage;
-  } catch {
-    return null;
-  }
-}
-
 function preferredTheme(): Theme {
-  const stored = storage()?.getItem(STORAGE_KEY);
+  const stored = storage('localStorage')?.getItem(STORAGE_KEY);
   return stored === 'light' || stored === 'dark' ? stored : systemTheme();
 }
 
@@ -33,8 +25,8 @@ export function useTheme(): readonly [theme: Theme, choose: (theme: Theme) => vo
   }, [theme]);
   const choose = (chosen: Theme): void => {
     setTheme(chosen);
-    if (chosen === systemTheme()) storage()?.removeItem(STORAGE_KEY);
-    else storage()?.setItem(STORAGE_KEY, chosen);
+    if (chosen === systemTheme()) storage('localStorage')?.removeItem(STORAGE_KEY);
+    else storage('localStorage')?.setItem(STORAGE_KEY, chosen);
   };
   return [theme, choose];
 }

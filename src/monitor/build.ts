@@ -5,6 +5,7 @@ import { upgradeLine } from '../core/model/upgrade.ts';
 import { takeoverObstacle } from '../core/takeover/conditions.ts';
 import type {
   ClusterStatus,
+  MemberHealth,
   MemberStatus,
   Promotion,
   ServerStatus,
@@ -107,6 +108,7 @@ function procedureOf({ cluster }: Snapshot): Pick<ClusterStatus, 'procedure'> {
       command,
       startedAt,
       running: heartbeat !== null,
+      ...(cluster.procedure.members && { membersDone: cluster.procedure.members }),
       ...(members.length > 0 && { members }),
     },
   };
@@ -194,7 +196,7 @@ function memberStatus(
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
     ...(key?.tenure?.outdated && { outdated: key.tenure.outdated }),
     ...(drained && { drained: { since: drained.since } }),
-    health,
+    health: report === null && role === 'demoted' ? afterReplacement(health) : health,
     server: report && serverStatus(report),
     ...(report?.resources && { resources: report.resources }),
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),
@@ -210,6 +212,12 @@ function roleByKey({ cluster }: Snapshot, { name, key }: CollectedMember): strin
   const replaced = (cluster?.leader?.name ?? name) !== name;
   if (replaced && key?.role === 'standby_leader') return 'replica';
   return replaced && key?.role === 'primary' ? 'demoted' : (key?.role ?? 'unknown');
+}
+
+/** A takeover is faster than three failed checks, and has already confirmed the failure. */
+function afterReplacement(health: MemberHealth): MemberHealth {
+  if (!health.healthy || health.failureCount === 0) return health;
+  return { ...health, healthy: false, downSince: health.lastHealthCheck };
 }
 
 function staleness(now: number, { failure, report, reportedAt }: CollectedMember): string | null {

@@ -101,6 +101,8 @@ export interface ClusterStatus {
         readonly kind: string;
         readonly title: string;
         readonly progress: string;
+        /** Of a rolling restart. */
+        readonly membersDone?: { readonly done: number; readonly total: number } | undefined;
         /** The command that continues it. */
         readonly command: string;
         readonly startedAt: string;
@@ -135,7 +137,7 @@ export interface MemberStatus {
   readonly port: number | null;
   readonly apiUrl: string | null;
   readonly tags: Readonly<Record<string, unknown>>;
-  /** Patroni's word for the last known role. */
+  /** Patroni's word for the last known role. A replaced primary that does not answer is `demoted`. */
   readonly role: string;
   /** As `tenurectl list` shows it, or `unknown` when the member does not answer. */
   readonly state: string;
@@ -175,7 +177,7 @@ export interface MemberStatus {
 
 /** A check succeeds when the member's daemon and its PostgreSQL both answer. */
 export interface MemberHealth {
-  /** False after three failed checks in a row. */
+  /** False after three failed checks in a row, or after one for a primary that has been replaced. */
   readonly healthy: boolean;
   readonly lastHealthCheck: string | null;
   /** Failed checks in a row. */

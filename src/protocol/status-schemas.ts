@@ -253,6 +253,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
         kind: z.string(),
         title: z.string(),
         progress: z.string(),
+        membersDone: z.object({ done: z.number(), total: z.number() }).optional(),
         command: z.string(),
         startedAt: z.string(),
         running: z.boolean(),

@@ -1,4 +1,6 @@
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster-status.ts';
+import type { FailoverRecord } from '../../src/protocol/failover-record.ts';
+import type { ClusterHealth, TrackedFinding } from '../../src/protocol/health.ts';
 
 export const NOW = '2026-01-01T12:00:00.000Z';
 
@@ -40,6 +42,71 @@ export function member(
   };
 }
 
+export const hoursAgo = (hours: number): string =>
+  new Date(Date.parse(NOW) - hours * 3_600_000).toISOString();
+
+export function finding(changes: Partial<TrackedFinding> = {}): TrackedFinding {
+  return {
+    id: 'slots.idle',
+    severity: 'warning',
+    member: 'a',
+    since: hoursAgo(3),
+    problem: 'Slot old has no consumer and retains 12 GB of WAL.',
+    impact: 'The WAL disk fills up, and PostgreSQL stops.',
+    remedy: [
+      {
+        text: 'If it is not needed, drop it on a',
+        command: `psql -c "SELECT pg_drop_replication_slot('old')"`,
+      },
+    ],
+    ...changes,
+  };
+}
+
+export function checked(changes: Partial<ClusterHealth> = {}): ClusterHealth {
+  const summary = {
+    survivesMachineLoss: true,
+    resilience: 'Writes would continue after the loss of any one machine.',
+    restorableUntil: NOW,
+    restore:
+      'A restore could bring back the WAL archived until 2026-01-01 12:00:00 UTC. The newest backup passed a test restore.',
+  };
+  return {
+    level: 'ok',
+    checkedAt: NOW,
+    summary,
+    findings: [],
+    maintenance: [],
+    unchecked: [],
+    ...changes,
+  };
+}
+
+export function failover(changes: Partial<FailoverRecord> = {}): FailoverRecord {
+  return {
+    timeline: 2,
+    kind: 'failover',
+    from: 'b',
+    to: 'a',
+    at: hoursAgo(23),
+    cause: 'takeover: PostgreSQL and the daemon of b do not answer',
+    phases: ['detection', 'election', 'promotion'].map((name) => ({ name, ms: 500 })),
+    bytesLost: 0,
+    bytesLostExact: true,
+    ...changes,
+  };
+}
+
+export const ROLLING = {
+  kind: 'rolling-restart',
+  title: 'Rolling restart',
+  progress: 'Restarting b',
+  membersDone: { done: 1, total: 3 },
+  command: 'tenurectl restart --rolling orders',
+  startedAt: NOW,
+  running: true,
+};
+
 /** A cluster that `a` leads. */
 export function status(
   members: MemberStatus[],
@@ -51,6 +118,7 @@ export function status(
     collectedAt: NOW,
     state: 'healthy',
     problems: [],
+    health: checked(),
     etcd: { reachable: true, lastReadAt: NOW },
     leader: { name: 'a', leaseLeftMs: 20_000 },
     ttlMs: 30_000,
@@ -109,6 +177,11 @@ export function troubled(text: string): ClusterStatus {
       scope: text,
       state: 'degraded',
       problems: [text],
+      health: checked({
+        level: 'warning',
+        maintenance: [text],
+        findings: [finding({ member: text, problem: text, remedy: [{ text, command: text }] })],
+      }),
       upgrade: { phase: 'switched', text },
       procedure: {
         kind: 'drain',

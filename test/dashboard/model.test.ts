@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { ago, bytes, duration, stateLabel } from '../../src/dashboard/model/format.ts';
+import { ago, bytes, duration } from '../../src/dashboard/model/format.ts';
 import { type LagSample, lagSeries, withSample } from '../../src/dashboard/model/lag-history.ts';
 import { dashboardUrl, maintenanceMarks } from '../../src/dashboard/model/members.ts';
 import { type Branch, replicationTrees } from '../../src/dashboard/model/topology.ts';
-import { member, NOW, status, troubled } from './fixtures.ts';
+import { member, NOW, status } from './fixtures.ts';
 
 const after = (seconds: number) => new Date(Date.parse(NOW) + seconds * 1000).toISOString();
 
@@ -79,16 +79,4 @@ it('formats values, and tells unknown from zero', () => {
   expect([null, 0, 1536, 2 ** 34].map(bytes)).toEqual(['unknown', '0 B', '1.5 kB', '16 GB']);
   expect([null, 0, 1500, 7_200_000].map(duration)).toEqual(['unknown', '0 ms', '1.5 s', '2 h']);
   expect([ago(after(-5), NOW), ago(after(5), NOW)]).toEqual(['5 s ago', 'just now']);
-});
-
-it.each([
-  ['switchover', 'a', 'Switchover complete'],
-  ['failover', 'a', 'Failover complete'],
-  ['unknown', 'a', 'Primary changed'],
-  ['failover', 'b', 'Primary changed'],
-] as const)('with a as the new primary, a last %s to %s reads "%s"', (kind, to, text) => {
-  const failovers = troubled('x').failovers.map((record) => ({ ...record, kind, to }));
-  expect(stateLabel(status([member('a', null)], { state: 'failover_complete', failovers }))).toBe(
-    text,
-  );
 });

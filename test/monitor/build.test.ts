@@ -233,3 +233,31 @@ test('reports a permanent logical slot that the primary lacks', () => {
   const snapshot = { ...base, settings: { ...base.settings, useSlots: true, logicalSlots } };
   expect(build({ snapshot }).problems).toEqual(['n1: permanent logical slot orders is missing']);
 });
+
+test.each([
+  ['primary', false],
+  ['replica', true],
+] as const)(
+  'a %s without the leader key is healthy after one failed check: %s',
+  (role, healthy) => {
+    const health = {
+      healthy: true,
+      lastHealthCheck: null,
+      failureCount: 1,
+      responseTime: null,
+      downSince: null,
+    };
+    const members = view()
+      .members.filter(({ name }) => name === 'n3')
+      .map((key) => ({
+        name: key.name,
+        key: { ...key, role },
+        goneSince: null,
+        health,
+        report: null,
+        reportedAt: NOW,
+        failure: 'refused',
+      }));
+    expect(build({ members }).members[0]?.health.healthy).toBe(healthy);
+  },
+);

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
-import type { Credentials, Outcome } from '../api.ts';
+import type { Login, Outcome } from '../api.ts';
 import type { Session } from './dialog.tsx';
 import { ReinitializeDialog, RestartDialog } from './member.tsx';
 import { PauseDialog } from './pause.tsx';
@@ -13,7 +13,7 @@ export type Action =
 
 interface Props {
   readonly status: ClusterStatus;
-  readonly login: Credentials | null;
+  readonly login: Login | null;
   readonly action: Action | null;
   readonly onClose: () => void;
 }
@@ -32,16 +32,15 @@ function dialogOf(action: Action, status: ClusterStatus, session: Session): VNod
   }
 }
 
-/** The open dialog and the last outcome. The credentials exist only in this component's state. */
+/** The open dialog and the last outcome. */
 export function Actions({ status, login, action, onClose }: Props): VNode {
-  const [credentials, setCredentials] = useState<Credentials | null>(null);
   const [outcome, report] = useState<Outcome | null>(null);
   useEffect(() => {
     if (action !== null) report(null);
   }, [action]);
   return (
     <>
-      {action && dialogOf(action, status, { login, credentials, setCredentials, report, onClose })}
+      {action && dialogOf(action, status, { login, report, onClose })}
       <div class="outcome" role="status" aria-label="Outcome">
         {outcome && (
           <p class={`banner spread ${outcome.kind === 'done' ? 'good' : 'bad'}`}>

@@ -1,15 +1,10 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Change, type Credentials, type Outcome, send } from '../api.ts';
-import { enteredCredentials, LoginFields, WRONG_LOGIN } from './login.tsx';
+import { type Change, type Login, type Outcome, send } from '../api.ts';
 
 /** What outlives a dialog. */
 export interface Session {
-  /** The login for reads. Null if they need none. */
-  readonly login: Credentials | null;
-  /** What was entered for a change. It takes precedence over `login`. */
-  readonly credentials: Credentials | null;
-  readonly setCredentials: (credentials: Credentials | null) => void;
+  readonly login: Login | null;
   readonly report: (outcome: Outcome) => void;
   readonly onClose: () => void;
 }
@@ -26,35 +21,26 @@ interface Props {
   readonly children: ComponentChildren;
 }
 
-/** Confirms and sends one change, and asks for credentials if the API wants them. */
+/** Confirms and sends one change. */
 export function ActionDialog(props: Props): VNode {
   const { session, title, verb, change, success, dangerous, children } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [busy, setBusy] = useState(false);
-  const [needsLogin, setNeedsLogin] = useState(false);
   const [error, setError] = useState<string | null>(null);
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
-  const submit = async (event: Event & { currentTarget: HTMLFormElement }): Promise<void> => {
+  const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (change === null || busy) return;
-    const credentials =
-      enteredCredentials(event.currentTarget) ?? session.credentials ?? session.login;
     setBusy(true);
     setError(null);
-    const { kind, text } = await send(change, credentials);
+    const { kind, text } = await send(change, session.login);
     setBusy(false);
-    session.setCredentials(kind === 'unauthenticated' ? null : credentials);
     if (kind === 'done') {
       session.report({ kind, text: success ?? text });
       dialog.current?.close();
     } else if (!dialog.current?.open) session.report({ kind, text: `${title}: ${text}` });
-    else if (kind === 'failed') setError(text);
-    else {
-      setNeedsLogin(true);
-      if (kind === 'forbidden') setError(text);
-      else if (credentials !== null) setError(WRONG_LOGIN);
-    }
+    else setError(text);
   };
 
   return (
@@ -62,7 +48,6 @@ export function ActionDialog(props: Props): VNode {
       <form onSubmit={(event) => void submit(event)}>
         <h2>{title}</h2>
         {children}
-        {needsLogin && <LoginFields />}
         {error !== null && (
           <p class="banner bad" role="alert">
             {error}

@@ -1,53 +1,64 @@
-import type { VNode } from 'preact';
-import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { Credentials } from '../api.ts';
+import type { ComponentChildren, VNode } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { type Credentials, LoginRequired } from '../api.ts';
 
-export const WRONG_LOGIN =
-  'The user name or password is wrong, or the token is unknown or revoked.';
+const WRONG_LOGIN = 'The user name or password is wrong, or the token is unknown or revoked.';
 
 interface Props {
-  readonly wrong: boolean;
-  readonly onLogin: (login: Credentials | null) => void;
+  readonly logIn: (credentials: Credentials) => Promise<void>;
 }
 
 /** Shown instead of the dashboard while the daemon refuses reads. */
-export function LoginPage({ wrong, onLogin }: Props): VNode {
+export function LoginPage({ logIn, ended }: Props & { ended: boolean }): VNode {
   return (
     <main class="login">
-      <form
-        class="panel"
-        onSubmit={(event) => {
-          event.preventDefault();
-          onLogin(enteredCredentials(event.currentTarget));
-        }}
-      >
+      <div class="panel">
         <header class="row">
           <img src="ui/icon.svg" alt="" width="28" height="28" />
           <h1>Log in to Tenure</h1>
         </header>
-        <LoginFields />
-        {wrong && (
-          <p class="banner bad" role="alert">
-            {WRONG_LOGIN}
-          </p>
-        )}
-        <button type="submit" class="primary">
-          Log in
-        </button>
-      </form>
+        {ended && <p class="banner info">Your login has ended.</p>}
+        <LoginForm logIn={logIn} />
+      </div>
     </main>
   );
 }
 
-export function LoginFields(): VNode {
-  const first = useRef<HTMLInputElement>(null);
-  useLayoutEffect(() => first.current?.focus(), []);
+export function LoginDialog({ logIn, onClose }: Props & { onClose: () => void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const close = (): void => dialog.current?.close();
+  useLayoutEffect(() => dialog.current?.showModal(), []);
   return (
-    <>
-      <p class="banner info">
-        Enter the credentials of <code>restapi.authentication</code>, or an API token without a user
-        name. The page keeps them until you reload or close it.
-      </p>
+    <dialog ref={dialog} aria-label="Log in" onClose={onClose}>
+      <h2>Log in</h2>
+      <LoginForm logIn={(credentials) => logIn(credentials).then(close)}>
+        <button type="button" onClick={close}>
+          Cancel
+        </button>
+      </LoginForm>
+    </dialog>
+  );
+}
+
+function LoginForm({ logIn, children }: Props & { children?: ComponentChildren }): VNode {
+  const first = useRef<HTMLInputElement>(null);
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState<Error | null>(null);
+  useLayoutEffect(() => first.current?.focus(), []);
+  const submit = (event: Event & { currentTarget: HTMLFormElement }): void => {
+    event.preventDefault();
+    if (busy) return;
+    const form = new FormData(event.currentTarget);
+    const [username, password] = [String(form.get('username')), String(form.get('password'))];
+    setBusy(true);
+    setError(null);
+    void logIn({ username, password: username === '' ? password.trim() : password })
+      .catch(setError)
+      .finally(() => setBusy(false));
+  };
+  return (
+    <form onSubmit={submit}>
+      <p class="note">Enter the login of the REST API, or an API token without a user name.</p>
       <label>
         User name
         <input ref={first} name="username" autocomplete="username" autocapitalize="none" />
@@ -56,14 +67,17 @@ export function LoginFields(): VNode {
         Password or token
         <input name="password" type="password" autocomplete="current-password" />
       </label>
-    </>
+      {error && (
+        <p class="banner bad" role="alert">
+          {error instanceof LoginRequired ? WRONG_LOGIN : `Could not log in: ${error.message}`}
+        </p>
+      )}
+      <footer class="row">
+        {children}
+        <button type="submit" class="primary" aria-disabled={busy}>
+          Log in
+        </button>
+      </footer>
+    </form>
   );
-}
-
-/** Null when the form shows no {@link LoginFields}. */
-export function enteredCredentials(form: HTMLFormElement): Credentials | null {
-  const { username, password } = Object.fromEntries(new FormData(form));
-  return typeof username === 'string' && typeof password === 'string'
-    ? { username, password: username === '' ? password.trim() : password }
-    : null;
 }

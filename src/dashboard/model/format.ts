@@ -1,5 +1,4 @@
 /** Values as text. A missing value reads "unknown", never zero. */
-import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 
 export const UNKNOWN = 'unknown';
 
@@ -51,12 +50,4 @@ export function label(value: string): string {
 
 export function count(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? '' : 's'}`;
-}
-
-/** The two failover states cover switchovers too. The record of a change arrives a moment after it. */
-export function stateLabel({ state, leader, failovers: [last] }: ClusterStatus): string {
-  if (state === 'failover_in_progress') return 'Leader change in progress';
-  if (state !== 'failover_complete') return label(state);
-  const recorded = last !== undefined && last.kind !== 'unknown' && last.to === leader?.name;
-  return recorded ? `${label(last.kind)} complete` : 'Primary changed';
 }

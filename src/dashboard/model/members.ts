@@ -9,6 +9,25 @@ export interface Mark {
   readonly text: string;
 }
 
+/** `health.healthy` alone stays true for two failed checks. */
+export function isWorking({ health, state }: MemberStatus): boolean {
+  return health.healthy && health.failureCount === 0 && state !== 'unknown';
+}
+
+export function roleLabel({ role, state }: MemberStatus): string {
+  if (role === 'unknown') return 'Role unknown';
+  if (state !== 'unknown') return label(role);
+  // The status gives this role to a replaced primary, even if it was killed.
+  return role === 'demoted' ? 'Former primary' : label(`last seen as ${role}`);
+}
+
+const DRAINED_TAGS = ['drained', 'nofailover', 'nosync', 'noloadbalance', 'nobackup'];
+
+/** The tags, without those that a drain sets. */
+export function ownTags({ tags, drained }: MemberStatus): [string, unknown][] {
+  return Object.entries(tags).filter(([key]) => !drained || !DRAINED_TAGS.includes(key));
+}
+
 export function condition({ health, state, job, drained }: MemberStatus): Mark {
   // A drained machine is meant to be switched off.
   if (drained && (state === 'unknown' || !health.healthy))

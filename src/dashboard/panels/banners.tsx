@@ -3,20 +3,6 @@ import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { dateTime } from '../model/format.ts';
 import { dashboardUrl } from '../model/members.ts';
 
-export function Problems({ status }: { status: ClusterStatus }): VNode | null {
-  if (status.problems.length === 0) return null;
-  return (
-    <section class="banner warning" aria-label="Problems">
-      <strong>Needs attention</strong>
-      <ul>
-        {status.problems.map((problem) => (
-          <li key={problem}>{problem}</li>
-        ))}
-      </ul>
-    </section>
-  );
-}
-
 export function Disconnected({
   status,
   error,

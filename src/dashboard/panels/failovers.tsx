@@ -2,8 +2,9 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { FailoverRecord } from '../../protocol/failover-record.ts';
-import { bytes, count, dateTime, duration, label, UNKNOWN } from '../model/format.ts';
+import { ago, bytes, count, dateTime, duration, label, UNKNOWN } from '../model/format.ts';
 import { seriesColour } from '../model/palette.ts';
+import { recentChanges } from '../model/verdict.ts';
 import { Swatch } from '../widgets/indicators.tsx';
 import { Panel } from '../widgets/panel.tsx';
 
@@ -18,6 +19,45 @@ function loss({ bytesLost, bytesLostExact }: FailoverRecord): string {
   return `${bytesLostExact ? '' : 'At least '}${bytes(bytesLost)} of WAL lost`;
 }
 
+function sumOf(phases: FailoverRecord['phases']): number {
+  return phases.reduce((sum, { ms }) => sum + ms, 0);
+}
+
+function Title({ kind, from, to }: FailoverRecord): VNode {
+  return (
+    <strong>
+      {kind === 'unknown' ? 'Promotion' : label(kind)} from <bdi>{from ?? UNKNOWN}</bdi> to{' '}
+      <bdi>{to ?? UNKNOWN}</bdi>
+    </strong>
+  );
+}
+
+export function LastFailover({ status }: { status: ClusterStatus }): VNode | null {
+  const records = recentChanges(status);
+  if (records.length === 0) return null;
+  return (
+    <section class="recent entries" aria-label="Last failover">
+      {records.map((record) => (
+        <div key={record.timeline}>
+          <p class="spread">
+            <a href="#history">
+              <Title {...record} />
+            </a>
+            <span class="note" title={dateTime(record.at)}>
+              {ago(record.at, status.collectedAt)}
+            </span>
+          </p>
+          <p class="note">
+            {record.phases.length >= ALL_PHASES && `Took ${duration(sumOf(record.phases))} · `}
+            <span class={record.bytesLost ? 'note bad' : 'note'}>{loss(record)}</span>
+            {record.cause !== null && ` · ${record.cause}`}
+          </p>
+        </div>
+      ))}
+    </section>
+  );
+}
+
 interface PhasesProps {
   readonly phases: FailoverRecord['phases'];
   readonly colourOf: (phase: string) => string;
@@ -25,7 +65,7 @@ interface PhasesProps {
 
 function Phases({ phases, colourOf }: PhasesProps): VNode {
   if (phases.length === 0) return <p class="note">The phases were not measured.</p>;
-  const total = phases.reduce((sum, { ms }) => sum + ms, 0);
+  const total = sumOf(phases);
   return (
     <>
       <div class="phases" aria-hidden="true">
@@ -66,6 +106,7 @@ export function Failovers({ status: { failovers, totals } }: { status: ClusterSt
   return (
     <Panel
       title="Failover history"
+      id="history"
       width="wide"
       aside={`${count(totals.failovers, 'failover')}, ${count(totals.switchovers, 'switchover')}`}
     >
@@ -74,10 +115,7 @@ export function Failovers({ status: { failovers, totals } }: { status: ClusterSt
         {(all ? failovers : failovers.slice(0, SHOWN_AT_FIRST)).map((record) => (
           <li key={record.timeline}>
             <p class="spread">
-              <strong>
-                {record.kind === 'unknown' ? 'Promotion' : label(record.kind)} from{' '}
-                <bdi>{record.from ?? UNKNOWN}</bdi> to <bdi>{record.to ?? UNKNOWN}</bdi>
-              </strong>
+              <Title {...record} />
               <span class="note">
                 {dateTime(record.at)} · timeline {record.timeline}
               </span>

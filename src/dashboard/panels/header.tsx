@@ -1,67 +1,55 @@
-import type { VNode } from 'preact';
-import type { ClusterState, ClusterStatus } from '../../protocol/cluster-status.ts';
+import type { ComponentChildren, VNode } from 'preact';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Action } from '../actions/actions.tsx';
-import { clockTime, label, stateLabel } from '../model/format.ts';
-import type { Tone } from '../model/members.ts';
+import { label } from '../model/format.ts';
 import type { Theme } from '../use-theme.ts';
-import { Badge } from '../widgets/indicators.tsx';
-
-const TONES: Readonly<Record<ClusterState, Tone>> = {
-  healthy: 'good',
-  degraded: 'warning',
-  failover_in_progress: 'bad',
-  failover_complete: 'info',
-  recovery_in_progress: 'warning',
-  unknown: 'neutral',
-};
+import { Icon } from '../widgets/icon.tsx';
 
 interface Props {
   readonly status: ClusterStatus;
   readonly live: boolean;
-  readonly signedIn: boolean;
+  readonly permitted: readonly string[];
   readonly theme: Theme;
   readonly onTheme: (theme: Theme) => void;
   readonly onAction: (action: Action) => void;
+  readonly children: ComponentChildren;
 }
 
-export function Header({ status, live, signedIn, theme, onTheme, onAction }: Props): VNode {
-  const state = live ? status.state : 'unknown';
+export function Header({
+  status,
+  live,
+  permitted,
+  theme,
+  onTheme,
+  onAction,
+  children,
+}: Props): VNode {
   const otherTheme = theme === 'dark' ? 'light' : 'dark';
-  const pauseKind = status.paused ? 'resume' : 'pause';
+  const themeLabel = `${label(otherTheme)} theme`;
+  const button = (kind: 'switchover' | 'pause' | 'resume'): VNode => (
+    <button type="button" disabled={!live} onClick={() => onAction({ kind })}>
+      {label(kind)}
+    </button>
+  );
   return (
-    <header class="masthead spread">
+    <header class="masthead row">
       <div class="row">
         <img src="ui/icon.svg" alt="Tenure" width="28" height="28" />
         <h1>{status.scope}</h1>
-        <span class="row" role="status" aria-label="Cluster state">
-          <Badge tone={TONES[state]} text={stateLabel({ ...status, state })} />
-          {status.paused && <Badge tone="warning" text="Paused" />}
-        </span>
-        <span class="note">
-          Seen from <bdi>{status.source}</bdi> at {clockTime(status.collectedAt)}
-        </span>
+        {permitted.includes('switchover') && button('switchover')}
+        {permitted.includes('pause') && button(status.paused ? 'resume' : 'pause')}
       </div>
-      <div class="row">
+      <div class="account">
+        {children}
         <button
           type="button"
-          class="primary"
-          disabled={!live}
-          onClick={() => onAction({ kind: 'switchover' })}
+          class="quiet"
+          aria-label={themeLabel}
+          title={themeLabel}
+          onClick={() => onTheme(otherTheme)}
         >
-          Switchover
+          <Icon name="theme" />
         </button>
-        <button type="button" disabled={!live} onClick={() => onAction({ kind: pauseKind })}>
-          {label(pauseKind)}
-        </button>
-        <button type="button" onClick={() => onTheme(otherTheme)}>
-          {label(otherTheme)} theme
-        </button>
-        {/* Credentials exist only in the page's memory. */}
-        {signedIn && (
-          <button type="button" onClick={() => location.reload()}>
-            Log out
-          </button>
-        )}
       </div>
     </header>
   );

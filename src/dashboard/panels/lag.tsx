@@ -3,10 +3,12 @@ import { useState } from 'preact/hooks';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { bytes, clockTime, seconds } from '../model/format.ts';
 import { type LagMeasure, type LagSample, lagSeries } from '../model/lag-history.ts';
-import { seriesColour } from '../model/palette.ts';
+import { coloursByName } from '../model/palette.ts';
 import { Swatch } from '../widgets/indicators.tsx';
 import { Panel } from '../widgets/panel.tsx';
 import { Plot, type PlotUnit } from '../widgets/plot.tsx';
+
+const colourOf = coloursByName();
 
 const doublings = (first: number, length: number): number[] =>
   Array.from({ length }, (_, power) => first * 2 ** power);
@@ -35,7 +37,7 @@ export function Lag({
   const [pointed, setPointed] = useState<number | null>(null);
   const shown = history.at(pointed ?? -1);
   const plotted = status.members
-    .map(({ name }, index) => ({ name, colour: seriesColour(index) }))
+    .map(({ name }) => ({ name, colour: colourOf(name) }))
     .filter(({ name }) => history.some(({ standbys }) => standbys.has(name)));
   const plot = (title: string, measure: LagMeasure): VNode => (
     <Plot

@@ -1,12 +1,13 @@
 import type { VNode } from 'preact';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
-import { ago } from '../model/format.ts';
+import { ago, count } from '../model/format.ts';
+import { Command } from '../widgets/command.tsx';
 import { Badge } from '../widgets/indicators.tsx';
 
 export function Procedure({ status }: { status: ClusterStatus }): VNode | null {
   const { procedure, etcd, collectedAt } = status;
   if (procedure === undefined) return null;
-  const { title, progress, command, startedAt, running } = procedure;
+  const { title, progress, command, startedAt, running, membersDone: members } = procedure;
   const tone = running ? 'info' : 'warning';
   return (
     <section class={`banner ${tone}`} aria-label="Maintenance">
@@ -19,10 +20,16 @@ export function Procedure({ status }: { status: ClusterStatus }): VNode | null {
         </span>
       </p>
       <p aria-live="polite">{progress}</p>
+      {members && (
+        <label class="steps note neutral">
+          <progress max={members.total} value={members.done} />
+          {members.done} of {count(members.total, 'member')} done
+        </label>
+      )}
       {!running && (
-        <p>
-          Continue with <code class="command">{command}</code>
-        </p>
+        <div>
+          Continue with <Command text={command} />
+        </div>
       )}
     </section>
   );

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { ClusterStatus, JobProgress, MemberStatus } from '../../protocol/cluster-status.ts';
 import { ago, bytes, duration, label, UNKNOWN } from '../model/format.ts';
-import { condition, maintenanceMarks } from '../model/members.ts';
+import { condition, maintenanceMarks, roleLabel } from '../model/members.ts';
 import { Badge, Bar } from '../widgets/indicators.tsx';
 
 function Job({ job, now }: { job: JobProgress; now: string }): VNode {
@@ -32,7 +32,7 @@ export function MemberCard({
   member: MemberStatus;
   status: ClusterStatus;
 }): VNode {
-  const { name, role, timeline, replication, job, stale, observedAt } = member;
+  const { name, timeline, replication, job, stale, observedAt } = member;
   const { leader, ttlMs, collectedAt } = status;
   const marks = maintenanceMarks(member);
   const leads = leader?.name === name;
@@ -43,8 +43,7 @@ export function MemberCard({
         <Badge {...condition(member)} />
       </header>
       <p class="note">
-        {label(member.state === 'unknown' ? `last seen as ${role}` : role)} · timeline{' '}
-        {timeline ?? UNKNOWN}
+        {roleLabel(member)} · timeline {timeline ?? UNKNOWN}
       </p>
       {marks.length > 0 && (
         <p class="row">

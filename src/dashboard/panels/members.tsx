@@ -2,18 +2,19 @@ import type { VNode } from 'preact';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import type { Action } from '../actions/actions.tsx';
 import { bytes, label, UNKNOWN } from '../model/format.ts';
-import { address, condition, maintenanceMarks } from '../model/members.ts';
+import { address, condition, maintenanceMarks, ownTags } from '../model/members.ts';
 import { Badge } from '../widgets/indicators.tsx';
 import { Panel } from '../widgets/panel.tsx';
 
 interface Props {
   readonly status: ClusterStatus;
   readonly live: boolean;
+  readonly permitted: readonly string[];
   readonly onAction: (action: Action) => void;
 }
 
-function Tags({ tags }: Pick<MemberStatus, 'tags'>): VNode {
-  const entries = Object.entries(tags);
+function Tags({ member }: { member: MemberStatus }): VNode {
+  const entries = ownTags(member);
   if (entries.length === 0) return <span class="note">none</span>;
   return (
     <ul class="tags">
@@ -41,10 +42,11 @@ const COLUMNS: Readonly<Record<string, (member: MemberStatus) => VNode | string>
   Connections: ({ server }) =>
     server?.connections ? `${server.connections.used} of ${server.connections.max}` : UNKNOWN,
   'WAL disk free': ({ server }) => bytes(server?.walDisk?.freeBytes),
-  Tags: ({ tags }) => <Tags tags={tags} />,
+  Tags: (member) => <Tags member={member} />,
 };
 
-export function Members({ status, live, onAction }: Props): VNode {
+export function Members({ status, live, permitted, onAction }: Props): VNode {
+  const hasActions = permitted.includes('restart');
   const button = (kind: 'restart' | 'reinitialize', member: string): VNode => (
     <button
       type="button"
@@ -60,7 +62,7 @@ export function Members({ status, live, onAction }: Props): VNode {
       <table>
         <thead>
           <tr>
-            {['Name', ...Object.keys(COLUMNS), 'Actions'].map((name) => (
+            {['Name', ...Object.keys(COLUMNS), ...(hasActions ? ['Actions'] : [])].map((name) => (
               <th key={name} scope="col" class="note">
                 {name}
               </th>
@@ -76,10 +78,14 @@ export function Members({ status, live, onAction }: Props): VNode {
                   {cell(member)}
                 </td>
               ))}
-              <td class="member-actions">
-                {button('restart', member.name)}
-                {member.name !== status.leader?.name && button('reinitialize', member.name)}
-              </td>
+              {hasActions && (
+                <td class="member-actions">
+                  {button('restart', member.name)}
+                  {member.name !== status.leader?.name &&
+                    permitted.includes('reinitialize') &&
+                    button('reinitialize', member.name)}
+                </td>
+              )}
             </tr>
           ))}
         </tbody>

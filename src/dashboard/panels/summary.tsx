@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import type { ArchiveStatus, ClusterStatus } from '../../protocol/cluster-status.ts';
 import { ago, count, duration, label, UNKNOWN } from '../model/format.ts';
-import { isSynchronous } from '../model/members.ts';
+import { isSynchronous, isWorking } from '../model/members.ts';
 
 interface FigureProps {
   readonly name: string;
@@ -39,8 +39,8 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
   const { leader, members, etcd, synchronousMode, collectedAt } = status;
   const leading = members.find(({ name }) => name === leader?.name);
   const archive = leading?.server?.archive ?? null;
-  const healthy = members.filter(({ health }) => health.healthy).length;
-  const away = members.filter(({ health, drained }) => drained && !health.healthy).length;
+  const healthy = members.filter(isWorking).length;
+  const away = members.filter((member) => member.drained && !isWorking(member)).length;
   const streaming = members.filter(({ state }) => state === 'streaming');
   const synchronous = streaming.filter(isSynchronous).length;
   return (
@@ -48,14 +48,14 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
       <Figure
         name={etcd.reachable ? 'Leader' : 'Last known leader'}
         value={leader?.name ?? (etcd.lastReadAt === null ? label(UNKNOWN) : 'None')}
-        alarm={leading?.health.healthy !== true}
+        alarm={leading === undefined || !isWorking(leading)}
       >
         Timeline {leading?.timeline ?? UNKNOWN}
       </Figure>
       <Figure
         name="Healthy members"
         value={`${healthy} of ${members.length}`}
-        alarm={healthy + away < members.length}
+        alarm={healthy + away < members.length && !status.procedure?.running}
       >
         {count(streaming.length, 'standby')} streaming{away > 0 && `, ${away} drained`}
       </Figure>

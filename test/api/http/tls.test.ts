@@ -132,6 +132,13 @@ describe('certificates of clients', () => {
     expect((await ask(api, '/reload', { method: 'POST', as: client })).status).toBe(401);
   });
 
+  test('optional: only a verified certificate names the caller', async () => {
+    const api = await listen(tlsOf('optional'));
+    const nameOf = async (as: Certificate) =>
+      JSON.parse((await ask(api, '/api/db/session', { as })).text).name;
+    expect([await nameOf(client), await nameOf(foreign)]).toEqual(['client', null]);
+  });
+
   test('optional: a session that is resumed shows no certificate either', async () => {
     const api = await listen(tlsOf('optional'));
     const options = { host: '127.0.0.1', port: api.port, ca: readFileSync(authority.file) };

@@ -128,7 +128,7 @@ it('the client library finds the members with a token', async () => {
   await expect.poll(await errors(tokens.viewer), POLL).toEqual([null, null]);
 });
 
-it('the dashboard asks for a login, and for a higher role when an action needs one', async () => {
+it('the dashboard asks for a login, and offers an action only to a role that may use it', async () => {
   const browser = await launchChromium(lab.path('browser'));
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
@@ -141,11 +141,12 @@ it('the dashboard asks for a login, and for a higher role when an action needs o
   await enter('tenure_wrong');
   await page.getByText('the token is unknown or revoked').waitFor();
   await enter(tokens.viewer);
+  await page.getByText('Token the-viewer · role viewer').waitFor();
+  expect(await page.getByRole('button', { name: 'Pause' }).count()).toBe(0);
+  await page.getByRole('button', { name: 'Log out' }).click();
+  await enter(tokens.operator);
   await page.getByRole('button', { name: 'Pause', exact: true }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Pause' }).click();
-  await page.getByText('has the role viewer, but this request needs the role operator').waitFor();
-  expect(await config()).not.toContain('pause');
-  await enter(tokens.operator);
   await page.getByText('Cluster management is paused.').waitFor();
   expect(await config()).toContain('"pause":true');
   await page.getByRole('button', { name: 'Log out' }).click();

@@ -1,9 +1,13 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { type Browser, chromium } from 'playwright-core';
+import { type Browser, chromium, type Page } from 'playwright-core';
 
-/** Starts `TENURE_CHROMIUM`, or the `chromium` on PATH. @param home a writable folder */
-export function launchChromium(home: string): Promise<Browser> {
+/**
+ * Starts `TENURE_CHROMIUM`, or the `chromium` on PATH.
+ * @param home a writable folder
+ * @param hosts a pattern for the only hosts that it may reach
+ */
+export function launchChromium(home: string, hosts = '127.*'): Promise<Browser> {
   const onPath = (process.env.PATH ?? '')
     .split(delimiter)
     .map((folder) => join(folder, 'chromium'));
@@ -18,7 +22,17 @@ export function launchChromium(home: string): Promise<Browser> {
       '--disable-gpu',
       '--disable-quic',
       '--no-proxy-server',
-      '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+      `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${hosts}`,
     ],
   });
+}
+
+/** Fills in the open login form. A token needs no user name. */
+export async function logIn(
+  page: Page,
+  { username = '', password }: { username?: string; password: string },
+): Promise<void> {
+  await page.getByLabel('User name').fill(username);
+  await page.getByLabel('Password or token').fill(password);
+  await page.keyboard.press('Enter');
 }

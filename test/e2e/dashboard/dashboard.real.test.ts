@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished 
 import { member, NOW, status, troubled } from '../../dashboard/fixtures.ts';
 import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { logged, logMark } from '../daemon/watching.ts';
-import { launchChromium } from './browser.ts';
+import { launchChromium, logIn } from './browser.ts';
 
 const LOGIN = { username: 'dba', password: 'pässword:1' };
 const MARKUP = `<img id="injected" src="x" onerror="alert(1)">${'long'.repeat(40)}`;
@@ -56,6 +56,7 @@ const card = ({ name }: { name: string }) => page.getByRole('article', { name, e
 const dialog = () => page.getByRole('dialog');
 const outcome = () => page.getByRole('status', { name: 'Outcome' });
 const clusterState = () => page.getByRole('status', { name: 'Cluster state' });
+const account = () => page.getByRole('status', { name: 'Login' });
 const pageWidth = () => page.evaluate('document.documentElement.scrollWidth');
 const startTime = (node: Node) => node.query('SELECT pg_postmaster_start_time()');
 const hasFocus = async (target: Locator) =>
@@ -92,18 +93,13 @@ async function activateByKeyboard(target: Locator): Promise<void> {
   await page.keyboard.press('Enter');
 }
 
-async function logIn(password: string): Promise<void> {
-  await page.getByLabel('User name').waitFor();
-  await page.keyboard.insertText(LOGIN.username);
-  await page.keyboard.press('Tab');
-  await page.keyboard.insertText(password);
-  await page.keyboard.press('Enter');
-}
-
 it('shows the cluster, with tags as text, in both themes and on a phone', async () => {
   const { primary, candidate } = await roles();
   await open(n3, '/ui/');
-  await shows(clusterState(), 'Healthy');
+  await shows(panel('Findings'), 'tenure.backup is not set');
+  await page.locator('[data-finding^="api."][data-member="n3"]').first().waitFor();
+  await shows(clusterState(), /\d warning/);
+  await shows(account(), 'No login required · role admin');
   await shows(card(primary), /timeline 1Lease left[\d.]+ s/);
   await shows(page.getByLabel(`Standbys of ${primary.name}`), 'asyncn3Streaming');
   await shows(panel('In a failover now'), `${candidate.name}Would be promotedn3Not eligible`);
@@ -223,6 +219,10 @@ it('does not poll while it is hidden', async () => {
 it('switches over by keyboard, after a dry run and with the right password only', async () => {
   const { primary, candidate } = await roles();
   await open(primary);
+  await activateByKeyboard(button('Log in'));
+  await logIn(page, { ...LOGIN, password: 'wrong' });
+  await shows(dialog(), 'The user name or password is wrong');
+  await logIn(page, LOGIN);
   await activateByKeyboard(button('Switchover'));
   await dialog().waitFor();
   await page.keyboard.press('End');
@@ -231,28 +231,24 @@ it('switches over by keyboard, after a dry run and with the right password only'
   await page.keyboard.press('Home');
   await shows(dialog(), `${candidate.name}Would be promoted`);
   await activateByKeyboard(button('Switch over'));
-  await logIn('wrong');
-  await shows(dialog(), 'The user name or password is wrong');
-  expect(await cluster.leader()).toBe(primary.name);
-
-  await page.keyboard.press('Control+A');
-  await page.keyboard.insertText(LOGIN.password);
-  await page.keyboard.press('Enter');
   await shows(outcome(), `switched over to "${candidate.name}"`);
   expect(await hasFocus(button('Switchover'))).toBe(true);
   expect((await cluster.healthy()).name).toBe(candidate.name);
   await shows(card(candidate), 'Lease left');
   await shows(panel('Failover history'), `Switchover from ${primary.name} to ${candidate.name}`);
-  expect(await page.context().storageState()).toEqual({ cookies: [], origins: [] });
+  await shows(panel('Last failover'), 'requested by dba at 127.0.0.1');
 });
 
 it('restarts and reinitializes another member, pauses and resumes, with one login', async () => {
   const { primary } = await roles();
   const started = await startTime(n3);
   await open(primary);
+  await button('Log in').click();
+  await logIn(page, LOGIN);
+  await shows(account(), 'User dba');
+  await page.reload();
   await button('Restart n3').click();
   await button('Restart').click();
-  await logIn(LOGIN.password);
   await shows(outcome(), 'Restarted PostgreSQL on n3');
   await cluster.healthy();
   expect(await startTime(n3)).not.toEqual(started);
@@ -298,22 +294,28 @@ it('cannot be framed or made to act by a page of another origin', async () => {
   expect(await startTime(n3)).toEqual(started);
 });
 
-it('shows a refusal by the allowlist', async () => {
+it('shows a refusal by the allowlist, and then no buttons', async () => {
+  await open(n3);
+  await button('Restart n3').click();
   n3.configure({ restapi: { allowlist: ['127.0.0.2'] } });
   await expect
     .poll(() => n3.rest('/reload', { method: 'POST' }), PATIENCE)
     .toMatchObject({ status: 403 });
-  await open(n3);
-  await button('Restart n3').click();
   await button('Restart').click();
   await shows(dialog(), 'Access is denied (HTTP 403)');
   await page.keyboard.press('Escape');
   await dialog().waitFor({ state: 'detached' });
+  await page.reload();
+  await shows(account(), 'read-only: restapi.allowlist');
+  expect(await button('Restart n3').count()).toBe(0);
 });
 
 it('says that its node has died, and links to a member that shows the failover', async () => {
   const { primary, candidate } = await roles();
   await open(primary);
+  await button('Log in').click();
+  await logIn(page, LOGIN);
+  await button('Switchover').waitFor();
   await primary.killEverything();
   await shows(page.getByRole('alert'), `No status from ${primary.name}`);
   await shows(clusterState(), 'Unknown');
@@ -324,5 +326,8 @@ it('says that its node has died, and links to a member that shows the failover',
   await cluster.waitForPrimary({ not: primary.name });
   await shows(card(candidate), 'Lease left');
   await shows(panel('Failover history'), `Failover from ${primary.name} to ${candidate.name}`);
-  await shows(panel('Problems'), primary.name);
+  await shows(panel('Last failover'), `Failover from ${primary.name}`);
+  await page
+    .locator(`[data-finding="failover.member-down"][data-member="${primary.name}"]`)
+    .waitFor();
 });

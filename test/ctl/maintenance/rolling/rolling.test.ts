@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { World } from './world.ts';
 
 type Setup = (world: World) => unknown;
@@ -105,6 +105,20 @@ describe('the order of restart --rolling --pending', () => {
     expect(await world.run()).toBe('ok');
     expect(world.actions.join(', ')).toBe(actions);
     expect(world.output).toContain('pending; n1 runs 17.4, n2 runs 17.4, n3 runs 17.4\n');
+  });
+
+  it('records how many members are done', async () => {
+    const world = await worldWith();
+    const writes = vi.spyOn(world.scene.session.store, 'writeProcedure');
+    await world.run();
+    const steps = writes.mock.calls.map(
+      ([{ record }]) => `${record?.progress} ${record?.members?.done}/${record?.members?.total}`,
+    );
+    expect(steps.filter((step) => /^(Restarting|Switching)/.test(step))).toEqual([
+      'Restarting n2 0/3',
+      'Restarting n3 1/3',
+      'Switching over from n1 to n2 2/3',
+    ]);
   });
 
   it('restarts a single member in place, with a warning', async () => {

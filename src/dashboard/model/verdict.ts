@@ -1,0 +1,69 @@
+/** What the top of the page says about the cluster. */
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
+import type { FailoverRecord } from '../../protocol/failover-record.ts';
+import type { ClusterHealth, TrackedFinding } from '../../protocol/health.ts';
+import { count } from './format.ts';
+import { isWorking, type Mark } from './members.ts';
+
+/** Several rounds of the checks. */
+const CHECKS_OVERDUE_MS = 90_000;
+const DAY_MS = 24 * 3_600_000;
+
+const UNKNOWN_VERDICT: Mark = { tone: 'neutral', text: 'Unknown' };
+
+export function isRaised({ silenced, maintenance }: TrackedFinding): boolean {
+  return silenced === undefined && maintenance === undefined;
+}
+
+/** Null: the checks have not run, or not lately. */
+export function currentHealth({ health, collectedAt }: ClusterStatus): ClusterHealth | null {
+  if (!health?.checkedAt) return null;
+  return Date.parse(collectedAt) - Date.parse(health.checkedAt) > CHECKS_OVERDUE_MS ? null : health;
+}
+
+/** @param live the status is current */
+export function verdictOf(status: ClusterStatus, live: boolean): Mark {
+  if (!live) return UNKNOWN_VERDICT;
+  const { state, procedure } = status;
+  if (state === 'failover_in_progress' && !procedure?.running)
+    return { tone: 'bad', text: 'Leader change in progress' };
+  const raised = status.health?.findings.filter(isRaised) ?? [];
+  if (raised.length > 0) return tally(raised);
+  const health = currentHealth(status);
+  if (health === null || health.level === 'unknown' || state === 'unknown') return UNKNOWN_VERDICT;
+  return withoutRaisedFindings(status, health);
+}
+
+function tally(raised: readonly TrackedFinding[]): Mark {
+  const errors = raised.filter(({ severity }) => severity === 'error').length;
+  const warnings = raised.length - errors;
+  const counts = [errors && count(errors, 'error'), warnings && count(warnings, 'warning')];
+  return { tone: errors > 0 ? 'bad' : 'warning', text: counts.filter(Boolean).join(', ') };
+}
+
+function withoutRaisedFindings(
+  { state, procedure, members }: ClusterStatus,
+  { level, findings, summary }: ClusterHealth,
+): Mark {
+  if (procedure?.running === false) return { tone: 'warning', text: 'Maintenance not finished' };
+  if (level === 'maintenance' || procedure) return { tone: 'info', text: 'Planned maintenance' };
+  if (findings.length > 0)
+    return { tone: 'neutral', text: count(findings.length, 'silenced finding') };
+  // A fault becomes a finding only after it has lasted some seconds.
+  if (state === 'recovery_in_progress') return { tone: 'warning', text: 'Recovery in progress' };
+  if (level !== 'ok' || state === 'degraded' || !members.every(isWorking))
+    return { tone: 'warning', text: 'Degraded' };
+  return summary.survivesMachineLoss
+    ? { tone: 'good', text: 'Healthy' }
+    : { tone: 'neutral', text: 'No findings' };
+}
+
+/** The last change of the primary within a day, and the last failover, which a switchover back must not hide. */
+export function recentChanges({ failovers, collectedAt }: ClusterStatus): FailoverRecord[] {
+  const recent = failovers.filter(
+    ({ at, from, to }) =>
+      at !== null && from !== to && Date.parse(collectedAt) - Date.parse(at) < DAY_MS,
+  );
+  const failover = recent.find(({ kind }) => kind === 'failover');
+  return recent.filter((record, index) => index === 0 || record === failover);
+}

@@ -1,0 +1,63 @@
+import { expect, it } from 'vitest';
+import { coloursByName } from '../../src/dashboard/model/palette.ts';
+import { recentChanges, verdictOf } from '../../src/dashboard/model/verdict.ts';
+import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
+import { checked, failover, finding, hoursAgo, member, NOW, ROLLING, status } from './fixtures.ts';
+
+const health = (...changes: Parameters<typeof checked>) => ({ health: checked(...changes) });
+const silenced = finding({ silenced: { reason: 'known', until: NOW } });
+
+it.each<[string, Partial<ClusterStatus>]>([
+  ['good Healthy', {}],
+  ['warning 1 warning', { ...health({ findings: [finding(), silenced] }), procedure: ROLLING }],
+  ['bad 1 error, 1 warning', health({ findings: [finding({ severity: 'error' }), finding()] })],
+  ['bad Leader change in progress', { state: 'failover_in_progress' }],
+  ['info Planned maintenance', { state: 'failover_in_progress', procedure: ROLLING }],
+  [
+    'info Planned maintenance',
+    health({ level: 'maintenance', findings: [finding({ maintenance: 'b is drained' })] }),
+  ],
+  ['warning Maintenance not finished', { procedure: { ...ROLLING, running: false } }],
+  ['neutral 1 silenced finding', health({ findings: [silenced] })],
+  ['warning Degraded', { state: 'degraded' }],
+  [
+    'warning Degraded',
+    { state: 'failover_complete', members: [member('b', 'a', { state: 'unknown' })] },
+  ],
+  ['neutral Unknown', { health: undefined }],
+  ['neutral Unknown', health({ level: 'unknown' })],
+  ['neutral Unknown', health({ checkedAt: null })],
+  ['neutral Unknown', health({ checkedAt: hoursAgo(0.1) })],
+  [
+    'good Healthy',
+    health({ unchecked: [{ member: 'a', checks: ['hba'], reason: 'needs PostgreSQL 15' }] }),
+  ],
+  [
+    'neutral No findings',
+    health({ summary: { ...checked().summary, survivesMachineLoss: false } }),
+  ],
+])('the verdict is %s (%#), and unknown once the status is old', (expected, changes) => {
+  const given = status([member('a', null)], changes);
+  const { tone, text } = verdictOf(given, true);
+  expect(`${tone} ${text}`).toBe(expected);
+  expect(verdictOf(given, false).text).toBe('Unknown');
+});
+
+it('keeps a failover for a day, also after switchovers', () => {
+  const [last, earlier] = [
+    failover({ kind: 'switchover', at: NOW }),
+    failover({ kind: 'switchover' }),
+  ];
+  expect(recentChanges(status([], { failovers: [last, earlier, failover()] }))).toEqual([
+    last,
+    failover(),
+  ]);
+  expect(recentChanges(status([], { failovers: [failover({ at: hoursAgo(25) })] }))).toEqual([]);
+});
+
+it('gives a member the same colour whichever others exist, and no colour twice', () => {
+  const colourOf = coloursByName();
+  const colours = ['db1', 'db2', 'db3', 'db8'].map(colourOf);
+  expect(new Set(colours).size).toBe(4);
+  expect([coloursByName()('db3'), colourOf('db8')]).toEqual(colours.slice(2));
+});
