@@ -47,16 +47,16 @@ it('is set with one command, and tested through every daemon', async () => {
     text: expect.stringContaining('no receiver is set'),
   });
   writeFileSync(
-    lab.path('secrets'),
-    `notify-webhook=${receiver.url}/${TOKEN}\nnotify-heartbeat=${receiver.url}/beat-${TOKEN}\nnotify-command=tee -a ${lab.path('mail')}`,
+    join(lab.folder, 'secrets'),
+    `notify-webhook=${receiver.url}/${TOKEN}\nnotify-heartbeat=${receiver.url}/beat-${TOKEN}\nnotify-command=tee -a ${join(lab.folder, 'mail')}`,
   );
   expect(
-    succeeded(await db2.run('secret', 'set', '--secrets-file', lab.path('secrets'))),
+    succeeded(await db2.run('secret', 'set', '--secrets-file', join(lab.folder, 'secrets'))),
   ).toContain('Up to date: db1, db2, db3.');
   await arrival(({ finding }) => finding?.id === 'backup.not-configured');
   expect(receiver.requests.map(({ line }) => line)).toContain(`GET /beat-${TOKEN}`);
   expect(succeeded(await db3.ctl('notify', 'test')).match(/status 200|code 0/g)).toHaveLength(9);
-  expect(readFileSync(lab.path('mail'), 'utf8')).toContain(
+  expect(readFileSync(join(lab.folder, 'mail'), 'utf8')).toContain(
     'Subject: [shop] INFO: Test message from db2.',
   );
   receiver.answer = 404;
