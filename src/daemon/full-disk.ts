@@ -5,7 +5,8 @@ import { isMissing } from '../base/files.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { applyTemporarySettings } from '../postgres/conf/reconfigure.ts';
 import type { LocalPostgres } from '../postgres/local.ts';
-import type { Parts } from '../postgres/parts.ts';
+import { type Parts, timeoutsOf } from '../postgres/parts.ts';
+import { checkpointServer } from '../postgres/process/checkpoint.ts';
 import { Relief } from '../postgres/reserve/relief.ts';
 import { Reserve } from '../postgres/reserve/reserve.ts';
 import { spaceHolders } from '../postgres/space/holders.ts';
@@ -27,8 +28,9 @@ const SHORTEST_MS = 100;
 const LONGEST_MS = 5000;
 const WRITERS_MS = 250;
 const CLUSTER_MS = 1000;
-/** Stopping the writers and a checkpoint may free enough space in this time. */
-const SWITCHOVER_AFTER_MS = 3000;
+/** For the space of deleted files to show in a measurement. */
+const FREEING_MS = 2000;
+const SWITCHOVER_RETRY_MS = 10_000;
 const SWITCHOVER_EVERY_MS = 300_000;
 
 export interface FullDiskOptions {
@@ -79,10 +81,11 @@ export class FullDisk {
       });
       if (this.#closed) break;
       const { disks } = this.status;
-      if (disks.some(isNearlyFull))
+      const leads = this.#options.snapshot().leaderDeadline !== null;
+      if (disks.some(leads ? isNearlyFull : isReleased))
         this.#background('compare the disks of the members', CLUSTER_MS, async () => {
           this.#cluster = await clusterStatus();
-          await this.#switchOver(this.#cluster);
+          await this.#switchOver(this.#cluster, clusterStatus);
         });
       else this.#cluster = null;
       this.#refuse(refusal(disks, this.#cluster));
@@ -121,7 +124,7 @@ export class FullDisk {
   }
 
   #refuse(refuses: Refusal | null): void {
-    const { configuration, clock, log } = this.#parts;
+    const { configuration, log } = this.#parts;
     if (refuses === configuration.temporary.refuses) return;
     configuration.temporary.set('refuses', refuses);
     if (refuses === null) {
@@ -132,7 +135,6 @@ export class FullDisk {
       return;
     }
     this.#relief ??= new Relief(this.#parts);
-    this.#switchoverAt = Math.max(this.#switchoverAt, clock.now() + SWITCHOVER_AFTER_MS);
     const full = this.status.disks.find(isReleased);
     this.#background(`log why ${refuses} are refused`, 0, async () => {
       const cause = full ? await this.#describe(full) : 'the disks of all standbys are full';
@@ -165,10 +167,17 @@ export class FullDisk {
     this.#background('remove old WAL', 0, () => apply().then(() => relief.removeOldWal(isPrimary)));
   }
 
-  async #switchOver(cluster: ClusterStatus): Promise<void> {
+  async #switchOver(cluster: ClusterStatus, again: () => Promise<ClusterStatus>): Promise<void> {
     const { clock, log } = this.#parts;
-    const candidate = successor(this.status.disks, cluster);
-    if (candidate === null || this.#closed || clock.now() < this.#switchoverAt) return;
+    if (clock.now() < this.#switchoverAt || successor(this.status.disks, cluster) === null) return;
+    this.#switchoverAt = clock.now() + SWITCHOVER_RETRY_MS;
+    // After the repair of the archive or the removal of a slot, only this may be missing.
+    await checkpointServer(this.#parts, timeoutsOf(this.#parts).stallMs);
+    await clock.wait(FREEING_MS);
+    if (this.#closed) return;
+    const latest = await again();
+    const candidate = successor(this.status.disks, latest);
+    if (candidate === null) return;
     const request = { leader: cluster.source, candidate, scheduledAt: null };
     if (!(await this.#options.store.writeFailover(request))) return;
     this.#switchoverAt = clock.now() + SWITCHOVER_EVERY_MS;

@@ -8,13 +8,15 @@ import { releaseSlot } from './slots.ts';
 const endTemporary = (folder: string): string =>
   `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE 'pgsql_tmp' || pid IN (SELECT split_part(pg_ls_dir(${literal(folder)}), '.', 1))`;
 
-/** Deleting tables comes last. */
+/** Deleting tables comes last, and is not proposed for a small gain. */
 export function freeingSteps(
   facts: Facts,
   member: string,
   holders: readonly SpaceHolder[],
 ): Step[] {
+  const largest = Math.max(...holders.map(({ bytes }) => bytes));
   return holders
+    .filter(({ kind, bytes }) => kind !== 'tables' || bytes >= largest / 10)
     .toSorted((a, b) => Number(a.kind === 'tables') - Number(b.kind === 'tables'))
     .flatMap((holder) => stepsFor(facts, member, holder));
 }

@@ -41,12 +41,15 @@ export async function readSettings(
   select: Select,
 ): Promise<Record<string, ServerSetting>> {
   const { byRole } = configuration.settings;
+  // No check should propose a value that applies only while the disk is full.
+  const temporary = configuration.temporary.parameters('standby');
+  const names = SETTINGS.filter((name) => !(name in temporary));
   const perRole = Object.keys({ ...byRole?.primary.parameters, ...byRole?.replica.parameters });
   const { settings } = await select<{ settings: Record<string, ServerSetting> }>(`
     SELECT json_object_agg(lower(name), json_build_object('value', current_setting(name),
       'alterSystem', coalesce(sourcefile LIKE '%/postgresql.auto.conf', false),
       'needsRestart', context = 'postmaster', 'byRole', lower(name) = ANY (${array(perRole)}))) AS settings
-    FROM pg_settings WHERE name = ANY (${array(SETTINGS)})`);
+    FROM pg_settings WHERE name = ANY (${array(names)})`);
   return settings;
 }
 

@@ -1,4 +1,6 @@
 /** Stops what fills the disk of a running server, and removes the WAL that it no longer needs. */
+
+import { wakeArchiver } from '../archive/archiver.ts';
 import { marked } from '../archive/wal-files.ts';
 import { applyTemporarySettings } from '../conf/reconfigure.ts';
 import { networkRoles } from '../conf/temporary.ts';
@@ -62,6 +64,7 @@ export class Relief {
     const { clock } = this.#parts;
     if (clock.now() - this.#checkpoint.at < CHECKPOINT_EVERY_MS) return;
     this.#checkpoint.at = clock.now();
+    wakeArchiver(this.#parts);
     const oldest = isPrimary ? await this.#oldestNeeded() : '';
     if (isPrimary && oldest === this.#checkpoint.oldest) return;
     await checkpointServer(this.#parts, timeoutsOf(this.#parts).stallMs);
