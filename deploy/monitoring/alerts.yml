@@ -4,6 +4,18 @@
 groups:
   - name: tenure
     rules:
+      # Covers every check of tenurectl doctor. The value is 0 during a silence or planned
+      # maintenance; min() ignores a member that has lost etcd and so knows of neither.
+      - alert: TenureFinding
+        expr: |
+          min by (cluster, id, severity, member, subject) (tenure_finding{job="tenure"}) == 1
+        for: 2m
+        labels:
+          severity: '{{ if eq $labels.severity "error" }}critical{{ else }}warning{{ end }}'
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has the finding {{ $labels.id }}{{ with $labels.subject }} ({{ . }}){{ end }}{{ with $labels.member }} on {{ . }}{{ end }}.
+          runbook_url: docs/guide/alerts.md#tenurefinding
+
       # The patroni_* metrics stand in where failover_* is missing: before a daemon has read etcd,
       # and on Patroni.
       - alert: TenureAllDown
@@ -64,16 +76,25 @@ groups:
           summary: Cluster {{ $labels.cluster }} had an unplanned failover.
           runbook_url: docs/guide/alerts.md#tenurefailoveroccurred
 
-      # TenureAllDown replaces these alerts when no member is left.
+      # TenureAllDown replaces these alerts when no member is left. A target that is down reports no
+      # name, so its earlier samples supply it.
       - alert: TenureMemberDown
         expr: |
           max by (cluster, instance) (up{job="tenure"} == 0 or patroni_postgres_running{job="tenure"} == 0)
           and on (cluster) patroni_postgres_running{job="tenure"} == 1
+          unless on (cluster, instance) (
+            last_over_time(patroni_postgres_running{job="tenure"}[1d])
+            and on (cluster, name)
+            label_replace(tenure_member_drained{job="tenure"} == 1, "name", "$1", "member", "(.*)")
+          )
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Member {{ $labels.instance }} of {{ $labels.cluster }} is down or unreachable.
+          summary: >-
+            Member
+            {{ with printf "last_over_time(patroni_postgres_running{job='tenure',cluster=%q,instance=%q}[15d])" $labels.cluster $labels.instance | query }}{{ . | first | label "name" }}{{ else }}{{ $labels.instance }}{{ end }}
+            of {{ $labels.cluster }} is down or unreachable.
           runbook_url: docs/guide/alerts.md#tenurememberdown
 
       - alert: TenureNoFailoverCandidate

@@ -80,6 +80,14 @@ export const CLUSTER_METRICS: readonly Metric<ClusterStatus>[] = [
       })),
   },
   {
+    name: 'tenure_member_drained',
+    type: 'gauge',
+    help: 'By member: 1 while it is drained, otherwise 0.',
+    samples: ofCluster(({ members }) =>
+      members.map(({ name, drained }) => ({ labels: { member: name }, value: drained ? 1 : 0 })),
+    ),
+  },
+  {
     name: 'tenure_cluster_state',
     type: 'gauge',
     help: '1 for the current state of the cluster, 0 for the others.',

@@ -75,6 +75,24 @@ it('has a Service for every member and pooler that the configuration names', asy
   expect(hosts.filter((host) => !manifests[`Service/${host}`])).toEqual([]);
 });
 
+it('tells the members the number of replicas without restarting them', async () => {
+  const [before, after] = [await render({ replicas: 3 }), await render({ replicas: 2 })];
+  const pod = after['StatefulSet/db-postgres']?.spec?.template;
+  expect(pod).toEqual(before['StatefulSet/db-postgres']?.spec?.template);
+  expect(after['ConfigMap/db-replicas']).toMatchObject({ data: { replicas: '2' } });
+  expect(pod?.spec).toMatchObject({
+    volumes: expect.arrayContaining([
+      { name: 'replicas', configMap: { name: 'db-replicas', optional: true } },
+    ]),
+    containers: [
+      {
+        volumeMounts: expect.arrayContaining([{ name: 'replicas', mountPath: '/etc/statefulset' }]),
+      },
+    ],
+  });
+  expect(parse(file(after, 'tenure.yml')).tenure.replicas_file).toBe('/etc/statefulset/replicas');
+});
+
 it('creates no etcd and no Secret when both exist elsewhere', async () => {
   const external = { hosts: ['etcd.example:2379'], tlsSecret: 'tls', authSecret: 'login' };
   const manifests = await render({ existingSecret: 'mine', etcd: { external } });

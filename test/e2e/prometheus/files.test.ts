@@ -8,7 +8,8 @@ it.each(RULES)('$alert links to a runbook entry with commands', (rule) => {
   expect(rule.annotations.runbook_url).toBe(`docs/guide/alerts.md${anchor}`);
   const [overview, ...entries] = shipped('../../docs/guide/alerts.md').split(/^### /m);
   expect(entries.find((entry) => entry.startsWith(`${rule.alert}\n`))).toContain('```sh');
-  expect(overview).toContain(`(${anchor}) | ${rule.labels.severity} | ${rule.for} |`);
+  const severity = rule.labels.severity.match(/critical|warning/g)?.join(' or ');
+  expect(overview).toContain(`(${anchor}) | ${severity} | ${rule.for} |`);
 });
 
 it('every query of the dashboard is limited to the selected cluster', () => {

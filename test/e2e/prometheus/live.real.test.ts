@@ -46,10 +46,19 @@ it('a failing archive_command fires an alert that names the member', async () =>
   await expectAlert('TenureArchiveFailing').toEqual([
     `WAL archiving fails on ${primary.name} of demo.`,
   ]);
+  await expectAlert('TenureFinding').toContain(
+    `Cluster demo has the finding archive.failing on ${primary.name}.`,
+  );
+  expect(await query('ALERTS{id="archive.failing",severity="critical"}')).not.toEqual([]);
 });
 
 it('every query of the dashboard returns data with the labels of its legend', async () => {
   for (const { title, expr, legendFormat } of QUERIES) {
+    // This cluster has no backups.
+    if (expr.includes('tenure_backup_')) {
+      expect(await query(expr)).toEqual([]);
+      continue;
+    }
     const samples = await waitFor(
       `data for "${title}": ${expr}`,
       POLL.timeout,
@@ -59,8 +68,10 @@ it('every query of the dashboard returns data with the labels of its legend', as
       },
       POLL.interval,
     );
+    // Only some findings have a member or a subject.
     for (const label of legendFormat.match(/(?<=\{\{)\w+/g) ?? [])
-      expect(samples[0]?.labels, title).toHaveProperty(label);
+      if (label !== 'member' && label !== 'subject')
+        expect(samples[0]?.labels, title).toHaveProperty(label);
   }
   const variable = DASHBOARD.templating.list.find(({ name }) => name === 'cluster')?.query ?? '';
   const values = await query(
@@ -83,8 +94,9 @@ it('no alert is left once the archive works', async () => {
   const { primary, standby } = await roles();
   // A new file wakes the archiver, which otherwise waits a minute after three failures.
   await primary.query('DROP TABLE t; SELECT pg_switch_wal()');
-  // Renewals may really be slow on a loaded machine.
-  await expect.poll(() => query('ALERTS{alertname!="TenureSlowLeaseRenewals"}'), POLL).toEqual([]);
+  // Renewals may really be slow on a loaded machine, and this cluster has other findings, such as its open API.
+  const left = 'ALERTS{alertname!="TenureSlowLeaseRenewals",id=~"|archive.*"}';
+  await expect.poll(() => query(left), POLL).toEqual([]);
   await expectPanel('Primary').toEqual([{ labels: { name: primary.name }, value: 1 }]);
   await expectPanel('Roles').toContainEqual({
     labels: { instance: instanceOf(primary) },
@@ -109,7 +121,7 @@ it('neither a switchover nor the restart of a daemon counts as a failover', asyn
   await primary.stop();
   await expectAlert('TenureNoSynchronousStandby').toHaveLength(1);
   await expectAlert('TenureMemberDown').toEqual([
-    `Member ${instanceOf(primary)} of demo is down or unreachable.`,
+    `Member ${primary.name} of demo is down or unreachable.`,
   ]);
   await primary.start();
   await guarantee('no recovery', async () => {

@@ -24,6 +24,8 @@ const SLOT = 'tenure_slot_retained_bytes slot="cdc"';
 const OVERDUE = 'tenure_backup_overdue task="backup"';
 const FAILING = 'tenure_backup_failing task="verification"';
 const GAP = 'tenure_backup_fault kind="wal-gap"';
+const FINDING = 'tenure_finding id="disk.space",severity="error",member="n2"';
+const DRAINED = 'tenure_member_drained member="n2"';
 const RENEWALS = 'tenure_lease_renewal_seconds_bucket';
 
 const healthy = (name: string, minute: number): Scrape => ({
@@ -44,6 +46,8 @@ const healthy = (name: string, minute: number): Scrape => ({
   [OVERDUE]: 0,
   [FAILING]: 0,
   [GAP]: 0,
+  [FINDING]: null,
+  [DRAINED]: 0,
   tenure_backup_restorable: 1,
   tenure_archive_failing: 0,
   tenure_archive_failed_files: 0,
@@ -139,6 +143,17 @@ const INCIDENTS: [string, Incident, Alert[]][] = [
   ['all daemons restart', lasting(0.5, DOWN), []],
   ['the failover count is reset', lasting(MINUTES, { failover_total: 1 }), []],
   ['a member is down', lasting(6, DOWN, 'n2'), [['MemberDown', 'cluster="a",instance="n2.a"']]],
+  [
+    'a drained member and another are down',
+    (name, minute) => ({ [DRAINED]: 1, ...(name !== 'n1' && lasting(20, DOWN)(name, minute)) }),
+    [['MemberDown', 'cluster="a",instance="n3.a"']],
+  ],
+  [
+    'a finding',
+    lasting(3, { [FINDING]: 1 }),
+    [['Finding', 'cluster="a",id="disk.space",member="n2"']],
+  ],
+  ['a silence that one daemon misses', (name) => ({ [FINDING]: Number(name === 'n3') }), []],
   ['a member reboots', lasting(3, DOWN, 'n2'), []],
   ['no candidate', lasting(11, { tenure_failover_candidates: 0 }), ['NoFailoverCandidate']],
   [

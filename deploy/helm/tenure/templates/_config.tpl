@@ -39,6 +39,7 @@ watchdog:
   mode: "off"
 tenure:
   state_dir: /var/lib/postgresql/data.tenure
+  replicas_file: /etc/statefulset/replicas
   {{- if .Values.notificationSecret }}
   secrets_dir: /etc/notifications
   {{- end }}

@@ -59,6 +59,7 @@
             - {name: data, mountPath: /var/lib/postgresql}
             - {name: config, mountPath: /etc/tenure}
             - {name: passwords, mountPath: /etc/passwords}
+            - {name: replicas, mountPath: /etc/statefulset}
             - {name: run, mountPath: /run/postgresql}
             - {name: tmp, mountPath: /tmp}
             - {name: shm, mountPath: /dev/shm}
@@ -111,6 +112,7 @@
       volumes:
         {{- include "tenure.configVolume" $files | nindent 8 }}
         - {name: passwords, secret: {secretName: {{ include "tenure.secretName" . }}}}
+        - {name: replicas, configMap: {name: {{ .Release.Name }}-replicas, optional: true}}
         - {name: run, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}
         - {name: shm, emptyDir: {medium: Memory, sizeLimit: {{ quote .Values.sharedMemory }}}}
