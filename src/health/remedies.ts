@@ -94,6 +94,16 @@ export function askWhy(facts: Facts, ...members: readonly string[]): Step {
   return step('Look up the cause', tenurectl(facts, 'why', members));
 }
 
+export function removeMember(facts: Facts, name: string): Step {
+  const text = `Only if ${name} is gone for good, remove it`;
+  return facts.services
+    ? step(
+        `${text}, on another database machine`,
+        shell('sudo', 'tenurectl', 'member', 'remove', name),
+      )
+    : step(text, tenurectl(facts, 'member remove', [name]));
+}
+
 export function restartPending(facts: Facts, member: string): Step {
   const warning =
     statusOf(facts, member)?.role === 'primary'

@@ -13,6 +13,15 @@ export function* checkCollations(facts: Facts): Results {
     if (namedCollations !== undefined && name === leaderOf(facts))
       yield* checkNamed(facts, name, (yield* need(name, namedCollations)) ?? []);
     reference ??= { name, ...own };
+    if (reference.name !== leaderOf(facts)) {
+      // The primary may well have this standby's library, and the same mismatch.
+      if (own.mismatches?.length || own.libc !== reference.libc || own.icu !== reference.icu)
+        yield {
+          member: name,
+          reason: "its collation versions cannot be judged without the primary's",
+        };
+      continue;
+    }
     const install = (what: string): Step =>
       step(
         `Install ${what} on ${name}, then restart PostgreSQL`,
@@ -22,6 +31,7 @@ export function* checkCollations(facts: Facts): Results {
       if (own[library] !== reference[library])
         yield {
           id: 'collation.library-differs',
+          subject: library,
           severity: 'warning',
           member: name,
           problem: `The ${library} collation version is ${own[library] ?? 'none'} on ${name} and ${reference[library] ?? 'none'} on ${reference.name}.`,
@@ -48,6 +58,7 @@ export function* checkCollations(facts: Facts): Results {
         id: 'collation.version-mismatch',
         severity: 'error',
         member: name,
+        subject: database,
         problem: `Database ${database} records collation version ${recorded}, but ${name} provides ${actual}.`,
         impact: IMPACT,
         remedy: [
@@ -73,6 +84,7 @@ function* checkNamed(facts: Facts, leader: string, mismatches: NamedCollationFac
       id: 'collation.version-mismatch',
       severity: indexes.length > 0 ? 'error' : 'warning',
       member: leader,
+      subject: `${database}.${name}`,
       problem: `The collation ${name} in database ${database} records version ${recorded}, but ${leader} provides ${actual}.`,
       impact: IMPACT,
       remedy: [

@@ -1,9 +1,10 @@
 /** Whether etcd answers in time and has room for the writes of a failover. */
 
+import { dirname, join } from 'node:path';
 import { renewalTimeoutMs } from '../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, megabytes, need, type Results, type Step, step } from '../facts.ts';
-import { shell } from '../remedies.ts';
+import { removeMember, shell } from '../remedies.ts';
 import { checkOwnEtcd } from './own-etcd.ts';
 
 const SLOW_READ_MS = 250;
@@ -14,10 +15,25 @@ const REPLACE = step('If etcd is lost for good, see "Recovering" in the manual.'
 const LEASE_IMPACT =
   'A primary that cannot renew its lease is demoted, unless failsafe_mode keeps it running.';
 
-const etcdctl = (url: string, ...words: string[]): string =>
-  shell('etcdctl', `--endpoints=${url}`, ...words);
+const hasOwnEtcd = ({ services, ownEtcd }: Facts): boolean =>
+  ownEtcd?.known ? ownEtcd.value !== null : services !== undefined;
+
+/** The etcd of `init` admits only the certificates of its machines. */
+function etcdctl(facts: Facts, url: string, ...words: string[]): string {
+  const command = ['etcdctl', `--endpoints=${url}`];
+  if (!hasOwnEtcd(facts)) return shell(...command, ...words);
+  const file = facts.options[0] === '-c' ? facts.options[1] : undefined;
+  const tls = join(file ? dirname(file) : '/etc/tenure', 'tls');
+  const login = [`--cacert=${tls}/ca.crt`, `--cert=${tls}/machine.crt`, `--key=${tls}/machine.key`];
+  return shell(...(file ? [] : ['sudo']), ...command, ...login, ...words);
+}
+
+/** `init` needs only etcd's server. */
+const installEtcdctl = (facts: Facts): Step[] =>
+  hasOwnEtcd(facts) ? [step("If etcdctl is missing, install Debian's package etcd-client.")] : [];
 
 export function* checkEtcd(facts: Facts): Results {
+  yield* checkVoters(facts);
   const members = yield* diagnosed(facts);
   const own = facts.ownEtcd && (yield* need(null, facts.ownEtcd));
   if (own) yield* checkOwnEtcd(own);
@@ -49,16 +65,49 @@ export function* checkEtcd(facts: Facts): Results {
   for (const [alarm, url] of alarms)
     yield {
       id: 'etcd.alarm',
+      subject: alarm,
       severity: 'error',
       member: null,
       problem: `etcd has raised the alarm ${alarm}.`,
       impact: 'etcd rejects writes, so no failover or switchover is possible.',
       remedy:
         alarm === 'NOSPACE'
-          ? [...reclaim(url), step('Clear the alarm', etcdctl(url, 'alarm', 'disarm'))]
-          : [step('Find the affected etcd member, and replace it', etcdctl(url, 'alarm', 'list'))],
+          ? [
+              ...reclaim(facts, url),
+              step('Clear the alarm', etcdctl(facts, url, 'alarm', 'disarm')),
+            ]
+          : [
+              ...installEtcdctl(facts),
+              step(
+                'Find the affected etcd member, and replace it',
+                etcdctl(facts, url, 'alarm', 'list'),
+              ),
+            ],
     };
-  for (const server of servers.values()) yield* checkStorage(server);
+  for (const server of servers.values()) yield* checkStorage(facts, server);
+}
+
+function* checkVoters(facts: Facts): Results {
+  const { voters = [] } = facts.status.known ? facts.status.value.etcd : {};
+  for (const { name, host, healthy, drained } of voters)
+    if (healthy === false && !drained)
+      yield {
+        id: 'etcd.voter-down',
+        severity: 'warning',
+        member: null,
+        subject: name,
+        problem: `The etcd voter ${name} (${host}) does not answer, or has no leader.`,
+        impact: `etcd needs ${Math.floor(voters.length / 2) + 1} of its ${voters.length} voters. Without them there is no failover.`,
+        remedy: hasOwnEtcd(facts)
+          ? [
+              step(
+                `Start or reconnect ${name}. If it runs, restart etcd there`,
+                'sudo systemctl restart tenure-etcd',
+              ),
+              removeMember(facts, name),
+            ]
+          : [step(`Start etcd on ${host}, or replace that member.`)],
+      };
 }
 
 function* checkReach(
@@ -76,14 +125,16 @@ function* checkReach(
   const clusterReads = facts.status.known && facts.status.value.etcd.reachable;
   for (const { url, readMs } of endpoints) {
     const remedy = [
+      ...installEtcdctl(facts),
       step(
         `Check etcd and the network from ${member ?? 'this machine'}`,
-        etcdctl(url, 'endpoint', 'health'),
+        etcdctl(facts, url, 'endpoint', 'health'),
       ),
     ];
     if (!readMs.known)
       yield {
         id: 'etcd.unreachable',
+        subject: url,
         severity: usable || (from === null && clusterReads) ? 'warning' : 'error',
         member,
         problem: `${who} cannot read from ${url}: ${readMs.why}`,
@@ -93,6 +144,7 @@ function* checkReach(
     else if (readMs.value >= SLOW_READ_MS)
       yield {
         id: 'etcd.slow',
+        subject: url,
         severity: usable ? 'warning' : 'error',
         member,
         problem: `A read from ${url} takes ${who} ${readMs.value} ms${from === null ? '' : `; a round of lease renewal has ${limitMs} ms`}.`,
@@ -102,7 +154,7 @@ function* checkReach(
   }
 }
 
-function* checkStorage({ url, status, metrics }: EtcdEndpointFacts): Results {
+function* checkStorage(facts: Facts, { url, status, metrics }: EtcdEndpointFacts): Results {
   if (!metrics.known)
     return yield { member: null, reason: `the quota of ${url} is unknown: ${metrics.why}` };
   const { quotaBytes, meanFsyncMs } = metrics.value;
@@ -114,16 +166,18 @@ function* checkStorage({ url, status, metrics }: EtcdEndpointFacts): Results {
     const share = status.value.sizeBytes / quotaBytes;
     yield {
       id: 'etcd.quota',
+      subject: url,
       severity: share >= QUOTA_SHARE.error ? 'error' : 'warning',
       member: null,
       problem: `The database of ${url} uses ${Math.round(100 * share)}% of its quota of ${megabytes(quotaBytes)}.`,
       impact: 'At its quota etcd rejects writes, so no failover or switchover is possible.',
-      remedy: [...reclaim(url), step('Run etcd with --auto-compaction-retention.')],
+      remedy: [...reclaim(facts, url), step('Run etcd with --auto-compaction-retention.')],
     };
   }
   if (meanFsyncMs !== null && meanFsyncMs >= SLOW_FSYNC_MS)
     yield {
       id: 'etcd.slow-disk',
+      subject: url,
       severity: 'warning',
       member: null,
       problem: `An fsync of ${url} has taken ${meanFsyncMs} ms on average since its start.`,
@@ -132,10 +186,14 @@ function* checkStorage({ url, status, metrics }: EtcdEndpointFacts): Results {
     };
 }
 
-function reclaim(url: string): Step[] {
-  const revision = `${etcdctl(url, 'endpoint', 'status', '-w', 'fields')} | awk '/"Revision"/ {print $3; exit}'`;
+function reclaim(facts: Facts, url: string): Step[] {
+  const revision = `${etcdctl(facts, url, 'endpoint', 'status', '-w', 'fields')} | awk '/"Revision"/ {print $3; exit}'`;
   return [
-    step('Discard old revisions', `${etcdctl(url, 'compact', '--physical')} "$(${revision})"`),
-    step('Release their space', etcdctl(url, 'defrag', '--cluster')),
+    ...installEtcdctl(facts),
+    step(
+      'Discard old revisions',
+      `${etcdctl(facts, url, 'compact', '--physical')} "$(${revision})"`,
+    ),
+    step('Release their space', etcdctl(facts, url, 'defrag', '--cluster')),
   ];
 }
