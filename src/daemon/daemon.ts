@@ -467,7 +467,7 @@ export class Daemon {
       }),
       failovers: () => this.#runtime.failovers(),
       backup: () => this.#backups.status(),
-      etcdVoters: () => this.#voters.voters,
+      etcdVoters: (answering) => this.#voters.voters(answering),
       leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
       credentials: () => {

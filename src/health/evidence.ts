@@ -30,6 +30,8 @@ export class Evidence {
   /** Names the missing facts that could hide the finding. */
   gaps(finding: Finding, costly: boolean): string[] {
     const { facts } = this;
+    if (finding.id === 'etcd.voter-down')
+      return facts.status.known && facts.status.value.etcd.voters ? [] : ['voters'];
     const check = checkOf(finding);
     const within = ({ unchecked }: Report): Report['unchecked'] =>
       unchecked.filter(({ checks }) => checks.includes(check));

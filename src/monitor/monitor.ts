@@ -26,7 +26,7 @@ export interface MonitorOptions extends LocalSources {
   readonly leaseRemaining: LeaseRemaining;
   readonly failovers: () => Collected['failovers'];
   readonly backup?: () => ClusterStatus['backup'];
-  readonly etcdVoters?: () => Collected['etcdVoters'];
+  readonly etcdVoters?: (answering: readonly string[]) => Collected['etcdVoters'];
   readonly onError: (error: unknown) => void;
 }
 
@@ -131,7 +131,9 @@ export class Monitor {
     const status = buildStatus({
       snapshot,
       etcdReadFailed: this.#options.status.clusterUnreadable,
-      etcdVoters: this.#options.etcdVoters?.(),
+      etcdVoters: this.#options.etcdVoters?.(
+        members.flatMap(({ name, failure }) => (failure === null ? name : [])),
+      ),
       wallMs: this.#options.clock.wall().getTime(),
       members,
       leaseExpiresAt: this.#lease.of(snapshot.cluster?.leader?.leaseId ?? null),

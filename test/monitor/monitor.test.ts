@@ -143,7 +143,31 @@ test.each([
   });
 });
 
-test('a member without a key is listed for member_slots_ttl', async () => {
+test('an expected member stays listed without a key, and gets no login', async () => {
+  peers = { n3: 'dead', n4: 'dead' };
+  const members = ['n1', 'n3', 'n4'].map((name) => ({ name, host: name, port: 1, apiUrl: name }));
+  const expected = { members, removed: [], modRevision: 1 };
+  cluster = view({ members: view().members.slice(0, 2), expected });
+  await pass(31 * 60_000);
+  vi.mocked(fetchReport).mockClear();
+  for (const name of ['n3', 'n4']) {
+    expect(await member(name)).toMatchObject({ host: name, health: { healthy: false } });
+    expect(fetchReport).toHaveBeenCalledWith(
+      expect.objectContaining({ apiUrl: name, tenure: null }),
+    );
+  }
+});
+
+test('a member that is no longer expected leaves the list at once', async () => {
+  const members = ['n1', 'n4'].map((name) => ({ name, host: name, port: 1, apiUrl: name }));
+  cluster = view({ expected: { members, removed: [], modRevision: 1 } });
+  expect(await member('n4')).toBeDefined();
+  cluster = view({ expected: { members: members.slice(0, 1), removed: [], modRevision: 2 } });
+  await pass(10_000);
+  expect(await member('n4')).toBeUndefined();
+});
+
+test('a member that was never recorded is listed for member_slots_ttl', async () => {
   peers = { n3: 'dead' };
   cluster = view({ members: view().members.slice(0, 2) });
   await pass(29 * 60_000);

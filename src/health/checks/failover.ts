@@ -13,10 +13,11 @@ import {
   need,
   problemsOf,
   type Results,
+  type Step,
   step,
   whySilent,
 } from '../facts.ts';
-import { askWhy, editLocalFile, psql, tenurectl } from '../remedies.ts';
+import { askWhy, editLocalFile, psql, removeMember, tenurectl } from '../remedies.ts';
 import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
@@ -217,9 +218,7 @@ function* checkMember(
           ? 'The leader may not be accepting writes.'
           : 'It cannot take over from the primary.',
       remedy:
-        whySilent(facts, name) === null
-          ? [askWhy(facts, name)]
-          : [step(`Start the daemon on ${name} if it is not running.`), askWhy(facts)],
+        whySilent(facts, name) === null ? [askWhy(facts, name)] : forSilentDaemon(facts, name),
     };
   else if (name !== leader && decisions[0]?.why.includes(WAL_REMOVED)) yield walGone(facts, name);
   else if (
@@ -237,6 +236,15 @@ function* checkMember(
       impact: 'It falls behind, and a failover to it loses the commits that it lacks.',
       remedy: [askWhy(facts, name)],
     };
+}
+
+function forSilentDaemon(facts: Facts, name: string): Step[] {
+  const start = `Start the daemon on ${name} if it is not running`;
+  return [
+    facts.services ? step(start, 'sudo systemctl start tenure@main') : step(`${start}.`),
+    askWhy(facts),
+    ...(name === leaderOf(facts) ? [] : [removeMember(facts, name)]),
+  ];
 }
 
 function commitsWait(facts: Facts, name: string, cause: string): Finding {

@@ -13,6 +13,7 @@ const CONFIRM_MS = 2000;
 export class VoterWatch {
   readonly #options: () => EtcdOptions;
   readonly #clock: Clock;
+  #answering = '';
   #connected: { readonly options: EtcdOptions; readonly admin: EtcdAdmin } | undefined;
   #voters: readonly ObservedVoter[] | undefined;
 
@@ -21,8 +22,12 @@ export class VoterWatch {
     this.#clock = clock;
   }
 
-  /** Undefined: they could not be listed. */
-  get voters(): readonly ObservedVoter[] | undefined {
+  /**
+   * Undefined: they could not be listed.
+   * @param answering the members that answer. A change starts a survey, since a voter may share the machine.
+   */
+  voters(answering: readonly string[]): readonly ObservedVoter[] | undefined {
+    this.#answering = answering.join();
     return this.#voters;
   }
 
@@ -32,12 +37,15 @@ export class VoterWatch {
     // The daemon's first HA cycles go first.
     await this.#clock.wait(CONFIRM_MS, signal);
     while (!signal.aborted) {
+      const answering = this.#answering;
       const found = await this.#read().catch(() => undefined);
       const sound = found?.every(({ healthy }) => healthy) === true;
       const unconfirmed = wasSound && !sound;
       if (!unconfirmed) this.#voters = found;
       wasSound = sound;
-      await this.#clock.wait(unconfirmed ? CONFIRM_MS : INTERVAL_MS, signal);
+      const due = this.#clock.now() + (unconfirmed ? 0 : INTERVAL_MS);
+      do await this.#clock.wait(CONFIRM_MS, signal);
+      while (!signal.aborted && this.#clock.now() < due && answering === this.#answering);
     }
     this.#connected?.admin.close();
   }
