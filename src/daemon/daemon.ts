@@ -247,7 +247,7 @@ export class Daemon {
       stateDir: this.#config.tenure.state_dir,
       monitor: this.#monitor(),
       status: this.#runtime.status,
-      diagnose: (earlier) => collectDiagnostics(sources, earlier),
+      diagnose: (options) => collectDiagnostics(sources, options),
       access: () => this.#credentials.access.peers,
       lastFailover: () => this.#runtime.failovers().records[0],
       machines,
@@ -408,7 +408,7 @@ export class Daemon {
   #startWatches(): () => void {
     const stopped = new AbortController();
     stopped.signal.addEventListener('abort', this.#credentials.watch());
-    void this.#voters.run(stopped.signal);
+    void this.#voters.run(stopped.signal, () => this.#health.wake());
     void recordExpectedMembers(
       {
         clock: this.#clock,

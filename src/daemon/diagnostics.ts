@@ -2,6 +2,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import { certificateDates } from '../base/net/certificates.ts';
+import { staggered } from '../base/staggered.ts';
 import { accessList, ignoredAccessKeys, machineNetworks } from '../config/access.ts';
 import { readDynamic } from '../config/dynamic.ts';
 import {
@@ -21,7 +22,17 @@ import type { CertificateDates, Diagnostics, MemberPolicy } from '../protocol/di
 import type { Snapshot, StatusSource } from '../status/status.ts';
 import { inspectEtcd } from '../store/etcd/inspect.ts';
 import type { Credentials } from './credentials.ts';
+import { watchOverload } from './health/overload.ts';
 import type { Policy } from './policy.ts';
+
+/** Between the starts of two parts, unless the first has ended. `doctor` waits 7 s, and a part can take 5.5 s. */
+const STEP_MS = { doctor: 250, unattended: 5000 };
+
+export interface CollectionOptions {
+  readonly unattended?: boolean;
+  /** Its logins to the other members are taken over instead of being tried again. */
+  readonly earlier?: Diagnostics | undefined;
+}
 
 interface Sources {
   readonly clock: Clock;
@@ -34,22 +45,28 @@ interface Sources {
   readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
-/** @param earlier its logins to the other members are taken over instead of being tried again */
 export async function collectDiagnostics(
   { clock, local, status, policy, credentials, postgres, backups, poolers: readPoolers }: Sources,
-  earlier?: Diagnostics,
+  { unattended, earlier }: CollectionOptions,
 ): Promise<Diagnostics> {
   const snapshot = status.snapshot();
   const { scope, name, cluster } = snapshot;
   const others = (cluster?.members ?? [])
     .filter((member) => member.name !== name)
     .flatMap((member) => upstreamOf(member) ?? []);
-  const [server, backup, etcd, poolers] = await Promise.all([
-    postgres.read(earlier ? [] : others),
-    backups?.(),
-    inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
-    readPoolers?.(),
-  ]);
+  const inTurn = staggered(clock, STEP_MS[unattended ? 'unattended' : 'doctor']);
+  const wasOverloaded = watchOverload(clock);
+  let overloaded = false;
+  const [poolers, server, etcd, backup] = await Promise.all([
+    inTurn(() => readPoolers?.()),
+    inTurn(() => postgres.read(earlier ? [] : others)),
+    inTurn(() =>
+      inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
+    ),
+    inTurn(() => backups?.()),
+  ]).finally(() => {
+    overloaded = wasOverloaded();
+  });
   const { rest } = credentials.access;
   return {
     scope,
@@ -68,6 +85,7 @@ export async function collectDiagnostics(
     backup,
     etcd,
     poolers,
+    overloaded,
   };
 }
 

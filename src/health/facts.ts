@@ -97,6 +97,13 @@ export function* diagnosed(facts: Facts): Results<Diagnostics[]> {
   return found;
 }
 
+/** Null unless the failure is a timeout that the member's own lack of processor time explains. */
+export function ownTimeout(from: Diagnostics | null, failure: string | null): Unchecked | null {
+  return from?.overloaded && /no answer|deadline|timeout/i.test(failure ?? '')
+    ? { member: from.name, reason: 'its daemon got too little processor time to measure timeouts' }
+    : null;
+}
+
 export const leaderOf = ({ leader }: Facts): string | null => (leader.known ? leader.value : null);
 
 export function statusOf({ status }: Facts, name: string): MemberStatus | undefined {

@@ -74,7 +74,9 @@ export class Schedule {
   /** Also for the collections that `doctor` asks for. */
   collected(at: number, diagnostics: Diagnostics, withLogins: boolean): void {
     const { settings, hba, rewind, collations, archive, logins, logicalSlots } = diagnostics;
-    const complete = [settings, hba, rewind, collations, archive].every(({ known }) => known);
+    const complete =
+      !diagnostics.overloaded &&
+      [settings, hba, rewind, collations, archive].every(({ known }) => known);
     this.#collectedAt = at;
     this.#incomplete = complete ? 0 : this.#incomplete + 1;
     if (!withLogins) return;

@@ -15,6 +15,8 @@ const PASSING: readonly string[] = [
   'etcd.slow',
   'etcd.voters',
   'failover.lagging',
+  'hba.unreachable',
+  'poolers.unreachable',
   'settings.pending-restart',
 ];
 /** Passing only while all members answer: a burst of writes or a new standby causes them. */
@@ -171,10 +173,13 @@ function hasLasted(
 }
 
 function mayPass(
-  { id, member, maintenance }: TrackedFinding,
+  { id, member, maintenance, costly }: TrackedFinding,
   { members, leader, procedure }: ClusterStatus,
 ): boolean {
   if (maintenance !== undefined || PASSING.includes(id)) return true;
+  if (id === 'etcd.unreachable') return costly === true;
+  // The voters are surveyed rarely, so a rolling restart may have gone on to the next machine.
+  if (id === 'etcd.voter-down') return procedure?.running === true;
   const isBusy = ({ job, state }: (typeof members)[number]): boolean =>
     PASSING_JOBS.includes(job?.kind ?? '') || state === 'starting' || state === 'restarting';
   if (PASSING_UNDER_LOAD.includes(id))

@@ -252,6 +252,8 @@ export function diagnosticsSchema() {
     logicalSlots: known(logicalSlots()).optional(),
     /** Whether `tenure.backup` is in force, and why the repository cannot be used. Older daemons omit it. */
     backup: z.object({ enabled: z.boolean(), problem: known(text()) }).optional(),
+    /** The daemon got too little processor time meanwhile, so its timeouts prove nothing. */
+    overloaded: z.boolean().optional(),
     etcd: z.array(endpoint()),
     poolers: z.array(z.object({ address: z.string(), result: known(pooler()) })).optional(),
   });

@@ -65,8 +65,8 @@ function queries(node: Node): number {
   return log.match(/LOG: +statement: .*tenure_statistics/g)?.length ?? 0;
 }
 
-it('sends no query while nobody is looking', () => {
-  expect(cluster.nodes.map(queries)).toEqual([0, 0, 0]);
+it('checks every server while nobody is looking', async () => {
+  await expect.poll(() => Math.min(...cluster.nodes.map(queries)), DEADLINE).toBeGreaterThan(0);
 });
 
 it('shows a failing archive and its repair', async () => {

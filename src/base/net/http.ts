@@ -1,10 +1,13 @@
 /** The HTTP client for members' REST APIs, with limits on time and size, and readable errors. */
 import { type Agent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import { sharedLookup } from './dns.ts';
 import { connectionProblem, isTlsFailure, TlsError, type TlsNames } from './tls.ts';
 
 const lookup = sharedLookup();
+/** Loading the certificates costs about half as much as the handshake itself. */
+const contexts = new WeakMap<PeerTls, SecureContext>();
 
 /** Largest answer that is read, bytes. A cluster of hundreds of members stays far below. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
@@ -130,7 +133,10 @@ function open({
   if (url.protocol === 'http:') return httpRequest(url, options);
   if (url.protocol !== 'https:') throw new Error(`${url.protocol} is neither http: nor https:`);
   const { names: _names, insecure, ...material } = tls;
-  return httpsRequest(url, { ...options, ...material, rejectUnauthorized: !insecure });
+  const secureContext = contexts.get(tls) ?? createSecureContext(material);
+  contexts.set(tls, secureContext);
+  const secured = { ...options, secureContext, rejectUnauthorized: !insecure };
+  return httpsRequest(url, secured);
 }
 
 function headersOf({

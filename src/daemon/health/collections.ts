@@ -80,7 +80,6 @@ export class Collections {
           this.ruleChanges += 1;
         this.latest.set(name, { ...offered, at, diagnostics });
       } catch (error) {
-        this.latest.delete(name);
         this.#failures.set(name, `its diagnostics cannot be read: ${messageOf(error)}`);
       }
     });

@@ -1,4 +1,5 @@
 /** Runs the health checks in rounds of its own, and adds their results to the cluster status. The HA loop never waits for it. */
+
 import { randomUUID } from 'node:crypto';
 import { type Clock, within } from '../../base/clock.ts';
 import { SingleFlight } from '../../base/single-flight.ts';
@@ -14,6 +15,7 @@ import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import type { PeerChecks } from '../../protocol/health-schemas.ts';
 import type { Snapshot } from '../../status/status.ts';
+import type { CollectionOptions } from '../diagnostics.ts';
 import { Collections, digestOf } from './collections.ts';
 import { FindingsFile } from './findings-file.ts';
 
@@ -42,14 +44,15 @@ export interface HealthOptions {
     'clusterStatus' | 'nodeReport' | 'peerChecks' | 'start' | 'close'
   >;
   readonly status: { snapshot(): Snapshot; onChange(listener: () => void): () => void };
-  /** @param earlier its logins to other members are not tried again */
-  readonly diagnose: (earlier?: Diagnostics) => Promise<Diagnostics>;
+  readonly diagnose: (options: CollectionOptions) => Promise<Diagnostics>;
   readonly access: () => PeerAccess;
   /** The newest failover record. Subscribers hear of a change at once. */
   readonly lastFailover: () => unknown;
   readonly machines?: MachineSource | undefined;
   readonly warn: (text: string) => void;
 }
+
+type Caller = 'doctor' | 'schedule';
 
 export class HealthService {
   readonly #options: HealthOptions;
@@ -61,7 +64,7 @@ export class HealthService {
   readonly #sources = new SingleFlight(() => this.#readSources());
   #tracker: Tracker | null = null;
   #judged: { readonly from: ClusterStatus; readonly status: ClusterStatus } | null = null;
-  #collecting: { readonly logins: boolean; readonly done: Promise<Diagnostics> } | null = null;
+  readonly #collecting: Partial<Record<Caller, Promise<Diagnostics>>> = {};
   #wake = new AbortController();
   #startedAt = 0;
   #reloads = 0;
@@ -97,6 +100,11 @@ export class HealthService {
   subscribe(listener: (status: ClusterStatus) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
+  }
+
+  /** Starts a round within a second. */
+  wake(): void {
+    this.#wake.abort();
   }
 
   /** The local configuration was reloaded. */
@@ -147,18 +155,20 @@ export class HealthService {
   }
 
   /** For `doctor`. Concurrent callers share one collection, and the cluster's findings follow it. */
-  async diagnose(): Promise<Diagnostics> {
-    if (this.#collecting?.logins === false) await this.#collecting.done;
-    return await this.#collect(true);
+  diagnose(): Promise<Diagnostics> {
+    return this.#collecting.doctor ?? this.#collect('doctor', true);
   }
 
-  #collect(logins: boolean): Promise<Diagnostics> {
-    if (this.#collecting !== null) return this.#collecting.done;
+  #collect(caller: Caller, logins: boolean): Promise<Diagnostics> {
     const { name, cluster, now: at } = this.#options.status.snapshot();
     const { latest } = this.#collections;
     const done = this.#options
-      .diagnose(logins ? undefined : latest.get(name)?.diagnostics)
+      .diagnose({
+        unattended: caller === 'schedule',
+        earlier: logins ? undefined : latest.get(name)?.diagnostics,
+      })
       .then((diagnostics) => {
+        if ((latest.get(name)?.at ?? at) > at) return diagnostics;
         latest.set(name, {
           id: randomUUID(),
           leader: cluster?.leader?.name ?? null,
@@ -170,9 +180,9 @@ export class HealthService {
         return diagnostics;
       })
       .finally(() => {
-        this.#collecting = null;
+        delete this.#collecting[caller];
       });
-    this.#collecting = { logins, done };
+    this.#collecting[caller] = done;
     return done;
   }
 
@@ -211,8 +221,8 @@ export class HealthService {
       open: open.map(({ finding }) => finding),
       suspected: suspected.filter(({ finding }) => finding.costly),
     });
-    if (next !== null && next !== 'soon')
-      this.#collect(next.logins).catch((error: unknown) => this.#report(error));
+    if (next !== null && next !== 'soon' && Object.keys(this.#collecting).length === 0)
+      this.#collect('schedule', next.logins).catch((error: unknown) => this.#report(error));
     for (const listener of this.#listeners) listener(status);
     return next !== null || suspected.some(({ finding }) => !finding.costly);
   }

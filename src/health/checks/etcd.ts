@@ -3,7 +3,16 @@
 import { dirname, join } from 'node:path';
 import { renewalTimeoutMs } from '../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
-import { diagnosed, type Facts, megabytes, need, type Results, type Step, step } from '../facts.ts';
+import {
+  diagnosed,
+  type Facts,
+  megabytes,
+  need,
+  ownTimeout,
+  type Results,
+  type Step,
+  step,
+} from '../facts.ts';
 import { removeMember, shell } from '../remedies.ts';
 import { checkOwnEtcd } from './own-etcd.ts';
 
@@ -132,7 +141,7 @@ function* checkReach(
       ),
     ];
     if (!readMs.known)
-      yield {
+      yield ownTimeout(from, readMs.why) ?? {
         id: 'etcd.unreachable',
         subject: url,
         severity: usable || (from === null && clusterReads) ? 'warning' : 'error',
@@ -142,7 +151,7 @@ function* checkReach(
         remedy: usable || clusterReads ? remedy : [...remedy, REPLACE],
       };
     else if (readMs.value >= SLOW_READ_MS)
-      yield {
+      yield ownTimeout(from, 'timeout') ?? {
         id: 'etcd.slow',
         subject: url,
         severity: usable ? 'warning' : 'error',

@@ -4,7 +4,7 @@ import { NO_REPORT_YET } from '../../protocol/problem-texts.ts';
 import { type Facts, type Finding, type Step, step } from '../facts.ts';
 import { askWhy } from '../remedies.ts';
 
-interface Description extends Pick<Finding, 'severity' | 'impact'> {
+interface Description extends Pick<Finding, 'severity' | 'subject' | 'impact'> {
   readonly advice?: string;
   /** A finding that names the cause. */
   readonly coveredBy?: string;
@@ -22,6 +22,7 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
   },
   'etcd.alarm': {
     severity: 'error',
+    subject: 'NOSPACE',
     impact: 'etcd rejects writes.',
     advice: 'Compact and defragment etcd; tenurectl doctor prints the commands.',
   },
@@ -93,12 +94,13 @@ export function* remainingFaults(
       (id === 'failover.no-leader' && facts.leader.known)
     )
       continue;
-    const { severity, impact, advice, coveredBy } = FAULTS[id as FaultId];
+    const { advice, coveredBy, ...description } = FAULTS[id as FaultId];
     const covers = (one: Finding): boolean =>
       [id, coveredBy].includes(one.id) &&
       one.member === member &&
-      [severity, 'error'].includes(one.severity);
+      one.subject === description.subject &&
+      [description.severity, 'error'].includes(one.severity);
     const remedy: Step[] = [...(advice ? [step(advice)] : []), askWhy(facts)];
-    if (!found.some(covers)) yield { id, severity, member, problem: `${text}.`, impact, remedy };
+    if (!found.some(covers)) yield { id, ...description, member, problem: `${text}.`, remedy };
   }
 }

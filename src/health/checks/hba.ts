@@ -8,6 +8,7 @@ import {
   leaderOf,
   mayBePrimary,
   need,
+  ownTimeout,
   type Results,
   type Step,
   settingOf,
@@ -129,7 +130,7 @@ function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Re
   if (outcome === 'unknown' || (outcome === 'unreachable' && !statusOf(facts, target)?.server))
     return yield { member: target, reason: `logins to it could not be tried: ${error}` };
   if (outcome === 'unreachable')
-    return yield {
+    return yield ownTimeout(source, error) ?? {
       id: 'hba.unreachable',
       severity: 'warning',
       member: target,

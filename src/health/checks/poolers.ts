@@ -1,6 +1,14 @@
 /** Whether the PgBouncers in `tenure.poolers` admit their clients, and can hold them during a switchover. */
 import type { PoolerDiagnostics } from '../../protocol/diagnostics.ts';
-import { diagnosed, type Facts, type Finding, mayBePrimary, type Results, step } from '../facts.ts';
+import {
+  diagnosed,
+  type Facts,
+  type Finding,
+  mayBePrimary,
+  ownTimeout,
+  type Results,
+  step,
+} from '../facts.ts';
 import { editLocalFile } from '../remedies.ts';
 
 const MAX_LOGIN_RETRY_SECONDS = 1;
@@ -12,7 +20,8 @@ export function hasPoolers({ members }: Facts): boolean {
 }
 
 export function* checkPoolers(facts: Facts): Results {
-  for (const { name, poolers = [] } of yield* diagnosed(facts)) {
+  for (const member of yield* diagnosed(facts)) {
+    const { name, poolers = [] } = member;
     const cannotPause = (id: string, problem: string, change: string): Finding => ({
       id,
       severity: 'warning',
@@ -37,7 +46,7 @@ export function* checkPoolers(facts: Facts): Results {
         const check = step(
           `Check that PgBouncer at ${address} runs and is not overloaded, and that ${name} can reach it.`,
         );
-        yield {
+        yield ownTimeout(member, result.why) ?? {
           ...finding,
           subject: address,
           ...(NO_ANSWER.test(result.why) && { remedy: [check] }),

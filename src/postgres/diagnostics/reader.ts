@@ -1,6 +1,7 @@
 /** Collects the PostgreSQL part of a member's diagnostics. Each part can fail alone. */
 
 import { attempt } from '../../base/attempt.ts';
+import { staggered } from '../../base/staggered.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
@@ -20,6 +21,10 @@ import {
 } from './server-facts.ts';
 
 const LIMIT_MS = 4500;
+/** The logins to the other members begin within this time. */
+const SPREAD_MS = 500;
+/** How long a read for `doctor` waits for one that the schedule has begun. */
+const PREVIOUS_MS = 2000;
 const BACKENDS = `SELECT json_agg(a) AS backends
   FROM (SELECT pid::text, usename, datname FROM pg_stat_activity WHERE client_port IS NOT NULL) a`;
 
@@ -45,16 +50,23 @@ type ServerDiagnostics = Pick<
 export class DiagnosticsReader {
   readonly #parts: Parts;
   readonly #archive: ArchiveKeeper;
+  readonly #inTurn: ReturnType<typeof staggered>;
   readonly #running = new Set<string>();
 
   constructor(parts: Parts, archive: ArchiveKeeper) {
     this.#parts = parts;
     this.#archive = archive;
+    this.#inTurn = staggered(parts.clock, PREVIOUS_MS);
   }
 
-  /** Never rejects. */
-  async read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
+  /** Waits for a read in progress. Never rejects. */
+  read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
+    return this.#inTurn(() => this.#read(others));
+  }
+
+  async #read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
     const parts = this.#parts;
+    const inTurn = staggered(parts.clock, SPREAD_MS / (2 * others.length));
     const { select, close } = diagnosticsSession(parts);
     const [
       settings,
@@ -77,8 +89,8 @@ export class DiagnosticsReader {
       this.#part('logins', () =>
         Promise.all(
           others.flatMap((other) => [
-            tryLogin(parts.options, other, 'replication'),
-            tryLogin(parts.options, other, 'rewind'),
+            inTurn(() => tryLogin(parts.options, other, 'replication')),
+            inTurn(() => tryLogin(parts.options, other, 'rewind')),
           ]),
         ),
       ),

@@ -1,10 +1,12 @@
 /** Measures etcd endpoints for `tenurectl doctor`, on connections that no lease depends on. */
+
 import type { Etcd3 } from 'etcd3';
 import { attempt } from '../../base/attempt.ts';
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { peerDates } from '../../base/net/certificates.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
+import { staggered } from '../../base/staggered.ts';
 import type { EtcdEndpointFacts, ValueOf } from '../../protocol/diagnostics.ts';
 import { keysOf } from '../codec/keys.ts';
 import { Endpoint, NO_NAMES, type Tls } from './endpoint.ts';
@@ -13,6 +15,8 @@ import { failureOf } from './failures.ts';
 import { resolveEtcd } from './srv.ts';
 
 const LIMIT_MS = 4000;
+/** The measurements of all endpoints begin within this time. */
+const SPREAD_MS = 1200;
 const READS = 5;
 /** No further read begins after this time. */
 const SAMPLING_MS = 1000;
@@ -39,23 +43,26 @@ export async function inspectEtcd(
         return [{ url: srv.domain, readMs: unknown, status: unknown, metrics: unknown }];
     }
   }
+  const inTurn = staggered(clock, SPREAD_MS / urls.length);
   return await Promise.all(
-    urls.map(async (url) => {
-      const endpoint = new Endpoint(url, tls, login, clock, PATIENCE);
-      const client = connect(endpoint, key);
-      const [readMs, status, metrics] = await Promise.all([
-        attempt(
-          clock,
-          LIMIT_MS,
-          'read',
-          client.then((one) => medianReadMs(one, key, clock)),
-        ),
-        attempt(clock, LIMIT_MS, 'status', client.then(readStatus)),
-        attempt(clock, LIMIT_MS, '/metrics', readMetrics(endpoint.url, tls)),
-      ]);
-      endpoint.close();
-      return { url: endpoint.url, readMs, status, metrics };
-    }),
+    urls.map((url) =>
+      inTurn(async () => {
+        const endpoint = new Endpoint(url, tls, login, clock, PATIENCE);
+        const client = connect(endpoint, key);
+        const [readMs, status, metrics] = await Promise.all([
+          attempt(
+            clock,
+            LIMIT_MS,
+            'read',
+            client.then((one) => medianReadMs(one, key, clock)),
+          ),
+          attempt(clock, LIMIT_MS, 'status', client.then(readStatus)),
+          attempt(clock, LIMIT_MS, '/metrics', readMetrics(endpoint.url, tls)),
+        ]);
+        endpoint.close();
+        return { url: endpoint.url, readMs, status, metrics };
+      }),
+    ),
   );
 }
 

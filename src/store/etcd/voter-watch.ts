@@ -9,6 +9,8 @@ import { hostsOf, survey } from './voters.ts';
 const INTERVAL_MS = 20_000;
 /** Longer than an election in etcd. */
 const CONFIRM_MS = 2000;
+/** A voter that only restarts must be seen to return before it becomes a finding. */
+const QUICK_SURVEYS = 6;
 
 export class VoterWatch {
   readonly #options: () => EtcdOptions;
@@ -32,18 +34,21 @@ export class VoterWatch {
   }
 
   /** Runs until the signal. Never rejects. */
-  async run(signal: AbortSignal): Promise<void> {
-    let wasSound = true;
+  async run(signal: AbortSignal, onChange?: () => void): Promise<void> {
+    let failures = 0;
     // The daemon's first HA cycles go first.
     await this.#clock.wait(CONFIRM_MS, signal);
     while (!signal.aborted) {
       const answering = this.#answering;
       const found = await this.#read().catch(() => undefined);
       const sound = found?.every(({ healthy }) => healthy) === true;
-      const unconfirmed = wasSound && !sound;
-      if (!unconfirmed) this.#voters = found;
-      wasSound = sound;
-      const due = this.#clock.now() + (unconfirmed ? 0 : INTERVAL_MS);
+      failures = sound ? 0 : failures + 1;
+      const unconfirmed = failures === 1;
+      if (!unconfirmed && JSON.stringify(found) !== JSON.stringify(this.#voters)) {
+        this.#voters = found;
+        onChange?.();
+      }
+      const due = this.#clock.now() + (!sound && failures <= QUICK_SURVEYS ? 0 : INTERVAL_MS);
       do await this.#clock.wait(CONFIRM_MS, signal);
       while (!signal.aborted && this.#clock.now() < due && answering === this.#answering);
     }

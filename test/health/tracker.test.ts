@@ -1,0 +1,200 @@
+/** When a finding counts, when maintenance explains it, and when it clears. */
+import { expect, it } from 'vitest';
+import { reportText } from '../../src/ctl/doctor/command.ts';
+import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
+import { Evidence } from '../../src/health/evidence.ts';
+import { findingKey, isRaised } from '../../src/health/identity.ts';
+import { healthOf } from '../../src/health/judge.ts';
+import { type Observation, Tracker } from '../../src/health/tracker.ts';
+import type { ClusterHealth } from '../../src/protocol/health.ts';
+import { type Changes, endpoint, factsWith, known, login, UNKNOWN } from '../ctl/doctor/facts.ts';
+
+const START = '2030-06-01T00:00:00.000Z';
+const EARLIER = '2030-05-31T00:00:00.000Z';
+const PAUSED: Changes = { status: { paused: true } };
+const DOWN = {
+  standby: { server: null, state: 'unknown', stale: 'no answer' },
+  status: { failoverCandidate: null, state: 'degraded' },
+} satisfies Changes;
+const DOWN_IDS = ['failover.no-candidate', 'failover.member-down'];
+const NO_REWIND: Changes = { n2: { rewind: { value: { installed: false } } } };
+const during = (kind: string, members: string[], running = true): Changes => ({
+  ...DOWN,
+  status: { ...DOWN.status, procedure: { kind, title: 'Working', progress: '', members, running } },
+});
+const withJob = (kind: string): Changes => ({
+  ...DOWN,
+  standby: { ...DOWN.standby, state: 'stopped', job: { kind } },
+});
+
+class Daemon {
+  tracker = new Tracker();
+  at = 0;
+  health!: ClusterHealth;
+
+  /** Judges every 5 s. @returns the ids that are raised in the end */
+  sees(seconds: number, changes: Changes = {}, more: Partial<Observation> = {}): string[] {
+    for (const end = this.at + seconds * 1000; this.at < end; this.at += 5000) {
+      const facts = { ...factsWith(changes), now: Date.parse(START) + this.at };
+      if (!facts.status.known) throw new Error('a daemon always has a status');
+      const [{ at, tracker }, status, evidence] = [this, facts.status.value, new Evidence(facts)];
+      tracker.update({
+        at,
+        evidence,
+        status,
+        peers: [],
+        diagnosedAt: { oldest: at, newest: at },
+        ...more,
+      });
+      const [open = [], suspected = []] = [tracker.open, tracker.suspected].map((all) =>
+        all.map((one) => one.finding),
+      );
+      this.health = healthOf(evidence, status, open, suspected);
+    }
+    return this.health.findings.filter(isRaised).map(({ id }) => id);
+  }
+}
+
+it('counts a fault once it has lasted, is not ok meanwhile, and clears it at once', () => {
+  const daemon = new Daemon();
+  expect([daemon.sees(10, DOWN), daemon.health.level]).toEqual([[], 'unknown']);
+  expect([daemon.sees(5, DOWN), daemon.health.level]).toEqual([DOWN_IDS, 'error']);
+  expect(daemon.health.findings[0]?.since).toBe(START);
+  expect([daemon.sees(5), daemon.health.level]).toEqual([[], 'ok']);
+});
+
+it.each<[string, Changes]>([
+  ['a restart', withJob('restart')],
+  ['a burst of writes', { status: { failoverCandidate: null } }],
+])('gives %s a minute', (_name, changes) => {
+  const daemon = new Daemon();
+  expect(daemon.sees(55, changes)).toEqual([]);
+  expect(daemon.sees(10, changes)).toContain('failover.no-candidate');
+});
+
+it('counts a costly finding only after a second collection', () => {
+  const daemon = new Daemon();
+  expect(daemon.sees(300, NO_REWIND, { diagnosedAt: { oldest: -1, newest: -1 } })).toEqual([]);
+  expect(daemon.sees(5, NO_REWIND)).toEqual(['rewind.not-installed']);
+});
+
+it.each<[string, Changes, Changes]>([
+  ['rewind.not-installed', NO_REWIND, { n2: { rewind: UNKNOWN } }],
+  ['archive.failing', { standby: { server: { archive: { state: 'failing' } } } }, DOWN],
+  ['failover.not-streaming', { standby: { state: 'running' } }, DOWN],
+  ['failover.no-candidate', DOWN, { status: { etcd: { reachable: false } } }],
+  [
+    'certificates.rotation-unfinished',
+    {
+      facts: { rotation: { known: true, value: { open: false, unfinished: 'x', lockedOut: [] } } },
+    },
+    { facts: { rotation: UNKNOWN } },
+  ],
+])('keeps %s while it cannot be checked', (id, fault, unknown) => {
+  const daemon = new Daemon();
+  daemon.sees(15, fault);
+  expect(daemon.sees(30, unknown)).toContain(id);
+  expect(daemon.sees(5)).toEqual([]);
+});
+
+it('clears a finding although an unrelated member is down', () => {
+  const daemon = new Daemon();
+  daemon.sees(15, PAUSED);
+  expect(daemon.sees(15, DOWN)).toEqual(DOWN_IDS);
+});
+
+it("takes a peer's earlier since, and after a restart keeps only what no peer has cleared", () => {
+  const daemon = new Daemon();
+  const key = findingKey({ id: 'failover.paused', member: null });
+  daemon.sees(5, PAUSED, { peers: [[{ key, since: EARLIER, raised: true }]] });
+  daemon.tracker = new Tracker(daemon.tracker.open);
+  daemon.sees(5, PAUSED);
+  expect(daemon.health.findings).toMatchObject([{ since: EARLIER }]);
+  daemon.tracker = new Tracker(daemon.tracker.open);
+  expect(daemon.sees(5, PAUSED, { peers: [[]] })).toEqual([]);
+});
+
+it.each<[string, Changes]>([
+  ['a drain', { ...DOWN, standby: { ...DOWN.standby, drained: { since: START } } }],
+  ['a rolling restart', during('rolling-restart', ['n2'])],
+  ['a clone', withJob('clone')],
+  [
+    'an open upgrade',
+    {
+      standby: { ...DOWN.standby, state: 'stopped', role: 'uninitialized' },
+      status: { ...DOWN.status, upgrade: { phase: 'switched', text: 'Upgraded' } },
+    },
+  ],
+])('raises nothing for %s, but for other faults, and after a day', (_name, changes) => {
+  const daemon = new Daemon();
+  expect([daemon.sees(120, changes), daemon.health.level]).toEqual([[], 'maintenance']);
+  expect(daemon.sees(15, { ...changes, ...NO_REWIND })).toEqual(['rewind.not-installed']);
+  daemon.at += 24 * 3_600_000;
+  expect(daemon.sees(5, changes)).toContain('failover.no-candidate');
+});
+
+it.each<[string, Changes, Changes]>([
+  ['another member has its turn', {}, during('rolling-restart', ['n1'])],
+  ['the command has stopped', during('undrain', ['n2']), during('undrain', ['n2'], false)],
+  ['it was down before', DOWN, during('rolling-restart', ['n2'])],
+])('raises a member that is down if %s', (_name, before, changes) => {
+  const daemon = new Daemon();
+  daemon.sees(15, before);
+  expect(daemon.sees(65, changes)).toEqual(expect.arrayContaining(DOWN_IDS));
+});
+
+it('raises a clone that fails again and again', () => {
+  const daemon = new Daemon();
+  for (let attempt = 0; attempt < 15; attempt++)
+    for (const changes of [withJob('clone'), DOWN]) daemon.sees(5, changes);
+  expect(daemon.sees(5, withJob('clone'))).toEqual(DOWN_IDS);
+});
+
+it("reports the status's faults once, and no primary also without etcd", () => {
+  const faults = ['etcd.unreachable', 'failover.member-down'].map((id) => ({
+    id,
+    member: 'n1',
+    text: 'gone',
+  }));
+  const changes = { primary: DOWN.standby, status: { faults, etcd: { reachable: false } } };
+  expect(examineWithHistory(factsWith(changes)).findings.map(({ id }) => id)).toEqual([
+    'etcd.unreachable',
+    'failover.member-down',
+    'failover.no-primary',
+  ]);
+});
+
+it('names a sample password only in doctor', () => {
+  const daemon = new Daemon();
+  const changes = { n1: { samplePasswords: ['restapi.authentication.password'] } };
+  expect(daemon.sees(15, changes)).toEqual(['api.sample-password']);
+  expect(JSON.stringify(daemon.health)).not.toContain('restapi');
+  const text = reportText(
+    examineWithHistory(factsWith({ ...changes, status: { health: daemon.health } })),
+  );
+  expect(text).toMatch(/restapi.authentication.password.*Since: {3}2030-06-01/s);
+  expect(text.split('\n')[0]).toContain(daemon.health.summary.resilience);
+});
+
+it("shows the cluster's finding in doctor unless doctor has seen it gone", () => {
+  const daemon = new Daemon();
+  daemon.sees(15, NO_REWIND);
+  const status = { health: daemon.health };
+  const members = ['n1', 'n2'].map((name) => ({ name, diagnostics: UNKNOWN }));
+  expect(examineWithHistory(factsWith({ status, facts: { members } })).errors).toBe(1);
+  expect(examineWithHistory(factsWith({ status })).errors).toBe(0);
+});
+
+it('takes no timeout of an overloaded daemon for a fault, and blames no password for one', () => {
+  const n1 = {
+    etcd: [endpoint({ readMs: UNKNOWN }), endpoint({ url: 'http://e2:2379', readMs: known(900) })],
+    logins: known([login({ outcome: 'unreachable', error: 'login: no answer in 3000 ms' })]),
+    poolers: [{ address: 'p:1', result: UNKNOWN }],
+  };
+  const found = (overloaded: boolean) =>
+    examineWithHistory(factsWith({ n1: { ...n1, overloaded } })).findings.filter(({ id }) =>
+      /unreachable|slow/.test(id),
+    );
+  expect([found(false).length, found(true).length]).toEqual([4, 0]);
+  expect(JSON.stringify(found(false))).not.toContain('URL or password');
+});
