@@ -5,15 +5,18 @@ import { slotName } from '../core/model/names.ts';
 import { memberNames, readCluster, updateList } from './health-lists.ts';
 import type { ProcedureOptions } from './maintenance/procedure.ts';
 import { keeperWarning, switchProblem } from './maintenance/upgrade/in-progress.ts';
+import { stateOf } from './member-status.ts';
 import { CtlError, type Session } from './session.ts';
+
+const POLL_MS = 1000;
 
 export async function forgetMember(
   session: Session,
   name: string,
-  { force, dryRun }: Pick<ProcedureOptions, 'force' | 'dryRun'>,
+  { force, dryRun, timeout }: ProcedureOptions,
 ): Promise<void> {
   const { scope, store, terminal } = session;
-  const view = await readCluster(session);
+  const view = await awaitKeyExpiry(session, name, timeout);
   refuseObstacles(scope, view, name);
   terminal.say(
     `Cluster ${scope} stops expecting ${name} and drops its replication slots. It is expected again if its daemon starts.`,
@@ -35,6 +38,25 @@ export async function forgetMember(
   terminal.say(`Removed ${name} from cluster ${scope}.`);
 }
 
+/** A member key outlives its daemon by up to ttl. */
+async function awaitKeyExpiry(
+  session: Session,
+  name: string,
+  timeoutSeconds: number,
+): Promise<ClusterView> {
+  const { clock, terminal } = session;
+  const deadline = clock.now() + 1000 * timeoutSeconds;
+  let view = await readCluster(session);
+  const key = view.members.find((one) => one.name === name);
+  if (key === undefined || typeof (await stateOf(session, key)) !== 'string') return view;
+  terminal.say(`Waiting for the member key of ${name} to expire`);
+  while (view.members.some((one) => one.name === name) && clock.now() < deadline) {
+    await clock.wait(POLL_MS);
+    view = await readCluster(session);
+  }
+  return view;
+}
+
 function refuseObstacles(scope: string, view: ClusterView, name: string): void {
   const names = memberNames(view);
   // The REST API shows that there are machines, but not their names.
@@ -45,9 +67,7 @@ function refuseObstacles(scope: string, view: ClusterView, name: string): void {
   if (view.leader?.name === name)
     throw new CtlError(`${name} is the leader; run tenurectl switchover, or wait for the failover`);
   if (view.members.some((one) => one.name === name))
-    throw new CtlError(
-      `${name} still has its member key; stop its daemon, and wait up to ttl for the key to expire`,
-    );
+    throw new CtlError(`${name} still has its member key; stop its daemon first`);
   // Only the slot is left of a member that died before the list was first written.
   const slot = slotName(name);
   const hasSlot = view.status.retainSlots.includes(slot) && !names.map(slotName).includes(slot);

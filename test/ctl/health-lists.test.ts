@@ -12,6 +12,7 @@ const view = () => scene.session.store.read();
 
 beforeEach(async () => {
   scene = await Scene.of();
+  scene.reply = () => ({ text: '{}' });
   const members = [{ name: 'n4', host: null, port: null, apiUrl: null }];
   await scene.put('tenure/expected', JSON.stringify({ members, removed: [] }));
 });

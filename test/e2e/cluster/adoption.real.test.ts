@@ -183,7 +183,15 @@ it("takes a server over from Debian's tools, then adds and removes a replica", a
   await expect.poll(sync, SOON).toBeNull();
   const slots = (): Promise<string> => psql(first, 'SELECT slot_name FROM pg_replication_slots');
   expect(await slots()).toBe('n2');
-  await ctl('member', 'remove', 'n2');
+  await run([
+    join(CHECKOUT, 'bin/tenurectl'),
+    '-c',
+    first.configFile,
+    'member',
+    'remove',
+    'n2',
+    '--force',
+  ]);
   await expect.poll(slots, SOON).toBe('');
   await guarantee('lost commit', async () =>
     expect(await psql(first, 'INSERT INTO t VALUES (1); SELECT count(*) FROM t')).toBe('4'),
