@@ -8,8 +8,8 @@ import { freeingSteps } from './disk-remedies.ts';
 import { checkReserve } from './disk-reserve.ts';
 
 const USES = { data: 'data', wal: 'WAL', tablespace: 'tablespace', etcd: 'etcd' } as const;
-/** A holder with a smaller share of the used space is not mentioned. */
-const NOTABLE = 0.03;
+/** A working slot or archive may hold a WAL segment. */
+const LEAST_HOLDER_BYTES = 20 * 1024 ** 2;
 
 export function* checkDisks(facts: Facts): Results {
   const machines = new Map<string, readonly Disk[]>();
@@ -80,7 +80,11 @@ function spaceCause(facts: Facts, member: string, disk: Disk): { text: string; r
   };
 }
 
-function notableHolders({ holders, usedBytes }: Disk, member?: MemberStatus): SpaceHolder[] {
+function notableHolders(
+  { holders, usedBytes, freeBytes }: Disk,
+  member?: MemberStatus,
+): SpaceHolder[] {
+  const least = Math.max(LEAST_HOLDER_BYTES, Math.min(usedBytes / 30, freeBytes / 4));
   const wal = holders?.find(({ kind }) => kind === 'wal');
   // A running server knows its slots better than their files do.
   const slots =
@@ -94,7 +98,7 @@ function notableHolders({ holders, usedBytes }: Disk, member?: MemberStatus): Sp
   const explainsWal = ({ kind, bytes }: SpaceHolder): boolean =>
     (kind === 'slot' || kind === 'unarchived') && bytes >= (wal?.bytes ?? 0) / 2;
   return all
-    .filter((one) => one.bytes >= NOTABLE * usedBytes && !(one === wal && all.some(explainsWal)))
+    .filter((one) => one.bytes >= least && !(one === wal && all.some(explainsWal)))
     .sort((a, b) => b.bytes - a.bytes);
 }
 

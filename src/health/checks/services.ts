@@ -43,7 +43,10 @@ export function* checkServices(facts: Facts): Results {
   }
 }
 
-function* checkStopped(facts: Facts, { name, health, error, older }: MachineReport): Results {
+function* checkStopped(
+  facts: Facts,
+  { name, address, health, error, older }: MachineReport,
+): Results {
   const stopped = (service: keyof typeof SERVICE_UNITS, state: string, action: string): Finding => {
     const unit = SERVICE_UNITS[service];
     return {
@@ -64,14 +67,19 @@ function* checkStopped(facts: Facts, { name, health, error, older }: MachineRepo
       ? stopped(service, 'is suspended by a signal', 'kill -s CONT')
       : stopped(service, 'is not running', 'start');
   // A service that rejects or presents a certificate is running.
-  if (error !== undefined && !older && !error.includes('certificate') && !seemsOff(facts, name))
+  if (
+    error !== undefined &&
+    !older &&
+    !error.includes('certificate') &&
+    !seemsOff(facts, name, address)
+  )
     yield stopped('machine', 'does not answer', 'restart');
 }
 
 /** Another check reports such a machine, as a member or a voter that is down. */
-function seemsOff(facts: Facts, name: string): boolean {
+function seemsOff(facts: Facts, name: string, address: string): boolean {
   const member = statusOf(facts, name);
   if (member !== undefined) return member.state === 'unknown';
-  const etcd = facts.ownEtcd?.known ? facts.ownEtcd.value : null;
-  return etcd?.machines.some((one) => one.name === name && one.voter && !one.compared) ?? false;
+  const voters = facts.status.known ? facts.status.value.etcd.voters : undefined;
+  return voters?.some(({ host, healthy }) => host === address && healthy === false) ?? false;
 }

@@ -18,8 +18,8 @@ const VALID_MS = 30_000;
 const SEARCH_PAUSE_MS = 10_000;
 /** On a disk with many files, the pause is this many times as long as the search. */
 const SEARCH_PAUSE_FACTOR = 20;
-/** While the used space stays the same. */
-const SEARCH_AGAIN_MS = 300_000;
+/** The pause is this much longer while the used space stays the same. */
+const UNCHANGED_FACTOR = 6;
 
 export interface DiskSources {
   directories(): Promise<readonly (readonly [use: Disk['uses'][number], path: string])[]>;
@@ -29,7 +29,8 @@ export interface DiskSources {
 interface Search {
   readonly holders: readonly SpaceHolder[] | undefined;
   readonly usedBytes: number;
-  readonly pausedUntil: number;
+  readonly at: number;
+  readonly pauseMs: number;
 }
 
 export class DiskWatch {
@@ -112,7 +113,7 @@ export class DiskWatch {
     const last = this.#searches.get(mount);
     if (last === undefined) return true;
     const isCurrent = last.holders && Math.abs(usedBytes - last.usedBytes) < usedBytes / 100;
-    return this.#clock.now() >= last.pausedUntil + (isCurrent ? SEARCH_AGAIN_MS : 0);
+    return this.#clock.now() - last.at >= last.pauseMs * (isCurrent ? UNCHANGED_FACTOR : 1);
   }
 
   async #search(disk: Disk, reserve?: ReserveStatus): Promise<void> {
@@ -122,8 +123,8 @@ export class DiskWatch {
     // The finding states that the holders are unknown.
     const holders = await this.#sources.holders(files).catch(() => undefined);
     const now = this.#clock.now();
-    const pausedUntil = now + Math.max(SEARCH_PAUSE_MS, SEARCH_PAUSE_FACTOR * (now - startedAt));
-    this.#searches.set(disk.mount, { holders, usedBytes: disk.usedBytes, pausedUntil });
+    const pauseMs = Math.max(SEARCH_PAUSE_MS, SEARCH_PAUSE_FACTOR * (now - startedAt));
+    this.#searches.set(disk.mount, { holders, usedBytes: disk.usedBytes, at: now, pauseMs });
   }
 }
 
