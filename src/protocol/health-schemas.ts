@@ -12,7 +12,7 @@ export const trackedFinding = () =>
     problem: z.string(),
     impact: z.string(),
     remedy: z.array(z.object({ text: z.string(), command: z.string().nullable() })),
-    since: z.iso.datetime(),
+    since: z.string().refine((text) => !Number.isNaN(Date.parse(text))),
     silenced: z.object({ reason: z.string(), until: z.string() }).optional(),
     maintenance: z.string().optional(),
     costly: z.boolean().optional(),

@@ -78,6 +78,8 @@ const labels = ({ findings }: Report): string[] =>
     ...new Set(
       findings
         .filter(({ id }) => !id.startsWith('etcd.slow'))
+        // What the cluster found before a member died stays open.
+        .filter((finding) => !('unverified' in finding))
         .map(({ id, member }) => `${id} ${member ?? ''}`.trim()),
     ),
   ].sort();
