@@ -83,7 +83,9 @@ describe('the machines of init', { timeout: 300_000 }, () => {
     );
     const limit = async (count: number): Promise<void> => {
       await admin.query(`SET max_client_conn = ${count}`, DEADLINE_MS);
-      await askHaproxy(db1.layout, [`set maxconn frontend primary ${count}`], /^$/);
+      await waitFor('HAProxy to take the limit', DEADLINE_MS, () =>
+        askHaproxy(db1.layout, [`set maxconn frontend primary ${count}`], /^$/),
+      );
     };
     const client = await db1.connect(PORTS.primary);
     await limit(1);
