@@ -1,5 +1,6 @@
 /** Whether this machine's daemon reads the directory of the secrets. */
 import { isObject } from '../../base/objects.ts';
+import { processArguments } from '../../base/proc.ts';
 import { digestOf } from '../../config/loaded-credentials.ts';
 import type { Layout } from '../layout.ts';
 import type { Status } from '../protocol.ts';
@@ -8,8 +9,13 @@ import { daemonRecord, processesOf } from '../service/processes.ts';
 type Use = NonNullable<Status['daemonSecrets']>;
 
 export async function daemonUse(layout: Layout): Promise<Use> {
-  const pids = processesOf(layout, 'tenure').map(({ pid }) => pid);
-  return useByRecord(pids, await daemonRecord(layout), layout.secrets);
+  const record = await daemonRecord(layout);
+  const recorded = Number(record.pid ?? 0);
+  // Reading all processes is costly, and the status is asked for often.
+  const pids = processArguments(recorded).includes(layout.tenure)
+    ? [recorded]
+    : processesOf(layout, 'tenure').map(({ pid }) => pid);
+  return useByRecord(pids, record, layout.secrets);
 }
 
 export function useByRecord(
