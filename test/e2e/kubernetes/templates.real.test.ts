@@ -14,6 +14,7 @@ const OPTIONS = {
   pgbouncer: { enabled: true, settings: { tcp_user_timeout: 12_000_000 } },
   backup: { enabled: true, existingClaim: 'backups' },
   podMonitor: { enabled: true },
+  notificationSecret: 'hooks',
 };
 const POD_ENVIRONMENT = {
   TENURE_NAME: 'db-postgres-0',
@@ -287,4 +288,12 @@ it.each([
 
 it('refuses a release name that no Service can have', async () => {
   await expect(render({}, '1.db')).rejects.toThrow('starting with a letter');
+});
+
+it('mounts the Secret of the notifications as tenure.secrets_dir', async () => {
+  const manifests = await render(OPTIONS);
+  const { secrets_dir: folder } = parse(file(manifests, 'tenure.yml')).tenure;
+  const text = JSON.stringify(manifests);
+  expect(text).toContain(`{"name":"notifications","mountPath":"${folder}"}`);
+  expect(text).toContain('{"name":"notifications","secret":{"secretName":"hooks"');
 });
