@@ -9,8 +9,8 @@ import { fill, match, type Step, stepsUnder } from './transcript.ts';
 
 /** These report a state that settles by itself, so a reader would also repeat them. */
 const REPORTS = /tenurectl (list|doctor)$/;
-/** Printed only while a step takes long, or with some versions of etcd. */
-const OCCASIONAL = /^( +waiting:|Warning: etcd) .*$/gm;
+/** Printed only while a step takes long, once a finding has lasted, or with some versions of etcd. */
+const OCCASIONAL = /^( +waiting:| +Since:|Warning: etcd) .*$/gm;
 
 /** The page shows doctor on Debian 13, and says that it also warns about Debian 12's etcd. */
 function withoutOldEtcd(output: string): string {

@@ -1,0 +1,157 @@
+/** The five places in which an operator sees findings: doctor, the status, the metric, the dashboard and a webhook. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import type { Browser, Page } from 'playwright-core';
+import { expect } from 'vitest';
+import { waitFor } from '../../support/lab/index.ts';
+import { launchChromium, logIn } from '../dashboard/browser.ts';
+import { eventually, installOptional, joinThrough } from './cluster-checks.ts';
+import type { Machine, Machines } from './machines.ts';
+import type { Tutorial } from './tutorial.ts';
+
+const INIT = 'init --scope shop --stop-postgresql --pgbouncer --backup-repository /mnt/backups';
+/** A busy host must not move the primary. */
+const TIMEOUTS =
+  '-s tenure.takeover_after=10s -s tenure.standby_timeout=20s -s tenure.hang_timeout=60s';
+
+/** `disk.space on db2`, or the id alone for a finding of the cluster. */
+const nameOf = ({ id, member }): string => (member ? `${id} on ${member}` : id);
+
+export class HealthViews {
+  readonly messages = [];
+  readonly #machines: Machines;
+  readonly #home = mkdtempSync(join(tmpdir(), 'health-views-'));
+  readonly #receiver = createServer(async (request, response) => {
+    await json(request).then(
+      (message) => this.messages.push(message),
+      () => undefined,
+    );
+    response.end();
+  });
+  #browser: Browser | undefined;
+  #token = '';
+  page: Page;
+
+  constructor(machines: Machines) {
+    this.#machines = machines;
+  }
+
+  /** All views are those of db3, which stays on. */
+  get #machine(): Machine {
+    return this.#machines.get('db3');
+  }
+
+  /** Creates the tutorial's cluster with backups, PgBouncer and a webhook, and waits until it is healthy. */
+  async createCluster(tutorial: Tutorial): Promise<void> {
+    const { all, subnet } = this.#machines;
+    const [first, ...others] = all;
+    await tutorial.install();
+    await installOptional(all);
+    await first.run(`sudo tenurectl ${INIT}`);
+    await first.run(`sudo tenurectl edit-config --force ${TIMEOUTS}`);
+    for (const one of others) await joinThrough(first, one);
+    await tutorial.follow('Give read-only access');
+    this.#token = tutorial.values.viewer;
+    await eventually(first, 'sudo tenurectl backup list', /\d{8}-\d{6}F/);
+    await this.healthy();
+    await once(this.#receiver.listen(0, `${subnet}1`), 'listening');
+    const url = `http://${subnet}1:${this.#receiver.address().port}/hook`;
+    await first.run(`echo ${url} | sudo tenurectl secret set notify-webhook`);
+    await first.run('sudo tenurectl notify test');
+    this.#browser = await launchChromium(this.#home, this.#machine.address);
+    this.page = await this.#browser.newPage({ ignoreHTTPSErrors: true });
+    await this.page.goto(`https://${this.#machine.address}:8008/ui`);
+    await logIn(this.page, { password: this.#token });
+  }
+
+  #get(path: string): Promise<string> {
+    return this.#machine.run(
+      `curl -fsS --cacert /etc/tenure/tls/ca.crt -H 'Authorization: Bearer ${this.#token}' https://${this.#machine.address}:8008${path}`,
+    );
+  }
+
+  async status() {
+    return JSON.parse(await this.#get('/api/db/status'));
+  }
+
+  async healthy(): Promise<void> {
+    const isOk = async (seen) => {
+      const { health } = await this.status();
+      seen(JSON.stringify(health));
+      return health.level === 'ok';
+    };
+    await waitFor('a healthy cluster', 240_000, isOk, 2000);
+  }
+
+  /** `doctor` comes last, because it makes the daemons collect what they would otherwise have to find by themselves. */
+  readonly #views = {
+    webhook: () => {
+      const all = this.messages.filter(({ finding }) => finding);
+      const episodes = Map.groupBy(all, ({ finding }) => `${nameOf(finding)} ${finding.subject}`);
+      return [...episodes.values()].flatMap((one) =>
+        one.at(-1).state === 'open' ? one[0].finding : [],
+      );
+    },
+    status: async () => (await this.status()).health.findings,
+    metric: async () =>
+      [
+        ...(await this.#get('/metrics')).matchAll(
+          /^tenure_finding\{.*\bid="(?<id>.*?)".*\bmember="(?<member>.*?)".* 1$/gm,
+        ),
+      ].map(({ groups }) => groups),
+    dashboard: async () => {
+      await this.page.getByRole('region', { name: 'Health' }).waitFor();
+      return await this.page
+        .locator('[data-finding]')
+        .evaluateAll((rows) =>
+          rows.map(({ dataset }) => ({ id: dataset.finding, member: dataset.member })),
+        );
+    },
+    doctor: async () =>
+      JSON.parse((await this.#machine.type('sudo tenurectl doctor -f json 2> /dev/null')).output)
+        .findings,
+  };
+
+  /** @returns the findings of `doctor` */
+  async #everywhere(names: readonly string[], present: boolean) {
+    let findings = [];
+    for (const [view, read] of Object.entries(this.#views)) {
+      const agrees = async (seen) => {
+        findings = await read();
+        seen(findings.map(nameOf).join());
+        return names.every((name) => findings.map(nameOf).includes(name) === present);
+      };
+      await waitFor(`${present ? '' : 'no '}${names} in the ${view}`, 180_000, agrees, 1000);
+    }
+    return findings;
+  }
+
+  /** Waits until every view shows these findings. @returns them as `doctor` has them */
+  async show(...names: readonly string[]) {
+    const all = await this.#everywhere(names, true);
+    const findings = names.map((name) => all.find((one) => nameOf(one) === name));
+    for (const { since } of findings) expect(Date.parse(since)).toBeLessThan(Date.now());
+    return findings;
+  }
+
+  async clear(...names: readonly string[]): Promise<void> {
+    await this.#everywhere(names, false);
+  }
+
+  /** Types the remedy's commands, on the finding's member if it has one. */
+  async repair({ member, remedy }): Promise<void> {
+    const machine = member ? this.#machines.get(member) : this.#machine;
+    for (const { command } of remedy) if (command !== null) await machine.run(command);
+  }
+
+  async close(): Promise<void> {
+    await this.#browser?.close();
+    this.#receiver.close();
+    this.#receiver.closeAllConnections();
+    rmSync(this.#home, { recursive: true, force: true });
+  }
+}
