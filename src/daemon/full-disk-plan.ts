@@ -13,15 +13,17 @@ export function refusal(
   disks: readonly DiskReserve[],
   cluster: ClusterStatus | null,
 ): Refusal | null {
-  if (disks.some(({ heldBytes }) => heldBytes === 0)) return 'clients';
-  if (disks.some(isReleased)) return 'writes';
-  if (cluster === null || cluster.leader?.name !== cluster.source) return null;
-  // Further writes would leave no standby able to replay the DROP TABLE, and could stop most of etcd.
-  const standbys = cluster.members
-    .filter(({ name }) => name !== cluster.source)
-    .filter((member) => member.health.healthy || disksOf(member).length > 0);
-  const allFull = standbys.length > 0 && standbys.every((one) => disksOf(one).some(isReleased));
-  return allFull && disks.some(isNearlyFull) ? 'writes' : null;
+  // Writes beyond what the standbys can store would leave none able to replay a DROP TABLE, and could stop most of etcd.
+  const standbys =
+    cluster !== null && cluster.leader?.name === cluster.source && disks.some(isNearlyFull)
+      ? cluster.members
+          .filter(({ name }) => name !== cluster.source)
+          .filter((member) => member.health.healthy || disksOf(member).length > 0)
+      : [];
+  const hereOrOnAll = (holds: (disk: DiskReserve) => boolean): boolean =>
+    disks.some(holds) || (standbys.length > 0 && standbys.every((one) => disksOf(one).some(holds)));
+  if (hereOrOnAll(({ heldBytes }) => heldBytes === 0)) return 'clients';
+  return hereOrOnAll(isReleased) ? 'writes' : null;
 }
 
 /** While another member accepts writes, their WAL would use up the last part of a standby's reserve for nothing. */

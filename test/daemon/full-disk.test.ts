@@ -50,6 +50,7 @@ it.each([
   ['its own disk is full', FULL, ROOMY, 'writes'],
   ['it filled up again', SPENT, ROOMY, 'clients'],
   ['the standbys filled up just before it', NEARLY, FULL, 'writes'],
+  ['the standbys filled up again', FULL, SPENT, 'clients'],
   ['only the standbys lack room', ROOMY, FULL, null],
 ])('what a primary refuses when %s', (_when, own, standby, refused) => {
   expect(refusal([own], cluster(standby))).toBe(refused);

@@ -1,0 +1,238 @@
+/** Three machines, each with one small file system for PostgreSQL, state_dir and etcd. Each test continues the previous one. */
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import pg from 'pg';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { parseDocument } from 'yaml';
+import type { Finding } from '../../src/protocol/health.ts';
+import { Lab, waitFor } from '../support/lab/index.ts';
+import { needs } from '../support/needs.ts';
+import { initPatiently } from './recovery-site.ts';
+import { PORTS, siteIn, succeeded, type TestMachine } from './site.ts';
+import { canMount, type SmallDisks, smallDisks } from './small-disks.ts';
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
+const POLL = { timeout: 120_000, interval: 500 };
+const WRITABLE = 'SET default_transaction_read_only = off';
+const JUNK = "INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 4000)";
+const SWITCH = 'SELECT pg_switch_wal()';
+
+describe('a full disk', needs(canMount, 'mount namespaces'), () => {
+  let lab: Lab;
+  let disks: SmallDisks;
+  let db1: TestMachine;
+  let all: TestMachine[];
+  let archive: string;
+  let broken: string;
+  const acknowledged: number[] = [];
+  let attempts = 0;
+  const diskOf = ({ layout }: TestMachine): string => join(layout.root, 'var/lib');
+  const walOf = ({ layout }: TestMachine): string =>
+    disks.path(join(layout.databases, 'shop/pg_wal'));
+  const logOf = ({ layout }: TestMachine): string =>
+    readFileSync(join(layout.root, 'tenure.log'), 'utf8');
+
+  /** Commits a numbered row together with `sql`. @returns the error, or `done` */
+  async function write(sql = 'SELECT', begin = 'BEGIN'): Promise<string> {
+    const id = ++attempts;
+    try {
+      const client = await (await primary()).connect(PORTS.postgres);
+      await client
+        .query(`${begin}; INSERT INTO t VALUES (${id}); ${sql}; COMMIT`)
+        .finally(() => client.end());
+      acknowledged.push(id);
+      return 'done';
+    } catch (error) {
+      return String(error);
+    }
+  }
+
+  const writeUntil = (error: string, sql: string, begin?: string) =>
+    expect.poll(() => write(sql, begin), { ...POLL, interval: 100 }).toContain(error);
+
+  /** As `sudo -u postgres psql` on that machine. */
+  async function asOperator({ layout }: TestMachine, ...commands: string[]) {
+    const client = new pg.Client({
+      host: layout.sockets,
+      port: PORTS.postgres,
+      user: userInfo().username,
+      database: 'postgres',
+    });
+    client.on('error', () => undefined);
+    await client.connect();
+    try {
+      let rows: unknown[] = [];
+      for (const command of commands)
+        rows = (await client.query(command)).rows.flatMap(Object.values);
+      return rows;
+    } finally {
+      await client.end();
+    }
+  }
+
+  const primary = () =>
+    waitFor(
+      'a primary',
+      POLL.timeout,
+      async () => {
+        for (const one of all)
+          if ((await asOperator(one, 'SELECT NOT pg_is_in_recovery()').catch(() => []))[0])
+            return one;
+        return undefined;
+      },
+      500,
+    );
+
+  async function fullDisks(): Promise<string> {
+    const findings: Finding[] = JSON.parse((await db1.ctl('doctor', '-f', 'json')).text).findings;
+    return JSON.stringify(findings.filter(({ id }) => id === 'disk.full'));
+  }
+
+  async function recovers(failovers: number): Promise<void> {
+    for (const one of all)
+      await expect
+        .poll(() => one.values('SHOW default_transaction_read_only'), POLL)
+        .toEqual(['off']);
+    await expect.poll(() => write(), POLL).toBe('done');
+    for (const one of all)
+      await expect
+        .poll(() => one.values('SELECT id FROM t'), POLL)
+        .toEqual(expect.arrayContaining(acknowledged));
+    await expect.poll(fullDisks, POLL).toBe('[]');
+    const histories = readdirSync(walOf(await primary())).filter((name) =>
+      name.endsWith('.history'),
+    );
+    expect(histories.length).toBeLessThanOrEqual(failovers);
+  }
+
+  beforeAll(async () => {
+    lab = Lab.open();
+    const machine = siteIn(lab);
+    db1 = machine('db1');
+    all = [db1, machine('db2'), machine('db3')];
+    disks = await smallDisks(lab, 768, [...all.map(diskOf), lab.path('wal')]);
+    [archive, broken] = [lab.path('archive'), join(lab.folder, 'broken')];
+    const token = await initPatiently(db1);
+    const command = `archive_command=test ! -e ${broken} && touch ${archive}/%f`;
+    succeeded(await db1.ctl('edit-config', '--force', '-p', 'archive_mode=on', '-p', command));
+    succeeded(await db1.ctl('restart', 'shop', '--force'));
+    for (const one of all.slice(1)) await one.join(db1, token);
+    await asOperator(db1, 'CREATE TABLE t (id int)');
+  });
+  afterAll(() => lab.close());
+
+  it('is not caused by a dead consumer or a huge sort', async () => {
+    await db1.values("SELECT pg_create_physical_replication_slot('dead', true)");
+    const status = "SELECT wal_status FROM pg_replication_slots WHERE slot_name = 'dead'";
+    for (let segment = 0; segment < 30; segment++) {
+      await writeUntil('done', SWITCH);
+      await db1.values('CHECKPOINT');
+      if ((await db1.values(status))[0] === 'lost') break;
+    }
+    expect(await db1.values(status)).toEqual(['lost']);
+    expect(
+      await write("SELECT repeat('x', 999) || g FROM generate_series(1, 900000) g ORDER BY 1"),
+    ).toContain('temp_file_limit');
+    await db1.values("SELECT pg_drop_replication_slot('dead')");
+  });
+
+  it('keeps the WAL and the primary while the archive fails', async () => {
+    writeFileSync(broken, '');
+    await writeUntil('read-only transaction', SWITCH);
+    await expect.poll(fullDisks, POLL).toMatch(/db1.*unarchived WAL.*refuses writes/);
+    await expect.poll(() => logOf(db1), POLL).toMatch(/is full of .*unarchived WAL/);
+    expect((await db1.ctl('doctor')).text).not.toContain('autovacuum');
+    const waiting = readdirSync(join(walOf(db1), 'archive_status')).filter((name) =>
+      name.endsWith('.ready'),
+    );
+    expect(waiting.length).toBeGreaterThan(10);
+    rmSync(broken);
+    await recovers(0);
+    expect(
+      waiting.filter((name) => !existsSync(join(archive, name.replace('.ready', '')))),
+    ).toEqual([]);
+  });
+
+  it('stops a runaway table on all machines, even if its writer overrides read-only mode', async () => {
+    await asOperator(db1, 'CREATE TABLE junk (filler text)');
+    const open = await db1.connect(PORTS.postgres);
+    await open.query(`BEGIN; ${JUNK}`);
+    const ended = new Promise((resolve) => open.once('error', resolve));
+    await writeUntil('read-only transaction', JUNK);
+    expect(String(await ended)).toContain('administrator command');
+    await writeUntil('pg_hba.conf rejects', JUNK, 'BEGIN READ WRITE');
+    await expect.poll(fullDisks, POLL).toMatch(/junk in postgres.*DROP TABLE/);
+    await asOperator(db1, WRITABLE, 'DROP TABLE junk');
+    await recovers(0);
+  });
+
+  it('switches over when other files fill only the primary', async () => {
+    const filler = await disks.fill(diskOf(db1), 20);
+    await expect.poll(async () => (await primary()).name, POLL).not.toBe('db1');
+    await expect.poll(() => write(), POLL).toBe('done');
+    rmSync(filler);
+    await recovers(1);
+  });
+
+  it('has a primary again after all disks had no byte left', async () => {
+    const former = await primary();
+    const pids = all.map(
+      ({ layout }): number =>
+        JSON.parse(
+          readFileSync(disks.path(join(layout.databases, 'shop.tenure/daemon.json')), 'utf8'),
+        ).pid,
+    );
+    writeFileSync(broken, '');
+    // Stopped daemons stand for a writer that is faster than their measurements.
+    for (const pid of pids) process.kill(pid, 'SIGSTOP');
+    const fillers = await Promise.all(all.map((one) => disks.fill(diskOf(one), 0)));
+    const crash = asOperator(
+      former,
+      "SELECT pg_create_restore_point('p'), pg_switch_wal() FROM generate_series(1, 50)",
+    );
+    const error = await crash.catch(String);
+    for (const pid of pids) process.kill(pid, 'SIGCONT');
+    expect(error).toContain('No space left');
+    const waiting = readdirSync(join(walOf(former), 'archive_status')).filter((name) =>
+      name.endsWith('.ready'),
+    );
+    await expect
+      .poll(
+        async () => asOperator(await primary(), WRITABLE, 'CREATE TABLE IF NOT EXISTS probe ()'),
+        POLL,
+      )
+      .toEqual([]);
+    for (const file of [broken, ...fillers]) rmSync(file);
+    await recovers(3);
+    await expect
+      .poll(
+        () => waiting.filter((name) => !existsSync(join(archive, name.replace('.ready', '')))),
+        POLL,
+      )
+      .toEqual([]);
+  });
+
+  it('holds a reserve on a separate WAL disk, also through a clone', async () => {
+    const leader = await primary();
+    const standby = all.findLast((one) => one !== leader) ?? db1;
+    const disk = lab.path('wal');
+    const config = parseDocument(readFileSync(standby.layout.tenure, 'utf8'), { version: '1.1' });
+    config.addIn(['postgresql', 'basebackup'], { waldir: join(disk, 'shop') });
+    writeFileSync(standby.layout.tenure, String(config));
+    await standby.stop('main.yml');
+    await standby.start('main.yml');
+    const reinit = ['reinit', 'shop', standby.name, '--force', '--wait'];
+    const clone = () =>
+      expect.poll(async () => (await leader.ctl(...reinit)).text, POLL).toContain('Success');
+    await clone();
+    const record = disks.path(join(standby.layout.databases, 'shop.tenure/reserve.wal'));
+    await expect.poll(() => existsSync(record), POLL).toBe(true);
+    await clone();
+    const filler = await disks.fill(disk, 0);
+    await expect.poll(fullDisks, POLL).toContain(`"subject":"${disk}"`);
+    await writeUntil('done', SWITCH);
+    rmSync(filler);
+    await recovers(3);
+  });
+});
