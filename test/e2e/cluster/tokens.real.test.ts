@@ -22,7 +22,7 @@ async function tenurectl(args: readonly string[], token?: string) {
   const { all, stdout, exitCode } = await execa(join(CHECKOUT, 'bin', 'tenurectl'), args, {
     all: true,
     reject: false,
-    env: { TENURE_CTL_TOKEN: token, XDG_CONFIG_HOME: lab.path('none') },
+    env: { SUDO_USER: 'ann', TENURE_CTL_TOKEN: token, XDG_CONFIG_HOME: lab.path('none') },
   });
   return { all, stdout, exitCode };
 }
@@ -107,6 +107,9 @@ it('an operator switches over, and an admin edits the configuration', async () =
   expect((await remotely(edit, tokens.admin)).all).toContain('Configuration changed');
   expect(await config()).toContain('4242');
   await streams();
+  await expect
+    .poll(async () => (await remotely('history -f tsv', tokens.viewer)).all, POLL)
+    .toMatch(/requested by token:the-operator at \S+ \(tenurectl run by ann\)/);
 });
 
 it('the daemon warns about the sample password, and doctor reports it once', async () => {

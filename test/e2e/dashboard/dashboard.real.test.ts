@@ -321,7 +321,7 @@ it('says that its node has died, and links to a member that shows the failover',
   await shows(clusterState(), 'Unknown');
   expect(await button('Switchover').isDisabled()).toBe(true);
 
-  await page.getByRole('link', { name: candidate.name }).click();
+  await page.getByRole('link', { name: candidate.name, exact: true }).click();
   await shows(card(primary), /No answer.*Stale/);
   await cluster.waitForPrimary({ not: primary.name });
   await shows(card(candidate), 'Lease left');
