@@ -35,6 +35,8 @@ export class Relief {
    */
   async stopWriters(): Promise<void> {
     const { clock, configuration, options } = this.#parts;
+    // The server may belong to another cluster.
+    if (!configuration.hasSettings) return;
     try {
       await applyTemporarySettings(this.#parts);
       this.#readOnlySince ??= clock.now() + RELOAD_MS;
@@ -65,6 +67,8 @@ export class Relief {
     if (clock.now() - this.#checkpoint.at < CHECKPOINT_EVERY_MS) return;
     this.#checkpoint.at = clock.now();
     wakeArchiver(this.#parts);
+    // A restartpoint deletes unarchived WAL, and a daemon that has just started may not have protected it yet.
+    if (!isPrimary && (await marked(this.#parts.places.wal, 'ready')).length > 0) return;
     const oldest = isPrimary ? await this.#oldestNeeded() : '';
     if (isPrimary && oldest === this.#checkpoint.oldest) return;
     await checkpointServer(this.#parts, timeoutsOf(this.#parts).stallMs);
