@@ -122,4 +122,6 @@ export const FINDING_IDS: readonly string[] = [
   'timing.contradictory',
   'timing.delayed-candidate',
   'timing.watchdog',
+  'wraparound.multixact',
+  'wraparound.xid',
 ];

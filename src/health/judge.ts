@@ -35,6 +35,9 @@ export function healthOf(
     planned.length > 0 ? planned : [...new Set(findings.flatMap((one) => one.maintenance ?? []))];
   const uncertain =
     facts.members.some(({ diagnostics }) => !diagnostics.known) ||
+    report.unchecked.some(
+      ({ checks }) => checks.includes('disk') || checks.includes('wraparound'),
+    ) ||
     suspected.some(({ costly }) => costly || status.state !== 'healthy');
   const quiet = uncertain ? 'unknown' : 'ok';
   return {

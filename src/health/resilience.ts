@@ -50,6 +50,8 @@ function withoutLeader(status: ClusterStatus, leader: MemberStatus): Resilience 
     if (unreported) return unknown(`${unreported.name} has not reported yet`);
     return no(name, standbys.length === 0 ? 'there is no standby' : 'no standby could be promoted');
   }
+  if (candidates.every(({ resources }) => resources?.reserve?.refuses))
+    return no(name, 'every failover candidate has a full disk');
   if (candidates.every((one) => one.host === host))
     return no(name, 'every failover candidate runs on the same machine');
   // The election needs the answer of a standby that may be the only one with a commit.

@@ -37,6 +37,11 @@ it.each<[text: string, survives: boolean | null, Changes]>([
   ['n1: it is paused', false, { status: { paused: true } }],
   ['n1: no standby could be promoted', false, { status: { failoverCandidate: null } }],
   ['no standby could be promoted', false, { standby: { drained: { since: null } } }],
+  [
+    'has a full disk',
+    false,
+    { standby: { resources: { reserve: { disks: [], refuses: 'writes' } } } },
+  ],
   ['on the same machine', false, { standby: { host: '10.0.0.1' } }],
   ['synchronous_mode_strict', false, STRICT],
   ["n2: it runs etcd's only voter", false, { status: { etcd: { voters: [voter(2)] } } }],

@@ -64,6 +64,14 @@ it('counts a fault once it has lasted, is not ok meanwhile, and clears it at onc
 });
 
 it.each<[string, Changes]>([
+  ['free space', { standby: { resources: { disks: UNKNOWN } } }],
+  ['age of the databases', { primary: { resources: { limits: undefined } } }],
+])('is not ok while the %s cannot be measured', (_name, changes) => {
+  const daemon = new Daemon();
+  expect([daemon.sees(15, changes), daemon.health.level]).toEqual([[], 'unknown']);
+});
+
+it.each<[string, Changes]>([
   ['a restart', withJob('restart')],
   ['a burst of writes', { status: { failoverCandidate: null } }],
 ])('gives %s a minute', (_name, changes) => {
