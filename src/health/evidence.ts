@@ -1,4 +1,5 @@
 /** Runs the checks, and tells which facts each finding rests on. Pure. */
+import { contradictionOf } from './contradictions.ts';
 import { examine, type Report } from './examine.ts';
 import { type Facts, type Finding, leaderOf, statusOf, whySilent } from './facts.ts';
 import { byKey, checkOf, findingKey } from './identity.ts';
@@ -32,6 +33,7 @@ export class Evidence {
     const { facts } = this;
     if (finding.id === 'etcd.voter-down')
       return facts.status.known && facts.status.value.etcd.voters ? [] : ['voters'];
+    if (contradictionOf(facts, finding) !== null) return [];
     const check = checkOf(finding);
     const within = ({ unchecked }: Report): Report['unchecked'] =>
       unchecked.filter(({ checks }) => checks.includes(check));

@@ -20,6 +20,7 @@ import { checkSettings } from './checks/settings.ts';
 import { checkSlots } from './checks/slots.ts';
 import { checkTiming } from './checks/timing.ts';
 import { checkWraparound } from './checks/wraparound.ts';
+import { contradictionOf } from './contradictions.ts';
 import { type Facts, type Finding, type Results, type Unchecked, whySilent } from './facts.ts';
 
 const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
@@ -76,7 +77,7 @@ export function examine(facts: Facts): Report {
     // One reason for a silent member, so that it is listed once.
     const results = [...check(facts)].map((result) =>
       'id' in result
-        ? result
+        ? (contradictionOf(facts, result) ?? result)
         : { member: result.member, reason: whySilent(facts, result.member) ?? result.reason },
     );
     results.push(

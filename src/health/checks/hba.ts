@@ -132,6 +132,7 @@ function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Re
   if (outcome === 'unreachable')
     return yield ownTimeout(source, error) ?? {
       id: 'hba.unreachable',
+      subject: source.name,
       severity: 'warning',
       member: target,
       problem: `The ${what} gets no answer: ${error}`,
