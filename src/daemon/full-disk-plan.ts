@@ -22,7 +22,8 @@ export function refusal(
       : [];
   const hereOrOnAll = (holds: (disk: DiskReserve) => boolean): boolean =>
     disks.some(holds) || (standbys.length > 0 && standbys.every((one) => disksOf(one).some(holds)));
-  if (hereOrOnAll(({ heldBytes }) => heldBytes === 0)) return 'clients';
+  // While this disk has room, other files may have filled the standbys, so readers stay.
+  if (disks.some(isReleased) && hereOrOnAll(({ heldBytes }) => heldBytes === 0)) return 'clients';
   return hereOrOnAll(isReleased) ? 'writes' : null;
 }
 

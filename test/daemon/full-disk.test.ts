@@ -51,6 +51,7 @@ it.each([
   ['it filled up again', SPENT, ROOMY, 'clients'],
   ['the standbys filled up just before it', NEARLY, FULL, 'writes'],
   ['the standbys filled up again', FULL, SPENT, 'clients'],
+  ['only the standbys filled up again', NEARLY, SPENT, 'writes'],
   ['only the standbys lack room', ROOMY, FULL, null],
 ])('what a primary refuses when %s', (_when, own, standby, refused) => {
   expect(refusal([own], cluster(standby))).toBe(refused);
