@@ -95,7 +95,8 @@ describe('the checks in the daemons', { timeout: 400_000 }, () => {
   it('raises nothing in a rolling restart, and in a drain with the machine off', async () => {
     const maintain = async () => {
       succeeded(await db1.ctl('restart', '--rolling', '--force'));
-      succeeded(await db2.ctl('drain', 'db1', '--force'));
+      // On loopback addresses, all voters seem to share one machine.
+      succeeded(await db2.ctl('drain', 'db1', '--force', '--skip-etcd-check'));
       await db1.powerOff();
       await expect.poll(() => ids(db2), SOON).toContain('etcd.unreachable');
       expect((await db2.ctl('doctor')).text).toMatch(/^MAINTENANCE failover.drained on db1/m);
