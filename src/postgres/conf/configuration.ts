@@ -241,6 +241,7 @@ export class Configuration {
     const recovery = await this.#section(as);
     const found = await readIfThere(this.#places.conf);
     const before = withoutTemporary(found ?? '');
+    this.temporary.resumeFrom(found ?? '');
     const role = as.role === 'standby' ? 'standby' : 'primary';
     // A recovery that is to pause at its target needs hot_standby, or the server would shut down there.
     this.#closed = as.role === 'recovering' && as.settings.recovery_target_action === 'promote';

@@ -2,6 +2,7 @@
 import type { Refusal } from '../../protocol/disk-reserve.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';
+import { withoutTemporary } from './conffile.ts';
 import { gateLines, quoteUser } from './hba.ts';
 import { hbaFiles } from './hba-files.ts';
 
@@ -21,10 +22,18 @@ export class TemporarySettings {
   version = 0;
   /** The version that a running server is known to have. */
   applied = 0;
+  #backlogChecked = false;
+
+  /** A previous daemon's protection of unarchived WAL stays in postgresql.conf until this one has checked the backlog. */
+  resumeFrom(conf: string): void {
+    if (this.#backlogChecked) return;
+    this.keepsWal = conf.includes('wal_keep_size', withoutTemporary(conf).length);
+  }
 
   set<K extends 'refuses' | 'keepsWal'>(key: K, value: this[K]): void {
     if (this[key] !== value) this.version++;
     this[key] = value;
+    if (key === 'keepsWal') this.#backlogChecked = true;
   }
 
   parameters(role: 'primary' | 'standby'): Readonly<Record<string, string>> {
