@@ -23,6 +23,11 @@ export const SERIAL_FILES: readonly string[] = [
   'test/machines/pgbouncer.real.test.ts',
   'test/machines/etcd-replacement.real.test.ts',
   'test/machines/etcd-recovery.real.test.ts',
+  'test/machines/full-disk.real.test.ts',
+  'test/health/machines.real.test.ts',
+  'test/machines/expected-members.real.test.ts',
+  'test/notify/notify.real.test.ts',
+  'test/health/unattended.real.test.ts',
 ];
 
 /** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
@@ -120,10 +125,11 @@ interface MachineTests {
 const tutorial = (...parts: string[]): string[] =>
   parts.map((part) => `test/e2e/containers/tutorial.${part && `${part}.`}container.test.ts`);
 
-/** These shares test systemd machines. The other two test the images, and a selection on PostgreSQL 17. */
+/** These shares test systemd machines. The remaining one tests the images, and a selection on PostgreSQL 17. */
 const MACHINE_TESTS: Readonly<Record<string, MachineTests>> = {
-  2: { debian: 13, files: tutorial('change') },
+  2: { debian: 13, files: tutorial('change', 'disk') },
   3: { debian: 13, files: tutorial('', 'system') },
+  4: { debian: 13, files: tutorial('health') },
   5: { debian: 13, files: tutorial('restore', 'recover') },
   6: { debian: 12, files: tutorial('', 'release') },
 };

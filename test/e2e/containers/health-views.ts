@@ -2,11 +2,14 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import type { Browser, Page } from 'playwright-core';
 import { expect } from 'vitest';
+import type { Message } from '../../../src/notify/message.ts';
+import type { Finding, TrackedFinding } from '../../../src/protocol/health.ts';
 import { waitFor } from '../../support/lab/index.ts';
 import { launchChromium, logIn } from '../dashboard/browser.ts';
 import { eventually, installOptional, joinThrough } from './cluster-checks.ts';
@@ -19,22 +22,22 @@ const TIMEOUTS =
   '-s tenure.takeover_after=10s -s tenure.standby_timeout=20s -s tenure.hang_timeout=60s';
 
 /** `disk.space on db2`, or the id alone for a finding of the cluster. */
-const nameOf = ({ id, member }): string => (member ? `${id} on ${member}` : id);
+const nameOf = ({ id, member }: Finding): string => (member ? `${id} on ${member}` : id);
 
 export class HealthViews {
-  readonly messages = [];
+  readonly messages: Message[] = [];
   readonly #machines: Machines;
   readonly #home = mkdtempSync(join(tmpdir(), 'health-views-'));
   readonly #receiver = createServer(async (request, response) => {
     await json(request).then(
-      (message) => this.messages.push(message),
+      (message) => this.messages.push(message as Message),
       () => undefined,
     );
     response.end();
   });
   #browser: Browser | undefined;
   #token = '';
-  page: Page;
+  page!: Page;
 
   constructor(machines: Machines) {
     this.#machines = machines;
@@ -48,18 +51,17 @@ export class HealthViews {
   /** Creates the tutorial's cluster with backups, PgBouncer and a webhook, and waits until it is healthy. */
   async createCluster(tutorial: Tutorial): Promise<void> {
     const { all, subnet } = this.#machines;
-    const [first, ...others] = all;
+    const first = this.#machines.get('db1');
     await tutorial.install();
     await installOptional(all);
     await first.run(`sudo tenurectl ${INIT}`);
     await first.run(`sudo tenurectl edit-config --force ${TIMEOUTS}`);
-    for (const one of others) await joinThrough(first, one);
-    await tutorial.follow('Give read-only access');
-    this.#token = tutorial.values.viewer;
+    this.#token = await first.run('sudo tenurectl token create views --role viewer 2> /dev/null');
+    for (const one of all.slice(1)) await joinThrough(first, one);
     await eventually(first, 'sudo tenurectl backup list', /\d{8}-\d{6}F/);
     await this.healthy();
     await once(this.#receiver.listen(0, `${subnet}1`), 'listening');
-    const url = `http://${subnet}1:${this.#receiver.address().port}/hook`;
+    const url = `http://${subnet}1:${(this.#receiver.address() as AddressInfo).port}/hook`;
     await first.run(`echo ${url} | sudo tenurectl secret set notify-webhook`);
     await first.run('sudo tenurectl notify test');
     this.#browser = await launchChromium(this.#home, this.#machine.address);
@@ -79,7 +81,7 @@ export class HealthViews {
   }
 
   async healthy(): Promise<void> {
-    const isOk = async (seen) => {
+    const isOk = async (seen: (text: string) => void) => {
       const { health } = await this.status();
       seen(JSON.stringify(health));
       return health.level === 'ok';
@@ -90,10 +92,11 @@ export class HealthViews {
   /** `doctor` comes last, because it makes the daemons collect what they would otherwise have to find by themselves. */
   readonly #views = {
     webhook: () => {
-      const all = this.messages.filter(({ finding }) => finding);
-      const episodes = Map.groupBy(all, ({ finding }) => `${nameOf(finding)} ${finding.subject}`);
-      return [...episodes.values()].flatMap((one) =>
-        one.at(-1).state === 'open' ? one[0].finding : [],
+      const latest = new Map(
+        this.messages.map((one) => [JSON.stringify(one.finding, ['id', 'member', 'subject']), one]),
+      );
+      return [...latest.values()].flatMap(
+        ({ state, finding }) => (state === 'open' && finding) || [],
       );
     },
     status: async () => (await this.status()).health.findings,
@@ -118,9 +121,9 @@ export class HealthViews {
 
   /** @returns the findings of `doctor` */
   async #everywhere(names: readonly string[], present: boolean) {
-    let findings = [];
+    let findings: TrackedFinding[] = [];
     for (const [view, read] of Object.entries(this.#views)) {
-      const agrees = async (seen) => {
+      const agrees = async (seen: (text: string) => void) => {
         findings = await read();
         seen(findings.map(nameOf).join());
         return names.every((name) => findings.map(nameOf).includes(name) === present);
@@ -131,11 +134,11 @@ export class HealthViews {
   }
 
   /** Waits until every view shows these findings. @returns them as `doctor` has them */
-  async show(...names: readonly string[]) {
+  async show<Names extends string[]>(...names: Names) {
     const all = await this.#everywhere(names, true);
-    const findings = names.map((name) => all.find((one) => nameOf(one) === name));
+    const findings = names.map((name) => all.find((one) => nameOf(one) === name) as TrackedFinding);
     for (const { since } of findings) expect(Date.parse(since)).toBeLessThan(Date.now());
-    return findings;
+    return findings as { [Index in keyof Names]: TrackedFinding };
   }
 
   async clear(...names: readonly string[]): Promise<void> {
@@ -143,7 +146,7 @@ export class HealthViews {
   }
 
   /** Types the remedy's commands, on the finding's member if it has one. */
-  async repair({ member, remedy }): Promise<void> {
+  async repair({ member, remedy }: Finding): Promise<void> {
     const machine = member ? this.#machines.get(member) : this.#machine;
     for (const { command } of remedy) if (command !== null) await machine.run(command);
   }

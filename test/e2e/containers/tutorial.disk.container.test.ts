@@ -61,11 +61,14 @@ describe('a cluster on small disks', { timeout: 900_000 }, () => {
     await db(2).run(
       `sudo -u postgres mkdir ${aside} && sudo -u postgres fallocate -l $(($(df -m --output=avail /var/lib | tail -n 1) - 100))M ${aside}/data`,
     );
-    const names = ['slots.lost on db1', 'disk.space on db2'];
+    const names = ['slots.lost on db1', 'disk.space on db2'] as const;
     const [slot, space] = await views.show(...names);
     expect(space.problem).toMatch(/\(data, WAL, etcd\).*\.failed/);
     await views.repair(slot);
-    await db(2).run(space.remedy.find(({ command }) => command?.includes(aside)).command);
+    await views.repair({
+      ...space,
+      remedy: space.remedy.filter(({ text }) => text.includes(aside)),
+    });
     await views.clear(...names);
   });
 
@@ -89,7 +92,9 @@ describe('a cluster on small disks', { timeout: 900_000 }, () => {
       `INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 8000)`,
     );
     expect(problem).toContain('junk');
-    const [command] = remedy.flatMap(({ text }) => text.match(/sudo .*DROP TABLE name.*/) ?? []);
+    const [command = ''] = remedy.flatMap(
+      ({ text }) => text.match(/sudo .*DROP TABLE name.*/) ?? [],
+    );
     await db(1).run(command.replace('TABLE name', 'TABLE junk').replace('DATABASE', 'postgres'));
     await views.clear(...machines.all.map(({ name }) => `disk.full on ${name}`));
     await expectNoLostRow(db(3), writer);

@@ -2,6 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { issue } from '../../../src/machines/certificates.ts';
 import { layoutOf } from '../../../src/machines/layout.ts';
@@ -22,8 +23,10 @@ const ctl = (args: string) => db(3).run(`sudo tenurectl ${args}`);
 
 async function sessionsOn(machine: Machine, count: number) {
   const login = { ...(await loginAt(machine)), port: 5432 };
-  const clients = [];
-  onTestFinished(() => Promise.allSettled(clients.map((one) => one.end())));
+  const clients: pg.Client[] = [];
+  onTestFinished(async () => {
+    await Promise.allSettled(clients.map((one) => one.end()));
+  });
   while (clients.length < count) clients.push(await connect(login));
   return clients;
 }
@@ -33,8 +36,8 @@ async function ageCertificate(machine: Machine) {
   const [here, there] = [layoutOf(mkdtempSync(join(tmpdir(), 'aged-'))), layoutOf('/')];
   onTestFinished(() => rmSync(here.root, { recursive: true }));
   for (const folder of [here.tls, here.lib]) mkdirSync(folder, { recursive: true });
-  const read = (file: string) => machine.run(`sudo cat ${there[file]}`);
-  for (const file of ['caCert', 'caKey']) writeFileSync(here[file], await read(file));
+  const read = (file: 'caCert' | 'caKey' | 'request') => machine.run(`sudo cat ${there[file]}`);
+  for (const file of ['caCert', 'caKey'] as const) writeFileSync(here[file], await read(file));
   const subject = { ...machine, witness: false, request: await read('request') };
   vi.spyOn(clock, 'wall').mockReturnValue(new Date(Date.now() - 85 * DAY_SECONDS * 1000));
   const certificate = await issue(here, subject, 90 * DAY_SECONDS).finally(vi.restoreAllMocks);
@@ -64,7 +67,8 @@ describe('a cluster with a webhook', { timeout: 900_000 }, () => {
     await ctl('drain db2 --force');
     await db(2).cutPower();
     // The machine stays off until its lease has ended, which is longer than a finding needs to count.
-    const keys = () => db(3).run(`${etcdctl(db(3))} get --keys-only --prefix /service/shop/members/`);
+    const keys = () =>
+      db(3).run(`${etcdctl(db(3))} get --keys-only --prefix /service/shop/members/`);
     await expect.poll(keys, { timeout: 120_000, interval: 2000 }).not.toContain('db2');
     await views.page.getByRole('status').filter({ hasText: 'Planned maintenance' }).waitFor();
     expect((await views.status()).health).toMatchObject({
@@ -83,7 +87,8 @@ describe('a cluster with a webhook', { timeout: 900_000 }, () => {
 
   it('reports wraparound, connections, a certificate, a stopped service and a pause', async () => {
     const [holder] = await sessionsOn(db(1), 1);
-    await holder.query('BEGIN; SELECT txid_current()');
+    await holder?.query('BEGIN');
+    const held = await holder?.query('SELECT txid_current(), pg_backend_pid() AS pid');
     await psql(
       db(1),
       'SET synchronous_commit = off;\nDO $$ BEGIN FOR i IN 1..210000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$',
@@ -102,7 +107,7 @@ describe('a cluster with a webhook', { timeout: 900_000 }, () => {
       'failover.paused',
     ];
     const findings = await views.show(...names);
-    expect(findings[0].problem).toContain(`process ${holder.processID}`);
+    expect(findings[0]?.problem).toContain(`process ${held?.rows[0].pid}`);
     for (const finding of findings) await views.repair(finding);
     await views.clear(...names);
     await views.healthy();
@@ -110,9 +115,9 @@ describe('a cluster with a webhook', { timeout: 900_000 }, () => {
 
   it('reports a failover, and expects the dead machine until it is removed', async () => {
     await db(1).cutPower();
-    const names = ['failover.member-down on db1', 'etcd.voter-down'];
+    const names = ['failover.member-down on db1', 'etcd.voter-down'] as const;
     await views.show(...names);
-    expect(views.messages.find(({ event }) => event === 'failover').failover).toMatchObject({
+    expect(views.messages.find(({ event }) => event === 'failover')?.failover).toMatchObject({
       from: 'db1',
       cause: expect.any(String),
       durationMs: expect.any(Number),
@@ -122,7 +127,7 @@ describe('a cluster with a webhook', { timeout: 900_000 }, () => {
     await db(3).run('sudo systemctl restart tenure@main');
     const [{ remedy }] = await views.show(...names);
     expect((await views.status()).health.summary.survivesMachineLoss).toBe(false);
-    await db(3).run(`${remedy.at(-1).command} --force`);
+    await db(3).run(`${remedy.at(-1)?.command} --force`);
     await views.clear(...names);
   });
 });
