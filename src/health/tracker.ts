@@ -46,6 +46,8 @@ interface Entry extends OpenFinding {
   readonly suspectAt: number;
   /** Summed up, so that a clone which fails again and again counts in the end. */
   readonly unexplainedMs: number;
+  /** When a restart, a switchover or load could last have caused it. */
+  readonly passingAt?: number | undefined;
 }
 
 /** Times are monotonic ms. */
@@ -137,10 +139,12 @@ export class Tracker {
     const times = timesAfter(before, at, explained ? null : at - this.#lastAt);
     // A member needs a moment to catch up after its maintenance.
     const maintenance = explanation ?? before?.finding.maintenance;
-    const raised = !explained && (wasRaised || hasLasted({ ...finding, maintenance }, times, seen));
+    const passingAt = mayPass({ ...finding, maintenance }, status) ? at : before?.passingAt;
+    const raised = !explained && (wasRaised || hasLasted(finding, { ...times, passingAt }, seen));
     const lasts = elsewhere.length > 0 || at - times.firstAt >= BRIEF_MS;
     return {
       ...times,
+      passingAt,
       finding: raised || maintenance === undefined ? finding : { ...finding, maintenance },
       raised,
       shown: raised || before?.shown === true || (explained && lasts),
@@ -149,7 +153,7 @@ export class Tracker {
   }
 }
 
-type Times = Pick<Entry, 'firstAt' | 'suspectAt' | 'unexplainedMs'>;
+type Times = Pick<Entry, 'firstAt' | 'suspectAt' | 'unexplainedMs' | 'passingAt'>;
 
 /** @param passedMs null while maintenance explains the finding */
 function timesAfter(before: Entry | undefined, at: number, passedMs: number | null): Times {
@@ -162,10 +166,10 @@ function timesAfter(before: Entry | undefined, at: number, passedMs: number | nu
 
 function hasLasted(
   finding: TrackedFinding,
-  { suspectAt, unexplainedMs }: Times,
-  { status, diagnosedAt }: Observation,
+  { suspectAt, unexplainedMs, passingAt }: Times,
+  { at, diagnosedAt }: Observation,
 ): boolean {
-  const passing = mayPass(finding, status);
+  const passing = passingAt !== undefined && at - passingAt < BRIEF_MS;
   if (unexplainedMs < (passing ? PASSING_MS : BRIEF_MS)) return false;
   if (!finding.costly) return true;
   // One slow answer, or members that were asked before and after a change, must not count.
@@ -174,14 +178,18 @@ function hasLasted(
 
 function mayPass(
   { id, member, maintenance, costly }: TrackedFinding,
-  { members, leader, procedure }: ClusterStatus,
+  { members, leader, procedure, state: clusterState }: ClusterStatus,
 ): boolean {
   if (maintenance !== undefined || PASSING.includes(id)) return true;
   if (id === 'etcd.unreachable') return costly === true;
   // The voters are surveyed rarely, so a rolling restart may have gone on to the next machine.
   if (id === 'etcd.voter-down') return procedure?.running === true;
   const isBusy = ({ job, state }: (typeof members)[number]): boolean =>
-    PASSING_JOBS.includes(job?.kind ?? '') || state === 'starting' || state === 'restarting';
+    PASSING_JOBS.includes(job?.kind ?? '') ||
+    state === 'starting' ||
+    state === 'restarting' ||
+    // A former primary stays stopped until its successor is promoted.
+    (clusterState === 'failover_in_progress' && state !== 'unknown');
   if (PASSING_UNDER_LOAD.includes(id))
     return members.every((one) => one.server !== null || isBusy(one));
   if (id === 'failover.no-primary')

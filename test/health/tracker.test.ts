@@ -73,11 +73,25 @@ it.each<[string, Changes]>([
 
 it.each<[string, Changes]>([
   ['a restart', withJob('restart')],
+  [
+    'a former primary that waits for the promotion',
+    {
+      standby: { ...DOWN.standby, state: 'stopped' },
+      status: { ...DOWN.status, state: 'failover_in_progress' },
+    },
+  ],
   ['a burst of writes', { status: { failoverCandidate: null } }],
 ])('gives %s a minute', (_name, changes) => {
   const daemon = new Daemon();
   expect(daemon.sees(55, changes)).toEqual([]);
   expect(daemon.sees(10, changes)).toContain('failover.no-candidate');
+});
+
+it('does not count one late answer during a restart', () => {
+  const daemon = new Daemon();
+  daemon.sees(20, withJob('restart'));
+  expect(daemon.sees(5, DOWN)).toEqual([]);
+  expect(daemon.sees(10, DOWN)).toEqual(DOWN_IDS);
 });
 
 it('counts a costly finding only after a second collection', () => {
