@@ -261,7 +261,8 @@ it(
       ),
     );
     const report = await finds([...down, 'etcd.alarm', 'etcd.quota'], false);
-    expect(report.passed).toEqual([]);
+    // Only this check needs no standby.
+    expect(report.passed).toEqual(['wraparound']);
     await typeRemedies(report, 'etcd.alarm');
     await finds(down, false);
 

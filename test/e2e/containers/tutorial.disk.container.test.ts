@@ -93,7 +93,7 @@ describe('a cluster on small disks', { timeout: 900_000 }, () => {
     );
     expect(problem).toContain('junk');
     const [command = ''] = remedy.flatMap(
-      ({ text }) => text.match(/sudo .*DROP TABLE name.*/) ?? [],
+      ({ text }) => text.match(/(?<=run there: ).*/) ?? [],
     );
     await db(1).run(command.replace('TABLE name', 'TABLE junk').replace('DATABASE', 'postgres'));
     await views.clear(...machines.all.map(({ name }) => `disk.full on ${name}`));
