@@ -6,8 +6,8 @@ import { killAllIn } from '../../test/support/lab/processes.ts';
 import { run } from '../../test/support/lab/run.ts';
 import { freeSharedMemory } from '../../test/support/lab/shared-memory.ts';
 
-/** Two copies of the data directory and its WAL, with room to spare. */
-const SIZE = '640m';
+/** Two copies of the data directory and its WAL, the daemon's reserve of 128 MB, and room to spare. */
+const SIZE = '768m';
 const FILLER = 'filler';
 const PIECE = Buffer.alloc(1024 * 1024);
 
