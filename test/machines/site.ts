@@ -121,6 +121,8 @@ export class TestMachine {
     for (const command of words.map((word) => this.#commandWith(word))) {
       const running = this.#wanted.get(command);
       this.#wanted.delete(command);
+      // As its unit does. Since 1.23, SIGTERM alone waits for all clients, and tenure-machine is one.
+      if (command[0]?.endsWith('tenure-pgbouncer')) running?.signal('SIGINT');
       await running?.end('SIGTERM', 60_000);
     }
   }
