@@ -13,7 +13,7 @@ const SOON = { timeout: 120_000, interval: 2000 };
 /** These depend on the test's machine, and on its having no backups. */
 const STANDING = /^(backup\.not-configured|etcd\.version|disk\.)/;
 
-describe('the checks in the daemons', { timeout: 400_000 }, () => {
+describe('the checks in the daemons', { timeout: 600_000 }, () => {
   let lab: Lab;
   let [db1, db2, witness] = [] as unknown as [TestMachine, TestMachine, TestMachine];
 

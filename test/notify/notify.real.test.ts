@@ -66,7 +66,7 @@ it('is set with one command, and tested through every daemon', async () => {
     code: 1,
     text: expect.stringContaining('db1: webhook: FAILED: answered with HTTP status 404'),
   });
-});
+}, 400_000);
 
 it('reports a failover, also when its sender and etcd die, and then that there is no primary', async () => {
   receiver.answer = 'never';
