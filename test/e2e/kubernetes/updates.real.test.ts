@@ -27,7 +27,7 @@ describe('helm upgrade', () => {
     },
   };
   const KINDS = {
-    v1: ['Pod', 'Service'],
+    v1: ['Pod', 'Service', 'ConfigMap'],
     'apps/v1': ['StatefulSet'],
     'policy/v1': ['PodDisruptionBudget'],
     'networking.k8s.io/v1': ['NetworkPolicy'],
