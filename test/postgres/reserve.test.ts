@@ -33,15 +33,31 @@ it('never releases what it has just taken back, nor takes back what it has just 
 });
 
 it('a temporary setting overrides the configured one, and can be told from it', () => {
-  const controlled = controlledSettings({}, { listenAddresses: '*', port: 1, scope: 's' }, null, false);
-  const file = { include: 'base', defaults: {}, parameters: { autovacuum: 'on' }, controlled, hbaFile: 'h', identFile: 'i', recovery: null };
+  const controlled = controlledSettings(
+    {},
+    { listenAddresses: '*', port: 1, scope: 's' },
+    null,
+    false,
+  );
+  const file = {
+    include: 'base',
+    defaults: {},
+    parameters: { autovacuum: 'on' },
+    controlled,
+    hbaFile: 'h',
+    identFile: 'i',
+    recovery: null,
+  };
   const text = confText({ ...file, temporary: { autovacuum: 'off' } });
   expect(readSetting(text, 'autovacuum')).toBe('off');
   expect(withoutTemporary(text)).toBe(confText(file));
 });
 
 it("init's limits follow the disk, within PostgreSQL's ranges", () => {
-  expect(diskSettings(100_000 * MB)).toEqual({ max_slot_wal_keep_size: '20000MB', temp_file_limit: '10000MB' });
+  expect(diskSettings(100_000 * MB)).toEqual({
+    max_slot_wal_keep_size: '20000MB',
+    temp_file_limit: '10000MB',
+  });
   expect(diskSettings(1000 * MB)).toMatchObject({ max_wal_size: '50MB', wal_keep_size: '50MB' });
   expect(diskSettings(1e9 * MB).temp_file_limit).toBe('2097151MB');
   expect(diskSettings(0)).toEqual({});

@@ -92,9 +92,7 @@ describe('a cluster on small disks', { timeout: 900_000 }, () => {
       `INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 8000)`,
     );
     expect(problem).toContain('junk');
-    const [command = ''] = remedy.flatMap(
-      ({ text }) => text.match(/(?<=run there: ).*/) ?? [],
-    );
+    const [command = ''] = remedy.flatMap(({ text }) => text.match(/(?<=run there: ).*/) ?? []);
     await db(1).run(command.replace('TABLE name', 'TABLE junk').replace('DATABASE', 'postgres'));
     await views.clear(...machines.all.map(({ name }) => `disk.full on ${name}`));
     await expectNoLostRow(db(3), writer);
