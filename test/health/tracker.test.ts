@@ -220,3 +220,9 @@ it('takes no timeout of an overloaded daemon for a fault, and blames no password
   expect([found(false).length, found(true).length]).toEqual([4, 0]);
   expect(JSON.stringify(found(false))).not.toContain('URL or password');
 });
+
+it('reports a pause once, so that one silence covers it', () => {
+  const takeover = { afterMs: 1000, obstacle: 'the cluster is paused' };
+  const ids = new Daemon().sees(90, { status: { paused: true, takeover } });
+  expect(ids).toEqual(['failover.paused']);
+});

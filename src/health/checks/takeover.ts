@@ -5,7 +5,8 @@ import { type Facts, type Results, step } from '../facts.ts';
 import { editConfig, tenurectl } from '../remedies.ts';
 
 export function* checkTakeover(facts: Facts, status: ClusterStatus): Results {
-  yield* checkObstacle(facts, status);
+  // A paused cluster has no failover at all, which failover.paused reports.
+  if (!status.paused) yield* checkObstacle(facts, status);
   yield* checkTimeouts(facts, status);
   yield* checkTimeoutOrder(facts, status);
 }
