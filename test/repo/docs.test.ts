@@ -55,9 +55,14 @@ describe('the manual', () => {
     expect(links.filter(isBroken)).toEqual([]);
   });
 
-  it('has every page listed in the README', () => {
-    const listed = links.filter(({ file }) => file === 'README.md').map(({ target }) => target);
-    expect(pages.filter((page) => !listed.includes(page))).toEqual(['README.md']);
+  it('has every page listed in its table of pages', () => {
+    const listed = links
+      .filter(({ file }) => file === 'docs/README.md')
+      .map(({ target }) => target);
+    expect(pages.filter((page) => !listed.includes(page)).sort()).toEqual([
+      'README.md',
+      'docs/README.md',
+    ]);
   });
 
   it('names source files that exist', () => {

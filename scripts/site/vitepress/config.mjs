@@ -21,7 +21,7 @@ export default {
     },
   },
   themeConfig: {
-    sidebar: sidebar(readFileSync(new URL('../index.md', import.meta.url), 'utf8')),
+    sidebar: sidebar(readFileSync(new URL('../docs/README.md', import.meta.url), 'utf8')),
     outline: [2, 3],
     search: { provider: 'local', options: { detailedView: true } },
   },
