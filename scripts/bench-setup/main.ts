@@ -5,7 +5,7 @@
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { type Machine, Machines } from '../../test/e2e/containers/machines.ts';
-import { etcdctl, etcdStatus, loginAt, Tutorial } from '../../test/e2e/containers/tutorial.ts';
+import { loginAt, moveEtcdLeader, Tutorial } from '../../test/e2e/containers/tutorial.ts';
 import { connect, query, SteadyWriter, waitFor } from '../../test/support/lab/index.ts';
 import { table } from '../lib/table.ts';
 
@@ -26,17 +26,6 @@ async function threeHealthyMembers(first: Machine): Promise<void> {
       "SELECT FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'";
     return (await query(login, sql)).length === 2;
   });
-}
-
-/** Makes a machine etcd's leader, which Tenure is then free to change. */
-async function moveEtcdLeader(machines: Machines, to: Machine): Promise<void> {
-  const { id } = await etcdStatus(to);
-  for (const machine of machines.all) {
-    if (!(await etcdStatus(machine)).leads) continue;
-    await machine.run(`${etcdctl(machine)} move-leader ${id}`);
-    return;
-  }
-  throw new Error('etcd has no leader');
 }
 
 async function measure(machines: Machines, etcdLeader: string): Promise<Round> {

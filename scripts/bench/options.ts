@@ -22,7 +22,7 @@ export class BadOption extends Error {
   override readonly name = 'BadOption';
 }
 
-export const USAGE = `usage: npm run bench -- [OPTIONS]
+export const USAGE = `usage: npm run bench -- [OPTIONS]   (for the README's figures: npm run bench:tutorial)
   --daemon LABEL=COMMAND   a daemon to measure, with {config} where its file goes; once or twice
                            (default: ${DEFAULT_DAEMONS.map((one) => `'${one}'`).join(' and ')})
   --lowest LABEL=TTL/LOOP_WAIT/RETRY_TIMEOUT
@@ -102,7 +102,7 @@ function rowsIn(text: string): readonly RowId[] {
   return ROW_IDS.filter((id) => named.includes(id));
 }
 
-function numberIn(name: string, text: string | undefined, fallback: number): number {
+export function numberIn(name: string, text: string | undefined, fallback: number): number {
   if (text === undefined) return fallback;
   const value = Number(text);
   if (Number.isInteger(value) && value > 0) return value;

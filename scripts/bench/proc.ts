@@ -38,7 +38,10 @@ export interface Memory {
 }
 
 export function memory(pid: number): Memory {
-  const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
+  return parseMemory(readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1'));
+}
+
+export function parseMemory(text: string): Memory {
   const megabytes = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(text)?.[1] ?? 'NaN') / 1024;
   return { rss: megabytes('Rss'), pss: megabytes('Pss'), anonymous: megabytes('Anonymous') };

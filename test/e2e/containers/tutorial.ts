@@ -108,6 +108,17 @@ export async function etcdStatus(machine: Machine): Promise<{ id: string; leads:
   return { id: row[1] ?? '', leads: row[4] === 'true' };
 }
 
+/** Makes a machine etcd's leader, which Tenure is then free to change. */
+export async function moveEtcdLeader(machines: Machines, to: Machine): Promise<void> {
+  const { id } = await etcdStatus(to);
+  for (const machine of machines.all) {
+    if (!(await etcdStatus(machine)).leads) continue;
+    await machine.run(`${etcdctl(machine)} move-leader ${id}`);
+    return;
+  }
+  throw new Error('etcd has no leader');
+}
+
 function table(output: string): string[][] {
   return output.split('\n').map((line) => line.split(', '));
 }

@@ -1,0 +1,61 @@
+/** The tutorial's cluster with backups and PgBouncer, under either daemon. */
+import { parse } from 'yaml';
+import {
+  eventually,
+  installOptional,
+  joinThrough,
+  primaryBehind,
+  psql,
+  standbys,
+} from '../../../test/e2e/containers/cluster-checks.ts';
+import type { Machine, Machines } from '../../../test/e2e/containers/machines.ts';
+import { etcdStatus, moveEtcdLeader, Tutorial } from '../../../test/e2e/containers/tutorial.ts';
+import { waitFor } from '../../../test/support/lab/index.ts';
+
+export const STEP_MS = 240_000;
+
+export interface Roles {
+  readonly primary: Machine;
+  /** The standby that a switchover promotes. */
+  readonly candidate: Machine;
+  /** The standby whose port 5000 the clients use. */
+  readonly entry: Machine;
+}
+
+export async function createCluster(machines: Machines): Promise<void> {
+  const first = machines.get('db1');
+  await new Tutorial(machines).install();
+  await installOptional(machines.all);
+  await first.run(
+    'sudo tenurectl init --scope shop --stop-postgresql --pgbouncer --backup-repository /mnt/backups',
+  );
+  for (const one of machines.all.slice(1)) await joinThrough(first, one);
+  await eventually(first, 'sudo tenurectl backup list', /\d{8}-\d{6}F/);
+}
+
+/** Waits for two quorum standbys that have replayed all WAL, and for etcd's leader to be on a standby's machine. */
+export function settle(machines: Machines): Promise<Roles> {
+  const observe = async (): Promise<Roles> => {
+    const address = await primaryBehind(machines.get('db1'));
+    const index = machines.all.findIndex((one) => one.address === address);
+    const next = (step: number): Machine => machines.get(`db${((index + step) % 3) + 1}`);
+    const roles = { primary: next(0), candidate: next(1), entry: next(2) };
+    if ((await standbys(roles.entry)).length < 2) throw new Error('a standby is not in the quorum');
+    const lagging =
+      'SELECT application_name FROM pg_stat_replication WHERE pg_current_wal_lsn() - replay_lsn > 1e6';
+    if (await psql(roles.primary, lagging)) throw new Error('a standby lags');
+    // Tenure does this by itself. Patroni gets the same start.
+    if ((await etcdStatus(roles.primary)).leads) await moveEtcdLeader(machines, roles.entry);
+    return roles;
+  };
+  return waitFor('a settled cluster', STEP_MS, observe, 1000);
+}
+
+export async function switchOver({ primary, candidate, entry }: Roles): Promise<void> {
+  const config = parse(await entry.run('sudo cat /etc/tenure/main.yml'), { schema: 'failsafe' });
+  const { username, password } = config.restapi.authentication;
+  const body = JSON.stringify({ leader: primary.name, candidate: candidate.name });
+  await entry.run(
+    `curl -sS --fail-with-body --cacert /etc/tenure/tls/ca.crt -u ${username}:${password} -d '${body}' https://${primary.address}:8008/switchover`,
+  );
+}

@@ -1,0 +1,81 @@
+/**
+ * npm run bench:tutorial: the README's figures, on the tutorial's cluster with Tenure and then with Patroni.
+ * It fails if an acknowledged row is lost, and not for a missed target. Stopped early, it prints what it has.
+ */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { psql } from '../../../test/e2e/containers/cluster-checks.ts';
+import { Machines } from '../../../test/e2e/containers/machines.ts';
+import { pause } from '../../../test/support/lab/index.ts';
+import { createCluster, type Roles, settle } from './cluster.ts';
+import { underLogins, underPgbench } from './faults.ts';
+import { type Figures, figureTable } from './figures.ts';
+import { measureIdle, type Units } from './idle.ts';
+import { type Measurement, options } from './options.ts';
+import { changeToPatroni } from './patroni.ts';
+
+/** The work that follows a start ends within this time. */
+const CALM_MS = 30_000;
+const LOOP_WAIT_MS = 10_000;
+
+const machines = new Machines('198.18.10.');
+const results = new Map<string, Figures[]>();
+
+function play(row: Measurement, roles: Roles, units: Units, round: number): Promise<Figures> {
+  if (row === 'idle') return measureIdle(machines, roles.primary, units, options.idleSeconds);
+  const fault = row.startsWith('switchover') ? 'switchover' : 'powerLoss';
+  if (row.endsWith('logins')) return underLogins(fault, roles);
+  return underPgbench(fault, roles, (LOOP_WAIT_MS * round) / options.rounds);
+}
+
+async function measure(daemon: string, units: Units, rows: readonly Measurement[]): Promise<void> {
+  const rounds: Figures[] = [];
+  results.set(daemon, rounds);
+  for (const row of rows) {
+    // A spread checkpoint or an autovacuum would otherwise last into the next row.
+    await psql((await settle(machines)).primary, 'VACUUM; CHECKPOINT');
+    if (row === 'idle') await pause(CALM_MS);
+    for (let round = 0; round < options.rounds; round += 1) {
+      const figures = await play(row, await settle(machines), units, round);
+      rounds.push(figures);
+      const values = Object.entries(figures).flatMap(([id, value]) =>
+        value === undefined ? [] : `${id} ${value.toFixed(2)}`,
+      );
+      console.error(`${new Date().toISOString().slice(11, 19)} ${daemon}: ${values.join(', ')}`);
+    }
+  }
+}
+
+async function bench(): Promise<void> {
+  await machines.boot(3);
+  await createCluster(machines);
+  const { primary } = await settle(machines);
+  await primary.run('sudo -iu postgres pgbench -iq -s 30');
+  await measure('Tenure', { daemon: 'tenure@main', service: 'tenure-machine' }, options.rows);
+  if (!options.patroni) return;
+  // Behind httpchk.cfg every login fails for as long as the outage lasts.
+  const rows = options.rows.filter((row) => row !== 'power-loss-logins');
+  await measure(await changeToPatroni(machines), { daemon: 'patroni' }, rows);
+}
+
+async function saveJournals(folder: string): Promise<void> {
+  for (const machine of machines.all) {
+    const { output } = await machine.type(
+      "sudo journalctl --no-pager -o short-precise -u 'tenure*' -u patroni",
+    );
+    writeFileSync(join(folder, `${machine.name}.log`), output);
+  }
+}
+
+const stopped = new Promise<never>((_resolve, reject) => {
+  for (const signal of ['SIGINT', 'SIGTERM'])
+    process.on(signal, () => reject(new Error(`stopped by ${signal}`)));
+});
+if (options.logs !== undefined) mkdirSync(options.logs, { recursive: true });
+try {
+  await Promise.race([bench(), stopped]);
+} finally {
+  console.log(figureTable(results).join('\n'));
+  if (options.logs !== undefined) await saveJournals(options.logs);
+  await machines.remove();
+}

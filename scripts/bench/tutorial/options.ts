@@ -1,0 +1,67 @@
+/** The command line of `npm run bench:tutorial`. Run by itself, this file only checks it, before any image is built. */
+import { parseArgs } from 'node:util';
+import { messageOf } from '../../../src/base/errors.ts';
+import { numberIn } from '../options.ts';
+
+export const MEASUREMENTS = [
+  'idle',
+  'switchover',
+  'power-loss',
+  'switchover-logins',
+  'power-loss-logins',
+] as const;
+export type Measurement = (typeof MEASUREMENTS)[number];
+
+const USAGE = `usage: npm run bench:tutorial -- [OPTIONS]
+  --rows A,B,…    only these: ${MEASUREMENTS.join(', ')}
+  --rounds N      rounds of each (default 5)
+  --idle N        seconds that an idle round lasts (default 60)
+  --no-patroni    measure only Tenure
+  --logs FOLDER   save the machines' journals there`;
+
+interface Options {
+  readonly rows: readonly Measurement[];
+  readonly rounds: number;
+  readonly idleSeconds: number;
+  readonly patroni: boolean;
+  readonly logs: string | undefined;
+}
+
+function read(): Options {
+  const text = { type: 'string' } as const;
+  const { values } = parseArgs({
+    options: {
+      rows: text,
+      rounds: text,
+      idle: text,
+      logs: text,
+      'no-patroni': { type: 'boolean' },
+      help: { type: 'boolean' },
+    },
+  });
+  if (values.help) {
+    console.log(USAGE);
+    process.exit(0);
+  }
+  const named: readonly string[] = values.rows?.split(',') ?? MEASUREMENTS;
+  const unknown = named.find((name) => !MEASUREMENTS.some((one) => one === name));
+  if (unknown !== undefined) throw new Error(`--rows: there is no row "${unknown}"`);
+  return {
+    rows: MEASUREMENTS.filter((one) => named.includes(one)),
+    rounds: numberIn('rounds', values.rounds, 5),
+    idleSeconds: numberIn('idle', values.idle, 60),
+    patroni: !values['no-patroni'],
+    logs: values.logs,
+  };
+}
+
+function readOrExit(): Options {
+  try {
+    return read();
+  } catch (error) {
+    console.error(`${messageOf(error)}\n${USAGE}`);
+    return process.exit(2);
+  }
+}
+
+export const options: Options = readOrExit();
