@@ -1,7 +1,6 @@
 /** Connects the code of restores in place to the daemon, and loads it only once it is needed. */
 import { join } from 'node:path';
 import { exists } from '../base/files.ts';
-import { StepRefused } from '../ha/act/start-job.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
 import type { PartialObservation } from '../ha/observe/partial-observation.ts';
 import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
@@ -65,10 +64,6 @@ export class Restores {
       awaitPoolers,
       holdsLeaderKey: () => runtime().holdsLeaderKey,
       answers: (apiUrl) => peers.liveness(apiUrl, PEER_MS),
-      stopPrimary: (whileStopped) =>
-        runtime().restartPrimary(async () => {
-          if (await whileStopped()) throw new StepRefused('the cluster switches to other data');
-        }),
       saveUnarchivedWal: () => postgres.archive.saveBacklog({}),
       requireBasebackup: (required) => {
         postgres.requiresBasebackup = required;

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { exists } from '../base/files.ts';
 import type { Config } from '../config/index.ts';
+import { StepRefused } from '../ha/act/start-job.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
 import type { PartialObservation } from '../ha/observe/partial-observation.ts';
 import type { Runtime } from '../ha/runtime.ts';
@@ -47,6 +48,10 @@ export function memberContext(options: UpgradesOptions, procedure: string): Memb
       policy.holdClone(why);
       wakeLoop();
     },
+    stopPrimary: (whileStopped) =>
+      runtime().restartPrimary(async () => {
+        if (await whileStopped()) throw new StepRefused('the cluster switches to other data');
+      }),
     wakeLoop,
     hasPoolers: () => Boolean(config().tenure.poolers?.length),
   };
@@ -95,14 +100,13 @@ export class Upgrades {
   }
 
   #context(): Context {
-    const { config, postgres, store, peers, runtime } = this.#options;
+    const { config, postgres, store, peers } = this.#options;
     const { parts } = postgres;
     const task = { clock: parts.clock, signal: this.#closed.signal, progress: () => undefined };
     return {
       ...memberContext(this.#options, 'the major upgrade'),
       store,
       askPeer: async (member) => (await peers.ask([member], PEER_MS))[0],
-      restartPrimary: (whileStopped) => runtime().restartPrimary(whileStopped),
       hasBackups: () => config().tenure.backup !== undefined,
       hasUnarchivedWal: () => (postgres.archive.backlog()?.pending ?? 0) > 0,
       whyNoBackups: async (version) =>

@@ -9,11 +9,6 @@ export interface Context extends MemberContext {
   readonly config: () => Config;
   readonly holdsLeaderKey: () => boolean;
   readonly answers: (apiUrl: string) => Promise<boolean>;
-  /**
-   * Stops the primary as `POST /restart` does, with poolers paused and all WAL archived. It is started again unless
-   * `whileStopped` returns true. That is not called if the restart is refused or the stop fails.
-   */
-  readonly stopPrimary: (whileStopped: () => Promise<boolean>) => Promise<unknown>;
   /** Resolves when the poolers that this daemon has paused are resumed. */
   readonly awaitPoolers: () => Promise<void>;
   /** Copies the stopped server's unarchived WAL to the spool. */

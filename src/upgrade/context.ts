@@ -21,6 +21,11 @@ export interface MemberContext {
   readonly hasFailsafePromise: () => boolean;
   /** Null allows a clone again. */
   readonly holdClone: (why: string | null) => void;
+  /**
+   * Stops the primary as `POST /restart` does, with poolers paused and all WAL archived, and starts it again unless
+   * `whileStopped` returns true. That is not called if the restart is refused or the stop fails.
+   */
+  readonly stopPrimary: (whileStopped: () => Promise<boolean>) => Promise<RequestAnswer>;
   readonly wakeLoop: () => void;
   readonly hasPoolers: () => boolean;
 }
@@ -31,8 +36,6 @@ export interface Context extends MemberContext {
     'read' | 'upgrade' | 'dropLeaderKey' | 'grantLease' | 'leaseRemaining'
   >;
   readonly askPeer: (member: ClusterView['members'][number]) => Promise<PeerFacts | undefined>;
-  /** Restarts the primary as `POST /restart` does, with poolers paused. `whileStopped` runs in between. */
-  readonly restartPrimary: (whileStopped: () => Promise<void>) => Promise<RequestAnswer>;
   readonly hasBackups: () => boolean;
   /** The daemon has saved WAL that it has yet to archive. */
   readonly hasUnarchivedWal: () => boolean;

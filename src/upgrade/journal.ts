@@ -8,13 +8,7 @@ const release = z.object({ version: z.int(), system: z.string(), binDir: z.strin
 const schema = z.object({
   /** Of the upgrade. A rollback has the same id. */
   id: z.string(),
-  /**
-   * - converting: pg_upgrade has begun, and etcd decides whether its result is used.
-   * - switching: the former data are being moved aside, and the target's into place.
-   * - waiting: the former data are aside, and this member waits for its turn.
-   * - keeping: it has had its turn, and keeps the former data.
-   * - done: nothing is left, or the conversion was undone.
-   */
+  /** See the table of states in member-step.ts. */
   step: z.enum(['converting', 'switching', 'waiting', 'keeping', 'done']),
   /** The real path of the data directory. */
   dataDir: z.string(),

@@ -1,4 +1,29 @@
-/** Decides a member's next part in an upgrade or a rollback. Pure. */
+/**
+ * Decides a member's next step in an upgrade or a rollback. Pure. steps.ts carries the steps out.
+ *
+ * A state is the cluster's phase in etcd together with the step in this member's journal. Both survive a crash, so
+ * the table also holds for a restarted daemon. The source has the target's data first, and becomes the primary. The
+ * keeper keeps its former data until the finish. A dash means that the journal is not yet about this target.
+ *
+ * | Phase      | Journal    | State                                      | Next step                                   |
+ * |------------|------------|--------------------------------------------|---------------------------------------------|
+ * | requested  | -          | The old primary serves.                    | Source: convert; fail if it does not lead   |
+ * | converting | -          | The old primary is stopping.               | Source: convert goes on; fail after a crash |
+ * | converting | converting | pg_upgrade runs. The old data are intact.  | Source: convert commits; fail after a crash |
+ * | failed     | converting | The conversion can no longer be committed. | undo                                        |
+ * | failed     | -, done    | The cluster stays on its version.          | None                                        |
+ * | switched   | converting | Committed: `/initialize` names the target. | switch                                      |
+ * | switched   | -          | A standby still has the former data.       | switch                                      |
+ * | Any        | switching  | The directories are being renamed.         | switch                                      |
+ * | switched   | waiting    | The former data are aside. No clone yet.   | Source: report-ready. In turn: take-turn    |
+ * | switched   | keeping    | The keeper is cloned beside those data.    | report-ready                                |
+ * | switched   | done       | The former data are deleted.               | report-ready. Upgraded primary: analyze     |
+ * | finished   | -, waiting | The member was absent, or had no room.     | As in `switched`, but nothing is kept       |
+ * | finished   | keeping    | A rollback is no longer possible.          | discard                                     |
+ * | finished   | done       | No former data are left on this member.    | Keeper: report-discarded                    |
+ * | stopping   | -          | A rollback has swapped former and target.  | switch                                      |
+ * | stopping   | waiting    | The last leader may still accept writes.   | Source: lead, which commits `switched`      |
+ */
 import type { ClusterView, PostgresFacts } from '../core/model/model.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import type { Journal } from './journal.ts';
@@ -20,19 +45,16 @@ export function runningRole(sql: PostgresFacts['sql'], nostream: boolean): Membe
 }
 
 export type MemberStep =
-  /** These need the HA loop to stand still. */
-  | 'undo'
-  | 'switch'
-  | 'lead'
-  /** Records that the conversion has failed. After that it can no longer be committed. */
-  | 'fail'
   | 'convert'
-  /** Deletes or keeps the former data, and lets the clone begin. */
-  | 'take-turn'
-  | 'discard'
+  | 'switch'
   | 'report-ready'
+  | 'take-turn'
+  | 'analyze'
+  | 'discard'
   | 'report-discarded'
-  | 'analyze';
+  | 'fail'
+  | 'undo'
+  | 'lead';
 
 /** Not for a member whose conversion is running. */
 export function memberStep(facts: MemberFacts): MemberStep | null {

@@ -1,13 +1,6 @@
 /** A major upgrade in place, as `tenure/upgrade` stores it. The daemons carry it out; no HA rule reads it. */
 
-/**
- * - requested: the primary is to prepare the new data directory, while it still serves.
- * - converting: the primary stops and runs pg_upgrade. Until the phase ends, the old data are intact.
- * - failed: the cluster stays on its version.
- * - stopping: a rollback has begun, and the source waits until the leader has stopped.
- * - switched: `/initialize` names the target. The other members are cloned in turn.
- * - finished: no former data are kept.
- */
+/** See the table of states in upgrade/member-step.ts. */
 export const UPGRADE_PHASES = [
   'requested',
   'converting',

@@ -1,0 +1,177 @@
+/** A major upgrade from top to bottom. member-step.ts has the table of its states, and decides which step is due. */
+import { messageOf } from '../base/errors.ts';
+import type { WarnOnce } from '../base/warn-once.ts';
+import { STATISTICS_REBUILT, type Upgrade } from '../core/model/upgrade.ts';
+import { discardOwnFiles } from '../postgres/provision/own-files.ts';
+import { realDataDir } from '../postgres/provision/swap.ts';
+import { sizeOf } from '../postgres/rewind/move-aside.ts';
+import type { Context } from './context.ts';
+import {
+  convertData,
+  type Prepared,
+  prepare,
+  undoConversion,
+  verifyShutdown,
+} from './conversion.ts';
+import { discardAll, obstacleToKeeping, removeScratch, versionFolder } from './directories.ts';
+import type { Journal } from './journal.ts';
+import type { Work } from './programs.ts';
+import type { Records } from './records.ts';
+import { rebuildIndexes } from './reindex.ts';
+import { rebuildStatistics } from './statistics.ts';
+import { stopForSwitch, switchData } from './switch.ts';
+
+export interface StepContext extends Context, Work {
+  readonly records: Records;
+  readonly failures: WarnOnce;
+  /**
+   * Stops the primary, and runs `work` in place of an HA cycle. After a success, the daemon starts again.
+   * @throws Error the primary was not stopped, or `work` failed and the restart job has tried to start it again
+   */
+  readonly withPrimaryStopped: (work: (onProgress: () => void) => Promise<void>) => Promise<void>;
+}
+
+const NOT_COMMITTED = 'this member lost the leader key, or the upgrade was cancelled';
+
+/** 1. The primary creates the new cluster while it still serves, and then stops. */
+export async function upgradePrimary(context: StepContext, requested: Upgrade): Promise<void> {
+  const { parts, records, withPrimaryStopped } = context;
+  let upgrade = requested;
+  try {
+    const prepared = await prepare(context, requested);
+    const target = { ...requested.target, system: prepared.journal.target.system };
+    if (!(await records.update(requested, () => ({ phase: 'converting', target })))) return;
+    upgrade = { ...requested, phase: 'converting', target };
+    await withPrimaryStopped((onProgress) =>
+      convertAndCommit({ ...context, onProgress }, prepared, upgrade),
+    );
+  } catch (error) {
+    await records.fail(upgrade, messageOf(error));
+    await removeScratch(await realDataDir(parts.places));
+  }
+}
+
+/**
+ * 2. The stopped primary runs pg_upgrade, and commits the upgrade with one transaction in etcd.
+ * @throws Error nothing is committed, and the old data are in place
+ */
+async function convertAndCommit(
+  context: StepContext,
+  { conversion, journal, collations }: Prepared,
+  upgrade: Upgrade,
+): Promise<void> {
+  const { name, parts, store, records, failures, onProgress } = context;
+  const { timeline } = await verifyShutdown(context, upgrade, conversion.inventory);
+  parts.log('info', `running pg_upgrade to PostgreSQL ${upgrade.target.version}`, {
+    event: 'upgrade.converting',
+  });
+  await records.writeJournal(journal);
+  let mayBeCommitted = false;
+  try {
+    await convertData({ ...conversion, onProgress }, timeline, collations);
+
+    const { leader, upgrade: now } = await store.read();
+    if (leader?.name !== name || leader.leaseId === null) throw new Error(NOT_COMMITTED);
+    if (now?.id !== upgrade.id || now.phase !== 'converting') throw new Error(NOT_COMMITTED);
+    const switchedAt = parts.clock.wall().toISOString();
+    const record = { ...now, phase: 'switched', timeline, switchedAt } as const;
+    const key = { ...leader, leaseId: leader.leaseId };
+    // A transaction that throws may still have taken effect.
+    mayBeCommitted = true;
+    mayBeCommitted = await store.upgrade.switchAsLeader(record, now.modRevision, key);
+    if (!mayBeCommitted) throw new Error(NOT_COMMITTED);
+
+    await completeSwitch(context, journal);
+  } catch (error) {
+    if (!mayBeCommitted && (await succeeds(undo(context)))) throw error;
+    // The next daemon finds the outcome in etcd and the journal.
+    failures.warn(`the major upgrade was interrupted: ${messageOf(error)}`);
+  }
+}
+
+/** 3. Every member stops and moves its former data aside. The source moves the target's data into place. */
+export async function switchMember(
+  context: StepContext,
+  upgrade: Upgrade | undefined,
+): Promise<void> {
+  const { journal } = context.records;
+  if (journal?.step === 'converting' || journal?.step === 'switching')
+    await completeSwitch(context, journal);
+  else if (upgrade !== undefined)
+    await completeSwitch(context, await stopForSwitch(context, upgrade, journal));
+}
+
+async function completeSwitch(context: StepContext, journal: Journal): Promise<void> {
+  const { parts, records } = context;
+  await records.writeJournal({ ...journal, step: 'switching' });
+  await switchData(context, journal);
+  await records.writeJournal({ ...journal, step: 'waiting' });
+  parts.log('info', `this member has changed to PostgreSQL ${journal.target.version}`, {
+    event: 'upgrade.switched',
+  });
+}
+
+/** 4. A member that runs on the target reports that, which gives the next member its turn. */
+export async function reportReady(
+  { name, parts, records }: StepContext,
+  upgrade: Upgrade,
+): Promise<void> {
+  await discardOwnFiles(await realDataDir(parts.places));
+  await records.update(upgrade, ({ ready }) => ({ ready: [...new Set([...ready, name])] }));
+}
+
+/** 5. In its turn, a member deletes its former data unless it is the keeper. The HA loop then clones a standby. */
+export async function takeTurn(context: StepContext, upgrade: Upgrade): Promise<void> {
+  const { name, records } = context;
+  const { journal } = records;
+  if (journal === null) return;
+  if (upgrade.keeper !== name || upgrade.phase === 'finished')
+    return await discardFormerData(context);
+  const { dataDir, former, isSource } = journal;
+  await discardAll(dataDir, former.version);
+  const kept = versionFolder(dataDir, former.version);
+  if (isSource || (await obstacleToKeeping(kept, await sizeOf(kept))) === null)
+    await records.writeJournal({ ...journal, step: 'keeping' });
+  else await records.update(upgrade, () => ({ keeperWaits: true }));
+}
+
+/** 6. The primary rebuilds the statistics, and the indexes whose collation has changed. */
+export async function analyze(context: StepContext, upgrade: Upgrade): Promise<void> {
+  const { name, store, records, signal } = context;
+  const statistics = await rebuildStatistics(context).then(() => STATISTICS_REBUILT, messageOf);
+  const reindexing = await rebuildIndexes(context);
+  // After a change of the leader, the next one begins again.
+  const { leader } = await store.read();
+  if (leader?.name === name && !signal.aborted)
+    await records.update(upgrade, () => ({ statistics, reindexing }));
+}
+
+/** 7. After `tenurectl upgrade --finish`, the keeper deletes its former data too. */
+export async function discardFormerData({ records }: StepContext): Promise<void> {
+  const { journal } = records;
+  if (journal === null) return;
+  await discardAll(journal.dataDir, null);
+  await records.writeJournal({ ...journal, step: 'done' });
+}
+
+/** 8. The keeper reports that no former data are left. */
+export async function reportDiscarded({ records }: StepContext, upgrade: Upgrade): Promise<void> {
+  await records.update(upgrade, () => ({ keeper: null }));
+}
+
+/** If step 2 ends without a commit, the primary returns to its old data. */
+export async function undo(context: StepContext): Promise<void> {
+  const { parts, records } = context;
+  const { journal } = records;
+  if (journal === null) return;
+  await undoConversion(context, journal);
+  await records.writeJournal({ ...journal, step: 'done', target: journal.former });
+  parts.log('warning', `the data of PostgreSQL ${journal.former.version} are in place again`);
+}
+
+function succeeds(work: Promise<void>): Promise<boolean> {
+  return work.then(
+    () => true,
+    () => false,
+  );
+}
