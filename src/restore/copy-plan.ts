@@ -1,5 +1,5 @@
 /** Chooses the backup for a restore in place, and the directories for its copy. Changes nothing. */
-import { mkdtemp, rm, stat } from 'node:fs/promises';
+import { mkdtemp, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { readTablespaces, requireCatalog, timelineOf } from '../backup/catalog.ts';
@@ -12,6 +12,7 @@ import { exists } from '../base/files.ts';
 import type { RestorePoint } from '../core/model/restore.ts';
 import { type Layout, readLayout } from '../postgres/provision/layout.ts';
 import { select } from '../upgrade/inventory.ts';
+import { deleteTree } from '../upgrade/logged-files.ts';
 import { controlOf, taskOf } from './copy-server.ts';
 import type { Work } from './record.ts';
 
@@ -38,7 +39,7 @@ export async function withRepository<T>(
   try {
     return await use(await PgBackRest.open(context.config(), folder));
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await deleteTree(folder, context.parts.log);
   }
 }
 

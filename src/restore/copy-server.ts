@@ -1,13 +1,13 @@
 /** Runs an isolated PostgreSQL on one of the folders beside the data directory. */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withIsolatedServer } from '../backup/isolated-server.ts';
 import type { Task } from '../backup/task.ts';
-import { createEmpty, fileMode, removeIfThere } from '../base/files.ts';
+import { createEmpty, fileMode, syncFolder } from '../base/files.ts';
 import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
 import { dataVersion } from '../postgres/sql/connect.ts';
 import type { ControlData } from '../postgres/wal/controlfile.ts';
+import { deleteFile } from '../upgrade/logged-files.ts';
 import { killProcessesIn } from '../upgrade/programs.ts';
 import type { Work } from './record.ts';
 
@@ -26,8 +26,9 @@ export function controlOf({ context: { parts } }: Work, folder: string): Promise
 /** Leaves the folder without a server, and ready to start as a primary. */
 export async function clearServer({ context }: Work, folder: string): Promise<void> {
   await killProcessesIn(context.parts, folder);
-  await rm(join(folder, 'postmaster.pid'), { force: true });
-  for (const name of ['standby.signal', 'recovery.signal']) await removeIfThere(join(folder, name));
+  await deleteFile(join(folder, 'postmaster.pid'), context.parts.log);
+  for (const name of ['standby.signal', 'recovery.signal'])
+    if (await deleteFile(join(folder, name), context.parts.log)) await syncFolder(folder);
 }
 
 interface CopyServer {

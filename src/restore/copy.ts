@@ -1,6 +1,6 @@
 /** The source restores a copy beside its running server, and serves it as a preview. */
 import { once } from 'node:events';
-import { mkdir, rm, symlink } from 'node:fs/promises';
+import { mkdir, symlink } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
 import { QUERY_MS, replay, restoreFiles } from '../backup/recover.ts';
@@ -14,6 +14,7 @@ import { formatLsn } from '../core/model/lsn.ts';
 import type { RestorePoint, RestoreRequest } from '../core/model/restore.ts';
 import { databaseOf } from '../postgres/parts.ts';
 import { writeStubs } from '../postgres/wal/history.ts';
+import { deleteFile, deleteTree } from '../upgrade/logged-files.ts';
 import { killProcessesIn } from '../upgrade/programs.ts';
 import { type CopyPlan, planCopy, ROOM_REMEDY, withRepository } from './copy-plan.ts';
 import { controlOf, KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
@@ -34,7 +35,7 @@ const LAST_TRANSACTION = `SELECT to_char(pg_last_xact_replay_timestamp() AT TIME
 async function stopPreview({ context }: Work, folders: Folders): Promise<void> {
   await killProcessesIn(context.parts, folders.path(RESTORED));
   for (const name of await folders.names())
-    if (name.startsWith('.s.PGSQL.')) await rm(folders.path(name), { force: true });
+    if (name.startsWith('.s.PGSQL.')) await deleteFile(folders.path(name), context.parts.log);
 }
 
 export async function discardCopy(work: Work, folders: Folders): Promise<void> {
@@ -62,7 +63,7 @@ export async function restoreCopy(
     await makePrivateFolder(folders.root);
     for (const folder of [folders.root, ...Object.values(plan.layout)])
       watchRoom(task, folder, ROOM_REMEDY).catch((error: unknown) => stop.abort(error));
-    await copyFiles(task, folders, plan);
+    await copyFiles(work, task, folders, plan);
     return await recover(inner, task, folders.path(RESTORED), plan);
   }).finally(() => stop.abort());
   await updateRequest(work, request, { ...result, phase: 'preview', progress: undefined });
@@ -85,7 +86,12 @@ function publishedProgress(work: Work, request: RestoreRequest): Task['progress'
   };
 }
 
-async function copyFiles(task: Task, folders: Folders, plan: CopyPlan): Promise<void> {
+async function copyFiles(
+  { context }: Work,
+  task: Task,
+  folders: Folders,
+  plan: CopyPlan,
+): Promise<void> {
   const folder = folders.path(RESTORED);
   const emptyAside = async (location: string): Promise<string> => {
     const aside = await asideOf(location, RESTORED);
@@ -99,7 +105,7 @@ async function copyFiles(task: Task, folders: Folders, plan: CopyPlan): Promise<
     mapped[basename(link)] = await emptyAside(location);
   await restoreFiles(task, plan.recovery, folder, mapped);
   if (wal !== undefined) {
-    await rm(join(folder, 'pg_wal'), { recursive: true });
+    await deleteTree(join(folder, 'pg_wal'), context.parts.log);
     await symlink(await emptyAside(wal), join(folder, 'pg_wal'));
   }
   // It has pgBackRest's recovery settings. The member's own file replaces it at the switch.
@@ -135,7 +141,7 @@ async function recover(
         lastTransaction = (await session.query(LAST_TRANSACTION, QUERY_MS))[0]?.at ?? undefined;
       }),
   });
-  await rm(folder, { recursive: true });
+  await deleteTree(folder, parts.log);
   await editHistory(dataDir, timeline, withTrueParent);
   // A backup has no history files, and standbys ask for those of earlier timelines.
   await writeStubs({ dataDir, wal: join(dataDir, 'pg_wal') }, timeline, 1, timeline + 1);
@@ -150,7 +156,7 @@ export async function requireIntactCopy(
 ): Promise<void> {
   await stopPreview(work, folders);
   await folders.requireComplete(RESTORED);
-  await enable(folders.path(RESTORED));
+  await enable(folders.path(RESTORED), work.context.parts.log);
   const control = await controlOf(work, folders.path(RESTORED));
   if (Math.max(control.timeline, control.minRecoveryEndTimeline) !== timeline)
     throw new Error('the preview was promoted by hand');

@@ -3,7 +3,7 @@
  * linked pg_wal move to `<location>.restore/<name>`, so every move is a rename. Every operation is logged, and can be
  * repeated after a crash.
  */
-import { readlink, realpath, rename, rm, rmdir, symlink } from 'node:fs/promises';
+import { readlink, realpath, rename, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { exists, makePrivateFolder, readIfThere, syncFolder } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
@@ -11,7 +11,14 @@ import type { Layout } from '../postgres/provision/layout.ts';
 import { canBeRenamed } from '../postgres/provision/swap.ts';
 import { isPostgresFile } from '../postgres/provision/tablespaces.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
-import { disable, disabledControl, entriesOf, renameIfThere } from '../upgrade/directories.ts';
+import { disable, disabledControl, entriesOf } from '../upgrade/directories.ts';
+import {
+  deleteFile,
+  deleteIfEmpty,
+  deleteTree,
+  renameIfThere,
+  renamePath,
+} from '../upgrade/logged-files.ts';
 
 const SUFFIX = '.restore';
 
@@ -32,8 +39,8 @@ export const blocksClone = (aside: string): boolean => basename(dirname(aside)) 
 const locationOf = (aside: string): string =>
   dirname(aside).slice(0, -SUFFIX.length).replace(/\/$/, '');
 
-export async function enable(folder: string): Promise<void> {
-  await renameIfThere(disabledControl(folder), controlPath(folder));
+export async function enable(folder: string, log: Log): Promise<void> {
+  await renameIfThere(disabledControl(folder), controlPath(folder), log);
 }
 
 export class Folders {
@@ -82,7 +89,7 @@ export class Folders {
       await this.#rename(this.dataDir, folder);
     }
     await makePrivateFolder(this.dataDir);
-    await disable(folder);
+    await disable(folder, this.#log);
     const moved = new Map(await this.links(name));
     for (const [link, location] of dataLinks(layout))
       if (!moved.has(link) && (await exists(join(folder, link))) && (await exists(location)))
@@ -94,9 +101,9 @@ export class Folders {
     const folder = this.path(name);
     for (const [link, aside] of await this.links(name)) {
       await this.#moveLinked(folder, link, aside, locationOf(aside));
-      for (const path of [aside, dirname(aside)]) await rmdir(path).catch(() => undefined);
+      for (const path of [aside, dirname(aside)]) await deleteIfEmpty(path, this.#log);
     }
-    await enable(folder);
+    await enable(folder, this.#log);
     await this.#rename(folder, this.dataDir);
   }
 
@@ -107,14 +114,12 @@ export class Folders {
 
   /** Also removes the parent, if that is empty then. */
   async remove(path: string): Promise<void> {
-    if (await exists(path)) this.#log('info', `deleting ${path}`);
-    await rm(path, { recursive: true, force: true, maxRetries: 5 });
-    await rmdir(dirname(path)).catch(() => undefined);
+    await deleteTree(path, this.#log);
+    await deleteIfEmpty(dirname(path), this.#log);
   }
 
   async #rename(from: string, to: string): Promise<void> {
-    await rename(from, to);
-    this.#log('info', `renamed ${from} to ${to}`);
+    await renamePath(from, to, this.#log);
     for (const path of [from, to]) await syncFolder(dirname(path));
   }
 
@@ -130,8 +135,8 @@ export class Folders {
     this.#log('info', `moved the files of ${link} from ${from} to ${to}`);
     for (const path of [to, dirname(to), from]) await syncFolder(path);
     const fresh = join(folder, 'link.tenure-new');
-    await rm(fresh, { force: true });
+    await deleteFile(fresh, this.#log);
     await symlink(to, fresh);
-    await renameIfThere(fresh, join(folder, link));
+    await renameIfThere(fresh, join(folder, link), this.#log);
   }
 }

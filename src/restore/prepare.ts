@@ -1,5 +1,4 @@
 /** The source makes the restored or kept data ready to start as the primary, while the cluster still serves. */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Connect } from '../backup/isolated-server.ts';
 import { QUERY_MS } from '../backup/recover.ts';
@@ -10,6 +9,7 @@ import { createRoles, setSuperuser, setVerifiers } from '../postgres/sql/roles.t
 import { recoveryTimeline } from '../postgres/wal/controlfile.ts';
 import { disable, entriesOf } from '../upgrade/directories.ts';
 import { select } from '../upgrade/inventory.ts';
+import { deleteFile } from '../upgrade/logged-files.ts';
 import { requireIntactCopy } from './copy.ts';
 import { clearServer, controlOf, withCopyServer } from './copy-server.ts';
 import { enable, type Folders } from './folders.ts';
@@ -54,14 +54,14 @@ export async function prepareKept(
   const verifiers = await presentVerifiers(work).catch(() => ({}));
   await folders.requireComplete(name);
   await clearServer(work, folder);
-  await enable(folder);
+  await enable(folder, work.context.parts.log);
   let timeline = recoveryTimeline(await controlOf(work, folder));
   try {
     if (timeline < last.timeline) await promote(work, folder, timeline, last);
     await withCopyServer(work, { folder }, (connect) => setPasswords(work, connect, verifiers));
     ({ timeline } = await controlOf(work, folder));
   } finally {
-    await disable(folder);
+    await disable(folder, work.context.parts.log);
   }
   await updateRequest(work, request, { phase: 'prepared', timeline });
 }
@@ -77,10 +77,8 @@ async function promote(
   // The files of an interrupted promotion would be archived as a timeline that never served.
   for (const path of [join(folder, 'pg_wal'), join(folder, 'pg_wal', 'archive_status')])
     for (const name of await entriesOf(path))
-      if (isArchivable(name.replace(/\.(?:ready|done)$/, '')) && timelineOf(name) > last.timeline) {
-        parts.log('info', `deleting ${join(path, name)}`);
-        await rm(join(path, name));
-      }
+      if (isArchivable(name.replace(/\.(?:ready|done)$/, '')) && timelineOf(name) > last.timeline)
+        await deleteFile(join(path, name), parts.log);
   await skipTimelines(folder, from, timeline);
   const overrides = { restore_command: 'exit 1' };
   await withCopyServer(work, { folder, signalFile: 'recovery.signal', overrides }, async () =>

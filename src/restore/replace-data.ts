@@ -101,7 +101,7 @@ export async function replaceData(
   }
   await parts.markers.setIncarnation(newIncarnation());
   await forgetStandbys(parts.places.conf, settings());
-  await discardMemberFiles(parts);
+  await discardMemberFiles(parts, parts.log);
   await record(null);
 }
 

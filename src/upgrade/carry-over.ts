@@ -1,5 +1,5 @@
 /** Gives the new data directory what pg_upgrade or a clone leaves behind: the timeline, and the member's own files. */
-import { readdir, rm } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exists } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
@@ -13,6 +13,7 @@ import {
 import { historyName } from '../postgres/wal/history.ts';
 import { disabledControl, versionFolder, workFolder } from './directories.ts';
 import type { Journal } from './journal.ts';
+import { deleteFile } from './logged-files.ts';
 import type { Conversion } from './pg-upgrade.ts';
 import { runIn, toolsIn } from './programs.ts';
 
@@ -47,8 +48,8 @@ export async function continueTimeline(
 }
 
 /** Configuration files, certificates, logs, and whatever else the operator keeps in the data directory. */
-export async function carryOverFiles(old: string, folder: string): Promise<void> {
-  for (const name of INITDB_FILES) await rm(join(folder, name), { force: true });
+export async function carryOverFiles(old: string, folder: string, log: Log): Promise<void> {
+  for (const name of INITDB_FILES) await deleteFile(join(folder, name), log);
   await copyEntries(old, folder, await ownFilesIn(old));
 }
 

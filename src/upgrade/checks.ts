@@ -1,7 +1,7 @@
 /** A member's checks before an upgrade or a rollback. They leave nothing changed. */
 
 import { constants } from 'node:fs';
-import { access, mkdtemp, rm } from 'node:fs/promises';
+import { access, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -34,6 +34,7 @@ import {
   readDatabases,
 } from './inventory.ts';
 import type { Journal } from './journal.ts';
+import { deleteTree } from './logged-files.ts';
 import { checkBesideServer, createCluster } from './pg-upgrade.ts';
 import {
   findBinDir,
@@ -134,7 +135,7 @@ async function checkUpgrade(
       problems.push(messageOf(error));
     } finally {
       await killProcessesIn(parts, folder);
-      await removeScratch(dataDir);
+      await removeScratch(dataDir, parts.log);
     }
   }
   const { bytes, logicalSlots, subscriptions, readers } = inventory;
@@ -296,6 +297,6 @@ async function rejectedSettings(
       return `PostgreSQL ${version} rejects a setting of ${[...new Set(where)].join(' and ')}: ${why}`;
     });
   } finally {
-    await rm(dataDir, { recursive: true, force: true });
+    await deleteTree(dataDir, parts.log);
   }
 }

@@ -2,11 +2,12 @@
  * The new programs may use another ICU or C library, which may sort text differently. The catalogs of the new cluster
  * keep the old versions until the indexes are rebuilt, so that any later primary can see what is left to do.
  */
-import { open, rm, writeFile } from 'node:fs/promises';
+import { open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { UsedCollation } from '../postgres/sql/collations.ts';
 import { workFolder } from './directories.ts';
 import { readCollations } from './inventory.ts';
+import { deleteFile } from './logged-files.ts';
 import type { Conversion } from './pg-upgrade.ts';
 import { runIn, toolsIn } from './programs.ts';
 
@@ -84,7 +85,7 @@ async function runSingleUser(
   await writeFile(script, `${statements.join('\n')}\n`);
   const input = await open(script);
   try {
-    await rm(script);
+    await deleteFile(script, parts.log);
     const { stdout } = await runIn(conversion, workFolder(dataDir), {
       file: toolsIn(parts, newBinDir).find('postgres', version),
       args: ['--single', '-D', folder, ...settings, '--', database],

@@ -3,9 +3,8 @@
  * data. One transaction in etcd then commits the upgrade; until that, any failure returns to the old version.
  */
 
-import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { removeIfThere } from '../base/files.ts';
+import { syncFolder } from '../base/files.ts';
 import { ProgressWatch } from '../base/progress.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
@@ -34,6 +33,7 @@ import {
 } from './directories.ts';
 import { type ClusterInventory, readCluster } from './inventory.ts';
 import type { Journal } from './journal.ts';
+import { deleteFile, renamePath } from './logged-files.ts';
 import { moveSlotsAside, restoreSlots } from './logical-slots.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
 import {
@@ -124,18 +124,18 @@ export async function convertData(
   timeline: number,
   collations: readonly CollationChange[],
 ): Promise<void> {
-  const { dataDir, version, inventory } = prepared;
+  const { parts, dataDir, version, inventory } = prepared;
   const folder = versionFolder(dataDir, version);
   const conversion = { ...prepared, folder };
-  await rename(prepared.folder, folder);
+  await renamePath(prepared.folder, folder, parts.log);
   const old = versionFolder(dataDir, inventory.version);
-  await moveAside(dataDir, inventory.version);
-  await removeIfThere(join(old, 'standby.signal'));
-  if (inventory.version >= 17) await moveSlotsAside(old, slotsFolder(dataDir));
+  await moveAside(dataDir, inventory.version, parts.log);
+  if (await deleteFile(join(old, 'standby.signal'), parts.log)) await syncFolder(old);
+  if (inventory.version >= 17) await moveSlotsAside(old, slotsFolder(dataDir), parts.log);
   await convert(conversion, old);
   await carryOverCollationVersions(conversion, collations);
   await continueTimeline(conversion, old, timeline);
-  await carryOverFiles(old, folder);
+  await carryOverFiles(old, folder, parts.log);
 }
 
 /** Returns to the old data. They are intact, because no client has used the new cluster. */
@@ -144,9 +144,9 @@ export async function undoConversion(
   { dataDir, former, target }: Journal,
 ): Promise<void> {
   await killProcessesIn(parts, workFolder(dataDir));
-  await removeFromTablespaces(versionFolder(dataDir, former.version), target.version);
-  await discard(dataDir, target.version);
-  await restoreSlots(versionFolder(dataDir, former.version), slotsFolder(dataDir));
-  await moveIntoPlace(dataDir, former.version, 'standby');
-  await discardAll(dataDir, null);
+  await removeFromTablespaces(versionFolder(dataDir, former.version), target.version, parts.log);
+  await discard(dataDir, target.version, parts.log);
+  await restoreSlots(versionFolder(dataDir, former.version), slotsFolder(dataDir), parts.log);
+  await moveIntoPlace(dataDir, former.version, 'standby', parts.log);
+  await discardAll(dataDir, null, parts.log);
 }

@@ -1,8 +1,8 @@
 /**
  * Moves data directories between `data_dir` and `<data_dir>.upgrade/<version>`, and deletes them there.
- * Every operation can be repeated after a crash.
+ * Every operation is logged, and can be repeated after a crash.
  */
-import { cp, lstat, mkdir, readdir, rename, rm, rmdir, statfs, symlink } from 'node:fs/promises';
+import { cp, lstat, mkdir, readdir, realpath, statfs, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   createEmpty,
@@ -14,13 +14,21 @@ import {
   syncFile,
   syncFolder,
 } from '../base/files.ts';
+import type { Log } from '../base/log/log.ts';
 import { hasExternalDirectories } from '../postgres/provision/swap.ts';
 import {
-  emptyUnused,
   linkedDirectories,
   removePostgresFiles,
+  unusedBy,
 } from '../postgres/provision/tablespaces.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
+import {
+  deleteFile,
+  deleteIfEmpty,
+  deleteTree,
+  renameIfThere,
+  renamePath,
+} from './logged-files.ts';
 
 /** Free space for a clone, as a multiple of the data's size: WAL arrives while it runs. */
 const ROOM_FACTOR = 1.25;
@@ -37,9 +45,9 @@ export const scratchFolder = (dataDir: string): string => join(workFolder(dataDi
 /** For the logical slots of the old cluster, while pg_upgrade runs. */
 export const slotsFolder = (dataDir: string): string => join(workFolder(dataDir), 'slots');
 
-export async function removeScratch(dataDir: string): Promise<void> {
-  await rm(scratchFolder(dataDir), { recursive: true, force: true });
-  await rmdir(workFolder(dataDir)).catch(() => undefined);
+export async function removeScratch(dataDir: string, log: Log): Promise<void> {
+  await deleteTree(scratchFolder(dataDir), log);
+  await deleteIfEmpty(workFolder(dataDir), log);
 }
 
 export async function holdsData(dataDir: string): Promise<boolean> {
@@ -57,12 +65,12 @@ export async function entriesOf(folder: string): Promise<string[]> {
 }
 
 /** Leaves an empty data directory. Even an empty one is moved, so that the new folder proves the move. */
-export async function moveAside(dataDir: string, version: number): Promise<void> {
+export async function moveAside(dataDir: string, version: number, log: Log): Promise<void> {
   const folder = versionFolder(dataDir, version);
   if (!(await exists(folder))) {
     await makePrivateFolder(workFolder(dataDir));
     await makePrivateFolder(dataDir);
-    await rename(dataDir, folder);
+    await renamePath(dataDir, folder, log);
     await syncFolder(workFolder(dataDir));
   }
   await makePrivateFolder(dataDir);
@@ -70,8 +78,8 @@ export async function moveAside(dataDir: string, version: number): Promise<void>
 }
 
 /** Keeps PostgreSQL from starting in the folder. */
-export async function disable(folder: string): Promise<void> {
-  await renameIfThere(controlPath(folder), disabledControl(folder));
+export async function disable(folder: string, log: Log): Promise<void> {
+  await renameIfThere(controlPath(folder), disabledControl(folder), log);
 }
 
 /** The rename fails unless the data directory is empty, so nothing is overwritten. */
@@ -79,20 +87,15 @@ export async function moveIntoPlace(
   dataDir: string,
   version: number,
   as: 'primary' | 'standby',
+  log: Log,
 ): Promise<void> {
   const folder = versionFolder(dataDir, version);
   if (!(await exists(folder))) return;
   if (as === 'standby') await createEmpty(join(folder, 'standby.signal'), await fileMode(folder));
-  await renameIfThere(disabledControl(folder), controlPath(folder));
-  await rename(folder, dataDir);
+  await renameIfThere(disabledControl(folder), controlPath(folder), log);
+  await renamePath(folder, dataDir, log);
   await syncFolder(workFolder(dataDir));
   await syncFolder(dirname(dataDir));
-}
-
-export async function renameIfThere(from: string, to: string): Promise<void> {
-  if (!(await exists(from))) return;
-  await rename(from, to);
-  await syncFolder(dirname(to));
 }
 
 /** Gives the former cluster's WAL directory to the converted one. The former WAL is archived, or not needed. */
@@ -100,53 +103,62 @@ export async function takeOverWalDirectory(
   from: string,
   to: string,
   target: string,
+  log: Log,
 ): Promise<void> {
   const [wal, copied] = [join(to, 'pg_wal'), join(to, 'pg_wal.copied')];
   if (!(await exists(to))) return;
   if ((await lstat(wal).catch(() => null))?.isDirectory()) {
     // Without its link, deleting the former cluster leaves this directory alone.
-    await rm(join(from, 'pg_wal'), { force: true });
+    await deleteFile(join(from, 'pg_wal'), log);
     await syncFolder(from);
-    await removePostgresFiles([target]);
+    await deleteWal(target, log);
     await cp(wal, target, { recursive: true });
     for (const entry of await readdir(wal, { recursive: true }))
       await syncFile(join(target, entry));
-    await rename(wal, copied);
+    await renamePath(wal, copied, log);
   }
   if (!(await exists(wal))) await symlink(target, wal);
-  await rm(copied, { recursive: true, force: true });
+  await deleteTree(copied, log);
   await syncFolder(to);
 }
 
+async function deleteWal(directory: string, log: Log): Promise<void> {
+  log('info', `deleting the WAL in ${await realpath(directory).catch(() => directory)}`);
+  await removePostgresFiles([directory]);
+}
+
 /** Deletes a version's folder, with its files in tablespaces and in a linked WAL directory. */
-export async function discard(dataDir: string, version: number): Promise<void> {
+export async function discard(dataDir: string, version: number, log: Log): Promise<void> {
   const folder = versionFolder(dataDir, version);
   const wal = join(folder, 'pg_wal');
   // Whatever has filled the data directory meanwhile, its own files stay.
   if ((await lstat(wal).catch(() => null))?.isSymbolicLink())
-    await emptyUnused([`${wal}/`], dataDir);
+    for (const path of await unusedBy([`${wal}/`], dataDir)) await deleteWal(path, log);
   const inUse = (await readIfThere(join(dataDir, 'PG_VERSION')))?.trim();
-  if (inUse !== String(version)) await removeFromTablespaces(folder, version);
-  await rm(folder, { recursive: true, force: true });
+  if (inUse !== String(version)) await removeFromTablespaces(folder, version, log);
+  await deleteTree(folder, log);
 }
 
 /** Deletes the files of `version` in the tablespaces of the cluster in `folder`. */
-export async function removeFromTablespaces(folder: string, version: number): Promise<void> {
+export async function removeFromTablespaces(
+  folder: string,
+  version: number,
+  log: Log,
+): Promise<void> {
   for (const location of await linkedDirectories(folder))
     for (const name of await entriesOf(location))
-      if (name.startsWith(`PG_${version}_`))
-        await rm(join(location, name), { recursive: true, force: true });
+      if (name.startsWith(`PG_${version}_`)) await deleteTree(join(location, name), log);
 }
 
 /** Deletes the work folder's contents, except for the data of one version. */
-export async function discardAll(dataDir: string, kept: number | null): Promise<void> {
+export async function discardAll(dataDir: string, kept: number | null, log: Log): Promise<void> {
   const folder = workFolder(dataDir);
   for (const name of await entriesOf(folder)) {
     if (name === String(kept)) continue;
-    if (/^\d+$/.test(name)) await discard(dataDir, Number(name));
-    else await rm(join(folder, name), { recursive: true, force: true });
+    if (/^\d+$/.test(name)) await discard(dataDir, Number(name), log);
+    else await deleteTree(join(folder, name), log);
   }
-  if (kept === null) await rmdir(folder).catch(() => undefined);
+  if (kept === null) await deleteIfEmpty(folder, log);
 }
 
 export async function freeBytes(folder: string): Promise<number> {
@@ -165,8 +177,8 @@ export async function obstacleToKeeping(folder: string, bytes: number): Promise<
   return (await hasRoomForClone(folder, bytes)) ? null : 'its disk has no room for both';
 }
 
-export async function emptyFolder(path: string): Promise<string> {
-  await rm(path, { recursive: true, force: true });
+export async function emptyFolder(path: string, log: Log): Promise<string> {
+  await deleteTree(path, log);
   await mkdir(path, { recursive: true, mode: 0o700 });
   return path;
 }

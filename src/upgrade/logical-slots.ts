@@ -2,12 +2,14 @@
  * From version 17 on, pg_upgrade would copy logical slots, and the change of the timeline would remove their WAL. They
  * are moved aside instead, and return if the upgrade is undone. The server must be stopped.
  */
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { dirname, join } from 'node:path';
 import { makePrivateFolder, syncFolder } from '../base/files.ts';
+import type { Log } from '../base/log/log.ts';
 import { crc32c } from '../postgres/wal/controlbytes.ts';
 import { entriesOf } from './directories.ts';
+import { deleteTree, renamePath } from './logged-files.ts';
 
 /** Offsets in a slot's `state` file, PostgreSQL's ReplicationSlotOnDisk. */
 const [CHECKSUM, CHECKSUMMED, DATABASE] = [4, 8, 80];
@@ -16,7 +18,7 @@ const [CHECKSUM, CHECKSUMMED, DATABASE] = [4, 8, 80];
  * Each logical slot is replaced by a physical one with the same restart_lsn and catalog_xmin. pg_upgrade runs the old
  * server, which would otherwise remove WAL and catalog rows that the slot needs.
  */
-export async function moveSlotsAside(data: string, aside: string): Promise<void> {
+export async function moveSlotsAside(data: string, aside: string, log: Log): Promise<void> {
   const slots = join(data, 'pg_replslot');
   await makePrivateFolder(aside);
   await syncFolder(dirname(aside));
@@ -24,7 +26,7 @@ export async function moveSlotsAside(data: string, aside: string): Promise<void>
     const file = join(slots, name, 'state');
     const state = await readFile(file);
     if (state.readUInt32LE(DATABASE) === 0) continue;
-    await rename(file, join(aside, name));
+    await renamePath(file, join(aside, name), log);
     await syncFolder(aside);
     state.writeUInt32LE(0, DATABASE);
     state[`writeUInt32${endianness()}`](crc32c(state.subarray(CHECKSUMMED)), CHECKSUM);
@@ -33,13 +35,13 @@ export async function moveSlotsAside(data: string, aside: string): Promise<void>
 }
 
 /** Can be repeated after a crash. */
-export async function restoreSlots(data: string, aside: string): Promise<void> {
+export async function restoreSlots(data: string, aside: string, log: Log): Promise<void> {
   for (const name of await entriesOf(aside)) {
     const slot = join(data, 'pg_replslot', name);
     // The server drops a temporary slot when it starts.
     await makePrivateFolder(slot);
-    await rename(join(aside, name), join(slot, 'state'));
+    await renamePath(join(aside, name), join(slot, 'state'), log);
     await syncFolder(slot);
   }
-  await rm(aside, { recursive: true, force: true });
+  await deleteTree(aside, log);
 }

@@ -1,5 +1,5 @@
 /** Creates the new cluster and runs pg_upgrade, as a check beside the running server or for real. */
-import { appendFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -10,6 +10,7 @@ import { ctlTimeout, readControl } from '../postgres/parts.ts';
 import { writePgpass } from '../postgres/sql/conninfo.ts';
 import { emptyFolder, workFolder } from './directories.ts';
 import type { ClusterInventory } from './inventory.ts';
+import { deleteFile, deleteTree } from './logged-files.ts';
 import { runIn, toolsIn, type Work } from './programs.ts';
 
 export interface Conversion extends Work {
@@ -67,7 +68,7 @@ export async function createCluster(conversion: Conversion): Promise<string> {
   const { parts, dataDir, folder, inventory, version, newBinDir } = conversion;
   const control = await readControl(parts, dataDir, ctlTimeout(parts.options));
   const options = initdbOptions(inventory, { ...control, mode: await fileMode(dataDir) }, version);
-  await emptyFolder(folder);
+  await emptyFolder(folder, parts.log);
   await runIn(conversion, workFolder(dataDir), {
     file: toolsIn(parts, newBinDir).find('initdb', version),
     // pg_upgrade syncs the directory at its end.
@@ -102,7 +103,7 @@ export async function checkBesideServer(conversion: Conversion): Promise<void> {
     const hint = `it logs in as ${inventory.owner} through the server's socket, which needs unix_socket_directories and a "local" line in pg_hba.conf`;
     throw new Error(`${messageOf(error)}; ${hint}`, { cause: error });
   } finally {
-    await rm(pgpass, { force: true });
+    await deleteFile(pgpass, parts.log);
   }
 }
 
@@ -110,7 +111,7 @@ export async function checkBesideServer(conversion: Conversion): Promise<void> {
 export async function convert(conversion: Conversion, old: string): Promise<void> {
   const { parts, dataDir } = conversion;
   const { conf, configDir } = parts.places;
-  const settings = await emptyFolder(join(workFolder(dataDir), 'old-settings'));
+  const settings = await emptyFolder(join(workFolder(dataDir), 'old-settings'), parts.log);
   const own = configDir === parts.places.dataDir ? join(old, basename(conf)) : conf;
   const hba = join(settings, 'pg_hba.conf');
   await writeFile(hba, 'local all all trust\n');
@@ -156,7 +157,7 @@ async function pgUpgrade(
       (result) => explain(result, workFolder(dataDir), folder),
     );
   } finally {
-    await rm(sockets, { recursive: true, force: true });
+    await deleteTree(sockets, parts.log);
   }
 }
 

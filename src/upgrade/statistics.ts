@@ -1,13 +1,14 @@
 /** Before version 18, pg_upgrade leaves the planner without statistics. They are rebuilt in stages, the roughest first. */
 
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
-import { removeIfThere } from '../base/files.ts';
+import { syncFolder } from '../base/files.ts';
 import { runOrThrow } from '../postgres/exec/run.ts';
 import { databaseOf, toolFor } from '../postgres/parts.ts';
 import { toolLogin } from '../postgres/sql/conninfo.ts';
 import { presentTarget } from '../postgres/sql/local-session.ts';
 import { readCluster, select } from './inventory.ts';
+import { deleteFile } from './logged-files.ts';
 import { MAINTENANCE_SETTINGS, runMaintenance } from './maintenance-session.ts';
 import type { Work } from './programs.ts';
 
@@ -58,6 +59,7 @@ async function analyzeInStages({ parts, signal }: Work, more: readonly string[])
       signal,
     });
   } finally {
-    for (const file of [pgpass, `${pgpass}.service`]) await removeIfThere(file);
+    for (const file of [pgpass, `${pgpass}.service`])
+      if (await deleteFile(file, parts.log)) await syncFolder(dirname(file));
   }
 }

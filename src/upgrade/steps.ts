@@ -47,7 +47,7 @@ export async function upgradePrimary(context: StepContext, requested: Upgrade): 
     );
   } catch (error) {
     await records.fail(upgrade, messageOf(error));
-    await removeScratch(await realDataDir(parts.places));
+    await removeScratch(await realDataDir(parts.places), parts.log);
   }
 }
 
@@ -116,19 +116,19 @@ export async function reportReady(
   { name, parts, records }: StepContext,
   upgrade: Upgrade,
 ): Promise<void> {
-  await discardOwnFiles(await realDataDir(parts.places));
+  await discardOwnFiles(await realDataDir(parts.places), parts.log);
   await records.update(upgrade, ({ ready }) => ({ ready: [...new Set([...ready, name])] }));
 }
 
 /** 5. In its turn, a member deletes its former data unless it is the keeper. The HA loop then clones a standby. */
 export async function takeTurn(context: StepContext, upgrade: Upgrade): Promise<void> {
-  const { name, records } = context;
+  const { name, parts, records } = context;
   const { journal } = records;
   if (journal === null) return;
   if (upgrade.keeper !== name || upgrade.phase === 'finished')
     return await discardFormerData(context);
   const { dataDir, former, isSource } = journal;
-  await discardAll(dataDir, former.version);
+  await discardAll(dataDir, former.version, parts.log);
   const kept = versionFolder(dataDir, former.version);
   if (isSource || (await obstacleToKeeping(kept, await sizeOf(kept))) === null)
     await records.writeJournal({ ...journal, step: 'keeping' });
@@ -147,10 +147,10 @@ export async function analyze(context: StepContext, upgrade: Upgrade): Promise<v
 }
 
 /** 7. After `tenurectl upgrade --finish`, the keeper deletes its former data too. */
-export async function discardFormerData({ records }: StepContext): Promise<void> {
+export async function discardFormerData({ parts, records }: StepContext): Promise<void> {
   const { journal } = records;
   if (journal === null) return;
-  await discardAll(journal.dataDir, null);
+  await discardAll(journal.dataDir, null, parts.log);
   await records.writeJournal({ ...journal, step: 'done' });
 }
 

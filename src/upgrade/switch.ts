@@ -6,7 +6,7 @@ import type { Settings } from '../core/model/settings.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import { nextTimeline } from '../core/timeline/reservations.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
-import { isDebianConfigDir, type Places, UPGRADED_CONF } from '../postgres/options.ts';
+import { isDebianConfigDir, UPGRADED_CONF } from '../postgres/options.ts';
 import { type Parts, timeoutsOf } from '../postgres/parts.ts';
 import { type Layout, readLayout } from '../postgres/provision/layout.ts';
 import { newIncarnation } from '../postgres/provision/markers.ts';
@@ -18,11 +18,11 @@ import {
   disabledControl,
   moveAside,
   moveIntoPlace,
-  renameIfThere,
   takeOverWalDirectory,
   versionFolder,
 } from './directories.ts';
 import type { Journal } from './journal.ts';
+import { renameIfThere } from './logged-files.ts';
 import { findBinDir, presentBinDir, usualBinDirs } from './programs.ts';
 
 const POLL_MS = 200;
@@ -82,13 +82,13 @@ export async function switchData(context: Context, journal: Journal): Promise<vo
     },
     formerSystems: [...new Set([...(before?.formerSystems ?? []), former.system])],
   });
-  await moveAside(dataDir, former.version);
-  await disable(versionFolder(dataDir, former.version));
+  await moveAside(dataDir, former.version, parts.log);
+  await disable(versionFolder(dataDir, former.version), parts.log);
   if (!isSource) await saveFilesForClone(journal, parts.log);
   await parts.markers.end();
   if (isSource) await install(context, journal);
   else if (Object.keys(layout).length > 0) await expectClone(parts, layout);
-  await hideFromDebian(parts.places);
+  await hideFromDebian(parts);
   await forgetFormerData(nodeState);
 }
 
@@ -119,16 +119,18 @@ async function install(
     versionFolder(dataDir, former.version),
     versionFolder(dataDir, target.version),
   ];
-  if (converted && layout.pg_wal !== undefined) await takeOverWalDirectory(from, to, layout.pg_wal);
-  await moveIntoPlace(dataDir, target.version, converted ? 'primary' : 'standby');
+  if (converted && layout.pg_wal !== undefined)
+    await takeOverWalDirectory(from, to, layout.pg_wal, parts.log);
+  await moveIntoPlace(dataDir, target.version, converted ? 'primary' : 'standby', parts.log);
   await parts.markers.setIncarnation(newIncarnation());
   if (converted) await forgetStandbys(parts.places.conf, settings());
 }
 
 /** See {@link UPGRADED_CONF}. */
-async function hideFromDebian({ configDir, conf }: Places): Promise<void> {
+async function hideFromDebian(parts: Parts): Promise<void> {
+  const { configDir, conf } = parts.places;
   if (isDebianConfigDir(configDir) && basename(conf) === 'postgresql.conf')
-    await renameIfThere(conf, join(configDir, UPGRADED_CONF));
+    await renameIfThere(conf, join(configDir, UPGRADED_CONF), parts.log);
 }
 
 /** `/sync` has no standbys after the switch, and those that the file names have no data yet. */

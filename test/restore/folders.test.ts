@@ -99,7 +99,8 @@ describe('the folders of a restore in place', () => {
     expect(contents(folders.dataDir)).toEqual(['new']);
     expect(readdirSync(root)).toEqual(['data', 'mnt', 'space']);
     expect(readdirSync(join(root, 'space'))).toEqual(['PG_15_1', 'PG_17_1']);
-    expect(log.slice(-3)).toEqual(
+    expect(log).toContainEqual(expect.stringMatching(/^renamed .*pg_control to .*pg_control.old$/));
+    expect(log.filter((line) => line.startsWith('deleting'))).toEqual(
       ['mnt/wal/', 'space', 'data'].map((path) => `deleting ${root}/${path}.restore/old`),
     );
   });

@@ -25,6 +25,7 @@ import {
 } from '../../src/postgres/provision/own-files.ts';
 import { carryOverFiles } from '../../src/upgrade/carry-over.ts';
 import {
+  disable,
   discardAll,
   moveAside,
   moveIntoPlace,
@@ -36,6 +37,10 @@ import { needs } from '../support/needs.ts';
 const SEGMENT = '000000010000000000000001';
 let root: string;
 const at = (path: string): string => join(root, path);
+let logged: string[];
+const log = (_level: string, text: string): void => {
+  logged.push(text.replaceAll(`${root}/`, ''));
+};
 function write(...paths: string[]): void {
   for (const path of paths) {
     mkdirSync(dirname(at(path)), { recursive: true });
@@ -44,6 +49,7 @@ function write(...paths: string[]): void {
 }
 
 beforeEach(() => {
+  logged = [];
   root = mkdtempSync(join(tmpdir(), 'upgrade-'));
 });
 afterEach(() => rmSync(root, { recursive: true }));
@@ -52,16 +58,43 @@ describe('the directories of an upgrade', () => {
   it('are switched once, however often that is repeated', async () => {
     write('data/PG_VERSION', 'data.upgrade/17/PG_VERSION');
     for (const _round of [1, 2]) {
-      await moveAside(at('data'), 15);
-      await moveIntoPlace(at('data'), 17, 'primary');
+      await moveAside(at('data'), 15, log);
+      await moveIntoPlace(at('data'), 17, 'primary', log);
     }
     expect(readFileSync(at('data/PG_VERSION'), 'utf8')).toBe('data.upgrade/17/PG_VERSION');
     expect(readFileSync(at('data.upgrade/15/PG_VERSION'), 'utf8')).toBe('data/PG_VERSION');
   });
 
+  it('are renamed and deleted with one log line each', async () => {
+    write(
+      'data/global/pg_control',
+      'data.upgrade/17/PG_VERSION',
+      `wal/${SEGMENT}`,
+      'space/PG_15_1/table',
+    );
+    mkdirSync(at('data/pg_tblspc'));
+    symlinkSync(at('wal'), at('data/pg_wal'));
+    symlinkSync(at('space'), at('data/pg_tblspc/1'));
+    for (const _round of [1, 2]) {
+      await moveAside(at('data'), 15, log);
+      await disable(at('data.upgrade/15'), log);
+      await moveIntoPlace(at('data'), 17, 'primary', log);
+    }
+    for (const _round of [1, 2]) await discardAll(at('data'), null, log);
+    expect(logged).toEqual([
+      'renamed data to data.upgrade/15',
+      'renamed data.upgrade/15/global/pg_control to data.upgrade/15/global/pg_control.old',
+      'renamed data.upgrade/17 to data',
+      'deleting the WAL in wal',
+      'deleting space/PG_15_1',
+      'deleting data.upgrade/15',
+      'deleted the empty directory data.upgrade',
+    ]);
+  });
+
   it('never overwrite a data directory', async () => {
     write('data/PG_VERSION', 'data.upgrade/17/PG_VERSION');
-    await expect(moveIntoPlace(at('data'), 17, 'primary')).rejects.toThrow(/ENOTEMPTY/);
+    await expect(moveIntoPlace(at('data'), 17, 'primary', log)).rejects.toThrow(/ENOTEMPTY/);
   });
 
   it("lose neither the new cluster's WAL nor its tablespace when the old one is deleted", async () => {
@@ -76,8 +109,8 @@ describe('the directories of an upgrade', () => {
     symlinkSync(at('wal'), at('data.upgrade/15/pg_wal'));
     symlinkSync(at('space'), at('data.upgrade/15/pg_tblspc/1'));
     for (const _round of [1, 2])
-      await takeOverWalDirectory(at('data.upgrade/15'), at('data.upgrade/17'), at('wal'));
-    await discardAll(at('data'), 17);
+      await takeOverWalDirectory(at('data.upgrade/15'), at('data.upgrade/17'), at('wal'), log);
+    await discardAll(at('data'), 17, log);
     expect(readlinkSync(at('data.upgrade/17/pg_wal'))).toBe(at('wal'));
     expect(readFileSync(at(`wal/${SEGMENT}`), 'utf8')).toBe(`data.upgrade/17/pg_wal/${SEGMENT}`);
     expect([
@@ -130,7 +163,7 @@ describe('the directories of an upgrade', () => {
       'old/postmaster.opts',
     );
     write('new/pg_hba.conf', 'new/postgresql.conf', 'new/base/2', 'new/PG_VERSION');
-    await carryOverFiles(at('old'), at('new'));
+    await carryOverFiles(at('old'), at('new'), log);
     expect(readdirSync(at('new'), { recursive: true }).sort()).toEqual([
       'PG_VERSION',
       'base',

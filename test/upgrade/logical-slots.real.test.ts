@@ -12,15 +12,15 @@ it('restores a logical slot with its WAL and catalog rows, although the server r
     await server.query('INSERT INTO t VALUES (1)');
     await server.query('DROP TABLE t');
     await server.stop();
-    await moveSlotsAside(server.dataDir, aside);
+    await moveSlotsAside(server.dataDir, aside, () => undefined);
     await server.start();
     expect(
       await server.query("SELECT FROM pg_replication_slots WHERE slot_type = 'logical'"),
     ).toEqual([]);
     for (const sql of ['VACUUM', 'SELECT pg_switch_wal()', 'CHECKPOINT']) await server.query(sql);
     await server.stop();
-    await restoreSlots(server.dataDir, aside);
-    await restoreSlots(server.dataDir, aside);
+    await restoreSlots(server.dataDir, aside, () => undefined);
+    await restoreSlots(server.dataDir, aside, () => undefined);
     await server.start();
     const changes = await server.query(
       "SELECT data FROM pg_logical_slot_get_changes('feed', NULL, NULL)",

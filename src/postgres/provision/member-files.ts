@@ -6,6 +6,7 @@ import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { exists, makePrivateFolder } from '../../base/files.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Parts } from '../parts.ts';
 import { effectiveSetting } from '../rewind/archive.ts';
 import {
@@ -78,6 +79,6 @@ export async function restoreMemberFiles(parts: Parts, clone: string): Promise<v
   await copyEntries(saved, clone, names);
 }
 
-export async function discardMemberFiles(parts: Parts): Promise<void> {
-  if (await exists(savedFolder(stemOf(parts)))) await discardOwnFiles(stemOf(parts));
+export async function discardMemberFiles(parts: Parts, log?: Log): Promise<void> {
+  if (await exists(savedFolder(stemOf(parts)))) await discardOwnFiles(stemOf(parts), log);
 }

@@ -90,11 +90,14 @@ export async function restoreOwnFiles(dataDir: string, clone: string): Promise<v
   if (await exists(saved)) await copyEntries(saved, clone, await readdir(saved));
 }
 
-export async function discardOwnFiles(dataDir: string): Promise<void> {
+export async function discardOwnFiles(dataDir: string, log?: Log): Promise<void> {
   // A partly deleted folder must not be restored.
   const saved = savedFolder(dataDir);
   const partial = `${saved}.tmp`;
-  if (await exists(saved)) await rename(saved, partial);
+  if (await exists(saved)) {
+    log?.('info', `deleting ${saved}`);
+    await rename(saved, partial);
+  }
   await syncFolder(dirname(saved));
   await rm(partial, { recursive: true, force: true });
 }

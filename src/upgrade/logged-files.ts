@@ -1,0 +1,42 @@
+/** Renames and deletions with a log line each, so that an operator can trace where a member's data went. */
+import type { RmOptions } from 'node:fs';
+import { rename, rm, rmdir } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { exists, syncFolder } from '../base/files.ts';
+import type { Log } from '../base/log/log.ts';
+
+export async function renamePath(from: string, to: string, log: Log): Promise<void> {
+  await rename(from, to);
+  log('info', `renamed ${from} to ${to}`);
+}
+
+/** The rename is durable. */
+export async function renameIfThere(from: string, to: string, log: Log): Promise<void> {
+  if (!(await exists(from))) return;
+  await renamePath(from, to, log);
+  await syncFolder(dirname(to));
+}
+
+/** @returns whether the file or link existed @throws Error it is a directory */
+export function deleteFile(path: string, log: Log): Promise<boolean> {
+  return deletePath(path, log, {});
+}
+
+export async function deleteTree(path: string, log: Log): Promise<void> {
+  await deletePath(path, log, { recursive: true, maxRetries: 5 });
+}
+
+export async function deleteIfEmpty(folder: string, log: Log): Promise<void> {
+  await rmdir(folder).then(
+    () => log('info', `deleted the empty directory ${folder}`),
+    () => undefined,
+  );
+}
+
+/** Logs first, because a deletion may take long or be interrupted. */
+async function deletePath(path: string, log: Log, options: RmOptions): Promise<boolean> {
+  if (!(await exists(path))) return false;
+  log('info', `deleting ${path}`);
+  await rm(path, { ...options, force: true });
+  return true;
+}
