@@ -2,11 +2,11 @@
 
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { request as httpsRequest, type RequestOptions } from 'node:https';
+import type { RequestOptions } from 'node:https';
 import { connect, type DetailedPeerCertificate } from 'node:tls';
 import * as z from 'zod';
 import { messageOf } from '../base/errors.ts';
-import { bodyOf } from '../base/net/http.ts';
+import { bodyOf, sendRequest } from '../base/net/http.ts';
 import type { Address } from '../config/schema/address.ts';
 import { DATABASE_UNIT, fingerprintOf } from './certificates.ts';
 import { hostPort } from './layout.ts';
@@ -194,22 +194,27 @@ export async function requestPeer(
 }
 
 /** @throws Refusal the machine denied the request */
-export function post(options: RequestOptions, body: object, timeoutMs: number): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(timeoutMs);
-    const fail = (error: unknown): void =>
-      reject(new Error(`${options.host}: ${signal.aborted ? 'no answer' : messageOf(error)}`));
-    const all = { agent: false, ...options, method: 'POST', rejectUnauthorized: true, signal };
-    const request = httpsRequest(all, (response) => {
-      bodyOf(response)
-        .then((text) => {
-          if (response.statusCode === 200) resolve(JSON.parse(text));
-          else if (response.statusCode === 403) reject(new Refusal(text));
-          else fail(text);
-        })
-        .catch(fail);
+export async function post(
+  target: RequestOptions,
+  body: object,
+  timeoutMs: number,
+): Promise<unknown> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const options = {
+    ...target,
+    protocol: 'https:',
+    method: 'POST',
+    rejectUnauthorized: true,
+    signal,
+  };
+  try {
+    return await sendRequest<unknown>({ options, body: JSON.stringify(body) }, async (response) => {
+      const text = await bodyOf(response);
+      if (response.statusCode === 200) return JSON.parse(text);
+      throw response.statusCode === 403 ? new Refusal(text) : new Error(text);
     });
-    request.on('error', fail);
-    request.end(JSON.stringify(body));
-  });
+  } catch (error) {
+    if (error instanceof Refusal) throw error;
+    throw new Error(`${target.host}: ${signal.aborted ? 'no answer' : messageOf(error)}`);
+  }
 }

@@ -1,7 +1,8 @@
-/** The HTTP client for members' REST APIs, with limits on time and size, and readable errors. */
+/** The HTTP client, with limits on time and size, and readable errors. */
 import { type Agent, request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { urlToHttpOptions } from 'node:url';
 import { sharedLookup } from './dns.ts';
 import { connectionProblem, isTlsFailure, TlsError, type TlsNames } from './tls.ts';
 
@@ -54,19 +55,41 @@ export interface MemberRequest {
  * that the server has just closed would need a retry for which there is no time.
  * @throws Error with a readable cause
  */
-export function exchange<T>(
+export async function exchange<T>(
   question: MemberRequest,
   timeoutMs: number,
   read: (response: IncomingMessage) => Promise<T>,
 ): Promise<T> {
   const { tls, sent, onSecured } = question;
+  const explain = (error: Error, hungUp: boolean): Error => explained(error, tls, hungUp);
+  const options = optionsOf(question);
+  return await sendRequest({ options, body: sent?.body, timeoutMs, onSecured, explain }, read);
+}
+
+export interface HttpRequest {
+  /** `protocol` selects HTTPS. Without `agent`, the request gets a connection of its own. */
+  readonly options: RequestOptions;
+  readonly body?: string | undefined;
+  /** Absent: only `options.signal` limits the request. */
+  readonly timeoutMs?: number;
+  readonly onSecured?: (() => void) | undefined;
+  /** Rewords a connection error. `hungUp`: it came between the TLS handshake and the response. */
+  readonly explain?: (error: Error, hungUp: boolean) => Error;
+}
+
+/** Sends one request to any server, and releases the connection when `read` has ended. */
+export function sendRequest<T>(
+  { options, body, timeoutMs, onSecured, explain = (error) => error }: HttpRequest,
+  read: (response: IncomingMessage) => Promise<T>,
+): Promise<T> {
   return new Promise((resolve, reject) => {
-    const request = open(question);
+    const open = options.protocol === 'https:' ? httpsRequest : httpRequest;
+    const request = open({ agent: false, ...options });
     // One timer covers the DNS lookup, the connection and the body, so a slow response cannot extend it.
-    const timer = setTimeout(
-      () => fail(new Error(`no answer in ${Math.round(timeoutMs)} ms`)),
-      timeoutMs,
-    );
+    const timer =
+      timeoutMs === undefined
+        ? undefined
+        : setTimeout(() => fail(new Error(`no answer in ${Math.round(timeoutMs)} ms`)), timeoutMs);
     const end = (): void => {
       clearTimeout(timer);
       request.destroy();
@@ -78,12 +101,13 @@ export function exchange<T>(
     let answered = false;
     let secured = false;
     request.on('socket', (socket) => {
+      if (request.reusedSocket) return;
       socket.once('secureConnect', () => {
         secured = true;
         onSecured?.();
       });
     });
-    request.on('error', (error) => fail(explained(error, tls, secured && !answered)));
+    request.on('error', (error) => fail(explain(error, secured && !answered)));
     // A connection can close without a response or an error, for example after status 101.
     request.on('close', () => {
       if (!answered) fail(new Error('the connection ended without an answer'));
@@ -92,7 +116,7 @@ export function exchange<T>(
       answered = true;
       read(response).then(resolve, fail).finally(end);
     });
-    request.end(sent?.body);
+    request.end(body);
   });
 }
 
@@ -110,15 +134,16 @@ function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
 /** Tells the server how long the client waits, in ms. */
 export const PATIENCE_HEADER = 'tenure-patience-ms';
 
-function open({
+function optionsOf({
   url,
   tls,
   sent,
   patienceMs,
   signal,
   agent,
-}: MemberRequest): ReturnType<typeof httpRequest> {
+}: MemberRequest): RequestOptions & { secureContext?: SecureContext } {
   const options = {
+    ...urlToHttpOptions(url),
     agent: agent ?? false,
     lookup,
     signal,
@@ -130,13 +155,12 @@ function open({
       ...(sent && headersOf(sent)),
     },
   };
-  if (url.protocol === 'http:') return httpRequest(url, options);
+  if (url.protocol === 'http:') return options;
   if (url.protocol !== 'https:') throw new Error(`${url.protocol} is neither http: nor https:`);
   const { names: _names, insecure, ...material } = tls;
   const secureContext = contexts.get(tls) ?? createSecureContext(material);
   contexts.set(tls, secureContext);
-  const secured = { ...options, secureContext, rejectUnauthorized: !insecure };
-  return httpsRequest(url, secured);
+  return { ...options, secureContext, rejectUnauthorized: !insecure };
 }
 
 function headersOf({

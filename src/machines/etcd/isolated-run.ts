@@ -4,11 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import { open, rm, writeFile } from 'node:fs/promises';
-import { request } from 'node:http';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { makePrivateFolder } from '../../base/files.ts';
-import { bodyOf } from '../../base/net/http.ts';
+import { bodyOf, sendRequest } from '../../base/net/http.ts';
 import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import { failureOf, run } from '../../postgres/exec/run.ts';
@@ -165,14 +164,10 @@ async function readSample(socket: string, id: bigint, index: number): Promise<Sa
 }
 
 function get(socketPath: string, path: string): Promise<{ text: string; clusterId: string }> {
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(LIMIT_MS);
-    const options = { socketPath, path, signal, agent: false, headers: { 'content-length': 2 } };
-    request(options, (response) => {
-      const clusterId = String(response.headers['x-etcd-cluster-id']);
-      bodyOf(response).then((text) => resolve({ text, clusterId }), reject);
-    })
-      .on('error', reject)
-      .end('{}');
-  });
+  const signal = AbortSignal.timeout(LIMIT_MS);
+  const options = { socketPath, path, signal, headers: { 'content-length': 2 } };
+  return sendRequest({ options, body: '{}' }, async (response) => ({
+    text: await bodyOf(response),
+    clusterId: String(response.headers['x-etcd-cluster-id']),
+  }));
 }

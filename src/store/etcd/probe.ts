@@ -1,10 +1,12 @@
 /** Checks that an etcd endpoint responds, without gRPC and without a login. */
-import { get as getHttp } from 'node:http';
+
 import { connect } from 'node:http2';
-import { get as getHttps } from 'node:https';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import { finished } from 'node:stream/promises';
 import { connect as connectTls, type SecureContextOptions } from 'node:tls';
+import { urlToHttpOptions } from 'node:url';
 import { sharedLookup } from '../../base/net/dns.ts';
+import { sendRequest } from '../../base/net/http.ts';
 
 type Certificates = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>;
 
@@ -36,14 +38,10 @@ export async function probe(url: string, tls: Certificates, signal: AbortSignal)
 
 /** Uses `/version`, because `/health` needs a quorum and fails under a NOSPACE alarm. */
 function versionStatus(url: string, tls: Certificates, signal: AbortSignal): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const get = url.startsWith('https:') ? getHttps : getHttp;
-    const request = get(`${url}/version`, { agent: false, lookup, signal, ...tls }, (response) => {
-      response.resume();
-      response.on('error', reject);
-      response.on('end', () => resolve(response.statusCode ?? 0));
-    });
-    request.on('error', reject);
+  const options = { ...urlToHttpOptions(new URL(`${url}/version`)), lookup, signal, ...tls };
+  return sendRequest({ options }, async (response) => {
+    await finished(response.resume());
+    return response.statusCode ?? 0;
   });
 }
 
