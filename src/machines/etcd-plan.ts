@@ -3,6 +3,7 @@
  * learner: with two voters, the loss of either machine would stop it. It accepts one learner at a time, so growth
  * passes through two voters, and begins only when the third machine is ready.
  */
+import { preferredEtcdLeader } from '../core/model/etcd-leader.ts';
 
 /** Lets every daemon learn of a previous change first, and keeps a change out of a failover. */
 const SETTLE_MS = 3000;
@@ -58,8 +59,8 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
   const learner = members.find((one) => one.learner);
   const machineOf = (peer: Peer) => machines.find(({ address }) => address === peer.address);
   const followers = voters.filter((one) => one !== leader && one.healthy && machineOf(one));
-  // A witness never holds the primary, so its leadership never has to move again.
-  const successor = followers.find((one) => machineOf(one)?.witness) ?? followers[0];
+  // When the membership shrinks, any follower will do.
+  const successor = preferredEtcdLeader(followers, (one) => ({ witness: machineOf(one)?.witness }));
 
   const leaving = members.find((one) => one !== leader && removed.includes(one.address));
   if (leaving) return change('remove', leaving, leaving.healthy ? SETTLE_MS : 0);
@@ -70,9 +71,11 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
 
   if (voters.length >= VOTERS) {
     const misplaced = leader.address === state.primary || drained.includes(leader.address);
-    const fit = [successor, ...followers].find(
-      (one) => one && one.address !== state.primary && !drained.includes(one.address),
-    );
+    const fit = preferredEtcdLeader(followers, (one) => ({
+      hasPrimary: one.address === state.primary,
+      drained: drained.includes(one.address),
+      witness: machineOf(one)?.witness,
+    }));
     return misplaced && fit ? change('lead', fit, SETTLE_MS) : null;
   }
   const spare = machines.find(

@@ -1,4 +1,6 @@
 /** What switching off the drained machine means for etcd. Pure. */
+
+import { preferredEtcdLeader } from '../../../core/model/etcd-leader.ts';
 import { upstreamOf } from '../../../core/situation.ts';
 import type { EtcdVoter } from '../../../protocol/etcd-voters.ts';
 import type { DrainFacts } from './facts.ts';
@@ -50,8 +52,10 @@ export function quorumProblem(facts: DrainFacts): string | null {
 /** The voter that is to lead etcd; null if the present leader may stay. */
 export function etcdSuccessor(facts: DrainFacts): EtcdVoter | null {
   if (!localVoters(facts).some(({ leader }) => leader)) return null;
-  // Losing etcd's leader together with the primary would delay a failover.
   const primary = (facts.leader && upstreamOf(facts.leader)?.host) ?? '';
   const remaining = remainingVoters(facts);
-  return remaining.find(({ hosts }) => !hosts.includes(primary)) ?? remaining[0] ?? null;
+  const preferred = preferredEtcdLeader(remaining, ({ hosts }) => ({
+    hasPrimary: hosts.includes(primary),
+  }));
+  return preferred ?? remaining[0] ?? null;
 }
