@@ -8,6 +8,7 @@ import { postAndWait } from './long-request.ts';
 import { switchProblem } from './maintenance/upgrade/in-progress.ts';
 import { confirmAction, leaderFirst, type Role, select } from './member-selection.ts';
 import { ANSWER_MS, type State, stateOf } from './member-status.ts';
+import { pollUntil } from './poll.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
 
@@ -89,16 +90,16 @@ function inOrder(view: ClusterView, members: readonly Member[], any: boolean): r
 
 /** The leader is refused a raised setting until its standbys have published that they run with it. */
 async function untilRaised({ clock, store }: Session, found: readonly Member[]): Promise<void> {
-  const end = clock.now() + PUBLISHED_MS;
-  for (;;) {
-    const { leader, members } = await store.read();
-    const restarted = members.filter(({ name }) => found.some((member) => member.name === name));
-    const late = restarted.some(
-      ({ name, pendingRestart }) => name !== leader?.name && pendingRestart,
-    );
-    if (!late || clock.now() >= end) return;
-    await clock.wait(LOOK_EVERY_MS);
-  }
+  const wasRestarted = ({ name }: Member): boolean => found.some((one) => one.name === name);
+  await pollUntil(
+    clock,
+    { everyMs: LOOK_EVERY_MS, limitMs: PUBLISHED_MS },
+    () => store.read(),
+    ({ leader, members }) =>
+      members
+        .filter(wasRestarted)
+        .every(({ name, pendingRestart }) => name === leader?.name || !pendingRestart),
+  );
 }
 
 /** `down`: PostgreSQL was stopped, and may not have come up again. */

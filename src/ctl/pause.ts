@@ -2,6 +2,7 @@
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { leaderFirst } from './member-selection.ts';
+import { pollUntil } from './poll.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 
 const DEFAULT_LOOP_WAIT_S = 10;
@@ -46,17 +47,18 @@ async function untilRecognised(
   terminal.say(`'${what}' request sent, waiting until it is recognized by all nodes`);
   const configured = before.config.kind === 'valid' ? Number(before.config.values.loop_wait) : 0;
   const loopWait = configured || DEFAULT_LOOP_WAIT_S;
-  const end = clock.now() + (loopWait + 1) * 1000;
-  for (;;) {
-    // It is paused or resumed already: a store that is away for a moment does not change that.
+  const readLate = async (): Promise<string[]> => {
+    // The change is already stored, so a failed read does not fail the command.
     const { members } = await store.read().catch(() => before);
-    const late = members.filter(({ apiUrl, pause }) => apiUrl !== null && pause !== paused);
-    if (late.length === 0) return true;
-    if (clock.now() >= end) {
-      const names = late.map(({ name }) => name).join(', ');
-      terminal.say(`${names} members didn't recognized ${what} state after ${loopWait} seconds`);
-      return false;
-    }
-    await clock.wait(LOOK_EVERY_MS);
-  }
+    return members
+      .filter(({ apiUrl, pause }) => apiUrl !== null && pause !== paused)
+      .map(({ name }) => name);
+  };
+  const times = { everyMs: LOOK_EVERY_MS, limitMs: (loopWait + 1) * 1000 };
+  const late = await pollUntil(clock, times, readLate, (names) => names.length === 0);
+  if (late.length > 0)
+    terminal.say(
+      `${late.join(', ')} members didn't recognized ${what} state after ${loopWait} seconds`,
+    );
+  return late.length === 0;
 }

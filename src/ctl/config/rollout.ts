@@ -5,6 +5,7 @@ import { changedKeys, holdsSecret, sharedPostgresqlKeys } from '../../config/sha
 import type { ClusterView } from '../../core/model/model.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
 import { stateOf } from '../member-status.ts';
+import { pollUntil } from '../poll.ts';
 import { CtlError, type Session } from '../session.ts';
 import { checkOn, dependsOnMachines, findingsOf, type MemberChecks } from './member-checks.ts';
 import { awaited, type Rollout, rolloutLines } from './rollout-report.ts';
@@ -95,7 +96,7 @@ async function waitForRollout(
     slots: view.status.retainSlots,
   };
   let members: Rollout['members'] = [];
-  for (;;) {
+  const observe = async (): Promise<Rollout> => {
     const asked = view.members.map(async (member, index) => {
       const last = members[index]?.state;
       const state =
@@ -111,8 +112,8 @@ async function waitForRollout(
       session.machineProgress?.(),
     ]);
     members = answers;
-    const rollout = { ...known, members, machines };
-    if (awaited(rollout).length === 0 || clock.now() >= deadline) return rollout;
-    await clock.wait(POLL_MS);
-  }
+    return { ...known, members, machines };
+  };
+  const times = { everyMs: POLL_MS, limitMs: deadline - clock.now() };
+  return await pollUntil(clock, times, observe, (rollout) => awaited(rollout).length === 0);
 }

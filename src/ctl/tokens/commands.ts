@@ -9,6 +9,7 @@ import {
 import { type Format, printRows } from '../formats.ts';
 import { listMembers } from '../member-list.ts';
 import { ANSWER_MS, clusterStatusOf, fieldsOf, type MemberAddress } from '../member-status.ts';
+import { pollUntil } from '../poll.ts';
 import { lacksRoute, refusalOf, sendToAny } from '../refusals.ts';
 import { CtlError, type Session } from '../session.ts';
 
@@ -113,21 +114,30 @@ function statesOn(
   wanted: 'accepts' | 'rejects',
   own = false,
 ): Promise<MemberState[]> {
-  const deadline = clock.now() + APPLY_MS;
   const ask = async (address: MemberAddress): Promise<MemberState> => {
     const member = address.name;
-    for (;;) {
-      const answer = await api.send(address, 'GET', PATH, ANSWER_MS).catch(messageOf);
-      if (typeof answer === 'string') return { member, state: 'unknown', why: answer };
-      if (own && answer.status === 401) return { member, state: 'rejects' };
-      if (lacksRoute(answer))
-        return { member, state: 'unsupported', why: 'it runs Patroni or an older Tenure' };
-      const { data } = tokenListSchema().safeParse(fieldsOf(answer.text));
-      if (data === undefined) return { member, state: 'unknown', why: refusalOf('it', answer) };
-      const state = data.tokens.some(({ name }) => name === token) ? 'accepts' : 'rejects';
-      if (state === wanted || clock.now() >= deadline) return { member, state };
-      await clock.wait(POLL_MS);
-    }
+    const answer = await api.send(address, 'GET', PATH, ANSWER_MS).catch(messageOf);
+    if (typeof answer === 'string') return { member, state: 'unknown', why: answer };
+    if (own && answer.status === 401) return { member, state: 'rejects' };
+    if (lacksRoute(answer))
+      return { member, state: 'unsupported', why: 'it runs Patroni or an older Tenure' };
+    const { data } = tokenListSchema().safeParse(fieldsOf(answer.text));
+    if (data === undefined) return { member, state: 'unknown', why: refusalOf('it', answer) };
+    return {
+      member,
+      state: data.tokens.some(({ name }) => name === token) ? 'accepts' : 'rejects',
+    };
   };
-  return Promise.all(members.map(ask));
+  const times = { everyMs: POLL_MS, limitMs: APPLY_MS };
+  const pending = wanted === 'accepts' ? 'rejects' : 'accepts';
+  return Promise.all(
+    members.map((one) =>
+      pollUntil(
+        clock,
+        times,
+        () => ask(one),
+        ({ state }) => state !== pending,
+      ),
+    ),
+  );
 }

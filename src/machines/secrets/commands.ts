@@ -4,6 +4,7 @@ import { cachedDynamic, withClusterBackup } from '../../config/cluster-backup.ts
 import { loadConfig } from '../../config/load.ts';
 import { NOTIFY_PREFIX } from '../../config/notifications.ts';
 import { type Format, printRows } from '../../ctl/formats.ts';
+import { pollUntil } from '../../ctl/poll.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { clock } from '../programs.ts';
@@ -66,12 +67,12 @@ export async function changeSecrets(
   const removes = [...changes.values()].includes(null);
   terminal.say(`${removes ? 'Removed' : 'Stored'} ${names.join(', ')}.`);
   for (const warning of warnings) terminal.warn(`Warning: ${warning}.`);
-  const end = clock.now() + DELIVERY_MS;
-  let found = await deliveries(cluster);
-  while (found.some(({ state }) => state === 'behind') && clock.now() < end) {
-    await clock.wait(POLL_MS);
-    found = await deliveries(cluster);
-  }
+  const found = await pollUntil(
+    clock,
+    { everyMs: POLL_MS, limitMs: DELIVERY_MS },
+    () => deliveries(cluster),
+    (all) => all.every(({ state }) => state !== 'behind'),
+  );
   reportDelivery(terminal, found);
   if (found.some(({ state }) => state === 'behind' || state === 'unable'))
     throw new Error('the change is stored, but has not reached every running machine');
