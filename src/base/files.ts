@@ -8,6 +8,7 @@ import {
   rename,
   rm,
   stat,
+  symlink,
   unlink,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -77,6 +78,16 @@ async function replace(path: string, text: string, mode: number, durable: boolea
   }
 }
 let counter = 0;
+
+/**
+ * Points a symbolic link at `target` atomically. That is only durable once its folder is synced.
+ * @param temporary a path on the same file system, where a link that a crash leaves does no harm
+ */
+export async function replaceLink(link: string, target: string, temporary: string): Promise<void> {
+  await rm(temporary, { force: true });
+  await symlink(target, temporary);
+  await rename(temporary, link);
+}
 
 /**
  * Writes the file only if its content differs, and returns whether it did.

@@ -6,8 +6,8 @@
 
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { makePrivateFolder, replaceWithoutSync } from '../base/files.ts';
 import { isObject } from '../base/objects.ts';
 import type { Config } from './config.ts';
 import { ConfigError, valueAt } from './errors.ts';
@@ -35,11 +35,9 @@ export async function keepLastGood(
 ): Promise<boolean> {
   const folder = config.tenure.state_dir;
   const kept: Kept = { source: sourceOf(path), savedAt: now.toISOString(), tree };
-  const file = join(folder, FILE);
   try {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
-    await writeFile(`${file}.new`, JSON.stringify(kept), { mode: 0o600 });
-    await rename(`${file}.new`, file);
+    await makePrivateFolder(folder);
+    await replaceWithoutSync(join(folder, FILE), JSON.stringify(kept), 0o600);
     return true;
   } catch {
     return false;

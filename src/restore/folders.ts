@@ -3,22 +3,16 @@
  * linked pg_wal move to `<location>.restore/<name>`, so every move is a rename. Every operation is logged, and can be
  * repeated after a crash.
  */
-import { readlink, realpath, rename, symlink } from 'node:fs/promises';
+import { readlink, realpath, rename } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { exists, makePrivateFolder, readIfThere, syncFolder } from '../base/files.ts';
+import { exists, makePrivateFolder, readIfThere, replaceLink, syncFolder } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Layout } from '../postgres/provision/layout.ts';
 import { canBeRenamed } from '../postgres/provision/swap.ts';
 import { isPostgresFile } from '../postgres/provision/tablespaces.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
 import { disable, disabledControl, entriesOf } from '../upgrade/directories.ts';
-import {
-  deleteFile,
-  deleteIfEmpty,
-  deleteTree,
-  renameIfThere,
-  renamePath,
-} from '../upgrade/logged-files.ts';
+import { deleteIfEmpty, deleteTree, renameIfThere, renamePath } from '../upgrade/logged-files.ts';
 
 const SUFFIX = '.restore';
 
@@ -134,9 +128,7 @@ export class Folders {
       await rename(join(from, entry), join(to, entry));
     this.#log('info', `moved the files of ${link} from ${from} to ${to}`);
     for (const path of [to, dirname(to), from]) await syncFolder(path);
-    const fresh = join(folder, 'link.tenure-new');
-    await deleteFile(fresh, this.#log);
-    await symlink(to, fresh);
-    await renameIfThere(fresh, join(folder, link), this.#log);
+    await replaceLink(join(folder, link), to, join(folder, 'link.tenure-new'));
+    await syncFolder(dirname(join(folder, link)));
   }
 }

@@ -1,11 +1,12 @@
 /** Makes room for `init` or `join` on a machine that has left a cluster. Nothing is deleted. */
-import { readlink, rename, rm, symlink } from 'node:fs/promises';
+import { readlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import {
   exists,
   makePrivateFolder,
   readIfThere,
   removeIfThere,
+  replaceLink,
   syncFolder,
   writeAtomically,
 } from '../../base/files.ts';
@@ -75,9 +76,7 @@ export async function setFormerDataAside(
 async function relink(link: string, path: string, target: string): Promise<void> {
   const temporary = join(dirname(link), '../tablespace.new');
   await makePrivateFolder(path);
-  await rm(temporary, { force: true });
-  await symlink(target, temporary);
-  await rename(temporary, link);
+  await replaceLink(link, target, temporary);
   await syncFolder(dirname(link));
 }
 

@@ -2,9 +2,9 @@
  * Replaces several files of one directory at the same moment, also across a power failure. With a new key and an old
  * certificate, neither etcd nor the daemon would start.
  */
-import { chmod, lstat, mkdir, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { chmod, lstat, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { exists, syncFolder, writeAtomically } from '../../base/files.ts';
+import { exists, replaceLink, syncFolder, writeAtomically } from '../../base/files.ts';
 
 const WORK = '.replacing';
 
@@ -22,8 +22,7 @@ export async function replaceTogether(
   await endReplacement(folder);
   const work = join(folder, WORK);
   const link = async (target: string, path: string): Promise<void> => {
-    await symlink(target, join(work, 'link'));
-    await rename(join(work, 'link'), path);
+    await replaceLink(path, target, join(work, 'link'));
     await syncFolder(work);
     await syncFolder(folder);
   };

@@ -1,8 +1,14 @@
 /** The client gate: temporary pg_hba rules that let only the daemon and standbys connect to a restarted primary. */
-import { access, mkdir, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
+import { access, mkdir, readFile, readlink, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
-import { exists, makePrivateFolder, readIfThere, writeAtomically } from '../../base/files.ts';
+import {
+  exists,
+  makePrivateFolder,
+  readIfThere,
+  replaceLink,
+  writeAtomically,
+} from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
@@ -157,8 +163,5 @@ export async function abandonGate(parts: Parts, why: string): Promise<string> {
 
 /** Points the link at `target` atomically. */
 async function point(link: string, target: string): Promise<void> {
-  const next = `${link}.${process.pid}.new`;
-  await rm(next, { force: true });
-  await symlink(target, next);
-  await rename(next, link);
+  await replaceLink(link, target, `${link}.${process.pid}.new`);
 }
