@@ -68,7 +68,7 @@ bootstrap:
     synchronous_mode: quorum
     tenure:
       # Replace a dead leader at once, and an unresponsive one after this time, without waiting for ttl.
-      # Requires synchronous_mode. See docs/guide/fast-takeover.md.
+      # Requires synchronous_mode. See docs/guide/failover.md.
       takeover_after: 1s
       # Commits wait this long for the last lost standby. Then the primary continues with one copy of the data.
       standby_timeout: 2s

@@ -23,9 +23,10 @@ const manifest = {
   peerDependencies: { pg: dependencies.pg, '@types/pg': dependencies['@types/pg'] },
   peerDependenciesMeta: { '@types/pg': { optional: true } },
 };
-// The pages that the guide links to are not in this package.
-const guide = readFileSync('docs/guide/client.md', 'utf8');
-const readme = guide.replace(/\[([^\]]+)\]\((?!#|https:)[^)]+\.md[^)]*\)/g, '$1');
+const pages = ['docs/guide/client.md', 'docs/reference/client.md'];
+const manual = pages.map((page) => readFileSync(page, 'utf8')).join('\n');
+// The files that these pages link to are not in this package.
+const readme = manual.replace(/\[([^\]]+)\]\((?!#|https:)[^)]+\.(?:md|json)[^)]*\)/g, '$1');
 
 const folder = mkdtempSync(join(tmpdir(), 'tenure-client-'));
 try {

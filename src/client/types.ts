@@ -1,4 +1,4 @@
-/** The options, reports and events of the client. docs/guide/client.md explains them. */
+/** The options, reports and events of the client. docs/reference/client.md explains them. */
 import type { ConnectionOptions } from 'node:tls';
 import type { ClientBase, PoolClient, PoolConfig } from 'pg';
 

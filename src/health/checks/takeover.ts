@@ -65,7 +65,7 @@ function* checkObstacle(facts: Facts, { takeover, ttlMs }: ClusterStatus): Resul
     impact: `If the leader's node fails, failover waits up to ${ttlMs / 1000} s for its lease.`,
     remedy: [
       step(
-        'Restore the conditions in docs/guide/fast-takeover.md, or remove the setting',
+        'Restore the conditions in docs/guide/failover.md, or remove the setting',
         tenurectl(facts, 'edit-config'),
       ),
     ],

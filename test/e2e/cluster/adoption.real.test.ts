@@ -1,4 +1,4 @@
-/** Follows docs/guide/adopting-a-server.md on a cluster made by Debian's pg_createcluster. */
+/** Follows "Adopting a server by hand" in docs/guide/deployment.md on a cluster made by Debian's pg_createcluster. */
 import { appendFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { CHECKOUT, Cluster, guarantee, Lab, type Node, TENURE } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
 
-const GUIDE = readFileSync(join(CHECKOUT, 'docs/guide/adopting-a-server.md'), 'utf8');
+const GUIDE = readFileSync(join(CHECKOUT, 'docs/guide/deployment.md'), 'utf8');
 const SOON = { timeout: 90_000, interval: 300 };
 const QUOTED_RULE = 'host "sales  #2" all 127.0.0.1/32 reject';
 /** The base file sets work_mem, and conf.d puts it back to PostgreSQL's default. */
