@@ -14,7 +14,7 @@ groups:
           severity: '{{ if eq $labels.severity "error" }}critical{{ else }}warning{{ end }}'
         annotations:
           summary: Cluster {{ $labels.cluster }} has the finding {{ $labels.id }}{{ with $labels.subject }} ({{ . }}){{ end }}{{ with $labels.member }} on {{ . }}{{ end }}.
-          runbook_url: docs/guide/alerts.md#tenurefinding
+          runbook_url: docs/guide/monitoring.md#tenurefinding
 
       # The patroni_* metrics stand in where failover_* is missing: before a daemon has read etcd,
       # and on Patroni.
@@ -30,7 +30,7 @@ groups:
           severity: critical
         annotations:
           summary: All members of {{ $labels.cluster }} are down or unreachable.
-          runbook_url: docs/guide/alerts.md#tenurealldown
+          runbook_url: docs/guide/monitoring.md#tenurealldown
 
       # Waits longer than an automatic failover takes.
       - alert: TenurePrimaryDown
@@ -47,7 +47,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} has no working primary.
-          runbook_url: docs/guide/alerts.md#tenureprimarydown
+          runbook_url: docs/guide/monitoring.md#tenureprimarydown
 
       # Scrapes on either side of a switchover show two primaries for one scrape interval.
       - alert: TenureMultiplePrimaries
@@ -58,7 +58,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} has {{ $value }} primaries.
-          runbook_url: docs/guide/alerts.md#tenuremultipleprimaries
+          runbook_url: docs/guide/monitoring.md#tenuremultipleprimaries
 
       # Compares the cluster's count, which etcd stores, with its earlier value. increase() would
       # fire again when the failed member returns and catches up. The second operand of "or" covers
@@ -74,7 +74,7 @@ groups:
           severity: warning
         annotations:
           summary: Cluster {{ $labels.cluster }} had an unplanned failover.
-          runbook_url: docs/guide/alerts.md#tenurefailoveroccurred
+          runbook_url: docs/guide/monitoring.md#tenurefailoveroccurred
 
       # TenureAllDown replaces these alerts when no member is left. A target that is down reports no
       # name, so its earlier samples supply it.
@@ -95,7 +95,7 @@ groups:
             Member
             {{ with printf "last_over_time(patroni_postgres_running{job='tenure',cluster=%q,instance=%q}[15d])" $labels.cluster $labels.instance | query }}{{ . | first | label "name" }}{{ else }}{{ $labels.instance }}{{ end }}
             of {{ $labels.cluster }} is down or unreachable.
-          runbook_url: docs/guide/alerts.md#tenurememberdown
+          runbook_url: docs/guide/monitoring.md#tenurememberdown
 
       - alert: TenureNoFailoverCandidate
         expr: |
@@ -106,7 +106,7 @@ groups:
           severity: warning
         annotations:
           summary: No standby of {{ $labels.cluster }} can be promoted.
-          runbook_url: docs/guide/alerts.md#tenurenofailovercandidate
+          runbook_url: docs/guide/monitoring.md#tenurenofailovercandidate
 
       - alert: TenureNoSynchronousStandby
         expr: |
@@ -117,7 +117,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} is in synchronous mode but has no synchronous standby.
-          runbook_url: docs/guide/alerts.md#tenurenosynchronousstandby
+          runbook_url: docs/guide/monitoring.md#tenurenosynchronousstandby
 
       - alert: TenureReplicationLag
         expr: |
@@ -128,7 +128,7 @@ groups:
           severity: warning
         annotations:
           summary: Standby {{ $labels.name }} of {{ $labels.cluster }} lags behind the primary.
-          runbook_url: docs/guide/alerts.md#tenurereplicationlag
+          runbook_url: docs/guide/monitoring.md#tenurereplicationlag
 
       # The minimum size keeps healthy slots from being blamed for a disk that something else
       # filled.
@@ -142,7 +142,7 @@ groups:
           severity: critical
         annotations:
           summary: Slot {{ $labels.slot }} on {{ $labels.name }} of {{ $labels.cluster }} retains {{ $value | humanize1024 }}B of WAL.
-          runbook_url: docs/guide/alerts.md#tenureslotfillingdisk
+          runbook_url: docs/guide/monitoring.md#tenureslotfillingdisk
 
       - alert: TenureArchiveFailing
         expr: |
@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: WAL archiving fails on {{ $labels.name }} of {{ $labels.cluster }}.
-          runbook_url: docs/guide/alerts.md#tenurearchivefailing
+          runbook_url: docs/guide/monitoring.md#tenurearchivefailing
 
       - alert: TenureSlowLeaseRenewals
         expr: |
@@ -164,7 +164,7 @@ groups:
           severity: warning
         annotations:
           summary: Leader lease renewals of {{ $labels.cluster }} are slow or failing.
-          runbook_url: docs/guide/alerts.md#tenureslowleaserenewals
+          runbook_url: docs/guide/monitoring.md#tenureslowleaserenewals
 
       # changes() does not depend on the members' clocks agreeing with Prometheus's.
       - alert: TenureEtcdUnreachable
@@ -175,7 +175,7 @@ groups:
           severity: warning
         annotations:
           summary: In {{ $labels.cluster }}, {{ $value }} of the daemons cannot read etcd.
-          runbook_url: docs/guide/alerts.md#tenureetcdunreachable
+          runbook_url: docs/guide/monitoring.md#tenureetcdunreachable
 
       # min() ignores a member that has lost etcd and so misses the latest success.
       - alert: TenureBackupOverdue
@@ -186,7 +186,7 @@ groups:
           severity: warning
         annotations:
           summary: The scheduled {{ $labels.task }} of {{ $labels.cluster }} is overdue.
-          runbook_url: docs/guide/alerts.md#tenurebackupoverdue
+          runbook_url: docs/guide/monitoring.md#tenurebackupoverdue
 
       - alert: TenureBackupFailing
         expr: |
@@ -196,7 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: The last {{ $labels.task }} of {{ $labels.cluster }} failed.
-          runbook_url: docs/guide/alerts.md#tenurebackupfailing
+          runbook_url: docs/guide/monitoring.md#tenurebackupfailing
 
       - alert: TenureRestoreImpossible
         expr: |
@@ -206,7 +206,7 @@ groups:
           severity: critical
         annotations:
           summary: The current data of {{ $labels.cluster }} cannot be restored from its backups.
-          runbook_url: docs/guide/alerts.md#tenurerestoreimpossible
+          runbook_url: docs/guide/monitoring.md#tenurerestoreimpossible
 
       - alert: TenureRestoreLimited
         expr: |
@@ -217,7 +217,7 @@ groups:
           severity: warning
         annotations:
           summary: A fault of the kind {{ $labels.kind }} limits the restores of {{ $labels.cluster }}.
-          runbook_url: docs/guide/alerts.md#tenurerestorelimited
+          runbook_url: docs/guide/monitoring.md#tenurerestorelimited
 
       - alert: TenureScrapeMisconfigured
         expr: |
@@ -227,4 +227,4 @@ groups:
           severity: warning
         annotations:
           summary: The job "tenure" has no targets, or a target has no "cluster" label.
-          runbook_url: docs/guide/alerts.md#tenurescrapemisconfigured
+          runbook_url: docs/guide/monitoring.md#tenurescrapemisconfigured

@@ -1,4 +1,4 @@
-# Prometheus for the cluster in docker-compose.yml. For your own, see docs/guide/alerts.md.
+# Prometheus for the cluster in docker-compose.yml. For your own, see docs/guide/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

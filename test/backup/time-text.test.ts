@@ -86,9 +86,9 @@ it('shows the instant in UTC too', () => {
 });
 
 it('accepts and refuses the examples of the guide', () => {
-  const page = readFileSync(new URL('../../docs/guide/restoring.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/restore.md', import.meta.url), 'utf8');
   const [accepted = '', refused = ''] = page
-    .split(/### Times|two readings|## After a total/)
+    .split(/### Times|two readings|## What the new/)
     .slice(1);
   const examples = (text: string) => text.match(/(?<=`)[^`|\n]*\d[^`|\n]*(?=`(?:,| \|))/g) ?? [];
   expect(examples(accepted).map((time) => read(time).kind)).toEqual(Array(12).fill('time'));

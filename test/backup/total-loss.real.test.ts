@@ -1,6 +1,6 @@
 /**
  * A cluster backs up to object storage and is then lost with its etcd. The commands of
- * docs/guide/restoring.md bring it back. Each test continues where the previous one ended.
+ * docs/guide/deployment.md bring it back. Each test continues where the previous one ended.
  */
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,8 +19,8 @@ import { RCLONE, type Repository, startRepository } from './object-storage.ts';
 const DEADLINE_MS = 180_000;
 const ROWS = 'SELECT * FROM orders ORDER BY id';
 const JOBS = 'SELECT active, nodeport FROM cron.job';
-const PAGE = readFileSync(join(CHECKOUT, 'docs/guide/restoring.md'), 'utf8');
-const SECTION = /^## After a total loss\n(.*?)^## /ms.exec(PAGE)?.[1] ?? '';
+const PAGE = readFileSync(join(CHECKOUT, 'docs/guide/deployment.md'), 'utf8');
+const SECTION = PAGE.split(/^#+ /m).find((one) => one.startsWith('After a total loss\n')) ?? '';
 vi.setConfig({ testTimeout: 2 * DEADLINE_MS });
 
 let lab: Lab;
@@ -52,6 +52,7 @@ async function start(node: Node) {
 /** The page's code blocks, with the lab's addresses and paths in place of the examples. */
 function blocks(language: string, etcdHosts = ''): string[] {
   const examples = {
+    shop: 'main',
     '/etc/tenure/main.yml': restored.configFile,
     '/etc/tenure/secrets': lab.path('secrets'),
     '/var/lib/postgresql/main': restored.dataDir,

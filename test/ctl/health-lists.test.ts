@@ -99,6 +99,8 @@ it('every finding of the checks and the manual can be silenced', () => {
   const inChecks = textOf('src/health/checks/*.ts').match(
     /(?<=\bid: ')\w+\.[\w-]+|(?<=')poolers\.[\w-]+/g,
   );
-  const inManual = textOf('docs/guide/doctor.md').match(/(?<=^\| [^|\n]*`)[a-z]+\.[a-z-]+(?=`)/gm);
+  const inManual = textOf('docs/reference/findings.md').match(
+    /(?<=^\| [^|\n]*`)[a-z]+\.[a-z-]+(?=`)/gm,
+  );
   expect(new Set(FINDING_IDS)).toEqual(new Set([...(inChecks ?? []), ...(inManual ?? [])]));
 });

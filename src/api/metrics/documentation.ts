@@ -46,7 +46,7 @@ After a node crashes, its leader key takes up to \`ttl\` to expire. No phase inc
 const ALERTS = `
 ## Further alerts
 
-These add to the [supplied alert rules](../guide/alerts.md). The thresholds assume \`ttl: 30\`.
+These add to the [supplied alert rules](../guide/monitoring.md#alerts). The thresholds assume \`ttl: 30\`.
 
 | Alert | Expression | For |
 |---|---|---|

@@ -483,7 +483,7 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
 };
 
-const GUIDE = readFileSync(new URL('../../../docs/guide/doctor.md', import.meta.url), 'utf8');
+const GUIDE = readFileSync(new URL('../../../docs/reference/findings.md', import.meta.url), 'utf8');
 
 describe.each(Object.entries(TABLE))('the %s check', (_check, rows) => {
   it.each(rows.map(([name, changes, results, text]) => ({ name, changes, results, text })))(

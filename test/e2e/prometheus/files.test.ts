@@ -5,11 +5,12 @@ import { DASHBOARD, QUERIES, RULES, selectorsOf, shipped } from './shipped.ts';
 
 it.each(RULES)('$alert links to a runbook entry with commands', (rule) => {
   const anchor = `#${rule.alert.toLowerCase()}`;
-  expect(rule.annotations.runbook_url).toBe(`docs/guide/alerts.md${anchor}`);
-  const [overview, ...entries] = shipped('../../docs/guide/alerts.md').split(/^### /m);
-  expect(entries.find((entry) => entry.startsWith(`${rule.alert}\n`))).toContain('```sh');
+  expect(rule.annotations.runbook_url).toBe(`docs/guide/monitoring.md${anchor}`);
+  const entries = shipped('../../docs/guide/monitoring.md').split(/^### /m);
+  const entry = entries.find((one) => one.startsWith(`${rule.alert}\n`));
+  expect(entry).toMatch(/`(sudo tenurectl|promtool) /);
   const severity = rule.labels.severity.match(/critical|warning/g)?.join(' or ');
-  expect(overview).toContain(`(${anchor}) | ${severity} | ${rule.for} |`);
+  expect(entry?.toLowerCase()).toContain(`\n${severity}, after ${rule.for}.`);
 });
 
 it('every query of the dashboard is limited to the selected cluster', () => {
