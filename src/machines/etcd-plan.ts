@@ -50,6 +50,25 @@ const change = (
   afterMs = 0,
 ): EtcdChange => ({ action, address, afterMs });
 
+/** Whether etcd has the members that these machines should have, and all of them have started. */
+export function hasFinalMembers(
+  members: readonly {
+    readonly address: string;
+    readonly learner: boolean;
+    readonly name: string;
+  }[],
+  machines: readonly { readonly address: string }[],
+): boolean {
+  const voters = members.filter(({ learner }) => !learner).length;
+  return (
+    members.length === Math.min(machines.length, VOTERS) &&
+    voters === (machines.length < VOTERS ? 1 : VOTERS) &&
+    members.every(
+      ({ address, name }) => name !== '' && machines.some((one) => one.address === address),
+    )
+  );
+}
+
 /** Null: etcd is at rest, or nothing can be done. */
 export function nextEtcdChange(state: EtcdState): EtcdChange | null {
   const { members, machines, removed, drained = [] } = state;

@@ -168,14 +168,19 @@ export function commented(tree: object, comments: Readonly<Record<string, string
   return `${hashed(comments[''] ?? '')}\n${body}`;
 }
 
-/** Null: no such file. Errors never quote the file, which may hold passwords. */
+/** By path. tenure-machine reads the same few files again and again, and parsing them is slow. */
+const parsed = new Map<string, { readonly text: string; readonly document: Document }>();
+
+/** Callers share the document and must not change it. Null: no such file. Errors never quote the file's passwords. */
 export async function readDocument(path: string): Promise<Document | null> {
   const text = await readIfThere(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EACCES') throw error;
     throw new Error(`${path} cannot be read; run this as root or as the file's owner`);
   });
   if (text === null) return null;
-  const document = parseDocument(text, { version: '1.1' });
+  const known = parsed.get(path);
+  const document = known?.text === text ? known.document : parseDocument(text, { version: '1.1' });
+  parsed.set(path, { text, document });
   const [error] = document.errors;
   if (error === undefined) return document;
   throw new Error(`${path} is not valid YAML in line ${error.linePos?.[0].line}`);
@@ -198,8 +203,8 @@ export async function editYaml(
   path: string,
   values: Readonly<Record<string, unknown>>,
 ): Promise<boolean> {
-  const document = await readDocument(path);
-  if (document === null) throw new Error(`${path} does not exist`);
+  const document = (await readDocument(path))?.clone();
+  if (document === undefined) throw new Error(`${path} does not exist`);
   const before = JSON.stringify(document.toJS());
   for (const [key, value] of Object.entries(values)) {
     if (value === undefined) document.deleteIn(key.split('.'));

@@ -2,11 +2,12 @@
 import { CompareResult, CompareTarget, type Etcd3 } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { KeyValue } from '../keyvalue.ts';
-import { readDigests } from './contents.ts';
+import { readDigests, readLatestDigest } from './contents.ts';
 import { Endpoint } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
 import { keyValueOf, rangeEnd } from './etcd.ts';
 import { failureOf } from './failures.ts';
+import { type WatchListener, watchMember } from './member-watch.ts';
 
 const LIMIT_MS = 2500;
 const PATIENCE = 2;
@@ -59,6 +60,11 @@ export class EtcdAdmin {
     this.#options = options;
     this.#clock = clock;
     this.#urls = options.urls;
+  }
+
+  /** Where the last read succeeded. */
+  get currentUrl(): string {
+    return this.#urls[0] ?? '';
   }
 
   /** Replaces the URLs to read from. The one that answered last stays first. */
@@ -118,7 +124,7 @@ export class EtcdAdmin {
         ? { request_delete_range: { key: Buffer.from(name) } }
         : { request_put: { key: Buffer.from(name), value: Buffer.from(value) } },
     );
-    const answer = await this.#send(this.#urls[0] ?? '', (client, deadline) =>
+    const answer = await this.#send(this.currentUrl, (client, deadline) =>
       client.kv.txn({ compare: [compare], success }, deadline),
     );
     return answer.succeeded;
@@ -150,6 +156,17 @@ export class EtcdAdmin {
 
   digests(url: string, wanted: Parameters<typeof readDigests>[2]): Promise<Record<string, string>> {
     return this.#send(url, (client, deadline) => readDigests(client, deadline, wanted));
+  }
+
+  /** A learner refuses this. */
+  latestDigest(url: string): Promise<string> {
+    return this.#send(url, readLatestDigest);
+  }
+
+  /** Resolves when the watch has ended. A learner refuses it. */
+  async watch(url: string, prefix: string, listener: WatchListener): Promise<void> {
+    const endpoint = this.#endpoint(url);
+    await watchMember(endpoint, await endpoint.client(LIMIT_MS), prefix, listener);
   }
 
   /** Before etcd 3.5 this is the member's own list, which may be behind. */
@@ -198,12 +215,17 @@ export class EtcdAdmin {
     for (const endpoint of this.#endpoints.values()) endpoint.close();
   }
 
-  async #send<T>(url: string, request: Request<T>): Promise<T> {
+  #endpoint(url: string): Endpoint {
     const { username, password = '', tls = {} } = this.#options;
     const login = username ? { username, password } : null;
     const endpoint =
       this.#endpoints.get(url) ?? new Endpoint(url, tls, login, this.#clock, PATIENCE);
     this.#endpoints.set(url, endpoint);
+    return endpoint;
+  }
+
+  async #send<T>(url: string, request: Request<T>): Promise<T> {
+    const endpoint = this.#endpoint(url);
     let client: Etcd3 | null = null;
     try {
       client = await endpoint.client(LIMIT_MS);

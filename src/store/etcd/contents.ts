@@ -39,6 +39,12 @@ export async function readDigests(
   return digests;
 }
 
+/** Equal on members that have the same history and have applied all of it. */
+export async function readLatestDigest(client: Etcd3, deadline: Deadline): Promise<string> {
+  const { header, compact_revision: compacted, hash } = await hashKv(client, 0, deadline);
+  return `${header.cluster_id} ${historyName(compacted, header.revision)} ${hash}`;
+}
+
 /** The library's own `hashKV` calls the gRPC method by a name that it does not have. */
 function hashKv(client: Etcd3, revision: number, deadline: Deadline): Promise<IHashKVResponse> {
   const { pool } = client as unknown as { pool: ICallable<unknown> };

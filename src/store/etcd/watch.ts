@@ -14,7 +14,7 @@ import { failureOf, StreamEnded } from './failures.ts';
 const CREATION_MS = 1000;
 const BACKOFF = doubling(100, 2000);
 
-type Stream = Awaited<ReturnType<Etcd3['watchClient']['watch']>>;
+export type Stream = Awaited<ReturnType<Etcd3['watchClient']['watch']>>;
 
 export class EtcdWatch {
   readonly #endpoints: Endpoints;
@@ -143,13 +143,17 @@ export class EtcdWatch {
   }
 
   #report(answer: IWatchResponse): void {
-    const changes = answer.events.map(({ kv, type }): Change => {
-      const deleted = String(type).toUpperCase() === 'DELETE';
-      const modRevision = Number(kv.mod_revision);
-      return { key: kv.key.toString(), value: deleted ? null : kv.value.toString(), modRevision };
-    });
+    const changes = changesOf(answer);
     if (changes.length > 0) this.#onChange(changes);
   }
+}
+
+export function changesOf(answer: IWatchResponse): Change[] {
+  return answer.events.map(({ kv, type }): Change => {
+    const deleted = String(type).toUpperCase() === 'DELETE';
+    const modRevision = Number(kv.mod_revision);
+    return { key: kv.key.toString(), value: deleted ? null : kv.value.toString(), modRevision };
+  });
 }
 
 function aborted(signal: AbortSignal): Promise<null> {
