@@ -1,12 +1,12 @@
-/** What an endpoint says before HTTP: the seam between the pure views and the server. */
+/** The interface between the pure views and the HTTP server. */
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
 
 export interface Answer {
   readonly status: number;
   /**
-   * Made only when it is sent (HEAD and OPTIONS never need it); null: no body at all. A text is sent
-   * as it is, anything else as JSON.
+   * Built only when it is sent, so not for HEAD and OPTIONS. Null: no body. A string is sent as it is, anything else as
+   * JSON.
    */
   readonly body: (() => unknown) | null;
   /** Names in lower case. Sent only with health checks. */
@@ -14,12 +14,12 @@ export interface Answer {
 }
 
 export interface Question {
-  /** Path as it came, without the query; not decoded. */
+  /** The path as received, without the query and not decoded. */
   readonly path: string;
   readonly query: URLSearchParams;
 }
 
-/** Pure: everything it says comes from its arguments (rule F6). Does not throw. */
+/** A pure function of its arguments (rule F6). Never throws. */
 export type View = (
   snapshot: Snapshot,
   question: Question,

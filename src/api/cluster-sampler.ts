@@ -11,7 +11,7 @@ export interface ClusterSample {
   readonly peers: readonly PeerFacts[];
 }
 
-/** Between two samples. It bounds the load that unauthenticated callers can cause. */
+/** The pause between two samples, which bounds the load that unauthenticated callers can cause. */
 const INTERVAL_MS = 250;
 /** A request may wait for two samples, and its socket is closed after 10 s without data. */
 const ETCD_MS = 2500;

@@ -1,8 +1,8 @@
 /**
- * `GET /cluster`, `/history` and `/config` (C-3.4, C-3.5), from the last view of the store. Pure.
+ * `GET /cluster`, `/history` and `/config` (C-3.4, C-3.5). Pure.
  *
- * Unlike Patroni, which reads the store for each `/cluster`, the answer is as old as the last tick
- * (rule F6), and it is still given when the store cannot be reached.
+ * Patroni reads etcd for each `/cluster`. These responses come from the last HA cycle (rule F6), so they are also
+ * available while etcd is unreachable.
  */
 import type { HistoryEntry } from '../core/model/history.ts';
 import { clusterBody } from '../protocol/cluster-body.ts';
@@ -21,7 +21,7 @@ export const historyAnswer: View = ({ cluster }) => {
   return { status: 200, body: () => (cluster.history ?? []).map(historyRow) };
 };
 
-/** Not knowing the configuration (503) and there being none (502) are different (rule S4). */
+/** An unknown configuration (503) differs from an absent one (502); see rule S4. */
 export const configAnswer: View = ({ cluster }) => {
   if (cluster === null) return problem('no_view');
   const { config } = cluster;
@@ -30,7 +30,7 @@ export const configAnswer: View = ({ cluster }) => {
     : problem('no_config');
 };
 
-/** Who has to agree that a leader goes on without the store (C-3.5). */
+/** The members that must agree before a leader continues without etcd (C-3.5). */
 export const failsafeAnswer: View = ({ cluster }) => {
   const list = cluster?.failsafe ?? null;
   return list === null ? problem('no_failsafe') : { status: 200, body: () => list };

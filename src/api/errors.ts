@@ -1,7 +1,4 @@
-/**
- * Everything the REST API can refuse, in one table. Bodies say what a caller may know and never
- * carry the message of an inner error.
- */
+/** The errors of the REST API. Their bodies never include the message of an internal error. */
 import { TOO_DEEP } from '../core/model/input-limits.ts';
 import type { Answer } from './answer.ts';
 
@@ -45,7 +42,7 @@ export function problem(name: ProblemName): Answer {
   return { status, body: () => ({ error: name, message }) };
 }
 
-/** Sorts what Fastify or a handler threw; anything that is not the caller's fault is internal. */
+/** Classifies an error from Fastify or a handler. It is internal unless the caller caused it. */
 export function problemOf(error: unknown): ProblemName {
   const status =
     typeof error === 'object' && error !== null && 'statusCode' in error ? error.statusCode : 500;

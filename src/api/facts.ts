@@ -1,19 +1,18 @@
 /**
- * The few questions that every view asks of a snapshot. Pure; nothing is cached, so that a
- * deadline that has just passed or a demotion that has just begun counts in the next answer (D7).
+ * Facts that the views derive from a snapshot. Pure. Nothing is cached, so the next response reflects an expired
+ * deadline or a demotion that has just begun (D7).
  */
 import type { ClusterView, MemberState, SqlFacts } from '../core/model/model.ts';
 import type { Snapshot } from '../status/status.ts';
 
-/** Whoever takes a free key has done so by then; after that nobody may, and nothing is to be expected, ms. */
+/** If the leader key has been free for this long, no election is imminent. */
 const VACANT_MS = 5000;
 
 /**
- * Facts of a PostgreSQL that serves clients, else null.
+ * Null unless PostgreSQL serves clients.
  *
- * The facts are as old as the last tick, but `state` and `role` change the moment a stop begins.
- * So both must agree: whatever was last seen, a PostgreSQL that is being stopped does not serve
- * (D7). While a hand-over still checkpoints, its state is `running`, and it serves (rule F4).
+ * The SQL facts are from the last observation, but `state` changes as soon as a stop begins, so both must agree (D7).
+ * During the checkpoint before a switchover, the state is still `running` (rule F4).
  */
 export function servingPostgres(snapshot: Snapshot): SqlFacts | null {
   const { postgres, state } = snapshot;
@@ -22,15 +21,15 @@ export function servingPostgres(snapshot: Snapshot): SqlFacts | null {
   return postgres.sql.value;
 }
 
-/** True when PostgreSQL is a primary that accepts writes. Says nothing about being allowed to. */
+/** Whether PostgreSQL is a primary that accepts writes, with or without the leader key. */
 export function takesWrites(snapshot: Snapshot): boolean {
   const sql = servingPostgres(snapshot);
   return sql !== null && !sql.inRecovery && snapshot.role !== 'demoted';
 }
 
 /**
- * For balancers, which end every session for one 503: while the lease is proven, a primary that is late with one
- * answer is what it said it was. Peers go on hearing that nothing is known (rule S4).
+ * Load balancers may close every session after one 503. So while the lease is valid, a primary that is late with one
+ * reply keeps its previous facts. Peers still get them as unknown (rule S4).
  */
 export function withLastHeard(snapshot: Snapshot): Snapshot {
   const { lastHeard, leaderDeadline, now } = snapshot;
@@ -39,15 +38,13 @@ export function withLastHeard(snapshot: Snapshot): Snapshot {
 }
 
 /**
- * True while this node may be the leader.
+ * Whether this member may act as the leader.
  *
- * Not in pause: only before the deadline of the last proven renewal (rule S1). `snapshot.now` is
- * the time of asking, so the answer turns without a tick. The view of the store is not asked: it
- * is older than the proof.
+ * Normally that holds until the deadline of the last proven renewal (rule S1). `snapshot.now` is the time of the
+ * request, so the result changes without an HA cycle. The view of etcd may be older than the renewal, and is not used.
  *
- * In pause the deadline is not in force (rule S1). Then the holder of the leader key by name in the
- * last view leads, however old that view is: nobody else can have been elected in pause. Without
- * any view the role of PostgreSQL has to do (C-3.2 a), which the callers check in any case.
+ * In a pause there is no deadline and no automatic election, so the leader key in the last view decides, however old it
+ * is. Without a view, only PostgreSQL's role counts (C-3.2 a), which the callers check.
  */
 export function holdsLeadership(snapshot: Snapshot): boolean {
   const { leaderDeadline, now, paused, cluster, name } = snapshot;
@@ -59,15 +56,15 @@ export function holdsLeadership(snapshot: Snapshot): boolean {
 
 const COMING_BACK: readonly MemberState[] = ['crashed', 'starting', 'restarting'];
 
-/** The leader's PostgreSQL has ended, and is started again in place. */
+/** Whether the leader's PostgreSQL is being restarted in place. */
 export function comesBack({ paused, leaderDeadline, now, role, state }: Snapshot): boolean {
   if (paused || leaderDeadline === null || now >= leaderDeadline) return false;
   return role === 'primary' && COMING_BACK.includes(state);
 }
 
 /**
- * PostgreSQL is a standby, and as things go a primary in a fraction of a second: the key is ours, or it is
- * being given away, to this node or to whoever is best, or it is free since a moment.
+ * Whether this standby may be promoted at any moment: it holds the leader key, a requested switchover may choose it, or
+ * the leader has just been lost.
  */
 export function maySoonLead(snapshot: Snapshot): boolean {
   const { postgres, leaderDeadline, leaderlessSince, now, paused, name, settings } = snapshot;
@@ -81,14 +78,14 @@ export function maySoonLead(snapshot: Snapshot): boolean {
   return request?.scheduledAt === null && (request.candidate ?? name) === name;
 }
 
-/** The last view of the store while it is younger than ttl: Patroni's "cached cluster" (C-2.6). */
+/** The last view of etcd, if it is younger than ttl: Patroni's "cached cluster" (C-2.6). */
 export function cachedView(snapshot: Snapshot): ClusterView | null {
   const { cluster, clusterReadAt, now, settings } = snapshot;
   if (cluster === null || clusterReadAt === null) return null;
   return now - clusterReadAt < settings.ttlMs ? cluster : null;
 }
 
-/** Longest wait for fresh facts, ms. Peers in a race give an answer about two seconds. */
+/** The usual wait for a fresh probe. In a leader race, peers wait about two seconds for the response. */
 const FRESH_MS = 500;
 
 /** An election that takes this long may be waiting for the answer of a slow server. */
@@ -110,7 +107,7 @@ export function lookTime(
   return Math.max(longerMs, Math.min(FRESH_MS, patienceMs / 2));
 }
 
-/** What can be said while PostgreSQL gives no answer: nothing of what it said before (rule S4). */
+/** The snapshot for an unresponsive PostgreSQL, whose earlier SQL facts become unknown (rule S4). */
 export function withoutAnswers(snapshot: Snapshot): Snapshot {
   const { postgres } = snapshot;
   if (postgres === null) return snapshot;

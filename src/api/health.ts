@@ -1,9 +1,8 @@
 /**
- * Health checks: a path, its parameters and a snapshot make 200 or 503 (C-3.2). Pure.
+ * Computes the status of a health check from its path, its parameters and a snapshot (C-3.2). Pure.
  *
- * On purpose stricter than Patroni: `/`, `/primary` and `/leader` need proven leadership *and* a
- * PostgreSQL that takes writes; Patroni's flag is set by the lock alone, before the promotion ended
- * and after the demotion began (D7).
+ * `/`, `/primary` and `/leader` require both proven leadership and a PostgreSQL that accepts writes. Patroni looks only
+ * at the leader key, so its checks also pass during a promotion or demotion (D7).
  */
 import { replicationState } from '../core/model/replication-state.ts';
 import { textOf } from '../core/model/text.ts';
@@ -45,7 +44,7 @@ const RULES: readonly Rule[] = [
     passes: (snapshot, query) => isLeader(snapshot) || isReplica(snapshot, query),
     tagged: true,
   },
-  // A PostgreSQL that runs but gives no answers is `unknown`, not running (C-3.3).
+  // An unresponsive PostgreSQL counts as `unknown`, not as running (C-3.3).
   { matches: contains('health'), passes: (s) => servingPostgres(s) !== null, tagged: true },
   { matches: () => true, passes: isSynchronous, tagged: true },
 ];
@@ -81,12 +80,12 @@ export function asksForPrimary(path: string): boolean {
   return path === '/' || passes === isPrimary || passes === isLeader;
 }
 
-/** Leadership proven (or paused, see {@link holdsLeadership}) and PostgreSQL takes writes. */
+/** This member holds the leadership, and PostgreSQL accepts writes. */
 function leads(snapshot: Snapshot): boolean {
   return holdsLeadership(snapshot) && takesWrites(withLastHeard(snapshot));
 }
 
-/** It leads, and clients get in (field D39). */
+/** This member leads, and its client gate is open (field D39). */
 function isPrimary(snapshot: Snapshot): boolean {
   return leads(snapshot) && withLastHeard(snapshot).postgres?.doorShut !== true;
 }
@@ -117,7 +116,7 @@ function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   return leader <= (sql.replayLsn ?? 0) + allowed;
 }
 
-/** The checks that need to know `/sync`; here paths are compared whole (C-3.2, step 7). */
+/** The checks that depend on `/sync`. Their paths must match exactly (C-3.2, step 7). */
 function isSynchronous(snapshot: Snapshot, query: URLSearchParams, path: string): boolean {
   const view = cachedView(snapshot);
   if (view === null) return false;
@@ -141,11 +140,11 @@ function isSynchronous(snapshot: Snapshot, query: URLSearchParams, path: string)
   }
 }
 
-/** All `tag_<name>=<value>` parameters must hold; values other than texts compare as `true`, `3`. */
+/** Every `tag_<name>=<value>` parameter must match. Booleans and numbers are compared as text. */
 function hasTags(snapshot: Snapshot, query: URLSearchParams): boolean {
   const { raw } = snapshot.settings.tags;
   for (const [parameter, wanted] of query) {
-    // An empty value is no condition: Patroni's parser drops such parameters.
+    // Patroni ignores parameters with an empty value.
     if (!parameter.startsWith('tag_') || wanted === '') continue;
     const value = raw[parameter.slice('tag_'.length)];
     if (value === null || value === undefined) return false;
@@ -155,8 +154,8 @@ function hasTags(snapshot: Snapshot, query: URLSearchParams): boolean {
 }
 
 /**
- * 200 while the loop turns: paused, or the next tick is not overdue by ttl (running primary) or
- * twice ttl (others). A hung agent is to be restarted by its supervisor (C-3.2).
+ * Fails when the next HA cycle is overdue by ttl on a running primary, or by twice ttl elsewhere, so that a supervisor
+ * restarts a hung daemon (C-3.2). Always passes in a pause.
  */
 export function liveness(snapshot: Snapshot): HealthStatus {
   const { settings, nextTickDue, now, paused } = snapshot;
@@ -169,12 +168,12 @@ export function liveness(snapshot: Snapshot): HealthStatus {
  * `maximum_lag_on_failover`). `mode=write` counts what was received instead of replayed (C-3.2).
  */
 export function readiness(query: URLSearchParams, snapshot: Snapshot): HealthStatus {
-  // Behind a door too: standbys may be started only when this one is ready, and they open it.
+  // Ready even with a closed client gate: the standbys that open it may be started only after this member is ready.
   if (leads(snapshot) || isStandbyLeader(snapshot)) return 200;
   const sql = servingPostgres(snapshot);
   if (sql?.walReceiver?.status !== 'streaming') return 503;
   const leader = leaderPosition(snapshot, sql);
-  // Nobody says where the leader is: ready only while it is known to go on without the store (C-3.2).
+  // If the leader's position is unknown, a standby is ready only while failsafe mode is active (C-3.2).
   const blind = cachedView(snapshot) === null && sql.walReceiver.latestEndLsn === null;
   if (leader === null || blind) return snapshot.failsafeActive ? 200 : 503;
   const allowed = parseBytes(query.get('lag')) ?? snapshot.settings.maximumLagOnFailover;

@@ -11,8 +11,8 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
 };
 
 /**
- * Bytes of `16MB`, `1048576`, `1 GB`; null when it cannot be understood, which callers treat as
- * "not given" (C-3.2). Units are PostgreSQL's and case counts.
+ * Parses `16MB`, `1048576` or `1 GB`, with PostgreSQL's case-sensitive units. Returns null for invalid text, which
+ * callers treat as absent (C-3.2).
  */
 export function parseBytes(text: string | null): number | null {
   const match = /^\s*([+-]?\d+(?:\.\d+)?)\s*([A-Za-z]*)\s*$/.exec(text ?? '');
@@ -22,10 +22,7 @@ export function parseBytes(text: string | null): number | null {
   return factor === undefined ? null : Math.round(Number(amount) * factor);
 }
 
-/**
- * Newest position of the leader that this node has heard of, bytes: from the store's `/status` or
- * from its own walreceiver, whichever is ahead. Null when neither says anything.
- */
+/** The leader's highest known LSN, from `/status` in etcd or from the local walreceiver. Null: neither has one. */
 export function leaderPosition(snapshot: Snapshot, sql: SqlFacts): number | null {
   const heard = [snapshot.cluster?.status.optime, sql.walReceiver?.latestEndLsn];
   const known = heard.filter((position) => typeof position === 'number');

@@ -1,4 +1,4 @@
-/** What requests that change something need of the agent. The composition root gives it to the API. */
+/** The daemon's services that the handlers of the REST API use. */
 
 import type { Clock } from '../base/clock.ts';
 import type { PeerTls } from '../base/net/http.ts';
@@ -28,20 +28,20 @@ import type { StoredToken } from './http/tokens.ts';
 
 type Without<T> = T extends unknown ? Omit<T, 'id'> : never;
 
-/** Where requests for this node alone are left. */
+/** Accepts the requests that concern only this member. */
 export interface RequestDesk {
   readonly scheduled: ScheduledRestart | null;
-  /** Resolves with what became of it; `signal` ends the waiting. */
+  /** Resolves with the outcome. `signal` cancels the wait. */
   submit(ask: Without<LocalRequest>, signal: AbortSignal): Promise<RequestAnswer>;
-  /** False when there is one already. */
+  /** Returns false if a restart is already scheduled. */
   schedule(plan: ScheduledRestart): boolean;
-  /** False when there was none. */
+  /** Returns false if no restart was scheduled. */
   unschedule(): boolean;
 }
 
-/** Who may change something (`restapi.authentication`, `restapi.allowlist`). */
+/** The access rules of the `restapi` section. */
 export interface Access {
-  /** Null: nobody is asked for a password. */
+  /** Null: no password is configured. */
   readonly credentials: { readonly username: string; readonly password: string } | null;
   /** `restapi.second_password` */
   readonly secondPassword?: string;
@@ -49,13 +49,13 @@ export interface Access {
   readonly tokens?: readonly StoredToken[] | undefined;
   /** `restapi.protect_reads` */
   readonly protectReads?: boolean;
-  /** Addresses, networks and host names; null: every address may. */
+  /** Addresses, networks and host names. Null: no allowlist is configured. */
   readonly allowlist: readonly string[] | null;
-  /** Members' addresses too. */
+  /** `restapi.allowlist_include_members` */
   readonly includeMembers: boolean;
-  /** Of a host name, as far as they are known now. */
+  /** Returns the cached addresses of a host name. */
   readonly addressesOf?: (host: string) => readonly string[];
-  /** Whoever changes something has to show a certificate (`restapi.verify_client`). */
+  /** Writes need a client certificate (`restapi.verify_client`). */
   readonly clientCertificates: boolean;
 }
 
@@ -101,13 +101,13 @@ export interface Operator {
   readonly peerTls?: () => PeerTls;
   readonly requests: RequestDesk;
   readonly snapshot: () => Snapshot;
-  /** Calls back whenever the store or this node may have changed; the returned function ends that. */
+  /** Calls `listener` whenever etcd or this member may have changed. Returns a function that unsubscribes. */
   readonly onChange: (listener: () => void) => () => void;
-  /** Makes the loop look again. */
+  /** Wakes the HA loop. */
   readonly hint: (why: string) => void;
-  /** What `/config` said when this daemon last saw one; null: it never has. */
+  /** The last `/config` that this daemon observed, or null. */
   readonly lastConfig: () => Readonly<Record<string, unknown>> | null;
-  /** What is in force here once this `/config` has been seen. */
+  /** The settings that this member would have with the given `/config`. */
   readonly settingsBy: (config: Readonly<Record<string, unknown>>) => Settings;
   /** One line for each value of a new `/config` that cannot be used. */
   readonly checkConfig: (
@@ -133,8 +133,8 @@ export interface Operator {
     config: Readonly<Record<string, unknown>>,
   ) => Readonly<Record<string, unknown>>;
   /**
-   * A leader asks to go on without the store. Null: this member has agreed; else what to say.
-   * @throws when the promise cannot be written down
+   * Handles a leader's request to continue without etcd. Returns null if this member agrees, and otherwise the refusal.
+   * @throws Error the promise cannot be written to disk
    */
   readonly agree: (request: {
     readonly leader: string;
@@ -148,14 +148,14 @@ export interface Operator {
     peerState(): Readonly<Record<string, unknown>> | undefined;
     test(): Promise<TestReply>;
   };
-  /** As SIGHUP. */
+  /** Reloads the configuration, as SIGHUP does. */
   readonly reload: () => void;
   readonly access: () => Access;
 }
 
 /**
- * A script may ask right after it has changed `/config`, before this daemon's next look.
- * @param cluster null: the store could not be read, and that look has to do
+ * A script may send a request right after it has changed `/config`, before the next HA cycle has applied that.
+ * @param cluster null if etcd could not be read; the last cycle's settings then apply
  */
 export function settingsNow(operator: Operator, cluster: ClusterView | null): Settings {
   return cluster?.config.kind === 'valid'
@@ -163,12 +163,11 @@ export function settingsNow(operator: Operator, cluster: ClusterView | null): Se
     : operator.snapshot().settings;
 }
 
-/** What is sent back. */
 export interface Reply {
   readonly status: number;
   /** Plain text, or JSON when it is an object. */
   readonly body: string | Readonly<Record<string, unknown>>;
-  /** What Patroni does not say stands beside its words, in headers. */
+  /** Tenure's additions go into headers, so that the body stays as Patroni's. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The caller's reason for the request. It is logged, not sent. */
   readonly auditReason?: string;
@@ -179,8 +178,8 @@ export interface Reply {
 }
 
 /**
- * The reason, where the words of the contract have no room for it. Header values are ASCII; blanks are as in the
- * body, or a client could not tell that it has read the same there.
+ * Puts the reason into a header, because Patroni's body has no place for it. The value is reduced to ASCII, and its
+ * whitespace is collapsed as in the body, so that a client can recognize a repetition.
  */
 export function reply(status: number, body: Reply['body'], why: string | null = null): Reply {
   if (why === null || why === '') return { status, body };
@@ -188,7 +187,7 @@ export function reply(status: number, body: Reply['body'], why: string | null = 
   return { status, body, headers: { 'tenure-why': plain } };
 }
 
-/** With the reason behind Patroni's words too: patronictl and curl show no headers. */
+/** Also appends the reason to Patroni's text, because patronictl and curl show no headers. */
 export function withReason(status: number, text: string, why: string | null): Reply {
   const known = why === null || why === '' || text.includes(why);
   return reply(status, known ? text : `${text}: ${why.replace(/\s+/g, ' ')}`, why);

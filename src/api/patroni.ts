@@ -43,7 +43,7 @@ export function patroniBody(snapshot: Snapshot): Fields {
   };
 }
 
-/** Without answers from PostgreSQL only state and role, so that peers see that it has no position. */
+/** If PostgreSQL does not reply, only the state and role are shown, so that peers find no position. */
 function postgresFields(snapshot: Snapshot): Fields {
   const { postgres, state, role } = snapshot;
   if (!postgres?.sql.known || !ASKED_STATES.has(state)) {
@@ -65,8 +65,8 @@ function postgresFields(snapshot: Snapshot): Fields {
 }
 
 /**
- * A primary whose position is unknown shows no `xlog` at all: peers then count it as giving no
- * answer, where 0 would be a position (rule S4). A standby's 0 is true: nothing received yet.
+ * A primary with an unknown position omits `xlog`, because peers would take 0 for a position (rule S4). On a standby, 0
+ * means that no WAL has been received yet.
  */
 function positionFields(sql: SqlFacts): Fields {
   if (!sql.inRecovery) return sql.currentLsn === null ? {} : { xlog: { location: sql.currentLsn } };
@@ -97,7 +97,7 @@ function replicationFields(sender: SqlFacts['walSenders'][number]): Fields {
   };
 }
 
-/** Here without the server that it is for (C-3.3). */
+/** `/patroni` shows a scheduled restart without the postmaster's start time (C-3.3). */
 function withoutServer(fields: Fields): Fields {
   const { postmaster_start_time: _server, ...shown } = fields;
   return shown;
@@ -111,7 +111,7 @@ function tenureFields(snapshot: Snapshot): Fields {
     rule: decision?.rule ?? null,
     why: decision?.why ?? null,
     lease: {
-      // Our own proof is newer than the last view of the store.
+      // This member's last lease renewal is more recent than its view of etcd.
       holder: timeLeft ? snapshot.name : (snapshot.cluster?.leader?.name ?? null),
       time_left_ms: timeLeft,
     },
@@ -146,19 +146,19 @@ function claimedField({ cluster, elections }: Snapshot): Fields {
   return claimed === 0 ? {} : { claimed };
 }
 
-/** Who has not seen it waits as long for whoever led in the store before (S1). */
+/** Lets a member that missed the reset of etcd wait equally long for the former leader (S1). */
 function newStoreField({ newStore: { since, leader }, now }: Snapshot): Fields {
   return since === null ? {} : { new_store: { ms: Math.floor(now - since), leader } };
 }
 
-/** So do they who was synchronous last (S5). */
+/** After etcd is restored, other members learn from this field which standbys were synchronous (S5). */
 function syncField({ cluster, settings }: Snapshot): Fields {
   const sync = cluster?.sync ?? null;
   if (settings.synchronousMode === 'off' || sync === null || sync.leader === null) return {};
   return { sync: seenOf(sync) };
 }
 
-/** Others count a vote only of a member that can acknowledge nothing more to the former leader (S5). */
+/** Peers count this member's vote only once it can no longer acknowledge commits to the former leader (S5). */
 function receivingFields({ postgres }: Snapshot): Fields {
   if (!postgres?.sql.known || !postgres.sql.value.inRecovery) return {};
   const { follows, walReceiver } = postgres.sql.value;

@@ -1,6 +1,6 @@
 /**
- * The configuration of somebody who asks and is no member: a member's own file will do, and so will
- * one with `scope`, `etcd3` and `ctl` alone, or the address of etcd without any file (C-7).
+ * The configuration of a client such as tenurectl (C-7). It can be a member's file, a file with only `scope`, `etcd3`
+ * and `ctl`, or just the address of etcd.
  */
 
 import * as z from 'zod';
@@ -22,13 +22,13 @@ import { peerTls, readClientTls } from './tls.ts';
 export interface ClientOptions {
   /** A file or a folder of files; undefined: the environment alone. */
   readonly path: string | undefined;
-  /** `etcd3://host:port/namespace`, or parts of it: wins over the file's address of etcd. */
+  /** `etcd3://host:port/namespace`, or parts of it. Overrides the address of etcd in the file. */
   readonly storeUrl: string | undefined;
   /** Certificates of members are not verified. */
   readonly insecure: boolean;
 }
 
-/** Of others than these an address would not be understood. */
+/** The URL schemes that can name etcd. */
 const SCHEMES = ['etcd3', 'etcd', 'http', 'https'];
 /** Patroni's other stores. */
 const OTHERS = ['etcd', 'consul', 'zookeeper', 'exhibitor', 'kubernetes', 'raft'];
@@ -43,7 +43,7 @@ const clientSchema = z.looseObject({
 
 export type ClientConfig = ReturnType<typeof loadClient>;
 
-/** @throws ConfigError it cannot be read, or names no etcd */
+/** @throws ConfigError the configuration is invalid, or names no etcd */
 export function loadClient(options: ClientOptions, environment: Environment) {
   const { name, tree: written } = sourceOf(options, environment);
   const tree = options.storeUrl === undefined ? written : withStore(written, options.storeUrl);
@@ -57,13 +57,16 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     scope: config.scope ?? null,
     namespace: config.namespace,
     store,
-    /** Of a member's own file, unchecked: it says where PostgreSQL is installed. */
+    /** The unvalidated section of a member's file, for finding PostgreSQL's programs. */
     postgresql: () => postgresqlInForce(tree),
     hasBackupSection: valueAt(tree, ['tenure', 'backup', 'repository']) !== undefined,
     apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),
     token: config.ctl.token,
-    /** Read when a member is asked: who may not read its key can look at the cluster. @throws ConfigError */
+    /**
+     * Read on demand, so that a user without access to the private key can still list the cluster.
+     * @throws ConfigError
+     */
     get tls() {
       const { peers } = readClientTls(config);
       return { ...peers, insecure: peers.insecure || options.insecure };
@@ -104,7 +107,7 @@ function memberApiUrl(restapi: unknown): string | undefined {
   return `${restapi.certfile ? 'https' : 'http'}://${addressText(address)}/patroni`;
 }
 
-/** With an address of etcd nothing else has to be there. */
+/** If the address of etcd is given, no other configuration is required. */
 function sourceOf(
   { path, storeUrl }: ClientOptions,
   environment: Environment,
@@ -126,14 +129,14 @@ function withoutStore(tree: Tree): string {
   return `etcd3 is required, but ${found}; set etcd3.hosts or use -d etcd3://host:port`;
 }
 
-/** Certificates and login stay what the file says; where to go is what the URL says. */
+/** Takes the address from the URL, and keeps the file's certificates and login. */
 function withStore(tree: Tree, url: string): Tree {
   const full = url.includes('//') ? url.replace(/^\/\//, 'etcd3://') : `etcd3://${url}`;
   const [, scheme = '', host = '', path = ''] = /^(\w+):\/\/([^/@\s]+)(\/\S*)?$/.exec(full) ?? [];
-  // Several, as etcdctl takes them: with one alone a cluster cannot be looked at while that member is down.
+  // Accepts several hosts, as etcdctl does, so that the command works while one etcd member is down.
   const hosts = host.split(',').flatMap((one) => (one && parseAddress(one, 2379)) || []);
   if (!SCHEMES.includes(scheme) || hosts.length < host.split(',').length) {
-    // A login is not understood here, but must not be shown either.
+    // A login in the URL is not supported, and must not appear in the error.
     const found = describeFound(full.replace(/\/\/.*@/, '//***@'), false);
     const allowed = 'etcd3://host:port/namespace';
     throw new ConfigError('-d/--dcs-url', [`found ${found}, allowed: ${allowed}`]);

@@ -11,7 +11,7 @@ import type { Tree } from './merge.ts';
 import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
 import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
 
-/** What a client of etcd has to be told. */
+/** The options of the etcd client. */
 export interface StoreOptions {
   /** `http://host:port`; all http or all https. */
   readonly urls: readonly string[];
@@ -30,9 +30,9 @@ export interface StoreOptions {
 
 /** Everything but the certificates. */
 export function storeAddress({ etcd3 }: Pick<Config, 'etcd3'>): Omit<StoreOptions, 'tls'> {
-  // Not by URL: that leaves out the port where it is the usual one of web pages.
+  // The URL class would drop the ports 80 and 443.
   const [, scheme, named] = /^(https?:)\/\/([^/]+)/.exec(etcd3.url ?? '') ?? [];
-  // The URL first, as Patroni does: members of one cluster must not ask two stores.
+  // `url` takes precedence, as in Patroni, so that all members of a mixed cluster use the same etcd.
   const hosts = named === undefined ? (etcd3.hosts ?? etcd3.host ?? []) : [named];
   const protocol = scheme ?? `${etcd3.protocol ?? 'http'}:`;
   const urls = hosts.flatMap((host) => {
@@ -50,7 +50,7 @@ export function storeAddress({ etcd3 }: Pick<Config, 'etcd3'>): Omit<StoreOption
   };
 }
 
-/** What the local PostgreSQL has to be told once; the rest is in ServerSettings. */
+/** The options that the local PostgreSQL gets at startup. The others are in ServerSettings. */
 export function postgresOptions(config: Config) {
   const { postgresql, bootstrap } = config;
   const { superuser, replication, rewind } = postgresql.authentication;
@@ -119,7 +119,6 @@ export function apiUrl({ restapi }: Pick<Config, 'restapi'>): string {
   return `${scheme}://${addressText(restapi.connect_address)}/patroni`;
 }
 
-/** The hardware watchdog. */
 export function watchdogOptions({ watchdog }: Pick<Config, 'watchdog'>): {
   readonly policy: WatchdogPolicy;
   readonly device: string;
@@ -133,7 +132,7 @@ export function watchdogOptions({ watchdog }: Pick<Config, 'watchdog'>): {
   };
 }
 
-/** Who may ask the REST API to change something. */
+/** The access rules of the REST API. */
 export function restAccess({ restapi }: Pick<Config, 'restapi'>): {
   readonly credentials: Credentials | null;
   readonly secondPassword?: string;
@@ -151,7 +150,7 @@ export function restAccess({ restapi }: Pick<Config, 'restapi'>): {
   };
 }
 
-/** What other members are shown, when a request changes something (C-3.8). */
+/** The login for write requests to other members (C-3.8). */
 export function peerCredentials({
   ctl,
   restapi,
@@ -159,7 +158,7 @@ export function peerCredentials({
   return ctl.authentication ?? restapi.authentication ?? null;
 }
 
-/** Header fields of every answer; names in lower case, so that one wins over its like. */
+/** The headers of every response. Names are in lower case, so that a later header overrides one of the same name. */
 export function restHeaders(
   { restapi }: Pick<Config, 'restapi'>,
   overTls: boolean,
@@ -176,7 +175,7 @@ export function restHeaders(
   return { ...server, ...lower(plain), ...lower(secure) };
 }
 
-/** `host,host:port` again. */
+/** Formats the address as `host,host:port`. */
 function listenText(listen: ListenAddress): string {
   const hosts = listen.hosts.map((host) => (host.includes(':') ? `[${host}]` : host));
   return `${hosts.join(',')}:${listen.port}`;
@@ -218,12 +217,12 @@ function named(names: Readonly<Record<string, unknown>>): Readonly<Record<string
   );
 }
 
-/** `{ key: value }`, or nothing when there is none: absent and undefined are different things to the types. */
+/** `{ key: value }`, or `{}` for undefined, because the types distinguish an absent key from an undefined one. */
 function given<K extends string, V>(key: K, value: V | undefined): { readonly [P in K]?: V } {
   return (value === undefined ? {} : { [key]: value }) as { readonly [P in K]?: V };
 }
 
-/** Every configured value that must never be seen in a log. */
+/** The configured values that the log must mask. */
 export function secretsOf(config: Config): readonly string[] {
   const users = Object.values(config.postgresql.authentication) as (
     | Readonly<Record<string, unknown>>

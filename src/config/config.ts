@@ -1,4 +1,4 @@
-/** What the other parts are given once the file and the variables have been checked. */
+/** The configuration after the file and the variables have been validated. */
 
 import type { Tree } from './merge.ts';
 import type { Address } from './schema/address.ts';
@@ -26,7 +26,7 @@ export interface Config extends LocalConfig {
   readonly source?: string;
   /** `tags` as written, for their order and quoting. */
   readonly typedTags?: Tree;
-  /** Bad values outside `bootstrap` that cost a warning only, one line each. */
+  /** One line for each invalid value outside `bootstrap` that causes only a warning. */
   readonly tolerated?: readonly string[];
   /** Keys of `postgresql` that the file names and leaves empty. */
   readonly emptyPostgresqlKeys?: readonly string[];

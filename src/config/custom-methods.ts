@@ -5,7 +5,7 @@ import type { CustomMethod } from '../postgres/options.ts';
 import type { Tree } from './merge.ts';
 import { parseBoolean } from './schema/values.ts';
 
-/** Words of a section that are said to the daemon; everything else is handed to the program. */
+/** The keys of a section that the daemon interprets. The others are passed to the program. */
 const OWN_WORDS = new Set([
   'command',
   'no_params',
@@ -16,7 +16,7 @@ const OWN_WORDS = new Set([
   'keep_existing_recovery_conf',
 ]);
 
-/** The method called `name`, out of its section. Without a command the name is the command. */
+/** Reads a method from its section. The command defaults to the method's name. */
 export function methodOf(name: string, section: unknown): CustomMethod {
   const words: Tree = isObject(section) ? section : {};
   const flag = (key: string): boolean => parseBoolean(words[key]) ?? false;
@@ -38,9 +38,8 @@ export function methodOf(name: string, section: unknown): CustomMethod {
 }
 
 /**
- * One pair of key and allowed value for each word of a method's section that cannot be used; key '':
- * the section itself. What would make the cluster has to be there, or an empty one would take the
- * place of the one that was to be restored.
+ * Returns each invalid key with its allowed value; the key '' means the section itself. A bootstrap method is
+ * `required`, because an empty cluster would otherwise be created instead of the restored one.
  */
 export function methodFaults(
   section: unknown,
@@ -62,7 +61,7 @@ export function methodFaults(
   return faults;
 }
 
-/** Keys that are sections of methods, so that nobody calls them unknown: path and name. */
+/** The parent and name of each method's section, so that it is not reported as an unknown key. */
 export function methodSections(tree: Tree): readonly (readonly [string, string])[] {
   const postgresql = isObject(tree.postgresql) ? tree.postgresql : {};
   const bootstrap = isObject(tree.bootstrap) ? tree.bootstrap : {};

@@ -26,13 +26,12 @@ const TIMES = [
 ] as const;
 
 /**
- * One line for each value of `after` that differs from `before` and cannot be used. Keys that
- * nobody knows are kept as they are; what was there before is not held against this change.
- * @param patroni members that do not run Tenure: their floors are higher, and they hold for all
+ * One line for each changed value that is invalid. Unknown keys and existing faults are accepted.
+ * @param patroni the members that run Patroni, whose higher minimums then apply to all
  */
 export function dynamicFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
   const size = (tree: Tree): number => Buffer.byteLength(JSON.stringify(tree));
-  // One that is too large already must still take a pause.
+  // A configuration that is already too large must still accept a pause.
   if (size(after) > MAX_BYTES && size(before) <= MAX_BYTES)
     return [`the configuration would be ${TOO_LARGE}`];
   const secrets = secretFaults(before, after);
@@ -96,7 +95,7 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
   return [...unitFaults(before, after, patroni), ...floorFaults(before, after, patroni)];
 }
 
-/** Where it is not written {@link plainly}: Patroni would leave out all of `/config` for one of these. */
+/** Refuses units that {@link plainly} has not converted, because Patroni would ignore all of `/config` for one. */
 function unitFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
   if (patroni.length === 0) return [];
   return Object.entries(plainly(after)).flatMap(([key, plain]) =>
@@ -146,7 +145,7 @@ function same(one: unknown, other: unknown): boolean {
   return JSON.stringify(one) === JSON.stringify(other);
 }
 
-/** Below these a lease is not what its holder believes (protocol.md, "Mixed clusters"). */
+/** Members raise a value that is below their minimum, and could then disagree about the length of the lease. */
 function floorFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
   const floors = patroni.length > 0 ? PATRONI_FLOORS : OUR_FLOORS;
   return TIMES.flatMap(([key, name]) => {

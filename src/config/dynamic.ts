@@ -1,4 +1,4 @@
-/** Reads `/config` key by key: a value that cannot be used costs that key alone, never the tick (S4). */
+/** Reads `/config` key by key, so that an invalid value affects only its key and never fails the HA cycle (S4). */
 
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
@@ -13,7 +13,7 @@ import { inspect, jsonSchema } from './schema/inspect.ts';
 type Values<T extends z.ZodObject> = Partial<z.output<T>>;
 
 export interface Dynamic {
-  /** Without `postgresql`, which is beside it. */
+  /** Without `postgresql`, which has its own field. */
   readonly values: Values<typeof dynamicSchema>;
   readonly postgresql: Values<typeof dynamicPostgresqlSchema>;
   /** Without the keys that have no value. */
@@ -24,7 +24,7 @@ export interface Dynamic {
 const dynamicJsonSchema = jsonSchema(dynamicSchema);
 const postgresqlNode = jsonSchema(dynamicPostgresqlSchema);
 
-/** Keys of the local `postgresql` section that are understood there, but not in `/config`. */
+/** Warns of the keys under `postgresql` that have no effect in `/config`. */
 function postgresqlWarnings(
   tree: Tree,
   known: Readonly<Record<string, unknown>>,
@@ -40,7 +40,7 @@ function postgresqlWarnings(
   });
 }
 
-/** Sections of the operator's own methods, as they are. */
+/** The sections of custom methods, unchanged. */
 function methodsOf(tree: Tree, names: readonly string[]): Tree {
   return Object.fromEntries(
     names.flatMap((name) => (isObject(tree[name]) ? [[name, tree[name]]] : [])),
@@ -107,8 +107,8 @@ function readEach<S extends z.ZodRawShape>(
 }
 
 /**
- * A map whose faults are all in entries of it, without these: a running server must not lose all its parameters
- * for one. Null: it is none. Lists are taken whole, as the order of pg_hba says who gets in.
+ * Drops the invalid entries of a map, so that one bad parameter does not cost a running server all the others. Returns
+ * null if that does not make the value valid. Lists are never filtered, because the order of pg_hba decides access.
  */
 function withoutFaulty(
   schema: z.core.$ZodType,

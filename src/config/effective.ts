@@ -1,6 +1,6 @@
 /**
- * What applies now: built-in defaults, under the dynamic configuration, under the local file, with
- * the exceptions of C-6.1: times and switches of the cluster come from `/config` alone.
+ * The settings in force: the local file overrides the dynamic configuration, which overrides the defaults. The
+ * cluster-wide timings and modes come only from `/config` (C-6.1).
  */
 
 import { isObject } from '../base/objects.ts';
@@ -22,7 +22,7 @@ import { plainly } from './unit-conversion.ts';
 
 const DEFAULT_MAXIMUM_LAG = 1_048_576;
 const DEFAULT_PRIMARY_START_TIMEOUT_MS = 300_000;
-/** Patroni's fixed one (C-3.8). */
+/** Patroni's fixed timeout (C-3.8). */
 const DEFAULT_FAILSAFE_TIMEOUT_MS = 2000;
 const DEFAULT_MEMBER_SLOTS_TTL_MS = 1_800_000;
 
@@ -30,13 +30,13 @@ export interface Effective {
   readonly settings: Settings;
   readonly server: ServerSettings;
   readonly scripts: ScriptCommands & { readonly callbacks: CallbackCommands };
-  /** The same text for the same cause, so that the caller can say each once. */
+  /** A cause always has the same text, so that the caller can log it once. */
   readonly warnings: readonly string[];
 }
 
 /**
- * Never throws: what cannot be used in `dynamic` is replaced by its default, with a warning.
- * @param dynamic `/config`; null while it is not known: `bootstrap.dcs` stands in
+ * Never throws. An invalid value in `dynamic` is replaced by its default, with a warning.
+ * @param dynamic `/config`, or null while that is unknown; `bootstrap.dcs` is then used
  */
 export function effectiveSettings(
   local: Config,
@@ -84,7 +84,7 @@ export function effectiveSettings(
   };
 }
 
-/** Not with a malformed `ignore_slots`, which would protect nothing. */
+/** No slot is dropped while `ignore_slots` is malformed, because it would then protect none. */
 function dropsUnknownSlots({ tenure }: Config, { raw, values }: Dynamic): boolean {
   const malformed = raw.ignore_slots != null && values.ignore_slots === undefined;
   return tenure.drop_unknown_slots === true && !malformed;
@@ -106,7 +106,7 @@ function waitsForReplay({ parameters, byRole }: ServerSettings): boolean {
   return commit?.toLowerCase() === 'remote_apply';
 }
 
-/** It confirms commits that a synchronous standby may not have on its disk (field D41). */
+/** Warns if commits are acknowledged before a synchronous standby has flushed them (field D41). */
 function weakCommits({ parameters }: ServerSettings): string[] {
   const { synchronous_commit: commit = 'on' } = parameters;
   if (!['remote_write', 'local', 'off'].includes(commit.toLowerCase())) return [];
@@ -115,7 +115,7 @@ function weakCommits({ parameters }: ServerSettings): string[] {
   ];
 }
 
-/** The whole section of callbacks is one value. */
+/** A local `callbacks` section replaces the shared one as a whole. */
 function scripts({ postgresql: local }: Config, { postgresql }: Dynamic): Effective['scripts'] {
   const callbacks = Object.entries(local.callbacks ?? postgresql.callbacks ?? {});
   return {
@@ -183,7 +183,7 @@ function notMasked({ emptyPostgresqlKeys = [] }: Config, { postgresql }: Dynamic
     );
 }
 
-/** What `/config` is when the cluster is created: Patroni's four defaults, then `bootstrap.dcs`. */
+/** The `/config` of a new cluster: Patroni's four defaults, overridden by `bootstrap.dcs`. */
 export function initialDynamicConfiguration(config: Config): Readonly<Record<string, unknown>> {
   return {
     ttl: DEFAULT_TIMING.ttlMs / 1000,
@@ -194,7 +194,7 @@ export function initialDynamicConfiguration(config: Config): Readonly<Record<str
   };
 }
 
-/** Everybody may read /config, and nobody reads users from there (C-6.1). */
+/** `/config` is not private, and no member reads `authentication` from it (C-6.1). */
 function withoutPasswords(dynamic: Tree): Tree {
   const { postgresql } = dynamic;
   if (!isObject(postgresql) || postgresql.authentication === undefined) return dynamic;

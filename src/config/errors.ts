@@ -1,4 +1,4 @@
-/** More faults than this come from a file that is no configuration. */
+/** A file with more faults than this is probably not a configuration. */
 const MAX_LINES = 50;
 
 /** The configuration cannot be used. The message lists every fault, one line each, without secrets. */
@@ -15,7 +15,7 @@ export class ConfigError extends Error {
   }
 }
 
-/** Last part of a path that names a secret: its value never appears in a message. */
+/** Matches the keys of secrets, whose values never appear in a message. */
 const SECRET_NAME =
   /password|passphrase|secret(?!s_dir$)|token(?!s$)|^auth$|^repo\d-.*-(key|pass)$/i;
 
@@ -32,7 +32,7 @@ export function mayHoldSecret(path: readonly PropertyKey[]): boolean {
   );
 }
 
-/** What was found, short and fit for a log line. */
+/** Describes a value briefly and without secrets, for a message. */
 export function describeFound(value: unknown, secret: boolean): string {
   if (value === undefined) return 'nothing';
   if (Array.isArray(value)) return 'a list';
@@ -56,7 +56,7 @@ export function pathText(path: readonly PropertyKey[]): string {
   return text === '' ? '(top level)' : text;
 }
 
-/** The value at `path`, undefined where the path leads nowhere. */
+/** The value at `path`, or undefined if the path does not exist. */
 export function valueAt(root: unknown, path: readonly PropertyKey[]): unknown {
   let value = root;
   for (const part of path) {

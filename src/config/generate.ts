@@ -1,4 +1,4 @@
-/** Configurations to begin with (C-6.9): a sample for this machine, and one for a PostgreSQL that runs. */
+/** Generates a first configuration (C-6.9): a sample for this machine, or one for a running PostgreSQL. */
 import { readFileSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { stringify } from 'yaml';
@@ -24,7 +24,7 @@ function reachableHost(listen: string): string | undefined {
     .find((host) => !isWildcard(host) && !/^(127\.|::1$|localhost$)/i.test(host));
 }
 
-/** A member's name goes into the store's keys and into connection strings. */
+/** A member's name must be valid in etcd keys and in connection strings. */
 function ownName(): string {
   return hostname().split('.')[0]?.replace(/[\s/]/g, '-') || 'db1';
 }
@@ -37,7 +37,7 @@ export function sampleConfig(): string {
     .replaceAll('10.0.0.0/24', 'samenet');
 }
 
-/** Set by the daemon, or found again when the server is started. */
+/** Parameters that the daemon sets, or that PostgreSQL derives at startup. */
 const LEFT_OUT =
   /^(?:data_directory|config_file|hba_file|ident_file|external_pid_file|primary_\w+|recovery_(?:target\w*|end_command|min_apply_delay)|restore_command|archive_cleanup_command|promote_trigger_file|listen_addresses|port|cluster_name|hot_standby)$/;
 
@@ -53,7 +53,7 @@ export function configOf(server: Inventory): string {
   );
   const own = settings.filter(([name]) => !isControlled(name));
   const tree = {
-    // Debian has 15/main: a folder more in etcd, and in the names of files that patronictl edit-config makes.
+    // Debian's name 15/main would add a level to the etcd keys, and to the file names of patronictl edit-config.
     scope: server.clusterName.replaceAll('/', '-') || 'demo',
     name: ownName(),
     restapi: {

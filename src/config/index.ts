@@ -1,4 +1,4 @@
-/** What the rest of the daemon may use of the configuration. */
+/** The configuration's interface to the rest of the daemon. */
 
 export {
   apiUrl,

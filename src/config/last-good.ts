@@ -1,7 +1,6 @@
 /**
- * The last configuration that was good, kept in the state directory: a daemon that is started again
- * with a file that cannot be used goes on as it was, instead of leaving its PostgreSQL alone. Not
- * where the new file names another cluster, member or data directory: then it is not a slip.
+ * Keeps the last valid configuration in the state directory. A daemon that restarts with an invalid file uses that copy
+ * instead of leaving PostgreSQL unmanaged, unless the file names another cluster, member or data directory.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -22,12 +21,12 @@ const FILE = 'last-good.json';
 interface Kept {
   /** File or folder that it was read from, absolute; '' for the environment alone. */
   readonly source: string;
-  /** For people. */
+  /** Used only in messages. */
   readonly savedAt: string;
   readonly tree: Tree;
 }
 
-/** Never rejects; false: it could not be kept. Passwords are in it, so nobody else may read it. */
+/** Never rejects, and returns whether the copy was written. The file is private because it holds passwords. */
 export async function keepLastGood(
   path: string | undefined,
   { config, tree }: Loaded,
@@ -44,7 +43,7 @@ export async function keepLastGood(
   }
 }
 
-/** What was kept by a daemon of the same file; null: nothing that fits. */
+/** Returns the copy that was saved for the same file and member, or null. */
 export function lastGood(
   path: string | undefined,
   environment: Environment,
@@ -84,7 +83,7 @@ function sourceOf(path: string | undefined): string {
   return path === undefined ? '' : resolve(path);
 }
 
-/** What a file that cannot be used says of who it is for; null: nothing. */
+/** The identity that can still be read from an invalid file. Null: the key was not found. */
 interface Clues {
   readonly stateDir: string | null;
   readonly dataDir: string | null;
@@ -134,7 +133,7 @@ function textOf(path: string): string {
   }
 }
 
-/** Of a file that is no YAML any more: a plain line at the depth where the key stands, if there is one. */
+/** Finds a key in invalid YAML, by searching for a plain `key: value` line. */
 function lineIn(text: string, at: readonly string[]): string | null {
   const indent = at.length === 1 ? '' : '[ ]+';
   const line = new RegExp(`^${indent}${at.at(-1)}:[ ]*(\\S+)[ ]*(?:#.*)?$`, 'm').exec(text);

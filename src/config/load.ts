@@ -1,4 +1,4 @@
-/** From file and environment to a checked configuration, or to one list of everything that is wrong. */
+/** Loads and validates the configuration from the file and the environment, and reports all faults at once. */
 
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
@@ -20,13 +20,13 @@ import { allowedOptions } from './tool-options.ts';
 
 export interface Loaded {
   readonly config: Config;
-  /** Files and variables laid over each other, as they were written. */
+  /** The merged files and variables, before validation. */
   readonly tree: Tree;
   /** One line each, for the log. */
   readonly warnings: readonly string[];
 }
 
-/** For the walk along the schema; made once. */
+/** Built once, for `inspect`. */
 export const localJsonSchema = jsonSchema(localSchema);
 
 /**
@@ -43,7 +43,7 @@ export function loadTree(source: Source, environment: Environment): Loaded {
   const parsed = parseTolerantly(localSchema, source.tree);
   const faults = [...found.faults, ...refusals(parsed.tree), ...parsed.faults];
   if (parsed.data === null) {
-    // What is missing may be there under a name that was mistyped, or in a form that YAML reads differently.
+    // A missing key may have been misspelled, or written in a form that YAML reads differently.
     const slips = found.warnings.filter((warning) => warning.includes('did you mean'));
     const misread = source.warnings.filter((warning) => warning.includes('no value'));
     const empty = Object.keys(source.tree).length === 0 ? ['the configuration is empty'] : [];
@@ -68,7 +68,7 @@ export function loadTree(source: Source, environment: Environment): Loaded {
   return { config: withAllowedOptions(config, warnings), tree: source.tree, warnings };
 }
 
-/** The operator's own methods have sections whose names are the operator's. */
+/** Adds the sections of custom methods to the schema, because the operator chooses their names. */
 function withMethods(node: SchemaNode, tree: Tree): SchemaNode {
   const sections: Record<string, SchemaNode> = { ...node.properties };
   for (const [section, name] of methodSections(tree)) {
@@ -78,7 +78,7 @@ function withMethods(node: SchemaNode, tree: Tree): SchemaNode {
   return { ...node, properties: sections };
 }
 
-/** Fills in what depends on other keys; null when that cannot be done, with the reason in `faults`. */
+/** Fills in the defaults that depend on other keys. Returns null on failure, and adds the reason to `faults`. */
 function completed(
   local: LocalConfig,
   tree: Tree,

@@ -13,13 +13,13 @@ import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { parseBoolean } from './schema/values.ts';
 import { tagConflicts } from './tags.ts';
 
-/** What is left empty, as templates leave it, is not set: the schema reads it in the same way. */
+/** An empty value counts as not set, as in the schema. */
 function setAt(tree: Tree, path: readonly string[]): unknown {
   const value = valueAt(tree, path);
   return typeof value === 'string' && value.trim() === '' ? undefined : value;
 }
 
-/** Values with which the daemon does not start: acting as if they were not there could cost data. */
+/** Values with which the daemon refuses to start, because ignoring them could lose data. */
 export function refusals(tree: Tree): string[] {
   const faults: string[] = [];
   const refuse = (path: readonly string[], allowed: string): void => {
@@ -39,7 +39,7 @@ export function refusals(tree: Tree): string[] {
   const verify = textOf(at('restapi', 'verify_client')).toLowerCase();
   const isSet = (key: string): boolean => setAt(tree, ['restapi', key]) !== undefined;
   if (['optional', 'required'].includes(verify) && isSet('certfile') && !isSet('cafile')) {
-    // Without it the authorities that everybody trusts would be asked: anybody has a certificate of those.
+    // Without cafile, the public CAs would be trusted, and anyone can get a certificate from those.
     refuse(['restapi', 'cafile'], `a file, because verify_client is ${verify}`);
   }
   if (parseBoolean(at('restapi', 'protect_reads')) && !at('restapi', 'authentication'))
@@ -48,12 +48,12 @@ export function refusals(tree: Tree): string[] {
   return faults;
 }
 
-/** What is wrong with `etcd3` beyond single values. */
+/** Checks the combination of keys in `etcd3`. */
 export function storeFaults(tree: Tree): string[] {
   const faults: string[] = [];
   const etcd = (key: string): unknown => setAt(tree, ['etcd3', key]);
   const url = etcd('url');
-  // The schema has its own words for one of these that is empty.
+  // The schema reports an empty value of these keys itself.
   const named =
     etcd('srv') !== undefined ||
     ['hosts', 'host', 'proxy'].some((key) => valueAt(tree, ['etcd3', key]) !== undefined);
@@ -94,7 +94,7 @@ export function remarks(config: Config): string[] {
   return warnings;
 }
 
-/** What is set and does nothing, and what keeps members from asking each other. */
+/** Warns of TLS settings that have no effect, or that prevent requests between members. */
 function tlsRemarks(config: Config): string[] {
   const { restapi, ctl, etcd3 } = config;
   const without = (section: string, set: object, keys: readonly string[], why: string): string[] =>

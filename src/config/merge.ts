@@ -1,4 +1,4 @@
-/** Maps laid over each other. */
+/** Merges configuration maps. */
 
 import { isObject } from '../base/objects.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
@@ -16,9 +16,8 @@ export function overlay(base: Tree, over: Tree): Record<string, unknown> {
 }
 
 /**
- * A later file over the earlier ones, as Patroni merges them: null removes the key, and a map with nothing
- * below it is taken whole.
- * @param onRemoved told of each value that a null removes
+ * Merges a later file into the earlier ones, as Patroni does: null removes a key, and a new map is taken whole.
+ * @param onRemoved called with each value that a null removes
  */
 export function patched(
   base: Tree,

@@ -1,14 +1,13 @@
 /**
- * `postgresql.parameters` and `recovery_conf` of all layers. What replication depends on is the same
- * on every member: it comes from the dynamic configuration alone (C-6.4). Whether a value is fit is
- * decided where it is used, beside the command line.
+ * Merges `postgresql.parameters` and `recovery_conf` of all layers. Parameters that must match on every member come
+ * only from the dynamic configuration (C-6.4). The values are validated where they are applied.
  */
 import { isControlled } from '../postgres/conf/commandline.ts';
 import { isRecoverySetting } from '../postgres/conf/conftext.ts';
 
 type Parameters = Readonly<Record<string, string>>;
 
-/** Names in lower case. What is ignored is said in `warnings`. */
+/** Names are in lower case. Each ignored parameter adds a line to `warnings`. */
 export function effectiveParameters(
   dynamic: Parameters,
   local: Parameters,
@@ -24,7 +23,7 @@ export function effectiveParameters(
   return effective;
 }
 
-/** Settings that no role may have of its own: on every member alike, or the leader's to set. */
+/** Whether a parameter cannot be set per role, because it must match on all members or the leader manages it. */
 export function isSharedByAll(name: string): boolean {
   return isControlled(name) || name === 'synchronous_standby_names';
 }
@@ -38,7 +37,7 @@ function sourceOf(name: string): string {
 const OWN_RECOVERY =
   /^(primary_|recovery_target|standby_mode$|trigger_file$|promote_trigger_file$)/;
 
-/** Since PostgreSQL 12 these are parameters like any other, and people write them there: they count as in Patroni. */
+/** Since PostgreSQL 12, recovery settings are ordinary parameters. Like Patroni, Tenure accepts them there. */
 function recoveryAmong(parameters: Parameters = {}): Parameters {
   return Object.fromEntries(
     Object.entries(parameters).filter(

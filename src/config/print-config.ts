@@ -15,9 +15,9 @@ import { localSchema } from './schema/schema.ts';
 const HIDDEN = '***';
 
 /**
- * One line for each value, secrets hidden.
- * @param warnings a value that one of them is about is marked
- * @throws ConfigError it is not valid
+ * One line for each value, with secrets masked.
+ * @param warnings the values that they mention are marked
+ * @throws ConfigError the configuration is invalid
  */
 export function printConfig(
   path: string | undefined,
@@ -80,7 +80,7 @@ function valueText(path: readonly string[], value: unknown): string {
   return JSON.stringify(value, (key, inner: unknown) => (isSecretPath([key]) ? HIDDEN : inner));
 }
 
-/** Values that the schema has filled in, as people would write them. */
+/** The defaults that the schema has filled in, in the units of the file. */
 function defaultsOf(node: SchemaNode, filled: Tree, written: Tree): Tree {
   return Object.fromEntries(
     Object.entries(node.properties ?? {}).flatMap(([key, below]): [string, unknown][] => {
@@ -92,7 +92,7 @@ function defaultsOf(node: SchemaNode, filled: Tree, written: Tree): Tree {
       }
       if (said !== undefined) return [];
       const seconds = below.allowed?.startsWith('seconds') === true;
-      // -1 stands for what another value decides.
+      // -1 is not a duration: it means that the value is derived from another.
       return [[key, seconds && value !== -1 ? Number(value) / 1000 : value]];
     }),
   );

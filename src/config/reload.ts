@@ -34,7 +34,7 @@ export function needsRestart(key: string): boolean {
   return [...READ_AT_START, ...IDENTITY].some((path) => `${key}.`.startsWith(`${pathText(path)}.`));
 }
 
-/** Names of those that differ. */
+/** The changed keys that are read only at startup. */
 export function changedAtStartOnly(before: Config, after: Config): readonly string[] {
   return READ_AT_START.filter(
     (path) => !isDeepStrictEqual(valueAt(before, path), valueAt(after, path)),
@@ -42,9 +42,9 @@ export function changedAtStartOnly(before: Config, after: Config): readonly stri
 }
 
 /**
- * What a reload does not bring into force, one line each.
- * @param start what the daemon was started with
- * @param former the file as it was read last
+ * Describes the changes that a reload does not apply.
+ * @param start the configuration with which the daemon started
+ * @param former the configuration before this reload
  */
 export function notInForce(start: Config, former: Config, now: Config): readonly string[] {
   const later = changedAtStartOnly(start, now);
@@ -59,8 +59,8 @@ export function notInForce(start: Config, former: Config, now: Config): readonly
 const IDENTITY: readonly (readonly string[])[] = [['scope'], ['name'], ['postgresql', 'data_dir']];
 
 /**
- * Applied to a daemon that runs, half of it would be about one node and half about another.
- * @throws ConfigError a file for another cluster, member or data directory: nothing of it may apply
+ * A running daemon would otherwise mix the settings of two members.
+ * @throws ConfigError the file names another cluster, member or data directory
  */
 export function refuseAnotherNode(before: Config, after: Config): void {
   const faults = IDENTITY.flatMap((path) => {

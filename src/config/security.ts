@@ -1,4 +1,4 @@
-/** Finds settings that leave a member open to strangers. */
+/** Finds settings that leave a member open to unauthorized access. */
 import type { Config } from './config.ts';
 import { valueAt } from './errors.ts';
 

@@ -19,7 +19,7 @@ import { allowedOptions } from './tool-options.ts';
 
 type Layers = readonly [local: Config['postgresql'], dynamic: Dynamic['postgresql']];
 
-/** What cannot be used is said in `warnings`. */
+/** Each unusable setting adds a line to `warnings`. */
 export function serverSettings(
   config: Config,
   read: Dynamic,

@@ -11,7 +11,7 @@ import type { Tree } from './merge.ts';
 
 const NAME = /^[a-z0-9_]{1,63}$/;
 
-/** `{name: {type: physical}}`, or a name with anything that is no map. */
+/** `{name: {type: physical}}`. A value that is not a map is accepted too. */
 export function slotMap() {
   const allowed =
     'a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical} or {type: logical, database, plugin}';
@@ -35,7 +35,7 @@ type Maps = { readonly [K in (typeof SLOT_KEYS)[number]]?: Tree | undefined };
 
 type PermanentSlots = Pick<Settings, 'permanentSlots' | 'logicalSlots' | 'inapplicableSlots'>;
 
-/** The first of the three maps that has anything counts. */
+/** Uses the first of `SLOT_KEYS` whose map is not empty. */
 export function permanentSlots(
   values: Maps,
   warnings: string[],

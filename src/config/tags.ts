@@ -1,4 +1,4 @@
-/** Tags of this member: what they mean and what is published (C-5.12). */
+/** This member's tags, as it applies and publishes them (C-5.12). */
 
 import type { Tags } from '../core/model/settings.ts';
 import { parseTags } from '../core/model/tags.ts';
@@ -7,7 +7,7 @@ import type { LocalConfig } from './schema/schema.ts';
 
 type LocalTags = LocalConfig['tags'];
 
-/** False ones of these are left out of what is published. */
+/** These tags are not published when they are false. */
 const BOOLEAN_TAGS = ['clonefrom', 'nofailover', 'noloadbalance', 'nosync', 'nostream'];
 /** A false boolean is published all the same when its priority is set. */
 const PRIORITY_OF: Readonly<Record<string, string>> = {
@@ -46,7 +46,7 @@ function publishedTags(tags: LocalTags): Readonly<Record<string, unknown>> {
   );
 }
 
-/** In Patroni's words. */
+/** Warns of contradictory tags, with Patroni's messages. */
 export function tagConflicts(tags: LocalTags): string[] {
   return [
     conflict('nofailover', tags.nofailover, 'failover_priority', tags.failover_priority),

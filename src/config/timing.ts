@@ -1,4 +1,4 @@
-/** The three times that everything else hangs on, and the rule between them (C-6.1). */
+/** ttl, loop_wait and retry_timeout, and the constraint between them (C-6.1). */
 
 export interface Timing {
   readonly ttlMs: number;
@@ -8,9 +8,9 @@ export interface Timing {
 
 export const DEFAULT_TIMING: Timing = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 };
 
-/** What a cluster of Tenure alone may go down to. */
+/** The minimums when all members run Tenure. */
 export const OUR_FLOORS: Timing = { ttlMs: 3000, loopWaitMs: 1000, retryTimeoutMs: 1000 };
-/** What Patroni applies, and so every member of a mixed cluster. */
+/** Patroni's minimums, which apply to every member of a mixed cluster. */
 export const PATRONI_FLOORS: Timing = { ttlMs: 20_000, loopWaitMs: 1000, retryTimeoutMs: 3000 };
 
 const KEYS = [
@@ -19,7 +19,7 @@ const KEYS = [
   ['retryTimeoutMs', 'retry_timeout'],
 ] as const;
 
-/** What `/config` asks for, with the defaults. */
+/** The values of `/config`, or their defaults. */
 export function wantedTiming(
   values: { readonly [K in (typeof KEYS)[number][1]]?: number | undefined },
 ): Timing {
@@ -30,7 +30,10 @@ export function wantedTiming(
   };
 }
 
-/** Whole seconds, raised to the floors, and loop_wait + 2 * retry_timeout <= ttl; in memory only. */
+/**
+ * Rounds to whole seconds, and enforces the minimums and loop_wait + 2 * retry_timeout <= ttl. `/config` is not
+ * changed.
+ */
 export function effectiveTiming(
   wanted: Timing,
   allMembersRunTenure: boolean,

@@ -1,4 +1,4 @@
-/** The certificates in force, cut for each part. Read at start and again at each reload. */
+/** Reads the certificates for the REST API, peers and etcd, at startup and at each reload. */
 import {
   CertificateError,
   checkContext,
@@ -12,15 +12,15 @@ import { type StoreOptions, storeAddress } from './component-options.ts';
 import type { Config } from './config.ts';
 import { ConfigError } from './errors.ts';
 
-/** What the REST API shows and asks for. */
+/** The TLS settings of the REST server. */
 export interface RestTls extends OwnCertificate {
-  /** Authorities of clients. Always there when clients are verified. */
+  /** The CAs for client certificates. Always set if clients are verified. */
   readonly ca?: Buffer;
   readonly ciphers?: string;
   readonly verifyClient: 'none' | 'optional' | 'required';
 }
 
-/** What requests to other members show and ask for. */
+/** The TLS settings for requests to other members. */
 export interface PeerTls extends Partial<OwnCertificate> {
   readonly ca?: Buffer;
   readonly insecure: boolean;
@@ -28,11 +28,10 @@ export interface PeerTls extends Partial<OwnCertificate> {
 }
 
 export interface TlsInForce {
-  /** Null: the REST API speaks http. */
+  /** Null: the REST API serves plain HTTP. */
   readonly rest: RestTls | null;
   readonly peers: PeerTls;
   readonly store: StoreOptions;
-  /** One line each. */
   readonly warnings: readonly string[];
 }
 
@@ -40,12 +39,12 @@ type AuthorityOfRest = { readonly restapi: Pick<Config['restapi'], 'cafile'> };
 
 const CTL_OR_REST = { certificate: 'certfile', key: 'keyfile', password: 'keyfile_password' };
 
-/** @throws ConfigError a file cannot be read, or what is in it cannot be used */
+/** @throws ConfigError a file is unreadable or invalid */
 export function readTls(config: Config, now = new Date()): TlsInForce {
   return namingTheKey(() => read(config, now));
 }
 
-/** What a client needs that is no member. @throws ConfigError as {@link readTls} */
+/** The TLS settings of a client such as tenurectl. @throws ConfigError as {@link readTls} */
 export function readClientTls(
   config: Pick<Config, 'ctl' | 'etcd3'> & AuthorityOfRest,
 ): Pick<TlsInForce, 'peers' | 'store'> {
@@ -66,7 +65,7 @@ function read(config: Config, now: Date): TlsInForce {
   return { ...inForce, warnings: expiring(config, inForce, now) };
 }
 
-/** Certificates of our own that are over, or soon will be; one line each. Reads no file. */
+/** One line for each of this member's certificates that has expired or soon will. Reads no file. */
 export function expiring(
   { restapi, ctl, etcd3 }: Config,
   { rest, peers, store }: Omit<TlsInForce, 'warnings'>,

@@ -2,7 +2,7 @@
 import { isReserved } from '../postgres/exec/tool-options.ts';
 import type { ToolOption } from './schema/values.ts';
 
-/** Those that may stay; each of the others gives a warning. */
+/** Returns the allowed options, and adds a warning for each of the others. */
 export function allowedOptions(
   path: string,
   options: readonly ToolOption[],

@@ -23,7 +23,7 @@ const PLAIN: Readonly<Record<string, (value: string) => number | boolean | undef
   check_timeline: parseBoolean,
 };
 
-/** The same configuration; what is no text, or cannot be read, stays as it is. */
+/** Values that are not strings, or cannot be parsed, stay unchanged. */
 export function plainly(dynamic: Tree): Tree {
   return Object.fromEntries(
     Object.entries(dynamic).map(([key, value]) => {

@@ -33,7 +33,7 @@ function isScalar(value: unknown): value is string | number | boolean {
   return ['string', 'number', 'boolean'].includes(typeof value);
 }
 
-/** Null: nothing is known against it. */
+/** Null: no problem is known. */
 export function parameterProblem(name: string, value: unknown): string | null {
   if (!isSettingName(name)) return 'this name cannot be set in postgresql.conf';
   if (isScalar(value)) return controlledProblem(name.toLowerCase(), settingText(value));
@@ -78,7 +78,7 @@ export function keepUsable(previous: Tree | null, next: Tree, warnings: string[]
   return { ...next, postgresql: keep(['postgresql'], next.postgresql) };
 }
 
-/** Of `postgresql`, a map of parameters in it, or one parameter. */
+/** The path leads to `postgresql`, to a map of parameters in it, or to one parameter. */
 function problemAt([, , name]: readonly string[], value: unknown): string | null {
   if (name !== undefined) return parameterProblem(name, value);
   return isObject(value) ? null : `found ${describeFound(value, true)}, allowed: a map`;

@@ -19,9 +19,9 @@ import { limitedText } from './terminal.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** What edits need beside a session. */
+/** The dependencies of `edit-config` besides the session. */
 export interface EditTools {
-  /** YAML as the daemons read it. @throws Error naming `source` and what is wrong */
+  /** Parses YAML as the daemons do. @throws Error with `source` and the fault */
   readonly parse: (text: string, source: string, warnings?: string[]) => Fields;
   /** One line for each part of a change that can be stored, but will not take effect. `checked`: a member has tried the parameters. */
   readonly warnings?: (
@@ -31,11 +31,11 @@ export interface EditTools {
   ) => Promise<readonly string[]>;
   /** One line for each new value that Tenure could not use. `patroni`: members that run Patroni. */
   readonly faults: (before: Fields, after: Fields, patroni: readonly string[]) => readonly string[];
-  /** The same without units, as every Patroni reads it. */
+  /** Converts values with units to plain numbers, which every version of Patroni reads. */
   readonly plain: (values: Fields) => Fields;
-  /** Lets a person change a text. @throws CtlError there is no editor, or it failed */
+  /** Opens the text in an editor. @throws CtlError there is no editor, or it failed */
   readonly edit: (text: string, name: string) => Promise<string>;
-  /** Puts a text where its author finds it again. @returns the file */
+  /** Saves the text, so that a failed edit can be recovered. @returns the file's path */
   readonly keep: (text: string, name: string) => string;
 }
 
@@ -43,11 +43,11 @@ export interface EditOptions {
   readonly quiet?: boolean;
   /** KEY=VALUE */
   readonly set: readonly string[];
-  /** The same for a parameter of PostgreSQL. */
+  /** KEY=VALUE, for a parameter of PostgreSQL. */
   readonly pg: readonly string[];
-  /** A file that is laid over what there is, - for standard input. */
+  /** A file to merge into the configuration, or - for standard input. */
   readonly apply?: string;
-  /** A file that takes the place of what there is. */
+  /** A file that replaces the configuration. */
   readonly replace?: string;
   /** KEY=ITEM, for a list. */
   readonly add?: readonly string[];
@@ -64,7 +64,7 @@ export async function showConfig({ store, terminal }: Session): Promise<void> {
 }
 
 function valuesOf({ config, initialize, members }: ClusterView): Fields {
-  // A name with a slip in it: what is written there, nobody would ever read.
+  // The cluster name is probably mistyped, and no member would read the configuration.
   if (config.kind === 'absent' && initialize.kind === 'absent' && members.length === 0)
     throw new CtlError('cluster not found in etcd; check the cluster name and namespace');
   if (config.kind === 'garbage')
@@ -74,7 +74,7 @@ function valuesOf({ config, initialize, members }: ClusterView): Fields {
   return config.kind === 'valid' ? config.values : {};
 }
 
-/** What somebody has typed is not lost when it cannot be used. */
+/** If the edited text cannot be applied, it is saved to a file. */
 export async function editConfig(
   session: Session,
   tools: EditTools,
@@ -110,7 +110,7 @@ async function replaceConfig(
   const misread: string[] = [];
   const parse: EditTools['parse'] = (yaml, source) => tools.parse(yaml, source, misread);
   const after = tools.plain(await changed(session, { ...tools, parse }, options, before));
-  // Before anything that could repeat a value.
+  // Checked first, because later messages could repeat a secret.
   const secrets = (await import('../config/secret-faults.ts')).secretFaults(before, after);
   if (secrets.length > 0) throw new CtlError(secrets.join('; '));
   warn(misread);
@@ -178,14 +178,17 @@ function showDifference({ terminal }: Session, before: string, after: string): v
   }
 }
 
-/** In this order, as patronictl does: replace, apply, single values, list items; without any of them an editor. */
+/**
+ * Applies `--replace`, `--apply` and single values in patronictl's order, then list items. Without any, opens an
+ * editor.
+ */
 async function changed(
   { scope, terminal }: Session,
   tools: EditTools,
   options: EditOptions,
   before: Fields,
 ): Promise<Fields> {
-  // A program that failed before it wrote anything must not end as an empty configuration.
+  // Empty input, as from a failed program in a pipe, must not erase the configuration.
   const parsed = (text: string, source: string): Fields => {
     const values = tools.parse(text, source);
     if (Object.keys(values).length > 0) return values;
@@ -262,13 +265,13 @@ async function contents(file: string): Promise<string> {
   }
 }
 
-/** The value is YAML; null takes the key away, and with it every map that is empty then. */
+/** The value is YAML. Null removes the key, and every map that becomes empty. */
 function withPair(values: Fields, pair: string, parse: EditTools['parse']): Fields {
   const [, path = '', text = ''] = /^\s*([^=]*?)\s*=(.*)$/s.exec(pair) ?? [];
   if (path === '')
     throw new CtlError(`Invalid parameter setting ${pair}: allowed: KEY=VALUE, such as ttl=30`);
   const keys = keysOf(path);
-  // The parser tells a secret by its key, and keeps it out of messages.
+  // The parser recognizes a secret by its key, and keeps it out of messages.
   const key = keys.at(-1) ?? '';
   const { [key]: value = null } = parse(`${JSON.stringify(key)}: ${text}`, path);
   if (keys.length > MAX_DEPTH || isTooDeep(value, MAX_DEPTH - keys.length))

@@ -1,4 +1,4 @@
-/** Lets a person change a text in the editor of their choice. */
+/** Opens a text in the user's editor. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -7,11 +7,11 @@ import { CtlError } from './session.ts';
 /** Tried in this order when $EDITOR is not set. */
 const USUAL = ['editor', 'vi'];
 
-/** Signals of the keyboard, which go to the editor and to us. */
+/** The terminal sends these signals to both the editor and tenurectl. */
 const KEYS = ['SIGINT', 'SIGQUIT'] as const;
 const ignored = (): void => undefined;
 
-/** Puts a text into a folder of its own, which nobody else may read. @returns the file */
+/** Writes the text into a new private directory. @returns the file's path */
 export function keep(text: string, name: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'tenurectl-'));
   const file = join(folder, `${name.replace(/[^\w.-]/g, '_')}-config.yaml`);
@@ -19,7 +19,7 @@ export function keep(text: string, name: string): string {
   return file;
 }
 
-/** @param name for the file */
+/** @param name used in the file's name */
 export async function edit(
   text: string,
   name: string,
@@ -27,7 +27,7 @@ export async function edit(
 ): Promise<string> {
   const { execa } = await import('execa');
   const file = keep(text, name);
-  // Ctrl-C in vi ends what it does, not vi: without us it would lose the terminal, and its file.
+  // vi survives Ctrl-C. If tenurectl exited, the editor would lose its terminal and the edit would be lost.
   for (const key of KEYS) process.on(key, ignored);
   try {
     for (const command of editor ? [editor] : USUAL) {

@@ -1,4 +1,4 @@
-/** The layouts of `-f`: a table for people, and tsv, json and yaml for programs (C-7.1). */
+/** The output formats of `-f`: a table, tsv, json and yaml (C-7.1). */
 import { Document, visit } from 'yaml';
 import type { Terminal } from './session.ts';
 import { type Column, table } from './table.ts';
@@ -6,7 +6,7 @@ import { type Column, table } from './table.ts';
 export const FORMATS = ['pretty', 'tsv', 'json', 'yaml', 'yml'] as const;
 export type Format = (typeof FORMATS)[number];
 
-/** As PyYAML writes it: keys sorted, lists not indented, single quotes where there have to be any. */
+/** Formats like PyYAML: sorted keys, unindented lists, and single quotes where quotes are needed. */
 export function yamlText(value: unknown, flow = false): string {
   const document = new Document(value, { version: '1.1', sortMapEntries: true });
   // Flow style is one line, and only double quotes can escape a line break or a tab.
@@ -25,7 +25,7 @@ export function yamlText(value: unknown, flow = false): string {
   });
 }
 
-/** As Python writes it: blanks after commas and colons, and ASCII alone. */
+/** Formats like Python: a space after each comma and colon, and only ASCII. */
 export function jsonText(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (Array.isArray(value)) return `[${value.map(jsonText).join(', ')}]`;
@@ -44,8 +44,8 @@ function tsvCell(text: string): string {
 }
 
 /**
- * Rows of values in any layout. What is undefined is empty in tables, and left out of objects.
- * @param title for the table alone
+ * Prints rows in the given format. An undefined value is empty in tables, and omitted from objects.
+ * @param title shown only in the `pretty` format
  */
 export function printRows(
   terminal: Terminal,

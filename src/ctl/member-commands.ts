@@ -25,9 +25,9 @@ export interface RestartOptions extends MemberOptions {
   readonly timeout?: string;
 }
 
-/** For a daemon that stops answering during a restart or before a reinitialization, ms. */
+/** How long a daemon may be unresponsive during a restart, or before a reinitialization. */
 const SILENCE_MS = 120_000;
-/** A member publishes what has changed at its next look, ms. */
+/** How long to wait for the HA cycle in which a member publishes its new state. */
 const PUBLISHED_MS = 15_000;
 const LOOK_EVERY_MS = 1000;
 const VERSION = /^\s*(?:\d+\.\d+|\d\.\d+\.\d+)\s*$/;
@@ -53,7 +53,7 @@ export async function restart(
     throw new CtlError("Can't schedule restart in the paused state");
   const onlyReplicas = options.role === 'replica' || options.role === 'standby';
   const body = {
-    // It may lead by the time that it is asked, or that the schedule names: then it refuses.
+    // The member refuses if it has become the leader by the time of the restart.
     ...(onlyReplicas && { role: 'replica' }),
     ...(options.pending && { restart_pending: true }),
     ...(version !== '' && { postgres_version: version }),
@@ -68,7 +68,7 @@ export async function restart(
     done = outcome === 'done' && done;
     const others = ordered.slice(index + 1).map(({ name }) => name);
     if (outcome !== 'down' || others.length === 0) continue;
-    // A setting that PostgreSQL does not start with would end one member after the other, the leader last.
+    // A setting with which PostgreSQL cannot start would otherwise stop every member in turn.
     const hint = 'to restart them anyway, repeat the command with their names';
     terminal.say(
       `Not restarted: ${others.join(', ')}, because ${member.name} may be down; ${hint}`,
@@ -79,8 +79,8 @@ export async function restart(
 }
 
 /**
- * The leader last: a standby may not have less of some settings than its primary, and a primary that went
- * first would be refused. With `any` one of them, by chance.
+ * The leader comes last, because some settings must be raised on the standbys before the primary. With `any`, returns
+ * one member at random.
  */
 function inOrder(view: ClusterView, members: readonly Member[], any: boolean): readonly Member[] {
   if (any) return members.slice(Math.floor(Math.random() * members.length)).slice(0, 1);
@@ -88,7 +88,7 @@ function inOrder(view: ClusterView, members: readonly Member[], any: boolean): r
   return [...members.filter((member) => !leads(member)), ...members.filter(leads)];
 }
 
-/** The leader is refused a raised setting until its standbys have published that they run with it. */
+/** The leader cannot apply a raised setting until its standbys have published that they run with it. */
 async function untilRaised({ clock, store }: Session, found: readonly Member[]): Promise<void> {
   const wasRestarted = ({ name }: Member): boolean => found.some((one) => one.name === name);
   await pollUntil(
@@ -105,11 +105,11 @@ async function untilRaised({ clock, store }: Session, found: readonly Member[]):
 /** `down`: PostgreSQL was stopped, and may not have come up again. */
 type Restarted = 'done' | 'refused' | 'down';
 
-/** Of status 503 too, with nothing begun. */
+/** Responses with status 503 which mean that the restart has not begun. */
 export const REFUSED =
   /^(?:restart conditions are not satisfied|postgres is still starting|.* already in progress)/;
 
-/** @param instead of one that is scheduled already */
+/** @param instead replace a restart that is already scheduled */
 async function restartOne(
   session: Session,
   member: Member,
@@ -117,11 +117,11 @@ async function restartOne(
   instead: boolean,
 ): Promise<Restarted> {
   const { terminal } = session;
-  // A daemon that stands still takes a request and never answers: the others would wait for it.
+  // A short request detects a frozen daemon, which would otherwise delay the other members' restarts.
   const alive = await answerOf(session, member, 'GET', 'patroni', ANSWER_MS);
   const ask = (): Promise<Answer> => answerOf(session, member, 'POST', 'restart', SILENCE_MS, body);
   let answer = alive.status < 500 ? await ask() : alive;
-  // Only now: what was scheduled before stays where the new time is refused.
+  // The old schedule is deleted only after a conflict, so that it survives if the new time is invalid.
   if (answer.status === 409 && instead) {
     await tell(session, member, 'flush scheduled restart', 'DELETE', 'restart', ANSWER_MS);
     answer = await ask();
@@ -203,12 +203,12 @@ async function reinitOne(
   return (await tell(...send, { ...body, force: true })).status < 400;
 }
 
-/** When its PostgreSQL was started; undefined: it does not say. */
+/** The start time of the member's postmaster, if it reports one. */
 function startOf(said: State | string): string | undefined {
   return typeof said === 'string' ? undefined : said.postmaster_start_time;
 }
 
-/** What keeps a copy from being made; '' when nothing does. */
+/** Why the clone is not proceeding, or ''. */
 function troubleOf(said: State | string): string {
   if (typeof said === 'string') return `no answer: ${said}`;
   const { kind, outcome } = said.tenure?.job ?? {};
@@ -218,7 +218,10 @@ function troubleOf(said: State | string): string {
 const WORKING_STATES = ['stopping', 'creating replica', 'starting'];
 const REINIT_IDLE_MS = 300_000;
 
-/** Waits for a new postmaster. A copy has no time limit. @throws CtlError it keeps failing, or none is being made */
+/**
+ * Waits for a new postmaster. A clone has no time limit.
+ * @throws CtlError the clone keeps failing, or none is running
+ */
 async function untilCopied(
   session: Session,
   member: Member,
@@ -305,7 +308,7 @@ async function flushSwitchover(session: Session, view: ClusterView): Promise<Don
 
 type Method = 'GET' | 'POST' | 'DELETE';
 
-/** Asks, and says how it went. */
+/** Sends the request, and prints its outcome. */
 async function tell(
   session: Session,
   member: Member,
@@ -321,7 +324,7 @@ async function tell(
   return answer;
 }
 
-/** No answer at all is one of status 503: the other members are asked all the same. */
+/** A failed request becomes a 503, so that the command continues with the other members. */
 async function answerOf(
   session: Session,
   member: Member,

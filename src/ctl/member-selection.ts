@@ -46,15 +46,15 @@ export function addressOf(view: ClusterView, { role, member }: MemberChoice): Up
 export interface Selection {
   readonly names: readonly string[];
   readonly role: Role;
-  /** Nothing is asked. */
+  /** Do not prompt. */
   readonly force: boolean;
-  /** For the questions, such as `restart`. */
+  /** The verb for the prompts, such as `restart`. */
   readonly action: string;
-  /** Without a name none is meant, not all. */
+  /** The members must be named, instead of defaulting to all. */
   readonly named?: boolean;
 }
 
-/** Shows the cluster, and asks for what was not said. @throws CtlError nobody is left */
+/** Prints the cluster, and prompts for a missing name. @throws CtlError no member matches */
 export async function select(
   session: Session,
   view: ClusterView,
@@ -72,7 +72,7 @@ export async function select(
   let wanted = names.filter((name) => known.includes(name));
   if (names.length > 0 && wanted.length === 0)
     throw new CtlError(`No ${role} among provided members`);
-  // Nobody has asked for a role here: who is left out has to be said.
+  // The command chose this role, not the user, so a named member is not skipped silently.
   const left = names.find((name) => named && !known.includes(name));
   if (left !== undefined) throw new CtlError(`${left} is not a ${role}`);
   if (names.length === 0) {
@@ -88,7 +88,7 @@ export async function select(
   return candidates.filter(({ name }) => wanted.includes(name));
 }
 
-/** @param at when it is to happen; null: now */
+/** @param at the scheduled time; null: now */
 export async function confirmAction(
   { terminal }: Session,
   action: string,
@@ -104,7 +104,7 @@ export async function confirmAction(
   throw new CtlError(`Aborted ${at === null ? '' : 'scheduled '}${action}`);
 }
 
-/** Whoever leads is asked first: what it decides counts. Members without an address are left out. */
+/** The members that have an API address, with the leader first. */
 export function leaderFirst({ leader, members }: ClusterView): readonly Member[] {
   const reachable = members.filter(({ apiUrl }) => apiUrl !== null);
   const leads = ({ name }: Member): boolean => name === leader?.name;

@@ -7,12 +7,12 @@ import type { Member } from '../core/model/model.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Session } from './session.ts';
 
-/** For an answer that a member has at hand, ms. */
+/** The timeout for a request that a member can answer at once. */
 export const ANSWER_MS = 5000;
 
 export type MemberAddress = Pick<Member, 'name' | 'apiUrl'>;
 
-/** What is used of `GET /patroni` (C-3.3). */
+/** The fields of `GET /patroni` that tenurectl uses (C-3.3). */
 export interface State {
   readonly state?: string;
   readonly role?: string;
@@ -53,7 +53,7 @@ export interface Job {
   readonly outcome?: { readonly ok: boolean; readonly why: string } | null;
 }
 
-/** What the member says of itself; a text: why it does not. */
+/** Returns the member's report, or an error message. */
 export async function stateOf(
   { members }: Pick<Session, 'members'>,
   member: MemberAddress,

@@ -26,7 +26,7 @@ const COLUMNS: readonly Column[] = [
   { title: 'Replay LSN', right: true },
   { title: 'Replay Lag', right: true },
 ];
-/** Shown where a member has something to say there, or when all is asked for. */
+/** Columns that are shown if any member has a value, or with `--extended`. */
 const MORE: readonly (readonly [title: string, of: keyof MemberBody])[] = [
   ['Pending restart', 'pending_restart'],
   ['Pending restart reason', 'pending_restart_reason'],
@@ -109,7 +109,7 @@ function titled(role: string): string {
   return role.replace(/_/g, ' ').replace(/\b[a-z]/g, (letter) => letter.toUpperCase());
 }
 
-/** With the port where it says more than the host. */
+/** Includes the ports if any differs from the default, or if members share a host. */
 function hostsOf(members: readonly MemberBody[]): (member: MemberBody) => string {
   const known = members.filter(({ host }) => host !== undefined);
   const ports = known.some(({ port }) => port !== POSTGRES_PORT);
@@ -120,7 +120,7 @@ function hostsOf(members: readonly MemberBody[]): (member: MemberBody) => string
   };
 }
 
-/** Received and replayed, each with its lag in MB. Patroni before 4.1 publishes only how far its WAL goes. */
+/** The receive and replay LSNs, each with its lag in MB. Patroni before 4.1 publishes only one LSN. */
 function positionsOf(member: MemberBody): unknown[] {
   if (!('lsn' in member)) return [undefined, undefined, undefined, undefined];
   const { receive_lsn: lsn, receive_lag: lag, replay_lsn, replay_lag } = member;
@@ -157,7 +157,7 @@ function schedule({ schedule: at, postgres_version: version }: Fields): string {
   return version === undefined ? String(at) : `${at} if version < ${version}`;
 }
 
-/** Each member below the one that it replicates from, by its tag; names say how deep. */
+/** Puts each member below its upstream, by the tag `replicatefrom`, and indents the names. */
 function asTree(members: readonly MemberBody[]): MemberBody[] {
   const leader = members.find(({ role }) => role.endsWith('leader'));
   const upstreamOf = ({ name, tags }: MemberBody): string | undefined => {
@@ -174,7 +174,7 @@ function asTree(members: readonly MemberBody[]): MemberBody[] {
       return [{ ...member, name }, ...below(member.name, depth + 1)];
     });
   const tree = [...(leader === undefined ? [] : [leader]), ...below(leader?.name, 0)];
-  // Two that name each other hang below nobody.
+  // Members whose tags form a cycle are not reachable from the leader.
   const lost = members.filter((member) => !shown.has(member));
   return [...tree, ...lost.map((member) => ({ ...member, name: `+ ${member.name}` }))];
 }

@@ -10,7 +10,7 @@ const DEFAULT_LOOP_WAIT_S = 10;
 const ANSWER_MS = 15_000;
 const LOOK_EVERY_MS = 1000;
 
-/** @param wait until every member has recognised it */
+/** @param wait wait until every member has applied the change */
 export async function setPause(session: Session, paused: boolean, wait: boolean): Promise<Done> {
   const { members, store, terminal } = session;
   const view = await store.read();
@@ -37,7 +37,7 @@ export async function setPause(session: Session, paused: boolean, wait: boolean)
   throw new CtlError('Can not find accessible cluster member');
 }
 
-/** A member that hears of it says so in its key, at the latest after loop_wait. */
+/** Each member publishes the pause in its key within loop_wait. */
 async function untilRecognised(
   { clock, store, terminal }: Session,
   paused: boolean,

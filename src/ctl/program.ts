@@ -48,7 +48,7 @@ import { dryRun } from './switchover-plan.ts';
 import { addTokens } from './tokens/arguments.ts';
 import { why } from './why.ts';
 
-/** What is behind the commands; src/cli.ts has the real one. */
+/** The commands' dependencies, which src/cli.ts provides. */
 export interface Wiring {
   readonly terminal: Terminal;
   readonly runSql: RunSql;
@@ -58,7 +58,7 @@ export interface Wiring {
   readonly isMachine?: () => boolean;
   readonly runImport?: RunImport;
   readonly editTools: () => Promise<EditTools>;
-  /** One session for each cluster; for that of the configuration when none is named. */
+  /** Opens a session for each cluster, or for the configured one if none is named. */
   readonly open: (
     globals: Globals,
     clusters: readonly string[],
@@ -131,7 +131,7 @@ function commandName(args: readonly string[]): string | undefined {
   return parseArgs({ args: [...args], options, strict: false }).positionals[0];
 }
 
-/** From what commander found to a session, and back to whether all was done. */
+/** Opens sessions from the parsed options, and records whether the command succeeded. */
 class Commands {
   readonly #program: Command;
   readonly wiring: Wiring;
@@ -149,7 +149,7 @@ class Commands {
     overrides: Globals = {},
     inputs: Inputs = {},
   ): Promise<readonly Session[]> {
-    // As from a variable that is not set. Its keys would be those of every cluster.
+    // An unset shell variable gives an empty name, whose key prefix would cover every cluster.
     const nameless = clusters.find((name) => /^[\s/]*$/.test(name));
     if (nameless !== undefined) throw new CtlError(`"${nameless}" is not a valid cluster name`);
     const { dcs, ...globals } = this.#program.opts<Globals & { readonly dcs?: string }>();
@@ -161,7 +161,7 @@ class Commands {
     );
   }
 
-  /** A command that cannot be refused resolves with nothing, and has done all. */
+  /** Runs `work` on the cluster. Any result but false counts as success. */
   async on(
     cluster: string | undefined,
     work: (session: Session) => Promise<unknown>,
@@ -389,7 +389,7 @@ interface LeaderNames {
   readonly master?: string;
 }
 
-/** The leader's name under the option's present and former names. */
+/** Defines the options that `switchover` and `failover` share, including the former names of `--leader`. */
 function handoverCommand(program: Command, name: string, description: string): Command {
   return program
     .command(name)
@@ -411,7 +411,7 @@ function addHandovers(program: Command, commands: Commands): void {
     { primary, master, ...options }: Given,
   ): Promise<void> => {
     const leader = options.leader ?? primary ?? master;
-    // Whoever names the leader wants it to hand over.
+    // A failover that names the leader is a switchover.
     const action = leader === undefined ? requested : 'switchover';
     const named = leader === undefined ? {} : { leader };
     const command = options.dryRun ? dryRun : handOver;

@@ -5,11 +5,11 @@ import { CtlError } from './session.ts';
 const MINUTE_MS = 60_000;
 
 /**
- * ISO 8601 with a zone; null: now. A time without a zone is that of this machine.
- * @throws CtlError it is no time
+ * Returns ISO 8601 with a zone, or null for "now". A time without a zone is local time.
+ * @throws CtlError the text is not a time
  */
 export function parseWhen(text: string): string | null {
-  // Not '' as well: a script whose variable is not set does not mean now.
+  // An empty string is an error, because an unset variable in a script must not mean now.
   if (text.toLowerCase() === 'now') return null;
   const instant = parseInstant(text);
   if (instant.kind === 'instant') return instant.iso;
@@ -32,7 +32,7 @@ export function nextHour(now: Date): string {
   return local.toISOString().slice(0, 16);
 }
 
-/** `+02:00`: what this machine's clock is ahead of UTC at that time. */
+/** The local offset from UTC at that time, such as `+02:00`. */
 function zoneAt(time: Date): string {
   const ahead = -time.getTimezoneOffset();
   const two = (number: number): string => String(Math.floor(number)).padStart(2, '0');

@@ -1,4 +1,4 @@
-/** What a command is given to work with. Only src/cli.ts knows what is behind it. */
+/** The interfaces that commands work with. src/cli.ts provides their implementations. */
 
 import type { Clock } from '../base/clock.ts';
 import type { Member } from '../core/model/model.ts';
@@ -55,7 +55,7 @@ export interface Session {
 export interface Answer {
   readonly status: number;
   readonly text: string;
-  /** What Tenure says beside Patroni's words; '' from a member that runs Patroni. */
+  /** The reason that Tenure adds to Patroni's text. Empty if the member runs Patroni. */
   readonly why: string;
 }
 
@@ -63,7 +63,7 @@ export interface Answer {
 export interface MemberApi {
   /**
    * @param path such as `restart`
-   * @throws Error no answer in `timeoutMs`, with the reason in words
+   * @throws Error the request failed, or took longer than `timeoutMs`
    */
   send(
     member: Pick<Member, 'name' | 'apiUrl'>,
@@ -74,29 +74,29 @@ export interface MemberApi {
   ): Promise<Answer>;
 }
 
-/** The person, or the script, that asked. */
+/** The command's standard input, output and error. */
 export interface Terminal {
-  /** Standard output is a screen. */
+  /** Standard output is a TTY. */
   readonly isScreen: boolean;
   /** One or more lines for standard output. */
   say(text: string): void;
   /** One line for standard error. */
   warn(text: string): void;
-  /** Asks until there is an answer; an empty one is `fallback`. @throws CtlError nobody answers */
+  /** Prompts until there is an answer. An empty one gives `fallback`. @throws CtlError the input has ended */
   ask(question: string, fallback?: string): Promise<string>;
-  /** Asks without echoing the answer. @throws CtlError nobody answers */
+  /** Prompts without echoing the answer. @throws CtlError the input has ended */
   secret(question: string): Promise<string>;
-  /** An empty answer is no. @throws CtlError nobody answers */
+  /** An empty answer means no. @throws CtlError the input has ended */
   confirm(question: string): Promise<boolean>;
-  /** Everything of standard input. */
+  /** Reads all of standard input. */
   input(): Promise<string>;
-  /** Empties the screen, if it is one. */
+  /** Clears the screen if the output is a TTY. */
   clear(): void;
-  /** Waits until all that was said has been taken. Why it cannot be, such as a closed pipe; null: it was. */
+  /** Flushes the output. Returns the write error, as for a closed pipe, or null. */
   lost(): Promise<NodeJS.ErrnoException | null>;
 }
 
-/** Ends the command: said as `Error: …`, with exit code 1. */
+/** Fails the command with `Error: …` and exit code 1. */
 export class CtlError extends Error {
   override readonly name = 'CtlError';
 }
@@ -108,7 +108,7 @@ export class NoClusterName extends CtlError {
   }
 }
 
-/** Everything that was asked for was done. */
+/** Whether every request of the command succeeded. */
 export type Done = boolean;
 
 /** What a command reads besides its configuration. Under sudo, it is opened before the process leaves root. */

@@ -19,9 +19,9 @@ export interface ListOptions extends WatchOptions {
 }
 
 export interface WatchOptions {
-  /** Again every two seconds. */
+  /** Repeat every two seconds. */
   readonly W?: boolean;
-  /** Again so many seconds later. */
+  /** Repeat at this interval, in seconds. */
   readonly watch?: number;
 }
 
@@ -30,7 +30,7 @@ export function watchSeconds({ watch, W }: WatchOptions): number | null {
   return watch ?? (W ? DEFAULT_WATCH_SECONDS : null);
 }
 
-/** With -w or -W it ends when somebody ends it, or reads no more: an etcd that is away for a while does not. */
+/** With -w or -W, runs until it is interrupted or its output is closed, even while etcd is unreachable. */
 export async function list(sessions: readonly Session[], options: ListOptions): Promise<void> {
   const seconds = watchSeconds(options);
   const [{ clock, terminal } = missing()] = sessions;
@@ -86,7 +86,7 @@ export async function dsn({ store, terminal }: Session, choice: MemberChoice): P
   terminal.say(`host=${address.host} port=${address.port}`);
 }
 
-/** @param session null: only this program is asked about */
+/** @param session null: print only the version of tenurectl */
 export async function version(
   terminal: Terminal,
   session: Session | null,
@@ -108,7 +108,7 @@ export async function version(
   return !answers.some((answer) => typeof answer === 'string');
 }
 
-/** `server_version` as people write it. */
+/** Formats `server_version`, for example as 15.4. */
 function serverVersion(number: number): string {
   const major = Math.floor(number / 10_000);
   if (major >= 10) return `${major}.${number % 10_000}`;

@@ -1,4 +1,7 @@
-/** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
+/**
+ * `switchover` and `failover` (C-7), with patronictl's prompts. The request goes to the REST API, or to etcd if that
+ * fails.
+ */
 
 import { messageOf } from '../base/errors.ts';
 import { INVOKING_USER } from '../base/users/account.ts';
@@ -28,10 +31,10 @@ interface Wish {
   readonly scheduledAt: string | null;
 }
 
-/** `otherwise`: another member leads than was asked for, or nobody can tell yet. */
+/** `otherwise`: a member other than the candidate leads, or the outcome is still unknown. */
 type Outcome = 'done' | 'otherwise' | 'refused';
 
-/** For a daemon that has stopped answering, ms. */
+/** The minimum time for which the daemon may be unresponsive. */
 const LEAST_PATIENCE_MS = 60_000;
 
 export async function handOver(session: Session, options: HandoverOptions): Promise<Done> {
@@ -46,7 +49,7 @@ export async function handOver(session: Session, options: HandoverOptions): Prom
   return outcome === 'done';
 }
 
-/** What was asked for has happened: a store that is away now must not make a script ask for it again. */
+/** The request has taken effect, so a failure to read etcd must not make a script repeat it. */
 async function showAgain(session: Session): Promise<void> {
   try {
     printMembers(session, await session.store.read());
@@ -65,7 +68,7 @@ export async function wishOf(
   const leader = switching ? await leaderOf(session, view, force, given.leader) : null;
   const candidate = await candidateOf(session, view, { action, force, ...given });
   if (!switching) {
-    // Silence would be a failover at once, in the middle of the day.
+    // Ignoring the schedule would cause an immediate failover.
     if (parseWhen(given.scheduled ?? 'now') !== null)
       throw new CtlError("Failover can't be scheduled; add --leader to schedule a switchover");
     return { action, leader, candidate, scheduledAt: null };
@@ -93,7 +96,7 @@ async function leaderOf(
   return said;
 }
 
-/** Null: whoever is best. */
+/** Null: the cluster chooses the best candidate. */
 async function candidateOf(
   { scope, terminal }: Session,
   view: ClusterView,
@@ -137,7 +140,7 @@ async function confirm({ scope, terminal }: Session, view: ClusterView, wish: Wi
   throw new CtlError(`Aborting ${scheduledAt === null ? '' : 'scheduled '}${action}`);
 }
 
-/** It may not have every commit that was acknowledged. */
+/** An asynchronous candidate may lack acknowledged commits. */
 function isAsynchronous({ sync }: ClusterView, candidate: string | null): boolean {
   if (sync === null || sync.leader === null || candidate === null) return false;
   return ![sync.leader, ...sync.standbys].some(
@@ -148,14 +151,14 @@ function isAsynchronous({ sync }: ClusterView, candidate: string | null): boolea
 async function carryOut(session: Session, view: ClusterView, wish: Wish): Promise<Outcome> {
   const { clock, members, terminal } = session;
   const { action, leader, candidate, scheduledAt } = wish;
-  // The key of a leader may be there with an empty name.
+  // The leader key may exist with an empty name.
   const asked = view.leader?.name || candidate;
   const member = view.members.find(({ name }) => name === asked);
   const body = { leader, candidate, scheduled_at: scheduledAt };
   const whom = member ?? nobody(asked);
   let answer: Answer;
   try {
-    // A daemon that stands still takes a request and never answers: a minute would go by in silence.
+    // A short request detects a frozen daemon, for which the command would otherwise wait a minute.
     await members.send(whom, 'GET', 'patroni', ANSWER_MS);
     answer = await postAndWait(session, whom, action, patienceMs(view), body);
   } catch (error) {
@@ -190,8 +193,8 @@ function titled(action: string): string {
 }
 
 /**
- * The request as a key, which the leader finds at its next look. Not where another one leads by now, nor where
- * that key is there: the answer may have been lost on its way, and a second hand-over would follow the first.
+ * Writes the failover key directly, for the leader's next HA cycle. It is not written if the leader has changed or the
+ * request is already there: only the reply may have been lost, and a second switchover would follow the first.
  */
 async function throughStore(
   { clock, store, terminal }: Session,
@@ -234,7 +237,7 @@ async function throughStore(
   return 'refused';
 }
 
-/** Whether this very request is in the store since it was sent. */
+/** Whether this request has appeared in etcd since it was sent. */
 function hasArrived(wish: Wish, before: ClusterView, { failover }: ClusterView): boolean {
   if (failover === null || failover.modRevision === before.failover?.modRevision) return false;
   const { leader, candidate, scheduledAt } = failover;

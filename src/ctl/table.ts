@@ -1,4 +1,4 @@
-/** Tables as patronictl prints them (C-7.1): frames of `+`, `-` and `|`, the title in the upper one. */
+/** Tables as patronictl prints them (C-7.1): borders of `+`, `-` and `|`, with the title in the top border. */
 
 export interface Column {
   readonly title: string;
@@ -6,7 +6,7 @@ export interface Column {
   readonly right?: boolean;
 }
 
-/** @param title stands in the upper frame; '' for none */
+/** @param title shown in the top border; '' for none */
 export function table(
   title: string,
   columns: readonly Column[],
@@ -31,7 +31,7 @@ export function table(
     const lines = Array.from({ length: height }, (_, line) => row.map((cell) => cell[line] ?? ''));
     return lines.map(lineOf).join('\n');
   });
-  // Where a row has several lines it has to be seen where the next one begins.
+  // If any row has several lines, rules separate the rows.
   const tall = bodies.some((body) => body.includes('\n'));
   const body = bodies.length === 0 ? [] : [bodies.join(tall ? `\n${rule}\n` : '\n')];
   const head = lineOf(columns.map((column) => column.title));
@@ -44,7 +44,7 @@ function titled(rule: string, title: string): string {
   return `+${shown}${rule.slice(1 + shown.length)}`;
 }
 
-/** Characters, not the halves of them that a string counts. */
+/** Counts code points, not UTF-16 units. */
 function width(text: string): number {
   return [...text].length;
 }

@@ -1,4 +1,4 @@
-/** Questions and answers on the process's own standard input and output. */
+/** Prompts and output on the process's standard streams. */
 
 import { createInterface, type Interface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
@@ -16,14 +16,14 @@ export interface Streams {
 
 export class StreamTerminal implements Terminal {
   readonly #streams: Streams;
-  /** Made for the first question: nobody reads standard input before. */
+  /** Created at the first prompt, so that standard input stays unread until then. */
   #answers: { readonly lines: AsyncIterator<string>; readonly reader: Interface } | null = null;
   #lost: NodeJS.ErrnoException | null = null;
 
   constructor(streams: Streams) {
     this.#streams = streams;
-    // Errors that nobody listens for end the process: a restart of five members after the second one, say, because
-    // `grep -q` had seen enough or the disk of a log was full.
+    // An unhandled write error, as from a closed pipe or a full disk, would terminate the process halfway through a
+    // restart of several members.
     for (const stream of [streams.output, streams.errors]) stream.on('error', () => undefined);
   }
 
@@ -86,7 +86,7 @@ export class StreamTerminal implements Terminal {
     return this.#lost;
   }
 
-  /** Lets go of standard input, which would keep the process alive. */
+  /** Releases standard input, which would keep the process alive. */
   close(): void {
     this.#answers?.reader.close();
   }

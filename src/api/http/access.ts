@@ -1,4 +1,4 @@
-/** Who may change something: allowlist, client certificate and login, in this order. */
+/** Access control for writes: allowlist, client certificate and login, in this order. */
 
 import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
@@ -12,12 +12,12 @@ import { SESSION_HEADER } from './sessions.ts';
 import { commonNameOf, isCertified } from './tls.ts';
 
 export interface Caller {
-  /** Of the connection. */
+  /** The remote address of the connection. */
   readonly address: string;
   readonly authorization: string | undefined;
-  /** It has shown a certificate of an authority that is trusted with clients. */
+  /** The caller presented a client certificate from a trusted CA. */
   readonly certified: boolean;
-  /** Of that certificate. */
+  /** The common name in that certificate. */
   readonly commonName?: string | undefined;
   readonly session?: string | undefined;
   /** The system user that tenurectl reports. Not verified. */
@@ -52,7 +52,7 @@ function addressesToCheck({ address, forwardedFor }: Caller): readonly string[] 
   return [address, forwardedFor];
 }
 
-/** Null when the caller may go on. */
+/** Returns the refusal, or null if the caller is admitted. */
 export function denied(
   access: Access,
   caller: Caller,
@@ -66,7 +66,7 @@ export function denied(
   return lacksRole(access, role, caller.authorization);
 }
 
-/** The same without the members: an allowlist that names nobody else keeps nobody out then. */
+/** Ignores `allowlist_include_members`. If the allowlist has no entries of its own, every address is then admitted. */
 export function listedOnly(access: Access): Access {
   const allowlist = access.allowlist?.length ? access.allowlist : null;
   return { ...access, allowlist, includeMembers: false };
@@ -88,7 +88,7 @@ function isListed(access: Access, address: string, view: ClusterView | null): bo
     if (bits === undefined) list.addAddress(base, family);
     else list.addSubnet(base, Number(bits), family);
   }
-  // A connection to a dual-stack socket shows an IPv4 address in IPv6 clothes.
+  // A dual-stack socket reports an IPv4 client with an IPv4-mapped IPv6 address.
   const plain = address.replace(/^::ffff:(?=\d+\.)/i, '');
   return list.check(plain, isIP(plain) === 6 ? 'ipv6' : 'ipv4');
 }
@@ -102,7 +102,7 @@ export function allowedNetworks(access: Access, view: ClusterView | null): reado
   return includeMembers ? [...listed, ...memberAddresses(view, addressesOf)] : listed;
 }
 
-/** Where the members' REST APIs are; `addressesOf` knows those that are named. */
+/** The IP addresses of the members' REST APIs. `addressesOf` resolves host names. */
 export function memberAddresses(
   view: ClusterView | null,
   addressesOf: Access['addressesOf'] = () => [],

@@ -1,10 +1,10 @@
 /** Caches responses, so that identical requests within one millisecond are computed and serialized once (rule F6). */
 import type { Snapshot } from '../../status/status.ts';
 
-/** Whoever asks for more is answered without. */
+/** Further responses are computed without being cached. */
 const MOST_KEPT = 64;
 
-/** Values by key, as long as nothing but the time has changed, and that by less than a millisecond. */
+/** A value stays valid within one millisecond, as long as the rest of the snapshot is unchanged. */
 export class AnswerCache<T> {
   readonly #kept = new Map<string, T>();
   #of: Snapshot | null = null;
@@ -34,7 +34,7 @@ function isSame(before: Snapshot, after: Snapshot): boolean {
   return true;
 }
 
-/** Facts that are made anew at each look. */
+/** A shallow comparison, for the objects that each snapshot creates anew. */
 function isEqual<F extends object>(one: F, other: F): boolean {
   for (const name in other) if (other[name] !== one[name as keyof F]) return false;
   return true;

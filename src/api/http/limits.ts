@@ -1,4 +1,4 @@
-/** Bounds on what one address may ask of the API, and on what is said about it. */
+/** Limits on the requests, connections and log lines that one address can cause. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Server, type Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
@@ -6,13 +6,13 @@ import { type ProblemName, problem } from '../errors.ts';
 
 /** Requests that an address may make at once, and how many more each second. */
 export const DEFAULT_RATE: Rate = { burst: 100, perSecond: 20 };
-/** What a request with a wrong password costs more than another. */
+/** The extra cost of a wrong password, in requests. */
 export const WRONG_PASSWORD_COST = 10;
-/** Addresses that are remembered; further ones take the place of the one that has been quiet longest. */
+/** Beyond this number, the least recently used address is forgotten. */
 const MOST_ADDRESSES = 4096;
-/** Of a request's header, as in Python's HTTP server: each is kept while the request waits for its turn. */
+/** Header fields per request, as in Python's HTTP server. They stay in memory while the request is queued. */
 const MOST_FIELDS = 100;
-/** A refusal is said once in this time for each address and reason, ms. */
+/** A refusal is logged once per interval for each address and reason. */
 const SAY_AGAIN_MS = 60_000;
 
 export interface Rate {
@@ -21,8 +21,8 @@ export interface Rate {
 }
 
 /**
- * Requests that change something: a password cannot be guessed at a high rate, nor can the disk or
- * the store be kept busy. Each address has an account of its own: a stranger cannot use up an operator's.
+ * Slows down password guessing, and bounds the load that writes put on the disk and etcd. Each address has its own
+ * account, so that an attacker cannot exhaust an operator's.
  */
 export class RateLimit {
   readonly #clock: Pick<Clock, 'now'>;
@@ -34,7 +34,7 @@ export class RateLimit {
     this.#rate = rate;
   }
 
-  /** Takes one from the account of `address`; false: it has none left. */
+  /** Charges one request to `address`. Returns false if its account is empty. */
   admits(address: string): boolean {
     const left = this.#left(address);
     const admitted = left >= 1;
@@ -46,7 +46,7 @@ export class RateLimit {
     return this.#left(address) < 1;
   }
 
-  /** Takes more for what the request turned out to be. */
+  /** Charges an extra cost, as for a wrong password. */
   charge(address: string, cost: number): void {
     this.#keep(address, Math.max(0, this.#left(address) - cost));
   }
@@ -67,22 +67,22 @@ export class RateLimit {
 }
 
 /**
- * Whom an address counts for: IPv6 gives each machine 2^64 of them, which share their first 64 bits. An IPv4
- * address counts for itself, also in IPv6 clothes.
+ * The key under which an address is limited. An IPv6 address counts as its /64, because one machine may own all of
+ * that. IPv4 and IPv4-mapped addresses count individually.
  */
 export function networkOf(address: string): string {
   if (isIP(address) !== 6 || address.includes('.')) return address;
   const [before = '', after] = address.split('::');
   const groups = before === '' ? [] : before.split(':');
-  // What `::` leaves out are zeros.
+  // `::` stands for groups of zeros.
   const behind = after ? after.split(':') : [];
   while (groups.length + behind.length < 8) groups.push('0');
   return `${[...groups, ...behind].slice(0, 4).join(':')}::/64`;
 }
 
 /**
- * Closes the oldest connection when there are more than `mostOfAll`, or than `mostOfOne` of one {@link networkOf}.
- * Not the new one: a check is over in a moment, and strangers that hold all the places keep nobody out.
+ * Closes the oldest connection when there are more than `mostOfAll` in total, or more than `mostOfOne` from one
+ * {@link networkOf}. Refusing the new one instead would let idle connections block the health checks.
  */
 export function boundConnections(server: Server, mostOfAll: number, mostOfOne: number): void {
   const open = new Map<string, Set<Socket>>();
@@ -105,11 +105,11 @@ export function boundConnections(server: Server, mostOfAll: number, mostOfOne: n
 }
 
 /**
- * A connection that the system cannot make, as where memory or descriptors are short, is one less. Node.js ends
- * the process for an error that nobody listens to.
+ * Logs a failure to accept a connection, as when memory or file descriptors run out. Without a listener, that error
+ * would terminate the process.
  */
 export function outliveErrors(server: Server, refusals: Refusals): void {
-  // Before that it is about the port, and whoever opens it is told.
+  // Earlier errors concern the port, and go to the caller of `listen`.
   server.once('listening', () =>
     server.on('error', ({ code, message }: NodeJS.ErrnoException) =>
       refusals.add('an unknown address', `a connection failed (${code ?? message})`),
@@ -118,15 +118,15 @@ export function outliveErrors(server: Server, refusals: Refusals): void {
 }
 
 /**
- * True: the request has got all that it will get. Bodies in chunks are refused, as no client of Patroni's sends
- * them: each chunk may be one byte that costs hundreds to keep. Nor does any send a request before it has the
- * answer to the one before: thousands of them come at once, and no timer has its turn until all are answered.
+ * Returns true if the request was refused or its connection closed. Patroni's clients use neither chunked bodies nor
+ * pipelining. Both are refused: a one-byte chunk takes hundreds of bytes of memory, and thousands of pipelined requests
+ * would delay every timer.
  */
 export function isCutOff(request: IncomingMessage, response: ServerResponse): boolean {
   const { socket } = request;
-  // Node.js gives an answer its socket when the one before is done.
+  // The request is pipelined: Node.js assigns the socket only when the previous response is finished.
   if (response.socket === null) {
-    // Else it goes on making requests of all that has come. Undocumented: 2 is its word for "no more HTTP".
+    // Keeps the parser from creating requests for the buffered data. The undocumented value 2 means "no more HTTP".
     const { parser } = socket as { readonly parser?: { onIncoming: () => number } | null };
     if (parser) parser.onIncoming = () => 2;
     socket.destroy();
@@ -145,7 +145,7 @@ function problemIn(request: IncomingMessage): ProblemName | null {
   return request.headers['transfer-encoding'] === undefined ? null : 'length_required';
 }
 
-/** Says what was refused, without letting whoever is refused fill the log. */
+/** Logs refusals at a bounded rate, so that a caller cannot fill the log. */
 export class Refusals {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #say: (text: string) => void;
@@ -156,7 +156,7 @@ export class Refusals {
     this.#say = say;
   }
 
-  /** @param what must hold nothing that the caller has chosen */
+  /** @param what must not contain text from the caller */
   add(address: string, what: string): void {
     const now = this.#clock.now();
     const key = `${address} ${what}`;

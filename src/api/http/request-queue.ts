@@ -5,13 +5,13 @@
 import type { Socket } from 'node:net';
 import { networkOf } from './limits.ts';
 
-/** Bounded as connections are: each has one request at a time (`isCutOff`). */
+/** The connection limit bounds the queue, because each connection has one request at a time (`isCutOff`). */
 export class RequestQueue {
-  /** By {@link networkOf}, which take turns too: a member's question is not behind all those of a stranger. */
+  /** One queue per {@link networkOf}, served in turn, so that a flood from one client does not delay the members. */
   readonly #waiting = new Map<string, Set<() => void>>();
   #taken = false;
 
-  /** Calls `serve`: at once where this turn is free, and never where `socket` closes before one is. */
+  /** Calls `serve` now if this iteration is free, and otherwise later, unless `socket` closes first. */
   take(socket: Socket, serve: () => void): void {
     if (!this.#taken) this.#give(serve);
     else if (!socket.destroyed) this.#wait(socket, serve);
@@ -49,7 +49,7 @@ export class RequestQueue {
     const [first] = this.#waiting;
     if (first === undefined) return;
     const [network, queue] = first;
-    // To the end of the line.
+    // Moves this network to the end of the order.
     this.#waiting.delete(network);
     this.#waiting.set(network, queue);
     const [begin] = queue;

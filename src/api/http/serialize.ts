@@ -1,16 +1,16 @@
-/** What is sent for a question: a view of the latest snapshot, written out once as long as nothing changes. */
+/** Serializes a view of the latest snapshot, and caches the result. */
 import type { Snapshot, StatusSource } from '../../status/status.ts';
 import type { Answer, View } from '../answer.ts';
 import { jsonText } from '../json.ts';
 import { AnswerCache } from './answer-cache.ts';
 
 const JSON_TEXT = 'application/json; charset=utf-8';
-/** With the version of Prometheus's text format, which `/metrics` has (C-3.1, C-4). */
+/** Includes the version of Prometheus's text format, for `/metrics` (C-3.1, C-4). */
 const PLAIN_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 
 export interface SerializedAnswer {
   readonly status: number;
-  /** Null where there is none. */
+  /** The content type. Null: there is no body. */
   readonly type: string | null;
   readonly text: string | undefined;
   readonly headers?: Answer['headers'];
@@ -26,7 +26,7 @@ export class Answers {
     this.#view = view;
   }
 
-  /** @param url path and query as they came */
+  /** @param url the path and query as received */
   to(method: string | undefined, url: string): SerializedAnswer {
     const wordless = method === 'HEAD' || method === 'OPTIONS';
     const snapshot = this.#source.snapshot();

@@ -1,7 +1,4 @@
-/**
- * The REST API's HTTP side: Fastify around the route table. It knows no policy and keeps no state:
- * each answer is a view of the latest snapshot (rule F6).
- */
+/** The HTTP server of the REST API: Fastify around the route table. Views come from the latest snapshot (rule F6). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import fastify, {
@@ -55,50 +52,46 @@ export interface ApiOptions {
   /** 0: any free port. */
   readonly port: number;
   /**
-   * Brings the snapshot's facts about PostgreSQL up to date; awaited by `GET /patroni` alone, and
-   * not for long: a PostgreSQL that hangs must not hang the answer. Without it: the latest snapshot.
+   * Probes PostgreSQL again. Only `GET /patroni` waits for that, and only briefly, because PostgreSQL may hang. Absent:
+   * the latest snapshot is used.
    */
   readonly freshen?: () => Promise<void>;
   /** A standby, given by its slot name, has probed this daemon. */
   readonly onProbe?: (standby: string) => void;
-  /** For requests that change something; without it they are 501. */
+  /** Absent: write requests get 501. */
   readonly operator?: Operator;
-  /** Told of each error of ours that became a 500; the API has no log of its own. */
+  /** Receives each internal error that caused a 500. */
   readonly onError?: (error: unknown) => void;
-  /** Told of callers that were turned away; each kind is said once a minute for each address. */
+  /** Receives the refusals, each kind at most once a minute per address. */
   readonly onRefusal?: (text: string) => void;
   /** Receives one line for each write request. */
   readonly auditLog?: Log;
-  /** With it the API speaks https, and nothing else. */
+  /** If set, the API serves only HTTPS. */
   readonly tls?: ApiTls | null;
-  /** Added to every answer; asked for each. */
+  /** Returns the extra headers. Called for every response. */
   readonly headers?: () => Readonly<Record<string, string>>;
-  /** Of requests that change something, for each address. */
+  /** The rate limit for writes, per address. */
   readonly rate?: Rate;
 }
 
 export interface ApiServer {
-  /** The port that is open. */
   readonly port: number;
-  /**
-   * Another certificate, authority or rule for clients, from the next connection on; those that are
-   * open stay. Only where the API speaks https already.
-   */
+  /** Applies new TLS settings to future connections. The API must already serve HTTPS. */
   renew(tls: ApiTls): void;
-  /** Stops listening and ends all connections, in at most 300 ms. May be called twice. */
+  /** Stops listening and closes all connections within 300 ms. May be called twice. */
   close(): Promise<void>;
 }
 
-/** Limits, ms and bytes. A caller that is slower or larger than these is cut off. */
+/** A connection that exceeds one of these limits is closed. */
 const KEEP_ALIVE_MS = 2_000;
 const REQUEST_MS = 5_000;
 const IDLE_SOCKET_MS = 10_000;
 const BODY_BYTES = 256 * 1024;
-/** The oldest gives way to a further connection: descriptors are for etcd and PostgreSQL too. */
+/** Beyond this, the oldest connection is closed, which leaves file descriptors for etcd and PostgreSQL. */
 const MOST_CONNECTIONS = 1000;
-/** Of one IPv4 address, or IPv6 network of 64 bits: a stranger must not keep load balancers and members out. */
+/** Per IPv4 address or IPv6 /64, so that one client cannot displace load balancers and members. */
 const MOST_OF_ONE_NETWORK = 200;
-/** Time that running requests have to end when the API closes; close() promises 300 ms. */
+/** How long running requests may continue when the API closes. `close()` promises 300 ms. */
 const CLOSE_GRACE_MS = 150;
 
 const HTTP = {
@@ -184,14 +177,14 @@ function buildApi(options: ApiOptions): FastifyInstance {
     done();
   });
   app.addHttpMethod('OPTIONS', { hasBody: false, overrideExisting: true });
-  // Bodies are JSON texts without a content type in Patroni's own requests (C-3.8).
+  // Patroni sends JSON bodies without a content type (C-3.8).
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
   addRoutes(app, options, gate, queue);
   return app;
 }
 
-/** The framework gets what is no plain health check: it takes half of the time that an answer costs. */
+/** Lets plain health checks bypass Fastify, which accounts for half of a response's cost. */
 function shorten(
   app: FastifyInstance,
   options: ChecksOptions,
@@ -211,11 +204,11 @@ function shorten(
     try {
       if (checks.answer(...its)) return;
     } catch {
-      // What it is, the framework finds out as well, and tells.
+      // Fastify will meet the same error, and report it.
     }
     for (const other of others) other.apply(server, its);
   };
-  // Before anything is made of it: a query that is taken apart needs many times its size, and a refusal costs too.
+  // Requests are queued before they are parsed: a parsed query takes many times its size, and refusals cost time too.
   const first = (...its: RequestAndResponse): void => {
     const [request, response] = its;
     if (!isCutOff(...its)) queue.take(request.socket, () => serve(...its));
@@ -346,8 +339,8 @@ function answeringWithCluster(
 }
 
 /**
- * The view of facts that have just been looked at. Where PostgreSQL does not say them in time, the
- * answer has none (S4, appendix B 7): a candidate that hangs must not look as it did before.
+ * Serves a view after a fresh probe of PostgreSQL. If the probe times out, the SQL facts are unknown (rule S4), so that
+ * a hung candidate does not appear healthy.
  */
 function answeringFresh({ status, freshen, onError }: ApiOptions, view: View): Handler {
   const clock = new RealClock();
@@ -385,8 +378,8 @@ function answering(source: StatusSource, view: View): Handler {
 }
 
 /**
- * Node's own listen, not Fastify's: without a host it takes `::` for both families and falls back
- * to `0.0.0.0` where there is no IPv6, and it opens one server, so that close can end everything.
+ * Uses the `listen` of Node.js instead of Fastify's. Without a host, it binds `::` for both families, or `0.0.0.0` if
+ * there is no IPv6. It also opens only one server, so `close` reaches every connection.
  */
 function listen({ server }: FastifyInstance, host: string, port: number): Promise<void> {
   const everywhere = host === '' || host === '*';

@@ -1,4 +1,4 @@
-/** The REST API over TLS (C-3.8): which certificate is shown, and whose are asked for. */
+/** TLS for the REST API (C-3.8): the server's certificate, and the verification of clients. */
 import type { Server } from 'node:http';
 import type { ServerOptions } from 'node:https';
 import type { Socket } from 'node:net';
@@ -10,21 +10,20 @@ export interface ApiTls {
   readonly cert: Buffer;
   readonly key: Buffer;
   readonly passphrase?: string;
-  /** Authorities of clients. */
+  /** The CAs for client certificates. */
   readonly ca?: Buffer;
   readonly ciphers?: string;
-  /** `optional`: asked for, and needed for what changes something; `required`: nothing goes without. */
+  /** `optional`: writes need a client certificate. `required`: every request needs one. */
   readonly verifyClient: 'none' | 'optional' | 'required';
 }
 
-/** For a handshake, ms. */
 const HANDSHAKE_MS = 5_000;
 
 export function secureOptions(tls: ApiTls): ServerOptions {
   return { ...contextOf(tls), ...clientRules(tls), handshakeTimeout: HANDSHAKE_MS };
 }
 
-/** From the next connection on. @throws what Node.js says about a certificate that cannot be used */
+/** Applies to future connections. @throws Error Node.js rejects the certificate */
 export function renewSecure(server: Server, tls: ApiTls): void {
   (server as unknown as TlsServer).setSecureContext(contextOf(tls));
   // Node.js reads these for each connection.
@@ -32,8 +31,7 @@ export function renewSecure(server: Server, tls: ApiTls): void {
 }
 
 /**
- * The other side has shown a certificate, and it is good. A resumed session without any certificate
- * counts as authorized to Node.js.
+ * Whether the client presented a valid certificate. `authorized` alone is also true for a resumed session without one.
  */
 export function isCertified(socket: Socket): boolean {
   return (
@@ -49,9 +47,9 @@ export function commonNameOf(socket: Socket): string | undefined {
   return /^CN=(.+)$/m.exec(socket.getPeerX509Certificate()?.subject ?? '')?.[1];
 }
 
-/** Says which connections came to nothing, and why. */
+/** Logs failed TLS handshakes with their cause. */
 export function watchHandshakes(server: Server, refusals: Refusals): void {
-  // The address is known for as long as the connection is, unless somebody has asked for it.
+  // Reading the address makes Node.js cache it, so that it is still known after the connection has closed.
   server.on('connection', (socket: Socket) => void socket.remoteAddress);
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
     const { authorizationError: bad, _parent: below } = socket as {
@@ -62,7 +60,7 @@ export function watchHandshakes(server: Server, refusals: Refusals): void {
     const refuse = (why: string): void => refusals.add(address, `a connection was refused: ${why}`);
     if (bad) refuse(`its client certificate cannot be accepted (${String(bad)})`);
     else if (error.code?.startsWith('ERR_SSL_')) refuse(reasonOf(error));
-    // Else it just went away, as the checks of load balancers do.
+    // Otherwise the client only disconnected, as the TCP checks of load balancers do.
   });
 }
 
@@ -86,7 +84,7 @@ function clientRules({ verifyClient }: ApiTls): {
   };
 }
 
-/** OpenSSL's own words, or its code for them. */
+/** OpenSSL's message, or else its error code. */
 function reasonOf(error: NodeJS.ErrnoException & { readonly reason?: string }): string {
   return error.reason ?? error.code ?? 'TLS handshake failed';
 }

@@ -1,32 +1,32 @@
 /**
- * Health checks, answered on the socket itself (rule F6): Node's HTTP server takes as long for an empty answer as
- * the system does to carry it. Only a whole request without a body that arrives in one piece is read here. With
- * anything else the connection goes to that server, for good.
+ * Answers health checks directly on the socket (rule F6), because the HTTP server of Node.js would double their cost.
+ * Only a request without a body that arrives in one chunk is parsed here. After any other request, the connection stays
+ * with the HTTP server.
  */
 import { type Server, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import type { SerializedAnswer } from './serialize.ts';
 
-/** More than any balancer sends, bytes. */
+/** In bytes. The checks of load balancers are shorter. */
 const LONGEST_REQUEST = 1024;
-/** As Node's server: a client that comes back at the last moment must not find the connection closing, ms. */
+/** As in Node.js, this keeps the connection open for a client that reuses it at the last moment. */
 const KEEP_ALIVE_GRACE_MS = 1000;
 
-/** Lines may end in a bare line feed, as those of a script with `nc` do: Patroni takes them. */
+/** Like Patroni, accepts lines that end in a bare line feed, as scripts with `nc` send them. */
 const WHOLE =
   /^(GET|HEAD|OPTIONS) (\/[!-~]*) HTTP\/1\.([01])\r?\n((?:[\w-]+:[ -~]*\r?\n)*)(?:\r?\n)+$/;
-/** Fields by which more may follow than the next request. */
+/** Header fields that announce a body or another protocol. */
 const MORE_FOLLOWS = /^(?:content-length:(?! *0\r?$)|(?:transfer-encoding|upgrade|expect):)/im;
 const CLOSE = /^connection:.*\bclose\b/im;
 const KEEP_ALIVE = /^connection:.*\bkeep-alive\b/im;
 
 export interface WireOptions {
-  /** Null: it is for the HTTP server. */
+  /** Null: the HTTP server must handle the request. */
   readonly answer: (method: string, url: string, socket: Socket) => SerializedAnswer | null;
   /** Added to every answer; names in lower case. */
   readonly headers: () => Readonly<Record<string, string>>;
-  /** How long a connection may be silent before its first request, and between two, ms. */
+  /** How long a connection may be idle before its first request, and between two requests. */
   readonly requestMs: number;
   readonly keepAliveMs: number;
 }
@@ -40,15 +40,15 @@ interface Question {
 export class Wire {
   readonly #options: WireOptions;
   readonly #toServer: (socket: Socket) => void;
-  /** Connections that the HTTP server knows nothing of. */
+  /** The connections that have not been passed to the HTTP server. */
   readonly #sockets = new Set<Socket>();
   #last: { answer: SerializedAnswer; question: Question; bytes: Buffer } | null = null;
   #closed = false;
 
-  /** Takes the connections of `server`, on which nobody but Node's HTTP listens for them yet. */
+  /** Takes over the new connections of `server`. Call it before adding any other connection listener. */
   constructor(server: Server, options: WireOptions) {
     this.#options = options;
-    // Or Node.js ends a connection whose client has closed its side (`nc -N`) before an answer that takes a moment.
+    // Otherwise Node.js closes a half-closed connection (`nc -N`) before a delayed response is sent.
     Object.assign(server, { httpAllowHalfOpen: true });
     const event = server instanceof TlsServer ? 'secureConnection' : 'connection';
     const listeners = server.listeners(event) as ((socket: Socket) => void)[];
@@ -58,14 +58,14 @@ export class Wire {
     server.removeAllListeners(event).on(event, (socket: Socket) => this.#take(socket));
   }
 
-  /** Ends its connections: none of them waits for an answer. */
+  /** Closes the connections that are handled here. None of them has a pending request. */
   close(): void {
     this.#closed = true;
     for (const socket of this.#sockets) socket.destroy();
   }
 
   #take(socket: Socket): void {
-    // With TLS not before the handshake: a connection that ends without one would stay.
+    // Set only after the TLS handshake, because a connection that ends before it would otherwise stay open.
     socket.allowHalfOpen = true;
     const drop = (): void => void socket.destroy();
     const end = (): void => socket.destroySoon();
@@ -84,9 +84,9 @@ export class Wire {
     if (this.#closed) drop();
   }
 
-  /** What the HTTP server has to read; null: nothing. */
+  /** Returns the bytes to pass to the HTTP server, or null. */
   #read(socket: Socket, chunk: Buffer): Buffer | null {
-    // Answers to somebody who asks on and reads none would pile up in memory.
+    // Responses would pile up in memory for a client that sends requests and never reads.
     if (socket.writableNeedDrain) socket.destroy();
     if (!socket.writable) return null;
     const text = chunk.length > LONGEST_REQUEST ? '' : chunk.toString('latin1');
@@ -101,7 +101,7 @@ export class Wire {
     return null;
   }
 
-  /** An answer is the same object for a millisecond at the most. */
+  /** Reuses the bytes of a cached response, which is at most a millisecond old. */
   #bytes(question: Question, answer: SerializedAnswer): Buffer {
     const last = this.#last;
     const { method, keepAlive } = last?.question ?? {};

@@ -1,7 +1,6 @@
 /**
- * Prometheus's text format, version 0.0.4. Written here and not by a library: a value such as
- * `040104` and the comment that the contract asks for are beyond prom-client, which costs 16 MB and
- * holds up the event loop for 0.2 s when it is loaded (docs/design/decisions.md).
+ * Prometheus's text format, version 0.0.4. prom-client cannot write a value such as `040104` or Patroni's extra
+ * comment, takes 16 MB, and blocks the event loop for 0.2 s while it loads (docs/design/decisions.md).
  */
 import type { Histogram } from '../../base/measures.ts';
 
@@ -11,22 +10,21 @@ export interface Sample {
   /** `_bucket` and the like; default: none. */
   readonly suffix?: string;
   readonly labels?: Labels;
-  /** A text stands there as it is. */
+  /** A string is written unchanged. */
   readonly value: number | string;
 }
 
-/** One metric: what it is called, what it says, and where the values come from. */
 export interface Metric<From> {
   readonly name: string;
   readonly type: 'gauge' | 'counter' | 'histogram';
   readonly help: string;
-  /** A comment of its own below the help. */
+  /** An extra comment line below the help. */
   readonly comment?: string;
-  /** None: the metric is left out, as nothing is known (rule S4). */
+  /** An unknown value has no samples, and its metric is omitted (rule S4). */
   readonly samples: (from: From) => readonly Sample[];
 }
 
-/** @param labels stand first at every sample */
+/** @param labels the first labels of every sample */
 export function exposition<From>(
   metrics: readonly Metric<From>[],
   from: From,
@@ -68,7 +66,7 @@ export function number(value: number | null): readonly Sample[] {
   return value === null ? [] : [{ value }];
 }
 
-/** In seconds, as Prometheus has them. */
+/** The samples of a histogram, converted to seconds. */
 export function times(histogram: Histogram, labels: Labels = {}): readonly Sample[] {
   let below = 0;
   const buckets = histogram.boundsMs.map((bound, at) => {

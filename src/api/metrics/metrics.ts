@@ -1,6 +1,6 @@
 /**
- * `GET /metrics` (C-4): Patroni's metrics under their names and in their order, then ours. A view of
- * the latest snapshot and of the cluster status.
+ * `GET /metrics` (C-4): Patroni's metrics with their names and order, followed by Tenure's. A view of the latest
+ * snapshot and of the cluster status.
  */
 
 import { PATRONI_PROTOCOL_VERSION } from '../../base/version.ts';
@@ -15,7 +15,7 @@ import { CLUSTER_METRICS, SERVER_METRICS } from './cluster-metrics.ts';
 import { exposition, flag, type Metric, type Sample } from './exposition.ts';
 import { OWN_METRICS } from './tenure-metrics.ts';
 
-/** Numbers of states; the position is the number. */
+/** A state's index is its value in the metric. */
 const STATES: readonly (readonly [name: string, state: MemberState | null])[] = [
   ['initdb', 'initializing new cluster'],
   ['initdb_failed', null],
@@ -34,7 +34,7 @@ const STATES: readonly (readonly [name: string, state: MemberState | null])[] = 
   ['crashed', 'crashed'],
 ];
 
-/** A server that gives no answers is in an unknown state, not running (C-3.3). */
+/** An unresponsive server counts as unknown, not as running (C-3.3). */
 function stateNumber({ state, postgres }: Snapshot): number {
   if (state === 'running' && postgres?.sql.known !== true) return -1;
   return STATES.findIndex(([, named]) => named === state);
@@ -78,7 +78,7 @@ const versionNumber = PATRONI_PROTOCOL_VERSION.split('.')
   .map((part) => part.padStart(2, '0'))
   .join('');
 
-/** From a server that says its version; Patroni leaves these out otherwise. */
+/** Patroni omits these metrics unless the server has reported its version. */
 const whereVersionIsKnown =
   (is: (sql: SqlFacts) => boolean) =>
   (snapshot: Snapshot): readonly Sample[] => {

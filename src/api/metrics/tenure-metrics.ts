@@ -1,4 +1,4 @@
-/** Our own metrics, `tenure_*`, and three of the process under the names that everybody uses. */
+/** The `tenure_*` metrics, and three process metrics with their conventional names. */
 import { OUTCOMES, PHASES, REQUEST_KINDS } from '../../base/measures.ts';
 import { TENURE_VERSION } from '../../base/version.ts';
 import type { Snapshot } from '../../status/status.ts';

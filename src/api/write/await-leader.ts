@@ -1,6 +1,6 @@
 /**
- * Waits until somebody else leads (C-3.7, step 9): woken by the watch and by this node's own
- * changes, not by a timer. Beside Patroni's words it says how long nobody took writes.
+ * Waits for the new leader (C-3.7, step 9), woken by changes in etcd and on this member. The response adds the duration
+ * of the write outage to Patroni's text.
  */
 
 import { unfinished } from '../../core/model/member-state.ts';
@@ -14,14 +14,14 @@ export type Action = 'switchover' | 'failover';
 export interface Awaited {
   readonly action: Action;
   readonly candidate: string | null;
-  /** Who led when it was asked for; null: nobody. */
+  /** The leader at the time of the request, or null. */
   readonly from: string | null;
 }
 
 /** Patroni asks 2 * max(10, loop_wait) times, a second apart. */
 const LEAST_ROUNDS = 10;
 
-/** Success means that the new leader takes writes: one that only has the key may never be promoted. */
+/** Succeeds only when the new leader accepts writes, because a member that holds the key may still fail to promote. */
 export async function awaitLeader(operator: Operator, awaited: Awaited): Promise<Reply> {
   const { clock, store } = operator;
   const patienceMs = 2 * Math.max(LEAST_ROUNDS * 1000, operator.snapshot().settings.loopWaitMs);
@@ -57,16 +57,16 @@ export async function awaitLeader(operator: Operator, awaited: Awaited): Promise
 /** Whether the change of leader is still making progress (rule S11). */
 class Advance {
   readonly #from: string | null;
-  /** How far each member that has held the key since has replayed, bytes. */
+  /** The replay LSN of each member that has held the leader key since the request. */
   readonly #replayed = new Map<string, number>();
-  /** The first promotion of this node: one that is tried again and again is no progress. */
+  /** When this member's first promotion began. Further attempts do not count as progress. */
   #promotionAt: number | null = null;
 
   constructor(from: string | null) {
     this.#from = from;
   }
 
-  /** A job ends by itself when it stalls. */
+  /** Returns whether there is progress. A running job counts, because it fails by itself when it stalls. */
   see({ leader, members }: ClusterView, own: Snapshot): boolean {
     if (leader === null) return false;
     const job = own.name === leader.name ? unfinished(own.job) : null;
@@ -86,7 +86,7 @@ function whyUnknown(operator: Operator, awaited: Awaited, { leader }: ClusterVie
   return `${leader.name} has the leader key, but is not promoted and takes no writes yet; see tenurectl why`;
 }
 
-/** Why nobody leads yet, or who can say it; and that the request is still there, whoever may have forgotten it by then. */
+/** Explains why there is no leader yet, or where to find out, and reminds the caller that the request stays pending. */
 function reasonOf({ snapshot }: Operator, { candidate }: Awaited): string {
   const { name, decision } = snapshot();
   const own = candidate === name ? decision?.why : undefined;
@@ -109,12 +109,12 @@ function success({ action, candidate }: Awaited, leader: string, outage: Outage)
   return { status: 200, body: text, headers: { 'tenure-outage-ms': String(ms) } };
 }
 
-/** From the moment the old primary refuses writes until the new one is seen to take them. */
+/** Measures the time from when the old primary refuses writes until the new one is observed to accept them. */
 class Outage {
   readonly #from: string | null;
   readonly #askedAt: number;
   #began: number | null = null;
-  /** Who led fell without a word: that is known since its lease ended, and was so before. */
+  /** The old leader failed at an unknown time, and only the loss of its key was observed. */
   #isUnseen = false;
   #ended: number | null = null;
 
@@ -127,7 +127,9 @@ class Outage {
     return this.#ended !== null;
   }
 
-  /** Null when its beginning was not seen: before the request, after a crash, or there was no primary at all. */
+  /**
+   * Null unless both ends of the outage were observed. The start is unknown after a crash, or without an old primary.
+   */
   get ms(): number | null {
     if (this.#isUnseen || this.#began === null || this.#ended === null) return null;
     return Math.max(0, Math.round(this.#ended - this.#began));
@@ -143,7 +145,7 @@ class Outage {
 
   #stopSeen(view: ClusterView, snapshot: Snapshot, now: number): number | null {
     if (snapshot.name === this.#from) {
-      // The last job is shown until the next one begins: it may have been a restart of an hour ago.
+      // The status keeps the last job until the next one begins, so this stop may predate the request.
       const since = snapshot.job?.stoppingSince ?? null;
       return since !== null && since >= this.#askedAt ? since : null;
     }
@@ -155,12 +157,12 @@ class Outage {
   }
 }
 
-/** Something may have changed since this was last reset. */
+/** Wakes the wait when etcd or this member may have changed since the last `reset`. */
 class Changes {
   readonly #operator: Operator;
   readonly #end: () => void;
   #wake = new AbortController();
-  /** Why the leader refused, where it was asked itself: its next decision is about something else. */
+  /** Why this member, as the leader, refused the switchover. Saved because its next decision replaces the reason. */
   refusal: string | null = null;
 
   constructor(operator: Operator) {

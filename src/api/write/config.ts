@@ -1,4 +1,4 @@
-/** `PATCH /config`, `PUT /config` (C-3.6, 6.3): checked, and by compare-and-set only. */
+/** `PATCH /config` and `PUT /config` (C-3.6, 6.3). A change is validated, and written by compare-and-set. */
 
 import { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
@@ -46,7 +46,7 @@ function retried(change: Change): Change {
 async function applyPatch(operator: Operator, patch: Fields): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
-  // All members go by it still: a pause ends in no other way where etcd came back empty and nobody leads.
+  // The members still apply the lost `/config`. If etcd is empty and has no leader key, only this can end a pause.
   const last = config.kind === 'absent' ? operator.lastConfig() : null;
   if (last !== null) return write(operator, cluster, last, patched(last, patch), 0);
   if (config.kind !== 'valid') return failed('no_config_to_patch');
@@ -60,7 +60,7 @@ function patched(before: Fields, patch: Fields): Fields {
   return { ...merge(before, patch), ...Object.fromEntries(added.map((key) => [key, patch[key]])) };
 }
 
-/** Replaces all of it. @param expected the revision that the caller has read */
+/** Replaces the whole configuration. @param expected the revision that the caller has read */
 async function replace(operator: Operator, values: Fields, expected?: number): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
@@ -102,7 +102,7 @@ async function write(
   return reply(200, after, warnings.join('; '));
 }
 
-/** The order of keys says nothing. */
+/** Ignores the order of keys. */
 function equal(one: unknown, other: unknown): boolean {
   if (isObject(one) && isObject(other)) {
     const keys = Object.keys(one);
@@ -114,7 +114,7 @@ function equal(one: unknown, other: unknown): boolean {
   return JSON.stringify(one) === JSON.stringify(other);
 }
 
-/** @param why where the words of the contract have no room for the cause: a full store, say */
+/** @param why a cause that Patroni's body has no place for, such as a full etcd */
 function failed(name: Parameters<typeof problem>[0], why: string | null = null): Reply {
   const { status, body } = problem(name);
   return reply(status, (body?.() ?? {}) as Fields, why);

@@ -15,7 +15,7 @@ import type { Operator, Reply } from '../operator.ts';
 import { roleForBody, roleOf } from '../roles.ts';
 import type { Fields, WriteContext, WriteRoute } from '../route.ts';
 
-/** What a caller has to get past before it is looked at. */
+/** The state behind the checks that precede a handler. */
 export interface Gate {
   readonly rate: RateLimit;
   readonly refusals: Refusals;
@@ -41,7 +41,7 @@ export function matchesLiterally({ path }: WriteRoute, url: string): boolean {
   return path.split('/').every((segment, at) => segment.startsWith(':') || segment === given[at]);
 }
 
-/** To a caller that {@link refusalOf} has let in. @throws what no caller can do anything about */
+/** Runs the handler for a request that {@link refusalOf} has admitted. @throws internal errors only */
 export async function answerWrite(
   operator: Operator,
   route: WriteRoute,
@@ -55,7 +55,7 @@ export async function answerWrite(
   const caller = callerOf(request.raw);
   const refusal = lacksRole(operator.access(), roleForBody(route, fields), caller.authorization);
   if (refusal !== null) return { ...refusal, refused: true };
-  // The caller is told how it ended: that may take longer than a socket may be idle.
+  // The response waits for the outcome, which may take longer than the socket's idle timeout.
   const { socket } = request.raw;
   socket.setTimeout(0);
   const disconnected = new AbortController();
@@ -73,10 +73,7 @@ export async function answerWrite(
   }
 }
 
-/**
- * Null when the caller may go on. Needs no body. What is said of a refusal holds nothing that the caller has
- * sent.
- */
+/** Returns null if the caller is admitted. Does not read the body, and logs no text from the caller. */
 export function refusalOf(
   operator: Operator,
   route: WriteRoute,
@@ -86,7 +83,7 @@ export function refusalOf(
   const name = `${route.method} ${route.path.slice(1)}`;
   const caller = callerOf(request.raw);
   const { address, authorization } = caller;
-  // A leader that asks to go on shares no account with the operators on its machine.
+  // A leader's failsafe requests do not share a rate limit with the operators on its machine.
   const account = route.listedOnly ? `${address} ${name}` : networkOf(address);
   if (!rate.admits(account)) {
     refusals.add(address, `${name} was refused: too many requests`);
@@ -105,7 +102,7 @@ export function refusalOf(
   return refusal;
 }
 
-/** The body as an object, or the name of what is wrong with it. */
+/** Returns the parsed body, or the name of the error. */
 function fieldsOf(request: FastifyRequest, optional: boolean): Fields | ProblemName {
   const { headers, body } = request;
   if (headers['content-length'] === undefined) return optional ? {} : 'length_required';

@@ -1,4 +1,4 @@
-/** POST /failsafe: a leader that cannot reach the store asks to go on (C-3.6, C-5.4). */
+/** `POST /failsafe`: a leader that cannot reach etcd asks to remain the primary (C-3.6, C-5.4). */
 
 import { z } from 'zod';
 import { isObject } from '../../base/objects.ts';
@@ -38,7 +38,7 @@ async function answerLeader(
   return { status: 200, body: 'Accepted', headers: position === 0 ? {} : { lsn: `${position}` } };
 }
 
-/** What is no position is left out: slots are moved only to where somebody has been. */
+/** Drops values that are not integers, so that slots advance only to reported positions. */
 function positionsOf(slots: unknown): Readonly<Record<string, number>> {
   if (!isObject(slots)) return {};
   const positions = Object.entries(slots).filter((entry): entry is [string, number] =>

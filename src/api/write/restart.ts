@@ -1,4 +1,7 @@
-/** `POST /restart`, `DELETE /restart`, `POST /reinitialize`, `POST /reload` (C-3.6): for this node alone. */
+/**
+ * The requests that concern only this member (C-3.6): `POST /restart`, `DELETE /restart`, `POST /reinitialize` and
+ * `POST /reload`.
+ */
 import { z } from 'zod';
 import { within } from '../../base/clock.ts';
 import { unfinished } from '../../core/model/member-state.ts';
@@ -8,9 +11,9 @@ import { type Operator, type Reply, reply, settingsNow, withReason } from '../op
 import { type Fields, firstIssue, withSchema } from '../route.ts';
 import { checkSchedule, instantOf, Timestamp } from './schedule.ts';
 
-/** For the loop to decide about a request: cancelled work has to end first, ms. */
+/** How long the HA loop may take to decide on a request. A cancelled job has to finish first. */
 const DECISION_MS = 60_000;
-/** For the store to say whether the cluster is paused: a restart needs it for nothing else, ms. */
+/** How long to wait for etcd. A restart reads it only to learn whether the cluster is paused. */
 const STORE_MS = 1000;
 const ROLES = ['primary', 'standby_leader', 'replica'] as const;
 
@@ -87,7 +90,7 @@ async function submit(
   ask: Parameters<Operator['requests']['submit']>[0],
 ): Promise<Reply> {
   const patience = new AbortController();
-  // A synchronous standby gives its leader two loop_wait to name another (withdrawing.ts).
+  // A synchronous standby first waits up to twice loop_wait for the leader to replace it.
   const patienceMs = DECISION_MS + 2 * operator.snapshot().settings.loopWaitMs;
   const expire = (): void => {
     // A stop or restart ends by itself when it stalls (rule S11).
@@ -99,7 +102,8 @@ async function submit(
   try {
     const { status, text, why } = await operator.requests.submit(ask, patience.signal);
     if (status === 200) return reply(status, text);
-    // Others say it themselves; and `… already in progress` has to end so, or `patronictl reinit` does not offer to cancel it.
+    // The other texts include their reason. `patronictl reinit` offers to cancel only if the text ends in
+    // `already in progress`.
     const bare = /(?:failed|unknown|satisfied|starting)$/.test(text);
     return bare ? withReason(status, text, why) : reply(status, text, why);
   } finally {
@@ -127,7 +131,7 @@ async function refuseRestart(
   return firstIssue(error);
 }
 
-/** `15.4` or `9.6.3` as server_version_num; a text: what is wrong. */
+/** Converts `15.4` or `9.6.3` to server_version_num. A string result is an error message. */
 function parseVersion(text: string): number | string {
   const parts = text.split('.').map((part) => (/^\s*\d+\s*$/.test(part) ? Number(part) : null));
   if (parts.some((part) => part === null)) return `Invalid PostgreSQL version: ${text}`;

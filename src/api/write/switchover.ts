@@ -1,6 +1,6 @@
 /**
- * `POST /switchover`, `POST /failover`, `DELETE /switchover` (C-3.7): validation in Patroni's order
- * and words, then the failover key. The leader does the work; any node may be asked.
+ * `POST /switchover`, `POST /failover` and `DELETE /switchover` (C-3.7). Any member validates the request, with
+ * Patroni's order and messages, and writes the failover key. The HA loops then carry it out.
  */
 
 import { z } from 'zod';
@@ -51,7 +51,7 @@ interface Wish {
   readonly scheduledAt: string | null;
 }
 
-/** Patroni gives a peer this long, ms (C-3.8). */
+/** Patroni's timeout for a request to a peer (C-3.8). */
 export const PEER_MS = 2000;
 
 /** Validation has no access to etcd, so a dry run can use it. */
@@ -104,12 +104,12 @@ async function changeLeader(
   return awaitLeader(operator, { action, candidate, from: cluster.leader?.name ?? null });
 }
 
-/** While nobody leads nothing comes of it by itself: the operator may want another member, or none. */
+/** Without a leader, a pending request may never complete, so the operator may replace it. */
 function isInProgress(pending: FailoverRequest, { leader }: ClusterView): boolean {
   return leader !== null && pending.scheduledAt === null && !isRequestFinished(pending, leader);
 }
 
-/** One hand-over at a time: a second request must not take the first one's place (field D71). */
+/** A second request must not replace a switchover that is in progress (field D71). */
 function inProgress(title: string): Reply {
   return reply(409, `${title} is not possible: another one is already in progress`);
 }
@@ -146,13 +146,13 @@ function validated(
   return { action, leader, candidate, scheduledAt };
 }
 
-/** Whoever says a list or a number means somebody: taken for nobody it would let any member lead. */
+/** A list or a number still counts as a name. Treating it as absent would allow any member to be promoted. */
 function textOf(value: unknown): string | null {
   if (value === undefined || value === null || value === '') return null;
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-/** Step 7: what can be said at once, then what the members themselves say. */
+/** Step 7: the checks against etcd, followed by those that query the members. */
 async function refusedNow(
   operator: Validator,
   cluster: ClusterView,
@@ -198,7 +198,7 @@ async function refusedNow(
   );
 }
 
-/** Only the candidate itself knows; tenurectl and the documentation ask it. */
+/** Only the candidate can detect a primary that runs without its daemon, so tenurectl sends the request there. */
 function livingPrimary(
   operator: Validator,
   cluster: ClusterView,
@@ -209,7 +209,7 @@ function livingPrimary(
   return primaryWithoutDaemon(postgres.sql.value, cluster);
 }
 
-/** The leader is asked as well: what it stands at now is what a candidate is held against (F3). */
+/** Also queries the leader, because a candidate's lag is measured against the leader's current position (F3). */
 async function problemsOf(
   operator: Validator,
   cluster: ClusterView,
@@ -227,7 +227,7 @@ async function problemsOf(
   });
 }
 
-/** Without a leader nobody can be behind it: that is what a manual failover is for (C-3.7). */
+/** Without a leader, the lag is not checked, so that a manual failover can promote a lagging standby (C-3.7). */
 export function positionOf(
   cluster: ClusterView,
   answers: readonly PeerFacts[],
@@ -239,7 +239,7 @@ export function positionOf(
   return { position: answer.value.position, timeline: answer.value.timeline };
 }
 
-/** `DELETE /switchover`: what is scheduled can be withdrawn, and while nobody leads whatever was asked for. */
+/** `DELETE /switchover` cancels a scheduled request, or any request while the cluster has no leader. */
 export async function deleteSwitchover(operator: Operator): Promise<Reply> {
   const cluster = await operator.store.read();
   const { failover, leader } = cluster;

@@ -1,6 +1,4 @@
-/**
- * `PATRONI_*` and `TENURE_*` variables. `TENURE_*` wins. Values lie over the file's (C-6.1).
- */
+/** `PATRONI_*` and `TENURE_*` variables, which override the file (C-6.1). `TENURE_*` takes precedence. */
 import { TOO_DEEP } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
 import { overlay, type Tree } from '../merge.ts';
@@ -85,10 +83,10 @@ const ETCD3 = [
   'USERNAME',
   'PASSWORD',
 ];
-/** Of stores that are refused: any variable of theirs stands for the section. */
+/** Unsupported sections. Any variable with such a prefix creates the section, which is then refused. */
 const OTHER_STORES = ['ETCD', 'CONSUL', 'ZOOKEEPER', 'EXHIBITOR', 'KUBERNETES', 'RAFT', 'CITUS'];
 
-/** Variable without prefix → where it belongs. */
+/** Maps a variable's name, without its prefix, to its key. */
 const TARGETS: ReadonlyMap<string, Target> = targets();
 
 function targets(): Map<string, Target> {
@@ -146,7 +144,7 @@ const OURS = /^(PATRONI|TENURE)_(.+)$/;
 
 export interface EnvironmentRead {
   readonly values: Tree;
-  /** Each variable that counts, with what it alone says. */
+  /** Each variable in effect, with the value that it sets. */
   readonly layers: readonly (readonly [variable: string, tree: Tree])[];
   readonly warnings: readonly string[];
 }
@@ -180,7 +178,7 @@ function readOne(name: string, environment: Environment, warnings: string[]): Tr
   const variable = ours ? `TENURE_${name}` : `PATRONI_${name}`;
   const target = TARGETS.get(name) ?? otherStore(name);
   if (!target) {
-    // Other variables of ours and of images (TENURE_NODE, PATRONI_VERSION) are no settings.
+    // Variables such as TENURE_NODE and PATRONI_VERSION have other purposes, and cause no warning.
     if (!NOT_SETTINGS.test(name)) warnings.push(`${variable} is unknown and has no effect`);
     return null;
   }
@@ -223,7 +221,7 @@ function listed(text: string, variable: string): unknown {
     const value = yamlValue(text, variable);
     if (Array.isArray(value)) return value;
   } catch (error) {
-    // `'a','b'` and `[::1]:1,[::2]:1` are none.
+    // `'a','b'` and `[::1]:1,[::2]:1` are not valid YAML, and are split below.
     if (!(error instanceof ConfigError) || error.message.includes(TOO_DEEP)) throw error;
   }
   return text

@@ -4,7 +4,6 @@ import { TOO_LARGE } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
 import { readLimited } from './limited-file.ts';
 
-/** As a process is given it. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const BY_FILE = /^((?:PATRONI|TENURE)_(.+))_FILE$/;

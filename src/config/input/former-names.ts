@@ -1,4 +1,4 @@
-/** Keys under the names that they once had, and words beside the usual ones, as files have them: read as those of today. */
+/** Translates former key names and alternative values to the current ones. */
 
 import { isObject } from '../../base/objects.ts';
 import { textOf } from '../../core/model/text.ts';
@@ -7,7 +7,10 @@ import { isOff } from '../schema/inspect.ts';
 
 type Layer = readonly [name: string, tree: Tree];
 
-/** `create_replica_method` is what Debian's package and images of operators write. Today's name wins. */
+/**
+ * Debian's package and the images of Kubernetes operators write `create_replica_method`. The current name takes
+ * precedence.
+ */
 export function renamedPostgresql(section: Tree): Tree {
   const { create_replica_method: former, ...others } = section;
   return former === undefined ? section : { create_replica_methods: former, ...others };
@@ -44,17 +47,17 @@ export function withSrvNames(tree: Tree): Tree {
   return { ...tree, etcd3: { ...etcd3, ...Object.fromEntries(set) } };
 }
 
-/** `auth: user:password` is what Patroni's REST API itself goes by. Left empty it is not set. */
+/** Patroni also accepts `auth: user:password`. An empty value counts as not set. */
 function renamedAuth(section: Tree, today: boolean): Tree {
   const { auth, ...others } = section;
   if (auth === undefined) return section;
   if (today || auth === '') return others;
-  // Without a colon there is no password, and the schema refuses it: the API must not be open then.
+  // Without a colon there is no password. The schema then refuses the login, so that the API is not left open.
   const [, username, password] = /^([^:]*)(?::(.*))?$/s.exec(textOf(auth)) ?? [];
   return { ...others, authentication: { username, ...(password !== undefined && { password }) } };
 }
 
-/** Other words that Patroni takes for `watchdog.mode`. */
+/** Other values that Patroni accepts for `watchdog.mode`. */
 const WATCHDOG_MODES: Readonly<Record<string, string>> = {
   auto: 'automatic',
   require: 'required',
@@ -67,7 +70,7 @@ function renamedMode(section: Tree): Tree {
   return mode === undefined ? section : { ...section, mode };
 }
 
-/** Files of one configuration. `postgresql.name` names the member when no file has `name`. */
+/** Translates all files of one configuration. `postgresql.name` names the member if no file has `name`. */
 export function renamed(files: readonly Layer[]): readonly Layer[] {
   const named = files.some(([, tree]) => tree.name !== undefined);
   const authenticated = (key: string): boolean =>

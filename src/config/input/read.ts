@@ -18,14 +18,14 @@ export interface Source {
   /** For messages: the file, the folder or the variable. */
   readonly name: string;
   readonly tree: Tree;
-  /** What the tree was put together from: files and variables, what wins last. */
+  /** The files and variables that make up the tree, in ascending precedence. */
   readonly layers: readonly (readonly [name: string, tree: Tree])[];
   readonly warnings: readonly string[];
   /** Keys of `postgresql` that are named and left empty. */
   readonly emptyPostgresqlKeys?: readonly string[];
 }
 
-/** @throws ConfigError nothing to read, or it is not YAML */
+/** @throws ConfigError there is no configuration, or it is not YAML */
 export function readSource(path: string | undefined, environment: Environment): Source {
   if (path !== undefined && exists(path)) {
     return sourceOf(path, readPath(path), readEnvironment(environment));

@@ -17,7 +17,7 @@ interface Repair {
   readonly value?: unknown;
   /** What is replaced, if not the rejected value alone. */
   readonly path?: Path;
-  /** The end of the warning; absent: the meaning is clear, and there is none. */
+  /** The end of the warning. Absent: the value is unambiguous, and needs no warning. */
   readonly effect?: string;
 }
 
@@ -128,7 +128,7 @@ const TRUE_WORDS = /^(y|t|enabled?)$/i;
 const TRUTHY =
   /\.(nofailover|nosync|noloadbalance|clonefrom|use_pg_rewind|use_unix_socket|allowlist_include_members)$/;
 
-/** As templates leave what they have no value for. */
+/** Whether the value is empty, as a template leaves it when its variable is not set. */
 function isEmpty(value: unknown, allowed: string): boolean {
   if (value === null || (typeof value === 'string' && value.trim() === '')) return true;
   if (!/^a (map|list)(?! of ciphers)/.test(allowed)) return false;
@@ -140,9 +140,9 @@ export interface Tolerated<T> {
   readonly data: T | null;
   /** With the repairs. */
   readonly tree: Tree;
-  /** If there is one, the tolerated values are listed too, so that one edit can mend all. */
+  /** If there is a fault, the tolerated values are listed too, so that one edit can correct all. */
   readonly faults: readonly string[];
-  /** Each bad value that was tolerated, and what became of it. */
+  /** Each invalid value that was tolerated, with its effect. */
   readonly warnings: readonly (readonly [fault: string, effect: string])[];
 }
 

@@ -1,7 +1,6 @@
 /**
- * YAML as Patroni reads it: version 1.1 in the dialect of PyYAML. The library's 1.1 differs in ways
- * that hurt: it takes `y` and `n` as booleans, `0987` and `12e5` (passwords, often) as numbers, and
- * dates as instants.
+ * YAML as Patroni reads it: version 1.1 in the dialect of PyYAML. The library's 1.1 would read `y` and `n` as booleans,
+ * passwords such as `0987` and `12e5` as numbers, and dates as timestamps.
  */
 import {
   Composer,
@@ -18,7 +17,7 @@ import { ConfigError } from '../errors.ts';
 import { lexemesOf } from './yaml-lexemes.ts';
 import { QUOTE_IT, type Reporter, UNKNOWN_TAG, YamlValues } from './yaml-values.ts';
 
-/** What PyYAML takes as a value of each kind, narrower than the library. */
+/** PyYAML's patterns for each type, which are narrower than the library's. */
 const NARROWER: Readonly<Record<string, RegExp>> = {
   'bool true': /^(?:yes|Yes|YES|true|True|TRUE|on|On|ON)$/,
   'bool false': /^(?:no|No|NO|false|False|FALSE|off|Off|OFF)$/,
@@ -38,14 +37,14 @@ function narrowed(tag: ScalarTag): ScalarTag {
   return test ? { ...tag, test } : tag;
 }
 
-/** Dates stay the text that they are; times such as `12:30` are sixty-based numbers, as in PyYAML. */
+/** Dates stay text. Times such as `12:30` are base-60 numbers, as in PyYAML. */
 function dialect(tags: Tags): Tags {
   return tags
     .filter((tag) => typeof tag === 'string' || tag.tag !== 'tag:yaml.org,2002:timestamp')
     .map((tag) => (typeof tag !== 'string' && 'test' in tag ? narrowed(tag as ScalarTag) : tag));
 }
 
-/** What an editor does not show, and the parser complains about elsewhere or in its own terms. */
+/** Characters that are easy to overlook, and for which the parser's own error is misleading. */
 const UNSEEN: readonly (readonly [RegExp, string])[] = [
   [/\0/, 'a zero byte; save the file as UTF-8'],
   [/^ *\t+[^\s#]/m, 'a tab in the indentation; use spaces'],
@@ -53,7 +52,7 @@ const UNSEEN: readonly (readonly [RegExp, string])[] = [
   [/^```/m, 'a Markdown code fence; remove the lines with ```'],
 ];
 
-/** The first of these, with its line. */
+/** Reports the first of these patterns that matches, with its line number. */
 function unseen(content: string): readonly string[] {
   for (const [pattern, what] of UNSEEN) {
     const found = pattern.exec(content);
@@ -67,10 +66,9 @@ function unseen(content: string): readonly string[] {
 const MAX_TOKENS = 150_000;
 
 /**
- * Parses one document; an empty one is an empty map. Keys are text as written; numbers too long to
- * be exact are text as written.
- * @param warnings receives what is read, but perhaps not as its author meant it
- * @throws ConfigError with line, column and reason of the first fault: later ones mostly follow from it
+ * Parses one document; an empty one gives an empty map. Keys, and numbers too long to be exact, stay text.
+ * @param warnings receives a line for each value that may have been misread
+ * @throws ConfigError with the line, column and reason of the first fault, which usually causes the later ones
  */
 export function parseYaml(
   written: string,

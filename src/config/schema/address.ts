@@ -1,4 +1,4 @@
-/** Addresses as people write them: `host:port`, `[::1]:5432`, `*:8008`. */
+/** Parses addresses such as `host:port`, `[::1]:5432` and `*:8008`. */
 import * as z from 'zod';
 
 export interface Address {
@@ -14,7 +14,7 @@ export interface ListenAddress {
 
 const EVERYWHERE = new Set(['', '*', '0.0.0.0', '::']);
 
-/** True for a host that means "every interface": nobody can connect to it. */
+/** Whether the host means "every interface", and so cannot be a connect address. */
 export function isWildcard(host: string): boolean {
   return EVERYWHERE.has(host);
 }
@@ -33,7 +33,7 @@ export function parseAddress(value: string, defaultPort?: number): Address | und
   return { host, port };
 }
 
-/** `host:port` again, with brackets where IPv6 needs them. */
+/** Formats `host:port`, with brackets around an IPv6 address. */
 export function addressText(address: Address): string {
   return address.host.includes(':')
     ? `[${address.host}]:${address.port}`

@@ -1,4 +1,4 @@
-/** docs/reference/configuration.md and the JSON Schema, out of the zod schema. */
+/** Generates docs/reference/configuration.md and the JSON Schema from the zod schema. */
 import * as z from 'zod';
 import { environmentVariables } from '../input/environment.ts';
 import { needsRestart } from '../reload.ts';
@@ -13,7 +13,7 @@ export function configurationJsonSchema(): Readonly<Record<string, unknown>> {
   return z.toJSONSchema(localSchema, { io: 'input', unrepresentable: 'any' });
 }
 
-/** As it lies in docs/. */
+/** The contents of docs/configuration.schema.json. */
 export function configurationSchemaText(): string {
   return `${JSON.stringify(configurationJsonSchema(), null, 1)}\n`;
 }

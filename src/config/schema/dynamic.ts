@@ -1,4 +1,4 @@
-/** The dynamic configuration: what `/config` holds and `bootstrap.dcs` begins it with. */
+/** The dynamic configuration, which is stored in `/config` and initialized from `bootstrap.dcs`. */
 import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
 import { accessSettings } from './access.ts';
@@ -8,7 +8,7 @@ import { standbyClusterSchema } from './standby-cluster.ts';
 import { takeoverSettings } from './takeover.ts';
 import { boolean, bytes, duration, integer, oneOf } from './values.ts';
 
-/** `postgresql` of the dynamic configuration: what may be set there and is acted on. */
+/** The keys under `postgresql` that take effect in the dynamic configuration. */
 export const dynamicPostgresqlSchema = z
   .looseObject(
     {

@@ -1,7 +1,4 @@
-/**
- * Walks a configuration along the JSON Schema of its zod schema: keys that nobody knows, keys that
- * are not supported, keys that are refused.
- */
+/** Finds unknown, unsupported and refused keys by comparing a configuration with its JSON Schema. */
 import * as z from 'zod';
 import { isObject } from '../../base/objects.ts';
 import { pathText } from '../errors.ts';
@@ -9,7 +6,7 @@ import type { Tree } from '../merge.ts';
 import { dynamicSchema } from './dynamic.ts';
 import type { Marks } from './unsupported-keys.ts';
 
-/** A node of the JSON Schema, with our marks. */
+/** A node of the JSON Schema, with Tenure's metadata. */
 export interface SchemaNode extends Marks {
   readonly properties?: Readonly<Record<string, SchemaNode>>;
   readonly required?: readonly string[];
@@ -17,7 +14,7 @@ export interface SchemaNode extends Marks {
   readonly default?: unknown;
 }
 
-/** The JSON Schema of what people may write. */
+/** The JSON Schema of the accepted input. */
 export function jsonSchema(schema: z.ZodType): SchemaNode {
   return z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' }) as SchemaNode;
 }
@@ -59,7 +56,7 @@ export function inspect(
   return { warnings, faults };
 }
 
-/** A key that is set to nothing, off or empty asks for nothing. */
+/** Whether a value is absent, off or empty. */
 export function isOff(value: unknown): boolean {
   if (value === false || value === null || value === undefined) return true;
   if (typeof value === 'string') return ['', 'off', 'false', 'no'].includes(value.toLowerCase());
@@ -77,7 +74,7 @@ function unknownKey(path: readonly string[], known: readonly string[], root: Sch
   return `${pathText(path)} is unknown and has no effect${near ? ` (did you mean ${near}?)` : ''}`;
 }
 
-/** Any tag is allowed, so only a very close name is suspicious: `upstream` is not a slip for `nostream`. */
+/** Any tag is allowed, so only a very close name is suspicious: `upstream` is not a misspelling of `nostream`. */
 function misspelledTag(path: readonly string[], known: readonly string[]): string[] {
   const key = (path.at(-1) ?? '').toLowerCase();
   const near = known.find((name) => edits(key, name, 2) <= (key.length >= 9 ? 2 : 1));

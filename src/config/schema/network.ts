@@ -1,4 +1,4 @@
-/** The sections about other programs: the REST API, requests to other members, etcd. */
+/** The sections `restapi`, `ctl` and `etcd3`. */
 
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import * as z from 'zod';
@@ -21,7 +21,7 @@ function basic() {
   );
 }
 
-/** What these say is decided by the server itself: another value would break the answer in two. */
+/** The server sets these headers itself. Another value would break the framing of the response. */
 const FRAMING = ['connection', 'content-length', 'keep-alive', 'transfer-encoding', 'upgrade'];
 
 /** Header fields by name. */

@@ -68,7 +68,7 @@ const binaryNames = z
   .prefault({})
   .meta({ description: 'Alternative file names of the PostgreSQL programs.' });
 
-/** Files, addresses and programs: things of this machine. */
+/** The paths, addresses and programs that are specific to this machine. */
 const placement = {
   listen: listenAddress(5432).meta({
     description: 'Addresses and port on which PostgreSQL listens.',

@@ -15,7 +15,7 @@ import {
 import { refused, withoutEffect } from './unsupported-keys.ts';
 import { memberName, text } from './values.ts';
 
-/** Whoever just renames the section points the daemon at an etcd that knows nothing of the running cluster. */
+/** Merely renaming the section would point the daemon at an etcd that lacks the running cluster's keys. */
 const otherStore =
   'only etcd3 is supported; for a new cluster, replace this section with etcd3; for a running one, move Patroni to etcd3 first, see docs/guide/migrating-from-patroni.md';
 

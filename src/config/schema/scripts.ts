@@ -1,4 +1,4 @@
-/** The operator's own programs, of one member or of all. */
+/** The keys for callbacks and other scripts, in the local file or in `/config`. */
 import * as z from 'zod';
 import { optionalText } from './values.ts';
 

@@ -2,17 +2,17 @@
 import * as z from 'zod';
 
 /**
- * Carried by the schema's metadata, so that it also comes out in the JSON Schema.
- * `unsupported`: known, kept, not acted on; one warning. `refused`: the daemon does not start with it.
+ * Stored as the schema's metadata, so that it also appears in the JSON Schema. An `unsupported` key is ignored with a
+ * warning. A `refused` key keeps the daemon from starting.
  */
 export interface Marks {
   readonly description?: string;
   readonly allowed?: string;
   readonly unsupported?: string;
   readonly refused?: string;
-  /** Read by nobody, on purpose. */
+  /** The key is ignored without a warning. */
   readonly noEffect?: boolean;
-  /** Keys that are not listed are welcome (tags). */
+  /** The map accepts unlisted keys, as `tags` does. */
   readonly open?: boolean;
 }
 
@@ -32,7 +32,7 @@ export function refused(why: string) {
     .meta({ description: 'Refused.', refused: why, enum: [null, false, '', 'off', 'no', [], {}] });
 }
 
-/** A key without effect here, on purpose: nothing is missing, so nothing is said at start. */
+/** A key that Tenure has no need for, and ignores without a warning. */
 export function withoutEffect(why: string) {
   return z
     .unknown()

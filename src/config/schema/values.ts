@@ -1,4 +1,4 @@
-/** The kinds of value that people write into a configuration, read as generously as Patroni reads them. */
+/** The value types of the configuration, parsed as leniently as in Patroni. */
 import * as z from 'zod';
 import { isObject } from '../../base/objects.ts';
 import { textOf } from '../../core/model/text.ts';
@@ -24,7 +24,7 @@ const MILLISECONDS: Readonly<Record<string, number>> = {
 
 type Plain = string | number | boolean;
 
-/** A number with an optional unit; `base` is what a bare number counts. Undefined: not understood. */
+/** Parses a number with an optional unit. `base` is the factor for a bare number. Undefined: the value is invalid. */
 function withUnit(
   value: unknown,
   units: Readonly<Record<string, number>>,
@@ -67,8 +67,8 @@ export function parseInteger(value: unknown): number | undefined {
 }
 
 /**
- * What the JSON Schema can say about a scalar: `pattern` is for text, the bounds are for numbers.
- * Nothing that is read may be refused by it; to find every fault is the reader's part.
+ * JSON Schema keywords for a scalar: `pattern` for text, and bounds for numbers. They must accept every value that the
+ * parser accepts, but need not reject every invalid one.
  */
 interface Keywords {
   readonly pattern?: string;
@@ -130,7 +130,7 @@ export function text(allowed = 'text (quote on, off, yes, no, true and false)') 
   return scalar(allowed, parse, { ...NO_BOOLEAN, pattern: '\\S' });
 }
 
-/** Text that need not be there: left empty, as templates leave it, it counts as not set. */
+/** Optional text. An empty value, as templates produce it, counts as not set. */
 export function optionalText(allowed = 'text (quote on, off, yes, no, true and false)') {
   return z
     .union([z.string(), z.number(), z.boolean()], { error: allowed })
@@ -143,7 +143,7 @@ export function optionalText(allowed = 'text (quote on, off, yes, no, true and f
     .optional();
 }
 
-/** A member's name is the last part of a key in the store, and goes into primary_conninfo. */
+/** A member's name is the last segment of an etcd key, and goes into primary_conninfo. */
 export function memberName() {
   const parse = (value: Plain): string | undefined => {
     const read = asText(value);
@@ -152,7 +152,7 @@ export function memberName() {
   return scalar('text without slashes or spaces', parse, { ...NO_BOOLEAN, pattern: '^[^\\s/]+$' });
 }
 
-/** Text that may hold anything, blanks and emptiness included; numbers as written. */
+/** Any text, including whitespace and the empty string. A number is converted to text. */
 export function secret() {
   return scalar('text (quote on, off, yes, no, true and false)', asText, NO_BOOLEAN);
 }
@@ -182,7 +182,7 @@ export function oneOf<const T extends readonly string[]>(...names: T) {
   });
 }
 
-/** Milliseconds out of seconds or text with a unit. */
+/** Parses seconds, or a number with a unit, into milliseconds. */
 export function duration(minimumSeconds: number) {
   return scalar(
     `seconds, or a number with ms, s, min, h or d, at least ${minimumSeconds}`,
@@ -246,7 +246,7 @@ function octal(text: string): number | undefined {
   return /^(?:0o?)?[0-7]{1,4}$/.test(text) ? Number.parseInt(text.replace('o', ''), 8) : undefined;
 }
 
-/** A PostgreSQL setting as its configuration file wants it. */
+/** Formats a value for postgresql.conf. */
 export function settingText(value: Plain): string {
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   return String(value);
@@ -307,7 +307,7 @@ function invalidOption(options: unknown, entry: z.ZodType): string {
   return ` (${describeFound(name, false)} has no value; add one or remove the colon)`;
 }
 
-/** As the tools' own part takes them. */
+/** Converts the options to the form that src/postgres takes. */
 export function toolOptionList(
   list: readonly ToolOption[],
 ): readonly (string | Readonly<Record<string, string>>)[] {

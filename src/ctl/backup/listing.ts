@@ -29,7 +29,7 @@ export interface ListRequest {
   readonly config: Config;
   readonly tool: PgBackRest;
   readonly format: Format;
-  /** What only the primary can know. */
+  /** The faults that only the primary can detect. */
   readonly mismatches: readonly RecoveryFault[];
 }
 

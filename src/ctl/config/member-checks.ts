@@ -12,7 +12,7 @@ import { fieldsOf } from '../member-status.ts';
 import { lacksRoute, refusalOf } from '../refusals.ts';
 import type { MemberApi } from '../session.ts';
 
-/** By member. A text says why the member made no check. */
+/** By member. A string is the reason why the member made no check. */
 export type MemberChecks = ReadonlyMap<string, ConfigCheck | string>;
 
 const PATRONI = 'it runs Patroni';

@@ -24,12 +24,12 @@ export interface Rollout {
     readonly name: string;
     /** The first releases do not report the revision that they have applied. */
     readonly confirms: boolean;
-    /** A text says why the member did not answer. Null: it runs Patroni. */
+    /** A string is the reason why the member did not answer. Null: it runs Patroni. */
     readonly state: State | string | null;
   }[];
   /** Null: the command does not run on a machine of `init` or `join`. */
   readonly machines: readonly MachineProgress[] | null;
-  /** The members' slots that the leader retains. Without `machines`, they show who is away. */
+  /** The members' slots that the leader retains. Without `machines`, they show which members are absent. */
   readonly slots: readonly string[];
 }
 

@@ -23,7 +23,7 @@ export async function checkMembers(
 ): Promise<MemberChecks> {
   if (!dependsOnMachines(change)) return new Map();
   const asked = view.members.map(async (member) => {
-    // A machine that has just lost power is given up after seconds, and a slow check is not.
+    // This short request detects a dead machine within seconds, while the check itself may take much longer.
     const state = member.tenure === null ? null : await stateOf(session, member);
     const check =
       typeof state === 'string' ? state : await checkOn(session.members, member, change, CHECK_MS);

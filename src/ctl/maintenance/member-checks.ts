@@ -8,7 +8,7 @@ import { lacksRoute, refusalOf, sendToAny } from '../refusals.ts';
 import { CtlError, type Session } from '../session.ts';
 import type { LiveMember } from './members.ts';
 
-/** How long a member that runs its checks may answer nothing at all, ms. */
+/** How long a member may be unresponsive while it runs its checks. */
 const SILENCE_MS = 30_000;
 
 interface Question<Check> {
@@ -37,7 +37,7 @@ export async function askMembers<Check>(
   );
 }
 
-/** Equal texts of several members are given once. */
+/** Groups identical messages of several members. */
 export function byText<Check>(
   checks: Iterable<readonly [string, Check]>,
   textsOf: (check: Check) => readonly string[],
@@ -50,7 +50,7 @@ export function byText<Check>(
   );
 }
 
-/** Through a member, also with access to etcd, so that the role is checked and the audit log has it. */
+/** Writes through a member even with access to etcd, so that the role is checked and the request is audited. */
 export async function writeRecord(
   { store, members }: Session,
   key: 'upgrade' | 'restore',

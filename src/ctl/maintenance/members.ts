@@ -81,7 +81,7 @@ export function isUnresponsive({ error, live }: LiveMember): boolean {
   return error !== null || live.state === 'unknown';
 }
 
-/** Patroni before 3.0.4 has no `replication_state`, so the upstream's pg_stat_replication has to tell. */
+/** Patroni before 3.0.4 has no `replication_state`, so the upstream's pg_stat_replication is used. */
 export function isStreaming({ members }: LiveCluster, { name, live, tenure }: LiveMember): boolean {
   if (live.replication_state !== undefined || tenure !== null || live.state !== 'running')
     return live.replication_state === 'streaming';

@@ -31,7 +31,7 @@ export type Step<State, Action> =
       readonly advance?: number | string;
       /** The time does not count, because the awaited work has a limit of its own, as a clone has. */
       readonly unlimited?: boolean;
-      /** Of the job that is waited for. The procedure stops if that job keeps failing. */
+      /** The failure of the awaited job. The procedure stops if that job keeps failing. */
       readonly failure?: JobFailure | undefined;
     })
   /** The procedure stays recorded so that it can be continued, unless `abandoned` says that nothing is left of it. */

@@ -34,7 +34,7 @@ export async function runProcedure<Facts, State, Action>(
     state: await approve(session, definition, options, view),
   };
   if (options.dryRun) return;
-  // The signal still ends the process at once, because a procedure survives that at any step.
+  // The signal still terminates the process at once, because a procedure survives that at any step.
   const interrupted = (): void => {
     terminal.warn(`Interrupted. To continue, run: ${definition.command}`);
     process.kill(process.pid, 'SIGINT');

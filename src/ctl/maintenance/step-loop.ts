@@ -7,7 +7,7 @@ import { Superseded } from './claim.ts';
 import type { Step } from './procedure.ts';
 
 const POLL_MS = 250;
-/** Such work can take hours, and each observation may log in to etcd, which hashes the password. */
+/** An unlimited wait can take hours, and each observation may log in to etcd, which hashes the password. */
 const UNLIMITED_POLL_MS = 1000;
 /** How many recent steps are remembered, so that a return to one of them is not taken for progress. */
 const REMEMBERED_STEPS = 8;

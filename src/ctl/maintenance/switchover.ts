@@ -7,7 +7,7 @@ import { refusalOf } from '../refusals.ts';
 import { CtlError, type Session } from '../session.ts';
 import { type LiveCluster, liveMember, whyUnready } from './members.ts';
 
-/** For a daemon that has stopped answering. */
+/** How long the daemon may be unresponsive during a request. */
 export const SILENCE_MS = 30_000;
 
 /** The standbys that could take over now, the best first. In synchronous mode they are in `/sync`. */
@@ -42,8 +42,8 @@ export function switchOverOnce(session: Session): SwitchOver {
 }
 
 /**
- * Asks `leader` to hand over, and waits for its answer. It returns also when the outcome is unknown; the next
- * observation shows it.
+ * Requests a switchover from `leader`, and waits for the reply. Also returns if the outcome is unknown, because the
+ * next observation shows it.
  * @throws CtlError the switchover was refused or failed, and `leader` still leads
  */
 async function switchOver(session: Session, leader: string, candidate: string): Promise<void> {

@@ -21,7 +21,7 @@ export interface DrainFacts extends LiveCluster {
   readonly unsteady: readonly Unsteady[];
   /** Null: `--skip-etcd-check`. */
   readonly etcd: Known<readonly EtcdVoter[]> | null;
-  /** Of the member, or of its successor while it leads. */
+  /** The sessions of the member, or of its successor while it leads. */
   readonly reads: Reads | null;
   /** The sessions of the member while it leads. */
   readonly writes: Reads | null;

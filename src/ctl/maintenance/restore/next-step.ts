@@ -107,7 +107,7 @@ export function followSwitch(facts: Facts, { id }: Pick<RestoreSwitch, 'id'>): R
   const { source, point, keepers, served, at } = last;
   if (!served && liveMember(facts, source)?.error === null)
     return waitForJob(facts, source, `Starting ${source} as the primary`);
-  // Its daemon starts again with the new data, and keeps the leader key meanwhile.
+  // The source's daemon restarts with the new data, and keeps the leader key meanwhile.
   if (!served && facts.leader?.name === source) return wait(`Starting ${source} as the primary`);
   if (facts.leader === null && point !== null)
     return wait(`Waiting for a primary; if none returns, run ${RESTORE_COMMAND} --rollback`);
@@ -136,7 +136,7 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
   for (const { name, live } of standbys.filter(({ error }) => error === null))
     if (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline)
       return waitForClone(facts, name);
-  // Its daemon is starting again, or its member key will expire.
+  // Either the unresponsive standby's daemon is restarting, or its member key will expire.
   const silent = standbys.find(({ error }) => error !== null);
   if (silent !== undefined) return wait(`Waiting for the daemon of ${silent.name}`);
   const canConfirm = standbys.some(

@@ -32,7 +32,7 @@ export interface RestorePlan {
 
 export const refusal = (...problems: readonly string[]): RestorePlan => ({ lines: [], problems });
 
-/** What needs no check on the members. */
+/** The problems that can be found without the members' checks. */
 export function* clusterProblems(facts: Facts): Generator<string> {
   const { view, leader } = facts;
   const [upgrade, last] = [upgradeLine(view.upgrade), openSwitch(view.restore)];

@@ -25,7 +25,7 @@ export interface Facts {
 }
 
 export interface Limits {
-  /** For all transactions of one member together. */
+  /** The limit for all transactions of one member together. */
   readonly timeoutMs: number;
   /** Do not wait for transactions or a backup. */
   readonly terminate: boolean;
@@ -66,7 +66,7 @@ export const stateSchema = z.object({
   loweredAt: z.number(),
   /** What each member was restarted for. A reason that outlasts a restart causes no second one. */
   tried: z.array(z.object({ name: z.string(), reason: z.string() })),
-  /** The member that was asked to take over. */
+  /** The candidate of the requested switchover. */
   candidate: z.string().nullable(),
   turn: turnSchema.nullable(),
 });

@@ -198,7 +198,7 @@ export function whyUnstartable(cluster: LiveCluster): string[] {
   });
 }
 
-/** A step: there is something to wait for. Null: no restart is left that could help. */
+/** Returns a step if there is something to wait for, and null if no useful restart is left. */
 function chooseTurn(cluster: LiveCluster, leader: LiveMember, state: State): Turn | Next | null {
   const turn = (kind: Turn['kind'], member: LiveMember): Turn => ({
     kind,

@@ -9,7 +9,7 @@ import { HealthWatch } from '../steady-health.ts';
 import { type Facts, stateSchema } from './model.ts';
 import { affectedBy, unsettledMembers } from './next-step.ts';
 
-/** For the load balancer to use one standby again before the next one leaves. */
+/** The time for the load balancer to use one standby again before the next one leaves. */
 const RETURN_MS = 3000;
 /** A member compares its files in the background, after it has been asked. */
 const LOOK_MS = 500;

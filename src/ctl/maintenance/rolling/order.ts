@@ -99,7 +99,7 @@ export function dueStandbys(cluster: LiveCluster, state: State): readonly LiveMe
     .sort((a, b) => weight(a) - weight(b));
 }
 
-/** Its replay may stay behind for hours. */
+/** Whether the standby's replay may stay behind for hours by design. */
 export function lagsOnPurpose({ tenure, tags }: LiveMember): boolean {
   return isHeldBack(tenure?.replay) || tags.nostream;
 }
@@ -113,7 +113,7 @@ export function synchronousCapable(cluster: LiveCluster): readonly LiveMember[] 
   });
 }
 
-/** Why the leader is restarted in place. Null: it hands over, and restarts as a standby. */
+/** Why the leader is restarted in place. Null: it switches over, and restarts as a standby. */
 export function whyInPlace(cluster: LiveCluster, state: State): string | null {
   if (leaderLowers(cluster, state)) return 'a limit is lowered';
   if (state.candidate === cluster.leader?.name) return 'there has been a switchover already';

@@ -12,7 +12,7 @@ import { askMembers } from '../member-checks.ts';
 import { type LiveCluster, observeMembers } from '../members.ts';
 
 export interface Facts extends LiveCluster {
-  /** The leader's. Null: it did not answer. */
+  /** The status that the leader reports. Null: it did not answer. */
   readonly status: ClusterStatus | null;
 }
 

@@ -50,7 +50,7 @@ export function isStrict(facts: Facts): boolean {
   return synchronousModeOf(mode) !== 'off' && synchronousModeOf(strict) !== 'off';
 }
 
-/** What needs no check on the members. */
+/** The problems that can be found without the members' checks. */
 export function* clusterProblems(facts: Facts): Generator<string> {
   const { view, members, leader } = facts;
   if (isOpen(view.upgrade)) yield `the last upgrade has not ended (${upgradeLine(view.upgrade)})`;
@@ -68,7 +68,7 @@ export function* clusterProblems(facts: Facts): Generator<string> {
     if (pendingRestart) yield `${name} has a pending restart; run tenurectl restart --rolling`;
   }
   for (const { name } of view.drained ?? []) yield `${name} is drained`;
-  // It would keep the old data, and could not join afterwards.
+  // An absent member would keep the old data, and could not join afterwards.
   const known = [
     ...members.map(({ name }) => name),
     ...(view.removedMembers ?? []),
