@@ -3,6 +3,7 @@ import { slug } from 'github-slugger';
 import { deadLinks } from './dead-links.mjs';
 import { writeRedirects } from './redirects.mjs';
 import { sidebar } from './sidebar.mjs';
+import { tableLabels } from './table-labels.mjs';
 
 export default {
   title: 'Tenure',
@@ -16,6 +17,7 @@ export default {
     // An address such as http://host:port is an example, not a link.
     linkify: false,
     config(markdown) {
+      markdown.use(tableLabels);
       const render = markdown.renderer.rules.code_inline;
       markdown.renderer.rules.code_inline = (...args) =>
         render(...args).replace('<code', '<code v-pre');
