@@ -24,7 +24,7 @@ export function parseBytes(text: string | null): number | null {
 
 /** The leader's highest known LSN, from `/status` in etcd or from the local walreceiver. Null: neither has one. */
 export function leaderPosition(snapshot: Snapshot, sql: SqlFacts): number | null {
-  const heard = [snapshot.cluster?.status.optime, sql.walReceiver?.latestEndLsn];
-  const known = heard.filter((position) => typeof position === 'number');
+  const positions = [snapshot.cluster?.status.optime, sql.walReceiver?.latestEndLsn];
+  const known = positions.filter((position) => typeof position === 'number');
   return known.length === 0 ? null : Math.max(...known);
 }

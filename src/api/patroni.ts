@@ -35,7 +35,7 @@ export function patroniBody(snapshot: Snapshot): Fields {
       pending_restart_reason: pendingReasons(snapshot.pendingRestart),
     }),
     ...(snapshot.scheduledRestart !== null && {
-      scheduled_restart: withoutServer(scheduledFields(snapshot.scheduledRestart)),
+      scheduled_restart: withoutStartTime(scheduledFields(snapshot.scheduledRestart)),
     }),
     patroni: { version: PATRONI_PROTOCOL_VERSION, scope, name },
     ...(snapshot.watchdog.failure !== null && { watchdog_failed: true }),
@@ -98,7 +98,7 @@ function replicationFields(sender: SqlFacts['walSenders'][number]): Fields {
 }
 
 /** `/patroni` shows a scheduled restart without the postmaster's start time (C-3.3). */
-function withoutServer(fields: Fields): Fields {
+function withoutStartTime(fields: Fields): Fields {
   const { postmaster_start_time: _server, ...shown } = fields;
   return shown;
 }

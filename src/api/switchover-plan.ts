@@ -104,14 +104,14 @@ async function plan(
 /** The request has to reach etcd, and only a running primary acts on it. */
 function whyNotConsidered({ name, cluster, peers, settings }: LeaderFacts): string | null {
   if (cluster.full) return 'etcd is out of space and accepts no writes';
-  const said = peers.find((peer) => peer.name === name)?.answer;
-  if (said === undefined) return `the leader ${name} has no member key in etcd`;
-  if (!said.known) return `the leader ${name} does not answer: ${said.why}`;
+  const report = peers.find((peer) => peer.name === name)?.answer;
+  if (report === undefined) return `the leader ${name} has no member key in etcd`;
+  if (!report.known) return `the leader ${name} does not answer: ${report.why}`;
   if (settings.standbyCluster)
-    return said.value.inRecovery
+    return report.value.inRecovery
       ? null
       : `standby_cluster is set, and the leader ${name} is not demoted yet`;
-  return said.value.inRecovery ? `the leader ${name} is not running as a primary` : null;
+  return report.value.inRecovery ? `the leader ${name} is not running as a primary` : null;
 }
 
 /** The leader picks the candidate of the highest priority among those that receive its shutdown checkpoint at once. */
@@ -153,6 +153,6 @@ function standbys(facts: LeaderFacts): SwitchoverPlan['members'] {
 }
 
 function lsnOf({ peers }: LeaderFacts, name: string): number | null {
-  const said = peers.find((peer) => peer.name === name)?.answer;
-  return said?.known ? said.value.position : null;
+  const report = peers.find((peer) => peer.name === name)?.answer;
+  return report?.known ? report.value.position : null;
 }

@@ -6,7 +6,7 @@ import type { Tree } from './merge.ts';
 import { parseBoolean } from './schema/values.ts';
 
 /** The keys of a section that the daemon interprets. The others are passed to the program. */
-const OWN_WORDS = new Set([
+const OWN_KEYS = new Set([
   'command',
   'no_params',
   'no_leader',
@@ -18,15 +18,15 @@ const OWN_WORDS = new Set([
 
 /** Reads a method from its section. The command defaults to the method's name. */
 export function methodOf(name: string, section: unknown): CustomMethod {
-  const words: Tree = isObject(section) ? section : {};
-  const flag = (key: string): boolean => parseBoolean(words[key]) ?? false;
-  const command = words.command;
+  const settings: Tree = isObject(section) ? section : {};
+  const flag = (key: string): boolean => parseBoolean(settings[key]) ?? false;
+  const command = settings.command;
   return {
     name,
     command: typeof command === 'string' && command.trim() !== '' ? command : name,
     options: Object.fromEntries(
-      Object.entries(words).flatMap(([key, value]) =>
-        OWN_WORDS.has(key) || isObject(value) || Array.isArray(value) || value === null
+      Object.entries(settings).flatMap(([key, value]) =>
+        OWN_KEYS.has(key) || isObject(value) || Array.isArray(value) || value === null
           ? []
           : [[key, String(value)]],
       ),

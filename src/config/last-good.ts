@@ -102,17 +102,17 @@ function fits(found: Clues, { scope, name, postgresql }: Config): boolean {
 function clues(path: string | undefined, environment: Environment): Clues {
   const tree = readable(path, environment);
   const text = tree === null && path !== undefined ? textOf(path) : '';
-  const said = (...at: string[]): string | null => {
+  const textAt = (...at: string[]): string | null => {
     const value = tree === null ? lineIn(text, at) : valueAt(tree, at);
     return typeof value === 'string' || typeof value === 'number' ? String(value) : null;
   };
-  const dataDir = said('postgresql', 'data_dir');
-  const stateDir = said('tenure', 'state_dir') ?? (dataDir === null ? null : `${dataDir}.tenure`);
+  const dataDir = textAt('postgresql', 'data_dir');
+  const stateDir = textAt('tenure', 'state_dir') ?? (dataDir === null ? null : `${dataDir}.tenure`);
   return {
     stateDir: stateDir === null ? null : resolve(stateDir),
     dataDir,
-    scope: said('scope'),
-    name: said('name'),
+    scope: textAt('scope'),
+    name: textAt('name'),
   };
 }
 

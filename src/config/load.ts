@@ -44,10 +44,10 @@ export function loadTree(source: Source, environment: Environment): Loaded {
   const faults = [...found.faults, ...refusals(parsed.tree), ...parsed.faults];
   if (parsed.data === null) {
     // A missing key may have been misspelled, or written in a form that YAML reads differently.
-    const slips = found.warnings.filter((warning) => warning.includes('did you mean'));
+    const misspelled = found.warnings.filter((warning) => warning.includes('did you mean'));
     const misread = source.warnings.filter((warning) => warning.includes('no value'));
     const empty = Object.keys(source.tree).length === 0 ? ['the configuration is empty'] : [];
-    throw new ConfigError(source.name, [...empty, ...faults, ...slips, ...misread]);
+    throw new ConfigError(source.name, [...empty, ...faults, ...misspelled, ...misread]);
   }
   const complete = completed(parsed.data, parsed.tree, environment, faults);
   if (complete === null || faults.length > 0) throw new ConfigError(source.name, faults);

@@ -84,13 +84,13 @@ function valueText(path: readonly string[], value: unknown): string {
 function defaultsOf(node: SchemaNode, filled: Tree, written: Tree): Tree {
   return Object.fromEntries(
     Object.entries(node.properties ?? {}).flatMap(([key, below]): [string, unknown][] => {
-      const [value, said] = [filled[key], written[key]];
+      const [value, given] = [filled[key], written[key]];
       if (value === undefined || key === 'dcs') return [];
       if (below.properties !== undefined && isObject(value)) {
-        const inside = defaultsOf(below, value, isObject(said) ? said : {});
+        const inside = defaultsOf(below, value, isObject(given) ? given : {});
         return Object.keys(inside).length > 0 ? [[key, inside]] : [];
       }
-      if (said !== undefined) return [];
+      if (given !== undefined) return [];
       const seconds = below.allowed?.startsWith('seconds') === true;
       // -1 is not a duration: it means that the value is derived from another.
       return [[key, seconds && value !== -1 ? Number(value) / 1000 : value]];

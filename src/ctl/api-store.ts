@@ -32,9 +32,9 @@ async function scopeOf(members: MemberApi, urls: readonly string[]): Promise<str
   const failures: string[] = [];
   for (const apiUrl of urls) {
     const { host: name } = new URL(apiUrl);
-    const said = await stateOf({ members }, { name, apiUrl });
-    if (typeof said !== 'string' && said.patroni?.scope) return said.patroni.scope;
-    failures.push(`${name}: ${typeof said === 'string' ? said : 'it is not a Tenure daemon'}`);
+    const report = await stateOf({ members }, { name, apiUrl });
+    if (typeof report !== 'string' && report.patroni?.scope) return report.patroni.scope;
+    failures.push(`${name}: ${typeof report === 'string' ? report : 'it is not a Tenure daemon'}`);
   }
   throw new CtlError(`cannot read the cluster: ${failures.join('; ')}`);
 }

@@ -10,20 +10,20 @@ const UNLIMITED_MS = 2 ** 31 - 1;
 
 /**
  * The daemon decides when its work has stalled, so the answer is awaited while the daemon is alive.
- * @throws Error the request failed, or the daemon has answered nothing for `silenceMs`
+ * @throws Error the request failed, or the daemon has answered nothing for `unresponsiveMs`
  */
 export async function postAndWait(
   { clock, members }: Session,
   member: Pick<Member, 'name' | 'apiUrl'>,
   path: string,
-  silenceMs: number,
+  unresponsiveMs: number,
   body: Readonly<Record<string, unknown>>,
 ): Promise<Answer> {
   const measure = async (): Promise<number> => {
     await members.send(member, 'GET', 'patroni', ANSWER_MS);
     return clock.now();
   };
-  const wait = { what: `the daemon of ${member.name}`, stallMs: silenceMs, measure };
+  const wait = { what: `the daemon of ${member.name}`, stallMs: unresponsiveMs, measure };
   return await whileProgressing(
     clock,
     wait,

@@ -26,10 +26,10 @@ export interface RestartOptions extends MemberOptions {
 }
 
 /** How long a daemon may be unresponsive during a restart, or before a reinitialization. */
-const SILENCE_MS = 120_000;
+const UNRESPONSIVE_MS = 120_000;
 /** How long to wait for the HA cycle in which a member publishes its new state. */
 const PUBLISHED_MS = 15_000;
-const LOOK_EVERY_MS = 1000;
+const POLL_MS = 1000;
 const VERSION = /^\s*(?:\d+\.\d+|\d\.\d+\.\d+)\s*$/;
 
 export async function restart(
@@ -93,7 +93,7 @@ async function untilRaised({ clock, store }: Session, found: readonly Member[]):
   const wasRestarted = ({ name }: Member): boolean => found.some((one) => one.name === name);
   await pollUntil(
     clock,
-    { everyMs: LOOK_EVERY_MS, limitMs: PUBLISHED_MS },
+    { everyMs: POLL_MS, limitMs: PUBLISHED_MS },
     () => store.read(),
     ({ leader, members }) =>
       members
@@ -119,11 +119,12 @@ async function restartOne(
   const { terminal } = session;
   // A short request detects a frozen daemon, which would otherwise delay the other members' restarts.
   const alive = await answerOf(session, member, 'GET', 'patroni', ANSWER_MS);
-  const ask = (): Promise<Answer> => answerOf(session, member, 'POST', 'restart', SILENCE_MS, body);
+  const ask = (): Promise<Answer> =>
+    answerOf(session, member, 'POST', 'restart', UNRESPONSIVE_MS, body);
   let answer = alive.status < 500 ? await ask() : alive;
   // The old schedule is deleted only after a conflict, so that it survives if the new time is invalid.
   if (answer.status === 409 && instead) {
-    await tell(session, member, 'flush scheduled restart', 'DELETE', 'restart', ANSWER_MS);
+    await sendAndPrint(session, member, 'flush scheduled restart', 'DELETE', 'restart', ANSWER_MS);
     answer = await ask();
   }
   const { status, text } = answer;
@@ -195,23 +196,23 @@ async function reinitOne(
 ): Promise<Done> {
   const { terminal } = session;
   const body = { force, ...(fromLeader && { from_leader: true }) };
-  const send = [session, member, 'reinitialize', 'POST', 'reinitialize', SILENCE_MS] as const;
-  const { status, text } = await tell(...send, body);
+  const send = [session, member, 'reinitialize', 'POST', 'reinitialize', UNRESPONSIVE_MS] as const;
+  const { status, text } = await sendAndPrint(...send, body);
   if (status < 400) return true;
   if (force || !text.endsWith(' already in progress')) return false;
   if (!(await terminal.confirm('Do you want to cancel it and reinitialize anyway?'))) return false;
-  return (await tell(...send, { ...body, force: true })).status < 400;
+  return (await sendAndPrint(...send, { ...body, force: true })).status < 400;
 }
 
 /** The start time of the member's postmaster, if it reports one. */
-function startOf(said: State | string): string | undefined {
-  return typeof said === 'string' ? undefined : said.postmaster_start_time;
+function startOf(report: State | string): string | undefined {
+  return typeof report === 'string' ? undefined : report.postmaster_start_time;
 }
 
 /** Why the clone is not proceeding, or ''. */
-function troubleOf(said: State | string): string {
-  if (typeof said === 'string') return `no answer: ${said}`;
-  const { kind, outcome } = said.tenure?.job ?? {};
+function troubleOf(report: State | string): string {
+  if (typeof report === 'string') return `no answer: ${report}`;
+  const { kind, outcome } = report.tenure?.job ?? {};
   return outcome?.ok === false ? `the last ${kind} failed: ${outcome.why}` : '';
 }
 
@@ -229,17 +230,17 @@ async function untilCopied(
 ): Promise<void> {
   const { clock, terminal } = session;
   terminal.say(`Waiting for reinitialize to complete on: ${member.name}`);
-  let told = troubleOf(before);
+  let lastTrouble = troubleOf(before);
   const failures = new JobFailures();
   let workedAt = clock.now();
   for (;;) {
-    await clock.wait(LOOK_EVERY_MS);
+    await clock.wait(POLL_MS);
     const now = await stateOf(session, member);
     if (typeof now !== 'string' && now.state === 'running' && startOf(now) !== startOf(before))
       break;
     const trouble = troubleOf(now);
-    if (trouble !== '' && trouble !== told) terminal.warn(`${member.name}: ${trouble}`);
-    told = trouble;
+    if (trouble !== '' && trouble !== lastTrouble) terminal.warn(`${member.name}: ${trouble}`);
+    lastTrouble = trouble;
     const live = typeof now === 'string' ? {} : now;
     // Patroni reports no jobs.
     if (live.tenure ? live.tenure.job?.outcome === null : WORKING_STATES.includes(live.state ?? ''))
@@ -271,7 +272,7 @@ export async function flush(
       continue;
     }
     const what = 'flush scheduled restart';
-    const { status } = await tell(session, member, what, 'DELETE', 'restart', ANSWER_MS);
+    const { status } = await sendAndPrint(session, member, what, 'DELETE', 'restart', ANSWER_MS);
     done = done && status < 400;
   }
   return done;
@@ -309,7 +310,7 @@ async function flushSwitchover(session: Session, view: ClusterView): Promise<Don
 type Method = 'GET' | 'POST' | 'DELETE';
 
 /** Sends the request, and prints its outcome. */
-async function tell(
+async function sendAndPrint(
   session: Session,
   member: Member,
   action: string,
@@ -319,8 +320,8 @@ async function tell(
   body?: Readonly<Record<string, unknown>>,
 ): Promise<Answer> {
   const answer = await answerOf(session, member, method, path, timeoutMs, body);
-  const said = `Success: ${action} for member ${member.name}`;
-  session.terminal.say(answer.status < 400 ? said : failure(action, member, answer));
+  const report = `Success: ${action} for member ${member.name}`;
+  session.terminal.say(answer.status < 400 ? report : failure(action, member, answer));
   return answer;
 }
 

@@ -44,12 +44,12 @@ async function fromLocalMember(session: Session, etcdError: string): Promise<Mem
       `to work without etcd, use -c with the file of a member of ${scope}, and no -d`,
     );
   const local = { name: 'the configured member', apiUrl };
-  const said = await stateOf(session, local);
-  if (typeof said === 'string') throw new Error(`${apiUrl} does not answer either: ${said}`);
-  if (said.patroni?.scope !== scope) throw new Error(`${apiUrl} is not a member of ${scope}`);
-  const name = said.patroni.name ?? new URL(apiUrl).host;
+  const report = await stateOf(session, local);
+  if (typeof report === 'string') throw new Error(`${apiUrl} does not answer either: ${report}`);
+  if (report.patroni?.scope !== scope) throw new Error(`${apiUrl} is not a member of ${scope}`);
+  const name = report.patroni.name ?? new URL(apiUrl).host;
   // Every Tenure version serves /cluster from memory. Patroni would wait for etcd.
-  const answer = said.tenure && (await session.members.send(local, 'GET', 'cluster', ANSWER_MS));
+  const answer = report.tenure && (await session.members.send(local, 'GET', 'cluster', ANSWER_MS));
   if (answer?.status === 401) throw new Error(`${name} refuses the login: ${answer.text}`);
   const { members: known = [] } = fieldsOf<ClusterBody>(answer?.text ?? '');
   const leader = known.find(({ role }) => role === 'leader' || role === 'standby_leader');
@@ -61,7 +61,7 @@ async function fromLocalMember(session: Session, etcdError: string): Promise<Mem
     role: member === leader ? leaderRole : 'replica',
   }));
   if (!members.some((member) => member.name === name))
-    members.push({ name, apiUrl, role: said.role ?? 'unknown' });
+    members.push({ name, apiUrl, role: report.role ?? 'unknown' });
   const shown = known.length === 0 ? `only ${name}` : `the members that ${name} last saw`;
   return {
     members,

@@ -82,9 +82,9 @@ export async function select(
     else
       wanted = [await terminal.ask(`Which member do you want to ${action} [${known.join(', ')}]?`)];
   }
-  const stranger = wanted.find((name) => !known.includes(name));
-  if (stranger !== undefined)
-    throw new CtlError(`${stranger} is not a member of cluster ${scope}, or not a ${role}`);
+  const unknownName = wanted.find((name) => !known.includes(name));
+  if (unknownName !== undefined)
+    throw new CtlError(`${unknownName} is not a member of cluster ${scope}, or not a ${role}`);
   return candidates.filter(({ name }) => wanted.includes(name));
 }
 

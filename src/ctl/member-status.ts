@@ -60,8 +60,10 @@ export async function stateOf(
 ): Promise<State | string> {
   try {
     const { text } = await members.send(member, 'GET', 'patroni', ANSWER_MS);
-    const said: unknown = JSON.parse(text);
-    return typeof said === 'object' && said !== null ? said : 'the response is not a JSON object';
+    const report: unknown = JSON.parse(text);
+    return typeof report === 'object' && report !== null
+      ? report
+      : 'the response is not a JSON object';
   } catch (error) {
     return error instanceof SyntaxError ? 'the response is not JSON' : messageOf(error);
   }

@@ -8,7 +8,7 @@ import { CtlError, type Done, type Session } from './session.ts';
 const DEFAULT_LOOP_WAIT_S = 10;
 /** A member asks etcd for up to its retry_timeout before it answers, ms. */
 const ANSWER_MS = 15_000;
-const LOOK_EVERY_MS = 1000;
+const POLL_MS = 1000;
 
 /** @param wait wait until every member has applied the change */
 export async function setPause(session: Session, paused: boolean, wait: boolean): Promise<Done> {
@@ -54,7 +54,7 @@ async function untilRecognised(
       .filter(({ apiUrl, pause }) => apiUrl !== null && pause !== paused)
       .map(({ name }) => name);
   };
-  const times = { everyMs: LOOK_EVERY_MS, limitMs: (loopWait + 1) * 1000 };
+  const times = { everyMs: POLL_MS, limitMs: (loopWait + 1) * 1000 };
   const late = await pollUntil(clock, times, readLate, (names) => names.length === 0);
   if (late.length > 0)
     terminal.say(

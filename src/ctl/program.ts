@@ -93,7 +93,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   const commands = new Commands(program, wiring);
   addViews(program, commands);
   addDoctor(program, commands);
-  addHandovers(program, commands);
+  addLeaderChanges(program, commands);
   addMemberCommands(program, commands);
   addConfiguration(program, commands);
   addQuery(program, commands);
@@ -390,7 +390,7 @@ interface LeaderNames {
 }
 
 /** Defines the options that `switchover` and `failover` share, including the former names of `--leader`. */
-function handoverCommand(program: Command, name: string, description: string): Command {
+function leaderChangeCommand(program: Command, name: string, description: string): Command {
   return program
     .command(name)
     .description(description)
@@ -402,7 +402,7 @@ function handoverCommand(program: Command, name: string, description: string): C
     .option(...FORCE);
 }
 
-function addHandovers(program: Command, commands: Commands): void {
+function addLeaderChanges(program: Command, commands: Commands): void {
   type Given = LeaderNames &
     Omit<HandoverOptions, 'action' | 'leader'> & { readonly dryRun?: true };
   const begin = (
@@ -417,7 +417,7 @@ function addHandovers(program: Command, commands: Commands): void {
     const command = options.dryRun ? dryRun : handOver;
     return commands.on(cluster, (session) => command(session, { ...options, ...named, action }));
   };
-  handoverCommand(program, 'switchover', 'move the leader role to a replica')
+  leaderChangeCommand(program, 'switchover', 'move the leader role to a replica')
     .option('--scheduled <time>', 'schedule for this time (ISO 8601)')
     .addOption(
       new Option(
@@ -426,7 +426,7 @@ function addHandovers(program: Command, commands: Commands): void {
       ).conflicts('scheduled'),
     )
     .action((cluster: string | undefined, options: Given) => begin('switchover', cluster, options));
-  handoverCommand(program, 'failover', 'promote a replica, even if there is no leader')
+  leaderChangeCommand(program, 'failover', 'promote a replica, even if there is no leader')
     .option('--scheduled <time>', 'schedule for this time (ISO 8601); requires --leader')
     .action((cluster: string | undefined, options: Given) => begin('failover', cluster, options));
 }

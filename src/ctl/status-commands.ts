@@ -98,9 +98,9 @@ export async function version(
   const members = chosen(await session.store.read(), names);
   const answers = await Promise.all(members.map((member) => stateOf(session, member)));
   const lines = members.map((member, index) => {
-    const said = answers[index] ?? '';
-    if (typeof said === 'string') return `${member.name}: failed to get version: ${said}`;
-    const { tenure, patroni, server_version: server } = said;
+    const report = answers[index] ?? '';
+    if (typeof report === 'string') return `${member.name}: failed to get version: ${report}`;
+    const { tenure, patroni, server_version: server } = report;
     const daemon = tenure ? `Tenure ${tenure.version}` : `Patroni ${patroni?.version}`;
     return `${member.name}: ${daemon}${server ? ` PostgreSQL ${serverVersion(server)}` : ''}`;
   });

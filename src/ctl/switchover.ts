@@ -90,10 +90,10 @@ async function leaderOf(
   const current = view.leader?.name;
   if (!current) throw new CtlError('This cluster has no leader');
   const prompt = isStandby(view) ? 'Standby Leader' : 'Primary';
-  const said = leader ?? (force ? current : await terminal.ask(prompt, current));
-  if (said !== current)
-    throw new CtlError(`Member ${said} is not the leader of cluster ${scope}, ${current} is`);
-  return said;
+  const chosen = leader ?? (force ? current : await terminal.ask(prompt, current));
+  if (chosen !== current)
+    throw new CtlError(`Member ${chosen} is not the leader of cluster ${scope}, ${current} is`);
+  return chosen;
 }
 
 /** Null: the cluster chooses the best candidate. */
@@ -113,16 +113,16 @@ async function candidateOf(
     throw new CtlError(`Member ${drained.name} is drained; run tenurectl undrain first`);
   if (names.length === 0) throw new CtlError(`No candidates found to ${action} to`);
   const list = `[${names.map((name) => `'${name}'`).join(', ')}]`;
-  const said = candidate ?? (force ? '' : await terminal.ask(`Candidate ${list}`, ''));
-  if (said === '' && action === 'failover')
+  const chosen = candidate ?? (force ? '' : await terminal.ask(`Candidate ${list}`, ''));
+  if (chosen === '' && action === 'failover')
     throw new CtlError('Failover could be performed only to a specific candidate');
-  if (said !== '' && said === current)
-    throw new CtlError(`Member ${said} is already the leader of cluster ${scope}`);
-  if (said !== '' && !names.includes(said)) {
+  if (chosen !== '' && chosen === current)
+    throw new CtlError(`Member ${chosen} is already the leader of cluster ${scope}`);
+  if (chosen !== '' && !names.includes(chosen)) {
     const why = 'does not exist in cluster';
-    throw new CtlError(`Member ${said} ${why} ${scope} or is tagged as nofailover: ${list}`);
+    throw new CtlError(`Member ${chosen} ${why} ${scope} or is tagged as nofailover: ${list}`);
   }
-  return said === '' ? null : said;
+  return chosen === '' ? null : chosen;
 }
 
 async function confirm({ scope, terminal }: Session, view: ClusterView, wish: Wish): Promise<void> {

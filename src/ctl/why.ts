@@ -33,10 +33,10 @@ export async function why(open: Open, words: readonly string[], format: Format):
   const { answers, status } = await ask(session, list, members);
   const rows = await Promise.all(
     members.map(async (member, index) => {
-      const said = answers[index] ?? '';
-      if (typeof said !== 'string') return answeredRow(member, said);
+      const reply = answers[index] ?? '';
+      if (typeof reply !== 'string') return answeredRow(member, reply);
       const lease = member.name === list.leader?.name ? await leaseNote(session, list, status) : '';
-      return unansweredRow(member, `no answer: ${said}${lease}`, status);
+      return unansweredRow(member, `no answer: ${reply}${lease}`, status);
     }),
   );
   if (format === 'pretty' || format === 'tsv') printRows(terminal, format, COLUMNS, rows);
@@ -103,10 +103,10 @@ async function ask(
   };
   const answers = await Promise.all(
     members.map(async (member) => {
-      const said = await stateOf(session, member);
-      if (typeof said !== 'string' && said.tenure)
+      const reply = await stateOf(session, member);
+      if (typeof reply !== 'string' && reply.tenure)
         status = status.then((found) => improve(found, member));
-      return said;
+      return reply;
     }),
   );
   return { answers, status: await status };

@@ -13,7 +13,7 @@ const MOST_ADDRESSES = 4096;
 /** Header fields per request, as in Python's HTTP server. They stay in memory while the request is queued. */
 const MOST_FIELDS = 100;
 /** A refusal is logged once per interval for each address and reason. */
-const SAY_AGAIN_MS = 60_000;
+const LOG_AGAIN_MS = 60_000;
 
 export interface Rate {
   readonly burst: number;
@@ -148,28 +148,28 @@ function problemIn(request: IncomingMessage): ProblemName | null {
 /** Logs refusals at a bounded rate, so that a caller cannot fill the log. */
 export class Refusals {
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #say: (text: string) => void;
-  readonly #said = new Map<string, { at: number; more: number }>();
+  readonly #logLine: (text: string) => void;
+  readonly #logged = new Map<string, { at: number; more: number }>();
 
-  constructor(clock: Pick<Clock, 'now'>, say: (text: string) => void) {
+  constructor(clock: Pick<Clock, 'now'>, logLine: (text: string) => void) {
     this.#clock = clock;
-    this.#say = say;
+    this.#logLine = logLine;
   }
 
   /** @param what must not contain text from the caller */
   add(address: string, what: string): void {
     const now = this.#clock.now();
     const key = `${address} ${what}`;
-    const before = this.#said.get(key);
-    if (before !== undefined && now - before.at < SAY_AGAIN_MS) {
+    const before = this.#logged.get(key);
+    if (before !== undefined && now - before.at < LOG_AGAIN_MS) {
       before.more += 1;
       return;
     }
     const more = before?.more ? ` (and ${before.more} more since the last message)` : '';
-    this.#said.delete(key);
-    this.#said.set(key, { at: now, more: 0 });
-    dropOldest(this.#said);
-    this.#say(`REST: ${what} from ${address}${more}`);
+    this.#logged.delete(key);
+    this.#logged.set(key, { at: now, more: 0 });
+    dropOldest(this.#logged);
+    this.#logLine(`REST: ${what} from ${address}${more}`);
   }
 }
 

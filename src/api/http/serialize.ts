@@ -28,21 +28,26 @@ export class Answers {
 
   /** @param url the path and query as received */
   to(method: string | undefined, url: string): SerializedAnswer {
-    const wordless = method === 'HEAD' || method === 'OPTIONS';
+    const withoutBody = method === 'HEAD' || method === 'OPTIONS';
     const snapshot = this.#source.snapshot();
-    return this.#kept.get(snapshot, wordless ? `- ${url}` : url, () =>
-      written(this.#view, snapshot, url, wordless),
+    return this.#kept.get(snapshot, withoutBody ? `- ${url}` : url, () =>
+      written(this.#view, snapshot, url, withoutBody),
     );
   }
 }
 
-function written(view: View, snapshot: Snapshot, url: string, wordless: boolean): SerializedAnswer {
+function written(
+  view: View,
+  snapshot: Snapshot,
+  url: string,
+  withoutBody: boolean,
+): SerializedAnswer {
   const mark = url.indexOf('?');
   const { status, body, headers } = view(snapshot, {
     path: mark < 0 ? url : url.slice(0, mark),
     query: new URLSearchParams(mark < 0 ? '' : url.slice(mark + 1)),
   });
-  if (body === null || wordless) return { status, type: null, text: undefined, headers };
+  if (body === null || withoutBody) return { status, type: null, text: undefined, headers };
   const content = body();
   if (typeof content === 'string') return { status, type: PLAIN_TEXT, text: content, headers };
   return { status, type: JSON_TEXT, text: jsonText(content), headers };

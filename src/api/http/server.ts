@@ -159,7 +159,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
         }) as unknown as FastifyInstance);
   const { onChange } = options.operator ?? {};
   const { onProbe } = options;
-  shorten(app, { status, clock, onChange, onProbe, headers: gate.headers }, queue, audit);
+  bypassForChecks(app, { status, clock, onChange, onProbe, headers: gate.headers }, queue, audit);
   boundConnections(app.server, MOST_CONNECTIONS, MOST_OF_ONE_NETWORK);
   outliveErrors(app.server, refusals);
   if (tls !== null) watchHandshakes(app.server, refusals);
@@ -185,7 +185,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
 }
 
 /** Lets plain health checks bypass Fastify, which accounts for half of a response's cost. */
-function shorten(
+function bypassForChecks(
   app: FastifyInstance,
   options: ChecksOptions,
   queue: RequestQueue,
@@ -345,7 +345,7 @@ function answeringWithCluster(
 function answeringFresh({ status, freshen, onError }: ApiOptions, view: View): Handler {
   const clock = new RealClock();
   const plain = answering(status, view);
-  const blind = answering({ snapshot: () => withoutAnswers(status.snapshot()) }, view);
+  const unresponsive = answering({ snapshot: () => withoutAnswers(status.snapshot()) }, view);
   return async (request, reply) => {
     if (freshen === undefined || request.method !== 'GET') return plain(request, reply);
     try {
@@ -357,7 +357,7 @@ function answeringFresh({ status, freshen, onError }: ApiOptions, view: View): H
       );
     } catch (error) {
       if (!(error instanceof TimeoutError)) onError?.(error);
-      return blind(request, reply);
+      return unresponsive(request, reply);
     }
     return plain(request, reply);
   };

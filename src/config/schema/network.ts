@@ -30,7 +30,7 @@ function headers() {
   const value = z.union([z.string(), z.number(), z.boolean()], { error: allowed });
   return z
     .record(z.string(), value.transform(String), { error: allowed })
-    .refine((map) => Object.entries(map).every(([name, said]) => isHeader(name, said)), {
+    .refine((map) => Object.entries(map).every(([name, content]) => isHeader(name, content)), {
       error: allowed,
     })
     .meta({ allowed });

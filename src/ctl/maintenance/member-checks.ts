@@ -9,7 +9,7 @@ import { CtlError, type Session } from '../session.ts';
 import type { LiveMember } from './members.ts';
 
 /** How long a member may be unresponsive while it runs its checks. */
-const SILENCE_MS = 30_000;
+const UNRESPONSIVE_MS = 30_000;
 
 interface Question<Check> {
   readonly path: string;
@@ -27,7 +27,7 @@ export async function askMembers<Check>(
   { path, body, schema, remedy, failed }: Question<Check>,
 ): Promise<ReadonlyMap<string, Check>> {
   const ask = async (member: LiveMember): Promise<Check> => {
-    const answer = await postAndWait(session, member, path, SILENCE_MS, body).catch(messageOf);
+    const answer = await postAndWait(session, member, path, UNRESPONSIVE_MS, body).catch(messageOf);
     if (typeof answer === 'string') return failed(answer);
     if (lacksRoute(answer)) return failed(`it runs Patroni or an older Tenure; ${remedy}`);
     return schema.safeParse(fieldsOf(answer.text)).data ?? failed(refusalOf('it', answer));

@@ -137,8 +137,8 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
     if (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline)
       return waitForClone(facts, name);
   // Either the unresponsive standby's daemon is restarting, or its member key will expire.
-  const silent = standbys.find(({ error }) => error !== null);
-  if (silent !== undefined) return wait(`Waiting for the daemon of ${silent.name}`);
+  const unresponsive = standbys.find(({ error }) => error !== null);
+  if (unresponsive !== undefined) return wait(`Waiting for the daemon of ${unresponsive.name}`);
   const canConfirm = standbys.some(
     ({ tags }) => !tags.nosync && !tags.nostream && !tags.replicatefrom,
   );

@@ -12,7 +12,7 @@ import { affectedBy, unsettledMembers } from './next-step.ts';
 /** The time for the load balancer to use one standby again before the next one leaves. */
 const RETURN_MS = 3000;
 /** A member compares its files in the background, after it has been asked. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const SETTLE_MS = 10_000;
 const DEFAULT_LOOP_WAIT_SECONDS = 10;
 
@@ -78,7 +78,7 @@ export class Observer {
     }
     const end = clock.now() + SETTLE_MS;
     for (;;) {
-      await clock.wait(LOOK_MS);
+      await clock.wait(POLL_MS);
       const cluster = await observeMembers(this.#session, await store.read());
       this.#firstLeader = cluster.leader?.name ?? null;
       if (unsettledMembers(cluster, []).length === 0 || clock.now() >= end) return cluster;
