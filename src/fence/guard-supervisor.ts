@@ -209,8 +209,12 @@ export class GuardSupervisor implements Guard {
     const { clock } = this.#options;
     if (this.#link === null) return 'is not running';
     const { identity } = this.#link;
-    if (!isAlive(identity)) return 'was killed';
-    if (isStopped(identity)) return 'was stopped';
+    const found = readProcess(identity.pid);
+    // One read of /proc is enough for the usual case, a sleeping guard.
+    if (found?.startTicks !== identity.startTicks || found.state !== 'S') {
+      if (!isAlive(identity)) return 'was killed';
+      if (isStopped(identity)) return 'was stopped';
+    }
     const unansweredMs = this.#unansweredSince === null ? 0 : clock.now() - this.#unansweredSince;
     return unansweredMs > UNRESPONSIVE_MS ? 'does not answer' : null;
   }

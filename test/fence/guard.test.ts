@@ -1,5 +1,5 @@
 /** At the deadline the guard kills all processes of the data directory, and no others (rule S1). */
-import { mkdirSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { isAlive, readProcess, signalProcess } from '../../src/base/proc.ts';
@@ -30,6 +30,23 @@ describe('the guard process', { timeout: 60_000 }, () => {
     await scene.told(guard, scene.arming(50));
     await scene.gone([server, ...children]);
     expect(await scene.told(guard, 'ask')).toBe('fired 2');
+  });
+
+  it('sleeps far from its deadline, on a timer that counts a suspend', async () => {
+    const guard = await scene.guard();
+    const folder = `/proc/${guard.identity.pid}`;
+    const read = (file: string) => readFileSync(join(folder, file), 'utf8');
+    const descriptors = readdirSync(join(folder, 'fdinfo')).map((one) => read(`fdinfo/${one}`));
+    expect
+      .soft(descriptors.join(), 'CLOCK_BOOTTIME')
+      .toMatch(/clockid: 7\n.*it_interval: \(1, 0\)/s);
+    await scene.told(guard, scene.arming(LATER_MS));
+    // The guard answers this after its scan of the processes.
+    await scene.told(guard, 'ask');
+    const sleeps = () => Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(read('status'))?.[1]);
+    const [since, before] = [scene.clock.now(), sleeps()];
+    await waitFor('four more sleeps', DEADLINE_MS, () => sleeps() >= before + 4);
+    expect(scene.clock.now() - since).toBeGreaterThan(900);
   });
 
   it('leaves alone whatever is not a server of this data directory', async () => {
