@@ -32,6 +32,8 @@ export class BackupService {
   #wake = new AbortController();
   #state: State | null = null;
   #readAt = Number.NEGATIVE_INFINITY;
+  /** etcd's revision, as the HA loop had seen it before the last read. */
+  #revision: number | undefined;
   #coordinator: Coordinator | null = null;
   /** The job or the TLS server that runs on this member. */
   #activity: Activity | null = null;
@@ -89,6 +91,7 @@ export class BackupService {
 
   #refresh(): void {
     this.#readAt = Number.NEGATIVE_INFINITY;
+    this.#revision = undefined;
     this.#wake.abort();
   }
 
@@ -105,14 +108,11 @@ export class BackupService {
   }
 
   async #cycle(): Promise<void> {
-    const { clock, key, work } = this.#options;
+    const { clock, work } = this.#options;
     if (clock.now() - this.#readAt >= REFRESH_MS) {
       this.#readAt = clock.now();
       await this.#try("write pgBackRest's configuration", () => work.configure());
-      this.#state = await key.read().catch((error: unknown) => {
-        this.#refresh();
-        throw error;
-      });
+      await this.#readIfChanged();
     }
     if (this.#closed.signal.aborted) return;
     await this.#takePart();
@@ -122,6 +122,17 @@ export class BackupService {
       this.#coordinator ??= new Coordinator(this.#options, this.#closed.signal);
       await this.#coordinator.step(this.#state, facts);
     }
+  }
+
+  async #readIfChanged(): Promise<void> {
+    const { key, snapshot } = this.#options;
+    const revision = snapshot().cluster?.revision;
+    if (revision !== undefined && revision === this.#revision) return;
+    this.#revision = revision;
+    this.#state = await key.read().catch((error: unknown) => {
+      this.#refresh();
+      throw error;
+    });
   }
 
   #leaderFacts(): LeaderFacts | null {

@@ -1,6 +1,6 @@
 /** Three backup services on one in-memory etcd, with backups that end when the test says so. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { Work } from '../../src/backup/local-work.ts';
 import { BackupService } from '../../src/backup/service.ts';
 import { type BackupMark, endJob, type State, submit } from '../../src/backup/state.ts';
@@ -30,6 +30,8 @@ class Scene {
   problem: Error | null = null;
   upgradeId: string | undefined;
   section = SECTION;
+  /** Of etcd, as the HA loop reports it. */
+  revision: number | undefined;
   finish = () => {};
 
   async begin(names = NAMES) {
@@ -56,6 +58,7 @@ class Scene {
         role: this.leaders.includes(name) ? 'primary' : 'replica',
         state: 'running',
         cluster: {
+          revision: this.revision,
           leader: { name },
           initialize: { kind: 'initialized' },
           members: NAMES.map((one) => member(one)),
@@ -214,3 +217,18 @@ it.each<[string, (state: State, now: number) => State]>([
     });
   },
 );
+
+it('reads its key only after a watch event or a new revision of etcd', async () => {
+  const scene = new Scene();
+  scene.revision = 1;
+  await scene.begin();
+  scene.finish();
+  await scene.pass(20);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends']);
+  const read = vi.spyOn(StateKey.prototype, 'read');
+  await scene.pass(60);
+  expect(read).toHaveBeenCalledTimes(0);
+  scene.revision = 2;
+  await scene.pass(60);
+  expect(read).toHaveBeenCalledTimes(NAMES.length);
+});

@@ -42,6 +42,7 @@ const CHANNEL = {
   'grpc.keepalive_timeout_ms': 2000,
   'grpc.keepalive_permit_without_calls': 0,
   'grpc.enable_retries': 0,
+  'grpc.enable_channelz': 0,
   // A proxy from the environment is meant for external traffic, and the lease must not depend on it.
   'grpc.enable_http_proxy': 0,
   'grpc.use_local_subchannel_pool': 1,

@@ -1,7 +1,7 @@
 /** Follows which of etcd's voters answer, on connections that no lease depends on. */
 import type { Clock } from '../../base/clock.ts';
 import type { ObservedVoter } from '../../protocol/etcd-voters.ts';
-import { EtcdAdmin } from './admin.ts';
+import { EtcdAdmin, type EtcdProgress, type EtcdVoterUrls } from './admin.ts';
 import type { EtcdOptions } from './endpoints.ts';
 import { resolveEtcd } from './srv.ts';
 import { hostsOf, survey } from './voters.ts';
@@ -11,6 +11,8 @@ const INTERVAL_MS = 20_000;
 const CONFIRM_MS = 2000;
 /** A voter that only restarts must be seen to return before it becomes a finding. */
 const QUICK_SURVEYS = 6;
+/** A member may have listed the voters just before it applied a committed change. */
+const LIST_VALID_MS = 300_000;
 
 export class VoterWatch {
   readonly #options: () => EtcdOptions;
@@ -18,6 +20,9 @@ export class VoterWatch {
   #answering = '';
   #connected: { readonly options: EtcdOptions; readonly admin: EtcdAdmin } | undefined;
   #voters: readonly ObservedVoter[] | undefined;
+  #listed:
+    | { readonly position: string; readonly at: number; readonly voters: EtcdVoterUrls[] }
+    | undefined;
 
   constructor(options: () => EtcdOptions, clock: Clock) {
     this.#options = options;
@@ -55,6 +60,17 @@ export class VoterWatch {
     this.#connected?.admin.close();
   }
 
+  /** A change of the membership is an entry in the Raft log, so the list holds while the log's index stays. */
+  async #list(
+    admin: EtcdAdmin,
+    { url, clusterId, index }: EtcdProgress & { readonly url: string },
+  ): Promise<EtcdVoterUrls[]> {
+    const [position, at] = [`${clusterId} ${index}`, this.#clock.now()];
+    if (this.#listed?.position !== position || at - this.#listed.at >= LIST_VALID_MS)
+      this.#listed = { position, at, voters: await admin.voters(url) };
+    return this.#listed.voters;
+  }
+
   async #read(): Promise<ObservedVoter[]> {
     const options = this.#options();
     if (this.#connected?.options !== options) {
@@ -62,7 +78,8 @@ export class VoterWatch {
       this.#connected = { options, admin: new EtcdAdmin(options, this.#clock) };
     }
     const urls = options.srv ? await resolveEtcd(options.srv, options.tls ?? {}) : options.urls;
-    const { voters, answers } = await survey(this.#connected.admin, urls);
+    const { admin } = this.#connected;
+    const { voters, answers } = await survey(admin, urls, (answer) => this.#list(admin, answer));
     return voters.map(({ id, name, peerUrls, clientUrls }) => {
       const answer = answers.find((one) => one.id === id);
       // Behind a load balancer, a voter's own address may be closed to this machine.

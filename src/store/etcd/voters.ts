@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { type Clock, within } from '../../base/clock.ts';
 import type { EtcdVoter } from '../../protocol/etcd-voters.ts';
-import { EtcdAdmin, type EtcdStatus, type EtcdVoterUrls } from './admin.ts';
+import { EtcdAdmin, type EtcdProgress, type EtcdStatus, type EtcdVoterUrls } from './admin.ts';
 import type { EtcdOptions } from './endpoints.ts';
 import { resolveEtcd } from './srv.ts';
 
@@ -11,7 +11,7 @@ const LOOKUP_MS = 2000;
 /** These mean another machine to each reader. etcd advertises `localhost` by default. */
 const ANY_MACHINE = /^(localhost|127\..*|::1?|0\.0\.0\.0)$/;
 
-type Answer = EtcdStatus & { readonly url: string };
+type Answer = EtcdStatus & EtcdProgress & { readonly url: string };
 
 /** @throws Error the voters are unknown */
 export function readVoters(options: EtcdOptions, clock: Clock): Promise<EtcdVoter[]> {
@@ -58,18 +58,23 @@ async function withEtcd<T>(
 }
 
 /** Asks the configured URLs, and the advertised ones of the voters that are not among them. */
-export async function survey(admin: EtcdAdmin, configured: readonly string[]): Promise<Survey> {
+export async function survey(
+  admin: EtcdAdmin,
+  configured: readonly string[],
+  list = ({ url }: Answer): Promise<EtcdVoterUrls[]> => admin.voters(url),
+): Promise<Survey> {
   const ask = (urls: readonly string[]): Promise<Answer>[] =>
     urls.map(async (url) => ({ ...(await admin.status(url)), url }));
   const settled = async (asked: Promise<Answer>[]): Promise<Answer[]> =>
     (await Promise.allSettled(asked)).flatMap((one) => ('value' in one ? [one.value] : []));
   const asked = ask(configured);
   let listing: Promise<EtcdVoterUrls[]> | undefined;
-  const lists = asked.map(async (answer) => {
-    const { url, leaderId } = await answer;
+  const lists = asked.map(async (pending) => {
+    const answer = await pending;
+    const { url, leaderId } = answer;
     if (leaderId === null) throw new Error(`${url} knows of no leader`);
     // One list is enough, so a member is asked only if the faster ones fail.
-    listing = listing?.catch(() => admin.voters(url)) ?? admin.voters(url);
+    listing = listing?.catch(() => list(answer)) ?? list(answer);
     return await listing;
   });
   const voters = await Promise.any(lists).catch(({ errors }: AggregateError) => {
