@@ -1,5 +1,7 @@
 /** Requests to other members, bounded in time and size. Both functions throw when the daemon gives no valid answer. */
+import type { IncomingMessage } from 'node:http';
 import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
+import { keepingAgent, wasReset } from '../base/net/kept-connections.ts';
 import type { Member } from '../core/model/model.ts';
 import { bodyFrom, type MemberIdentity, notRunning, parseReport, type Report } from './report.ts';
 
@@ -36,9 +38,17 @@ async function get(
     tls,
     ...(credentials && { sent: { method: 'GET', body: '', credentials } }),
   };
-  return await exchange(question, TIMEOUT_MS, async (response) => {
-    const { statusCode } = response;
-    if (statusCode !== 200 && statusCode !== 503) throw new Error(`HTTP status ${statusCode}`);
-    return await bodyOf(response);
-  });
+  const deadline = performance.now() + TIMEOUT_MS;
+  try {
+    return await exchange({ ...question, agent: keepingAgent(question) }, TIMEOUT_MS, textOf);
+  } catch (error) {
+    if (!wasReset(error)) throw error;
+    return await exchange(question, Math.max(1, deadline - performance.now()), textOf);
+  }
+}
+
+async function textOf(response: IncomingMessage): Promise<string> {
+  const { statusCode } = response;
+  if (statusCode !== 200 && statusCode !== 503) throw new Error(`HTTP status ${statusCode}`);
+  return await bodyOf(response);
 }

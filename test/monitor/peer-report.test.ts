@@ -1,17 +1,22 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import type { AddressInfo, Socket } from 'node:net';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { patroniBody } from '../../src/api/patroni.ts';
 import { fetchFailure, fetchReport, type Peer } from '../../src/monitor/peer-report.ts';
 import { replica } from '../api/snapshots.ts';
 import { END, reportText } from './reports.ts';
 
 /** A peer n2 that answers every path alike, and the paths that it was asked for. */
-async function peer(status: number, text: string): Promise<Peer & { paths: unknown[] }> {
+async function peer(
+  status: number,
+  text: string,
+  onRequest?: (socket: Socket) => void,
+): Promise<Peer & { paths: unknown[] }> {
   const paths: unknown[] = [];
   const server = createServer((request, response) => {
     paths.push(request.url);
+    onRequest?.(request.socket);
     response.writeHead(status).end(text);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -54,4 +59,19 @@ test.each([
 ] as const)('checks a member whose PostgreSQL is %s', async (state, failure) => {
   const body = JSON.stringify(patroniBody(replica({ state })));
   expect(await fetchFailure(await peer(failure ? 503 : 200, body))).toBe(failure);
+});
+
+test('keeps a connection for a minute, and asks again if the peer has closed it', async () => {
+  const sockets: Socket[] = [];
+  const asked = await peer(200, JSON.stringify(patroniBody(replica())), (socket) => {
+    if (sockets.push(socket) === 4) socket.destroy();
+  });
+  await fetchFailure(asked);
+  await fetchFailure(asked);
+  const later = performance.now() + 61_000;
+  const now = vi.spyOn(performance, 'now').mockReturnValue(later);
+  onTestFinished(() => now.mockRestore());
+  await fetchFailure(asked);
+  expect(await fetchFailure(asked)).toBeNull();
+  expect(sockets.map((socket) => sockets.indexOf(socket))).toEqual([0, 0, 2, 2, 4]);
 });

@@ -83,7 +83,6 @@ export interface ApiServer {
 }
 
 /** A connection that exceeds one of these limits is closed. */
-const KEEP_ALIVE_MS = 2_000;
 const REQUEST_MS = 5_000;
 const IDLE_SOCKET_MS = 10_000;
 const BODY_BYTES = 256 * 1024;
@@ -93,6 +92,13 @@ const MOST_CONNECTIONS = 1000;
 const MOST_OF_ONE_NETWORK = 200;
 /** How long running requests may continue when the API closes. `close()` promises 300 ms. */
 const CLOSE_GRACE_MS = 150;
+/** Longer than the 5 s between two checks by another member, which can then keep its connection. */
+const KEEP_ALIVE_MS = 7_000;
+
+/** Bodies are checked with zod. Fastify would load its own compilers anyway, and the bundle leaves them out. */
+function noCompiler(): never {
+  throw new Error('a route must not have a Fastify schema');
+}
 
 const HTTP = {
   // HAProxy's `httpchk … HTTP/1.1` without a Host header works with Patroni, so it does here.
@@ -149,6 +155,9 @@ function buildApi(options: ApiOptions): FastifyInstance {
     connectionTimeout: IDLE_SOCKET_MS,
     keepAliveTimeout: KEEP_ALIVE_MS,
     frameworkErrors: refuse,
+    schemaController: {
+      compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler },
+    },
   } as const;
   const app =
     tls === null
