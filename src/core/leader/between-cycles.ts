@@ -5,13 +5,15 @@
  */
 
 import { decide } from '../decide.ts';
-import { remember } from '../memory/memory.ts';
+import { rememberDisk } from '../memory/unresponsive.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import type { RuleId } from '../model/rules.ts';
 import { sameReason } from '../situation.ts';
+import { rememberStreaming } from '../sync/streaming.ts';
 import { WATCH_MS } from '../sync/synchronous.ts';
+import { rememberSenders } from './stale-walsenders.ts';
 
 const STEADY: readonly RuleId[] = ['lead.steady', 'paused.keep'];
 
@@ -29,10 +31,12 @@ export function onlyWatches(
  * @param since when the activity in `observation.postgres` was queried
  */
 export function rememberActivity(observation: Observation, since: number): Memory {
-  const { memory, settings } = observation;
-  const { ttlMs, standbyTimeoutMs, paused } = settings;
-  const cycle = { ...observation, since, ttlMs, standbyTimeoutMs, paused, ended: null };
-  const { streaming, senders, diskSilence } = remember(memory, cycle);
+  const { name, now, postgres, cluster, memory, settings } = observation;
+  const { ttlMs, standbyTimeoutMs } = settings;
+  const cycle = { name, now, ttlMs, standbyTimeoutMs, members: memory.members.urls };
+  const streaming = rememberStreaming(memory.streaming, since, postgres, cluster, cycle);
+  const senders = rememberSenders(memory.senders, since, postgres);
+  const diskSilence = rememberDisk(memory.diskSilence, now, postgres, since);
   return { ...memory, streaming, diskSilence, ...(senders && { senders }) };
 }
 

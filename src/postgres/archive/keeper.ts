@@ -30,7 +30,7 @@ import { archiveSettings } from './commands.ts';
 import { ArchiveKnowledge } from './knowledge.ts';
 import { SpoolSender } from './sender.ts';
 import { Spool } from './spool.ts';
-import { archivedRange, isHistory, marked, markPath, timelineOf } from './wal-files.ts';
+import { archivedRange, filesIn, isHistory, marked, markPath, timelineOf } from './wal-files.ts';
 
 const INTERVAL_MS = 1000;
 const QUERY_MS = 5000;
@@ -76,6 +76,8 @@ export class ArchiveKeeper {
   #archiverFailures = '';
   #loggedAt = Number.NEGATIVE_INFINITY;
   #polling = false;
+  /** What the last successful check began with. Every HA cycle replaces {@link #server}. */
+  #checked: { readonly server: Server; readonly marks: string } | null = null;
   #sending: Promise<void> | null = null;
   /** Serializes work on pg_wal: the periodic check and the current job's requests. */
   #turn: Promise<void> = Promise.resolve();
@@ -205,11 +207,26 @@ export class ArchiveKeeper {
     this.#polling = true;
     const { signal } = this.#closed;
     while (!signal.aborted) {
-      await this.#inTurn(() => this.#check()).catch((error: unknown) => this.#logError(error));
+      await this.#inTurn(() => this.#checkUnlessIdle()).catch((error: unknown) =>
+        this.#logError(error),
+      );
       if (!this.#isActive()) break;
       await this.#parts.clock.wait(INTERVAL_MS, signal);
     }
     this.#polling = false;
+  }
+
+  /** With nothing to archive, one check for each HA cycle is enough until the archiver's marks change. */
+  async #checkUnlessIdle(): Promise<void> {
+    const [server, last] = [this.#running(), this.#checked];
+    this.#checked = null;
+    const collected = server !== null && this.#state?.knowledge.collectedOn === server.timeline;
+    if (!collected || this.#pending.length + this.#unsaved > 0) return await this.#check();
+    const folder = join(this.#parts.places.wal, 'archive_status');
+    const marks = server.primary ? (await filesIn(folder)).join() : '';
+    if (last?.server !== server || last.marks !== marks || marks.includes('.ready'))
+      await this.#check();
+    this.#checked = { server, marks };
   }
 
   async #check(): Promise<void> {
