@@ -1,5 +1,5 @@
 /**
- * How `npm run build` makes lib/agent.cjs, and cli.cjs for `tenurectl`, in the folder of that build: one script each of
+ * How `npm run build` makes lib/agent.cjs, cli.cjs and machine.cjs in the folder of that build: one script each of
  * src/ and its libraries, as reading some hundred files is most of what a start takes. Names stay, so that a stack trace
  * says something.
  */
@@ -23,7 +23,7 @@ const ready = {
   },
 };
 
-export default ['agent', 'cli'].map((program) => ({
+export default ['agent', 'cli', 'machine'].map((program) => ({
   input: `src/${program}.ts`,
   plugins: [ready, notices],
   platform: 'node',

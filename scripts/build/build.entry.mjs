@@ -1,5 +1,5 @@
 /**
- * The built programs, dist/agent.js and dist/cli.js: each runs the script of its name in lib/ of one build (FOLDER:
+ * The built programs, dist/{agent,cli,machine}.js: each runs the script of its name in lib/ of one build (FOLDER:
  * scripts/build/build.sh) with what V8 made of it before. That saves half of the processor time of a start and 8 MB. What V8
  * does not accept, of another version for instance, it leaves alone.
  */

@@ -1,6 +1,6 @@
 #!/bin/sh
 # npm run build: dist/, which is src/ and its libraries in one script for each program. bin/tenure takes it as long as
-# no source is newer. Each build has a folder of its own there. dist/agent.js and dist/cli.js, which name it, come last
+# no source is newer. Each build has a folder of its own there. The scripts dist/*.js, which name it, come last
 # and in one piece: a daemon always finds a whole build, and two builds at once do not disturb each other.
 #   --no-setup   use node_modules as it is
 set -eu
@@ -12,7 +12,7 @@ trap 'rm -rf "$folder"' EXIT
 chmod 755 "$folder"
 mkdir "$folder/ready"
 # First, so that a source which changes from now on is newer.
-for program in agent cli; do
+for program in agent cli machine; do
   sed "s/'FOLDER'/'.'/" scripts/build/build.entry.mjs > "$folder/$program.js"
   sed "s/'FOLDER'/'${folder#dist/}'/" scripts/build/build.entry.mjs > "$folder/ready/$program.js"
 done
@@ -25,9 +25,11 @@ cp node_modules/etcd3/proto/*.proto "$folder/proto/"
 said=$(BUILDING_TENURE=$folder bin/tenure --validate-config config.example.yaml 2>&1) || { echo "$said" >&2; exit 1; }
 # It gets as far as having everything loaded that talks to etcd.
 BUILDING_TENURE=$folder bin/tenurectl -d 127.0.0.1 dsn any --role any --member any 2> /dev/null || true
+# It loads its modules, and finds no machine there.
+BUILDING_TENURE=$folder bin/tenurectl serve-machine --root "$folder" 2> /dev/null || true
 # Builds of long ago, but for those that programs start from until the next line. Others may remove the same.
 for old in dist/build-*; do
-  grep -qsF "'${old#dist/}'" dist/agent.js dist/cli.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
+  grep -qsF "'${old#dist/}'" dist/*.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
 done
 # Outside the build's folder, where a daemon that runs from the sources or from an earlier build finds it too.
 BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.dashboard.mjs --logLevel warn
@@ -38,4 +40,4 @@ rmdir "$folder/dashboard"
 printf '%s\n' '/packages' '/build-*' "!/${folder#dist/}" > "$folder/ready/.npmignore"
 mv -f "$folder/ready/.npmignore" "$folder"/ready/* dist/
 trap - EXIT
-rm -r "$folder/ready" "$folder/agent.js" "$folder/cli.js"
+rm -r "$folder/ready" "$folder"/*.js

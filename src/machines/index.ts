@@ -89,8 +89,6 @@ export function machineCommands(terminal: Terminal): MachineCommands {
       terminal.say(ready ? 'start' : 'again');
     },
     serve: async (options) => {
-      // It rewrites files that the other services must still be able to read.
-      if (isRoot()) throw new Error('run tenure-machine as postgres, not as root');
       await serveMachine(layoutFrom(options), (line) => terminal.say(line));
     },
   };

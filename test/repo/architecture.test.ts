@@ -85,6 +85,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   daemon: Object.keys(LIBRARY),
   machines: [...SHARED, 'backup', 'config', 'ctl', 'health', 'postgres', 'protocol', 'store'],
   'agent.ts': [...Object.keys(LIBRARY), 'daemon', 'machines'],
+  'machine.ts': ['base', 'machines'],
   'cli.ts': [...Object.keys(LIBRARY), 'daemon', 'machines'],
 };
 

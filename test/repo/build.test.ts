@@ -28,7 +28,8 @@ beforeAll(async () => {
     join(checkout, 'src', 'agent.ts'),
     `import { packageFile } from './base/assets.ts';\nconsole.log(process.argv[2] === 'own' ? ${own} : process.argv[1]);\n`,
   );
-  await writeFile(join(checkout, 'src', 'cli.ts'), '');
+  for (const name of ['cli', 'machine'])
+    await writeFile(join(checkout, 'src', `${name}.ts`), `console.log('${name}');`);
   for (const path of ['src/client', 'scripts/build/client.mjs'])
     await cp(join(ROOT, path), join(checkout, path), { recursive: true });
   await writeFile(join(checkout, 'config.example.yaml'), '');
@@ -45,6 +46,14 @@ it('is found through a link to the folder of its programs', async () => {
   await symlink(join(checkout, 'bin'), join(elsewhere, 'bin'));
   const { stdout } = await execa(join(elsewhere, 'bin', 'tenure'));
   expect(stdout).toMatch(/src\/agent\.ts$/);
+});
+
+it.each([
+  ['serve-machine', 'machine'],
+  ['serve-machine --root /srv', 'machine'],
+  ['serve-machine --help', 'cli'],
+])('tenurectl %s runs the program %s', async (words, program) => {
+  expect((await execa(join(checkout, 'bin', 'tenurectl'), words.split(' '))).stdout).toBe(program);
 });
 
 it('says what to do in a checkout whose libraries are not installed', async () => {
@@ -85,7 +94,11 @@ it('a daemon finds a whole build at any time, and two builds at once both succee
   found.add(await started());
   expect([...found]).toEqual(['dist/agent.js']);
   const left = await readdir(join(checkout, 'dist'));
-  expect(left.filter((name) => name.endsWith('.js')).sort()).toEqual(['agent.js', 'cli.js']);
+  expect(left.filter((name) => name.endsWith('.js')).sort()).toEqual([
+    'agent.js',
+    'cli.js',
+    'machine.js',
+  ]);
   const { stdout } = await execa(join(checkout, 'bin', 'tenure'), ['own']);
   expect(stdout, 'what is beside dist/ is found').toBe(join(checkout, 'config.example.yaml'));
 }, 120_000);

@@ -55,7 +55,7 @@ function pidOf({ layout }: TestMachine, script: string): number {
 async function measure(lab: Lab, checkout: string, seconds: number): Promise<number[]> {
   const primary = await startCluster(lab, checkout);
   await pause(CALM_MS);
-  const pids = [pidOf(primary, '/agent.js'), pidOf(primary, '/cli.js')];
+  const pids = [pidOf(primary, '/agent.js'), pidOf(primary, '/machine.js')];
   const cpuDuring = async (work: () => Promise<unknown>): Promise<number[]> => {
     const before = pids.map((pid) => usage(pid).cpuSeconds);
     await work();

@@ -1,5 +1,5 @@
 /** Keeps the idle rounds of a duty cheap. */
-import { statSync } from 'node:fs';
+import { stampOf } from '../file-stamp.ts';
 import { clock } from '../programs.ts';
 
 /** Catches what the inputs do not show, such as an edit of an included file or a new route. */
@@ -16,8 +16,7 @@ export class OnChange {
 
   /** Runs `work` if `input` or one of `files` has changed, and otherwise repeats the last outcome. */
   async run(input: unknown, files: readonly string[], work: () => Promise<void>): Promise<void> {
-    const times = files.map((file) => statSync(file, { throwIfNoEntry: false })?.ctimeMs);
-    const state = JSON.stringify([input, times]);
+    const state = JSON.stringify([input, stampOf(files)]);
     if (this.#last?.state !== state || clock.now() >= this.#last.until) {
       const outcome = work();
       const pauseMs = await outcome.then(

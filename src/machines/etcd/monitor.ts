@@ -8,27 +8,25 @@ import { introduce } from '../protocol.ts';
 import { etcdProcesses, killEtcd } from '../service/processes.ts';
 import { editYaml, readMachine } from '../settings.ts';
 import { differenceFrom, differing, majorityAgainst, type Sample } from './comparison.ts';
-import {
-  faultText,
-  type Log,
-  markFault,
-  type Position,
-  pruneAside,
-  readEtcdFile,
-  writePosition,
-} from './data-directory.ts';
+import { faultText, type Log, markFault, pruneAside, readEtcdFile } from './data-directory.ts';
 import { sampleMembers } from './samples.ts';
 
 const COMPARE_MS = 5000;
+/** While the members agree, and nothing suggests that one has changed. */
+const QUIET_MS = 30_000;
 /** How long a running member may fail to serve while the others have a quorum. */
 const STUCK_MS = 20_000;
 
 export class EtcdMonitor {
   /** Machines that another one has named. A machine with an etcd of its own may have forgotten all others. */
   introduced: readonly string[] = [];
+  /** The length of etcd's member list at the last read. */
+  memberCount = 1;
   compared: Overview['compared'] = [];
   readonly #log: Log;
-  #position: Position | null = null;
+  #due = true;
+  /** The members of the last comparison. */
+  #samples: readonly Sample[] = [];
   #comparedAt = Number.NEGATIVE_INFINITY;
   /** The ids of the members that differed in the previous comparison. */
   #suspects: readonly string[] = [];
@@ -39,21 +37,43 @@ export class EtcdMonitor {
     this.#log = log;
   }
 
-  /** Records the previous call's position, because etcd reports an entry shortly before it is on disk. */
-  async recordPosition(cluster: Cluster): Promise<void> {
-    const { layout, address } = cluster.machine;
-    const previous = this.#position;
-    this.#position = await cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null);
-    if (previous && previous.id === this.#position?.id) await writePosition(layout, previous);
+  /** Asks for a full comparison, because a member may have changed. */
+  requestComparison(): void {
+    this.#due = true;
+  }
+
+  async compareIfDue(cluster: Cluster): Promise<void> {
+    const pauseMs = this.#due ? COMPARE_MS : QUIET_MS;
+    if (this.#suspects.length === 0 && clock.now() - this.#comparedAt < pauseMs) return;
+    this.#comparedAt = clock.now();
+    if (!this.#due && (await this.#stillAgree(cluster))) return;
+    this.#due = false;
+    try {
+      await this.#compare(cluster);
+    } catch (error) {
+      this.#due = true;
+      throw error;
+    }
+  }
+
+  /** Takes one request for each member, where a full comparison takes five. */
+  async #stillAgree(cluster: Cluster): Promise<boolean> {
+    if (this.#samples.some(({ learner }) => learner)) return false;
+    const digests = this.#samples.map(({ address }) =>
+      cluster.etcd.latestDigest(cluster.etcdUrl(address)),
+    );
+    return new Set(await Promise.all(digests).catch(() => [])).size === 1;
   }
 
   /** Acts on a difference only when two comparisons in a row show it, since one can overlap a change of membership. */
-  async compare(cluster: Cluster): Promise<void> {
-    if (this.#suspects.length === 0 && clock.now() - this.#comparedAt < COMPARE_MS) return;
-    this.#comparedAt = clock.now();
+  async #compare(cluster: Cluster): Promise<void> {
     const { layout, address, peers } = await readMachine(cluster.machine.layout);
     const samples = await sampleMembers(cluster, [address, ...peers, ...this.introduced]);
     const different = differing(samples);
+    const serving = samples.filter((one) => one.learner || one.laterRevision !== null);
+    if (different.length > 0 || serving.length < Math.max(samples.length, this.memberCount))
+      this.#due = true;
+    this.#samples = samples;
     this.compared = samples.map((one) => ({
       address: one.address,
       version: one.version,

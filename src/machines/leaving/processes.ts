@@ -24,7 +24,9 @@ export function serverProcesses(dataDir: string): ProcessEntry[] {
 function machineProcesses({ root }: Layout): ProcessEntry[] {
   return allProcesses().filter(({ pid }) => {
     const words = processArguments(pid);
-    const rest = words.slice(words.findIndex((word) => /\/cli\.[jt]s$/.test(word)) + 1).join(' ');
+    const rest = words
+      .slice(words.findIndex((word) => /\/(cli|machine)\.[jt]s$/.test(word)) + 1)
+      .join(' ');
     return rest === (root === '/' ? 'serve-machine' : `serve-machine --root ${root}`);
   });
 }

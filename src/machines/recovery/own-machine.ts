@@ -26,7 +26,7 @@ export async function holdOwnMachine(machine: Machine, hold: Hold): Promise<void
     const words = processArguments(found.pid).flatMap((word) => word.split('='));
     const root = words.includes('--root') ? words[words.indexOf('--root') + 1] : '/';
     const isService =
-      words.includes('serve-machine') && words.some((word) => /\/cli\.[jt]s$/.test(word));
+      words.includes('serve-machine') && words.some((word) => /\/(cli|machine)\.[jt]s$/.test(word));
     if (isService && resolve(root ?? '') === machine.layout.root) signalProcess(found, 'SIGKILL');
   }
 }

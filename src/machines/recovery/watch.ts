@@ -2,6 +2,8 @@
  * The part of tenure-machine that deals with recoveries. It stops a machine that was left out, tells lost machines that
  * return, and moves a held survivor to the new etcd.
  */
+
+import { existsSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { messageOf } from '../../base/errors.ts';
 import type { Snapshot } from '../cluster.ts';
@@ -22,6 +24,8 @@ import { switchEtcd } from './switch.ts';
 const HELD_MS = 100;
 const TICK_MS = 1000;
 const ASK_MS = 3000;
+/** While etcd answers. A lost address also ends the connections to it. */
+const ADDRESS_MS = 10_000;
 /** For this long, the addresses of lost machines are tried. Afterwards those machines have to ask. */
 const TELL_MS = 30 * 86_400_000;
 
@@ -31,11 +35,14 @@ export class RecoveryWatch {
   readonly #copy = new KeyCopy();
   #requests = 0;
   #savedNotices = '[]';
-  /** When a read last showed the member key of every database machine. */
-  #completeAt = Number.NEGATIVE_INFINITY;
+  /** When the last read was, if it showed the member key of every database machine. */
+  #completeAt: number | null = null;
+  readonly #isCurrent: () => boolean;
   #stopping: Promise<never> | null = null;
 
-  constructor(machine: Machine, log: Log) {
+  /** @param isCurrent the last read of etcd still holds, because a watch would report a change */
+  constructor(machine: Machine, log: Log, isCurrent = (): boolean => false) {
+    this.#isCurrent = isCurrent;
     this.#machine = machine;
     this.#log = log;
   }
@@ -58,12 +65,10 @@ export class RecoveryWatch {
     const machine = this.#machine;
     const recoveries = noticesIn(registry);
     await this.#stop(await exclusionAmong(machine, recoveries));
-    if (
-      registry.machines.every(
-        (one) => one.witness || view.members.some(({ name }) => name === one.name),
-      )
-    )
-      this.#completeAt = clock.now();
+    const isComplete = registry.machines.every(
+      (one) => one.witness || view.members.some(({ name }) => name === one.name),
+    );
+    this.#completeAt = isComplete ? clock.now() : null;
     if (recoveries.length > 0 && JSON.stringify(recoveries) !== this.#savedNotices) {
       await writeJson(recoveryFiles(machine.layout).notices, { recoveries });
       this.#savedNotices = JSON.stringify(recoveries);
@@ -80,7 +85,11 @@ export class RecoveryWatch {
         `this machine no longer has the address ${address}; see "New addresses" in docs/guide/restoring.md`,
       );
     this.#exchange(isFinished);
+    const { hold } = recoveryFiles(layout);
+    let checkedAt = clock.now();
     await this.#repeat(TICK_MS, isFinished, async () => {
+      if (!existsSync(hold) && this.#isCurrent() && clock.now() - checkedAt < ADDRESS_MS) return;
+      checkedAt = clock.now();
       const isHeld = (await readHold(layout)) !== null;
       if (!isHeld && (await isOwnAddress(address)) === hadAddress) return;
       if (this.#requests > 0 || this.#stopping !== null) return;
@@ -122,9 +131,13 @@ export class RecoveryWatch {
   #exchange(isFinished: () => boolean): void {
     const { layout, cluster } = this.#machine;
     if (!cluster.own_etcd) return;
-    void this.#repeat(TICK_MS, isFinished, () => this.#tellLostMachines());
+    const { notices } = recoveryFiles(layout);
+    void this.#repeat(TICK_MS, isFinished, async () => {
+      if (existsSync(notices)) await this.#tellLostMachines();
+    });
     void this.#repeat(ASK_MS, isFinished, async () => {
-      if (clock.now() - this.#completeAt >= ASK_MS)
+      const at = this.#completeAt;
+      if (at === null || (clock.now() - at >= ASK_MS && !this.#isCurrent()))
         await this.#stop(await findExclusion(await readMachine(layout)));
     });
   }

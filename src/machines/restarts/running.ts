@@ -71,7 +71,7 @@ async function whyOutdated(service: ServiceName, found: ProcessEntry): Promise<s
   const script =
     service === 'etcd'
       ? shipped('bin/tenure-etcd')
-      : processArguments(found.pid).find((word) => /\/(agent|cli)\.[jt]s$/.test(word));
+      : processArguments(found.pid).find((word) => /\/(agent|cli|machine)\.[jt]s$/.test(word));
   if (script !== undefined && (await isNewerThan(script, found).catch(() => true)))
     return 'Tenure was updated';
   const replaced = await replacedFilesOf(found.pid);

@@ -46,6 +46,10 @@ export class RotationFollower {
     this.#keepRoles = roleKeeper(this.#context);
   }
 
+  get isWaiting(): boolean {
+    return this.#waiting !== null;
+  }
+
   /** The signing request by which the registry knows this machine, or else its present one. */
   async requestIn(registry: Registry): Promise<string> {
     const { machine, state } = this.#context;

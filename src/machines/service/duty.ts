@@ -12,6 +12,9 @@ export interface DutyContext {
 export interface Duty {
   /** Completes "cannot …" in the log and in `/status`. */
   readonly name: string;
-  /** Runs in every round, on a witness too. A failure is reported, and does not stop the other duties. */
+  /**
+   * Runs in every round, on a witness too. A failure is reported, and does not stop the other duties. Without a failure
+   * or a change of a key or file, the next round can be a minute away.
+   */
   follow(snapshot: Snapshot): Promise<void>;
 }

@@ -12,6 +12,7 @@ import type {
 } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import { readEtcdFile } from '../etcd/data-directory.ts';
+import { stampOf } from '../file-stamp.ts';
 import { clock } from '../programs.ts';
 import { processOf, runningServices } from '../restarts/running.ts';
 import type { Machine } from '../settings.ts';
@@ -33,8 +34,13 @@ export class HealthReport {
   #services: { readonly at: number; readonly value: readonly RunningService[] } | null = null;
   #measured: { readonly at: number; readonly value: Promise<Measured> } | null = null;
   #measuring = false;
+  #certificates: { readonly stamp: string; readonly value: MachineHealth['certificates'] } | null =
+    null;
+  readonly #onChange: () => void;
 
-  constructor(machine: Machine) {
+  /** @param onChange a service has started or exited */
+  constructor(machine: Machine, onChange: () => void) {
+    this.#onChange = onChange;
     this.#machine = machine;
     this.#disks = new DiskWatch(clock, etcdDisks(machine));
     this.#proxies = new ProxyLoads(machine);
@@ -46,7 +52,7 @@ export class HealthReport {
     const stopped = this.#stopped();
     if (!this.#measured || (!this.#measuring && (!cached || at - this.#measured.at > HEALTH_MS)))
       this.#measured = { at, value: this.#measure() };
-    const certificates = await certificatesOf(this.#machine);
+    const certificates = await this.#readCertificates();
     const measured = await this.#measured.value;
     if (!cached || this.#services === null || at - this.#services.at > SERVICES_MS)
       this.#services = { at, value: await runningServices(cluster) };
@@ -63,6 +69,15 @@ export class HealthReport {
     const [disks, proxies] = await Promise.all([this.#disks.read(), this.#proxies.read()]);
     this.#measuring = false;
     return { disks, proxies };
+  }
+
+  async #readCertificates(): Promise<MachineHealth['certificates']> {
+    const { layout, witness } = this.#machine;
+    const files = [layout.caCert, layout.cert, ...(witness ? [] : [layout.serverCert])];
+    const stamp = stampOf(files);
+    if (this.#certificates?.stamp !== stamp || this.#certificates.value.some(({ dates }) => !dates))
+      this.#certificates = { stamp, value: await certificatesOf(files, layout.caCert) };
+    return this.#certificates.value;
   }
 
   #stopped(): Stopped[] {
@@ -83,7 +98,10 @@ export class HealthReport {
       processOf(layout, service) ??
       (service === 'etcd' ? processesOf(layout, 'etcd')[0] : undefined);
     this.#processes.set(service, found);
-    if (found || known) this.#services = null;
+    if (found || known) {
+      this.#services = null;
+      this.#onChange();
+    }
     return found;
   }
 }
@@ -111,12 +129,14 @@ function etcdDisks({ layout, cluster }: Machine): DiskSources {
   };
 }
 
-function certificatesOf({ layout, witness }: Machine): Promise<MachineHealth['certificates']> {
-  const files = [layout.caCert, layout.cert, ...(witness ? [] : [layout.serverCert])];
+function certificatesOf(
+  files: readonly string[],
+  caCert: string,
+): Promise<MachineHealth['certificates']> {
   return Promise.all(
     files.map(async (file) => {
       const dates = await readFile(file)
-        .then((pem) => certificateDates(file, pem, file === layout.caCert ? 'authority' : 'own'))
+        .then((pem) => certificateDates(file, pem, file === caCert ? 'authority' : 'own'))
         .catch(() => null);
       return { file: basename(file), dates };
     }),

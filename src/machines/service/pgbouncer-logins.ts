@@ -52,6 +52,8 @@ export class PgBouncerLogins {
   readonly #console: PoolerConnection;
   readonly #primary: PoolerConnection;
   #copies = false;
+  #checkDue = true;
+  #resume: (() => void) | undefined;
   /** True at first, because the previous run may have ended between a write and its reload. */
   #reloadDue = true;
 
@@ -71,6 +73,12 @@ export class PgBouncerLogins {
     );
   }
 
+  /** Asks for a check of the lookup function and of PgBouncer's settings. Also lets `run` see that it is finished. */
+  wake(): void {
+    this.#checkDue = true;
+    this.#resume?.();
+  }
+
   async run(): Promise<void> {
     const { attempt, isFinished } = this.#service;
     const { layout } = this.#machine;
@@ -79,7 +87,8 @@ export class PgBouncerLogins {
       let pauseMs = RETRY_MS;
       const on = existsSync(layout.pgbouncer) && !existsSync(layout.pgbouncerOff);
       // An attempt that has nothing to do clears its earlier failure.
-      if (!on || clock.now() >= configureAt) {
+      if (!on || (this.#checkDue && clock.now() >= configureAt)) {
+        this.#checkDue = false;
         await attempt("maintain PgBouncer's lookup function", async () => {
           if (on) await this.#maintainFunction();
         });
@@ -91,6 +100,8 @@ export class PgBouncerLogins {
           await this.#configure();
           configureAt = clock.now() + CONFIGURE_MS;
         });
+        const isConfigured = clock.now() < configureAt;
+        if (on && !isConfigured) this.#checkDue = true;
       }
       await attempt('copy the roles for PgBouncer', async () => {
         if (!this.#copies) return;
@@ -98,6 +109,10 @@ export class PgBouncerLogins {
         pauseMs = COPY_MS;
       });
       await clock.wait(pauseMs);
+      if (!this.#checkDue && !this.#copies)
+        await new Promise<void>((resolve) => {
+          this.#resume = resolve;
+        });
     }
     this.#console.close();
     this.#primary.close();

@@ -1,6 +1,7 @@
 /**
  * The service tenure-machine, which runs on every machine that `init` or `join` set up. Each round compares the machine
- * with the registry in etcd and corrects what differs. No failover depends on it.
+ * with the registry in etcd and corrects what differs. Rounds follow changes, and are rare on an idle machine.
+ * No failover depends on it.
  */
 
 import { readFile, rm } from 'node:fs/promises';
@@ -8,13 +9,18 @@ import type { Server } from 'node:https';
 import { messageOf } from '../../base/errors.ts';
 import { exists, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
+import { isRoot } from '../../base/users/account.ts';
+import { isDrained } from '../../core/model/drain.ts';
+import { keysOf } from '../../store/codec/keys.ts';
 import { isRenewalDue } from '../certificates.ts';
-import { Cluster, type Snapshot } from '../cluster.ts';
+import { Cluster, NAMESPACE, type Snapshot } from '../cluster.ts';
 import { describeFault } from '../etcd/data-directory.ts';
 import { EtcdMonitor } from '../etcd/monitor.ts';
 import { removeFaultyMember, updateEtcdFile } from '../etcd/own-member.ts';
+import { PositionRecorder } from '../etcd/position.ts';
 import { repairEtcdFile } from '../etcd/repair.ts';
-import { describeChange, type EtcdChange, nextEtcdChange } from '../etcd-plan.ts';
+import { describeChange, type EtcdChange, hasFinalMembers, nextEtcdChange } from '../etcd-plan.ts';
+import { stampOf } from '../file-stamp.ts';
 import type { Overview } from '../health/overview.ts';
 import { httpsUrl, type Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
@@ -34,14 +40,17 @@ import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { DUTIES } from './duties.ts';
 import type { Duty, DutyContext } from './duty.ts';
 import { HealthReport } from './health-report.ts';
+import { KeyWatch } from './key-watch.ts';
 import { updateHaproxy, updateHosts } from './local-files.ts';
 import { PgBouncerLogins } from './pgbouncer-logins.ts';
 import { processesOf, reload } from './processes.ts';
 import { obtainCertificate } from './renewal.ts';
+import { RoundSchedule } from './round-schedule.ts';
 import { type Backend, listen, secureContext } from './server.ts';
 
-const ROUND_MS = 500;
 const MONITOR_MS = 1000;
+/** A step of the wall clock by this much may make a certificate due. */
+const CLOCK_STEP_MS = 10_000;
 /** Bounds the renewals of a witness whose clock is wrong, to which every certificate looks due. */
 const RENEWAL_PAUSE_MS = 5000;
 /** How long requests may still use the connections of the previous certificate. */
@@ -49,6 +58,8 @@ const RETIRE_MS = 30_000;
 
 /** Runs until the machine is removed from its cluster. */
 export async function serveMachine(layout: Layout, log: (line: string) => void): Promise<void> {
+  // It rewrites files that the other services must still be able to read.
+  if (isRoot()) throw new Error('run tenure-machine as postgres, not as root');
   await serveWhileHeld(layout, log);
   const machine = await readMachine(layout);
   const seated = (await readDocument(layout.etcd))?.has('initial-cluster');
@@ -69,6 +80,8 @@ class MachineService implements Backend {
   #pending: { readonly text: string; readonly since: number } | null = null;
   readonly #stopping = new Set<number>();
   readonly #monitor: EtcdMonitor;
+  readonly #schedule: RoundSchedule;
+  readonly #watch: KeyWatch;
   readonly recovery: RecoveryWatch;
   readonly healthReport: HealthReport;
   #lastRead: Snapshot | null = null;
@@ -78,6 +91,7 @@ class MachineService implements Backend {
   readonly #logins: PgBouncerLogins | null;
   readonly #duties: readonly Duty[];
   #configRevision = 0;
+  #leaving = false;
   #finished = false;
 
   constructor(machine: Machine, log: (line: string) => void) {
@@ -98,8 +112,10 @@ class MachineService implements Backend {
       : null;
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
-    this.healthReport = new HealthReport(machine);
-    this.recovery = new RecoveryWatch(machine, log);
+    this.#schedule = new RoundSchedule(clock, machine.cluster.certificate_seconds);
+    this.#watch = new KeyWatch(keysOf(NAMESPACE, machine.scope), () => this.#wake());
+    this.healthReport = new HealthReport(machine, () => this.#wakeAndCompare());
+    this.recovery = new RecoveryWatch(machine, log, () => this.#quorum && this.#watch.isComplete);
     const context: DutyContext = {
       cluster: () => this.cluster,
       log,
@@ -112,9 +128,12 @@ class MachineService implements Backend {
 
   introduce(addresses: readonly string[]): void {
     this.#monitor.introduced = addresses;
+    this.#wakeAndCompare();
   }
 
   async status(): Promise<Status> {
+    // A command may be waiting for this machine.
+    this.#wake();
     return {
       etcdFault: await describeFault(this.#machine.layout).catch(() => null),
       ready: processesOf(this.#machine.layout, 'etcd').length > 0,
@@ -151,6 +170,7 @@ class MachineService implements Backend {
     const { layout, cluster } = this.#machine;
     const watching = this.recovery.run(() => this.#finished);
     const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
+    const files = this.#monitorFiles();
     const logins = this.#logins?.run();
     while (!this.#finished) {
       if (cluster.own_etcd)
@@ -158,8 +178,10 @@ class MachineService implements Backend {
       await this.#attempt('renew the certificate', () => this.#renew());
       await this.#attempt('read the cluster', async () => this.#follow(await this.#read()));
       await this.#attempt('reload', () => this.#reload());
-      await clock.wait(ROUND_MS);
+      this.#logins?.wake();
+      await this.#schedule.pause(this.#isBusy());
     }
+    await files;
     await monitoring;
     await watching;
     await logins;
@@ -168,13 +190,44 @@ class MachineService implements Backend {
     this.cluster.close();
   }
 
+  #wake(): void {
+    this.#schedule.wake();
+    // A round may be waiting for a login through PgBouncer.
+    this.#logins?.wake();
+  }
+
+  #wakeAndCompare(): void {
+    this.#monitor.requestComparison();
+    this.#wake();
+  }
+
+  /** Whether the service waits for something that no watch would report. */
+  #isBusy(): boolean {
+    if (this.#lastRead === null || this.#problems.size > 0 || !this.#watch.isComplete) return true;
+    if (this.#leaving || this.#pending?.text || this.rotation.isWaiting) return true;
+    const { members, registry } = this.#lastRead;
+    return this.#machine.cluster.own_etcd && !hasFinalMembers(members, registry.machines);
+  }
+
+  async #monitorFiles(): Promise<void> {
+    const { etc, tls, secrets, machine, tenure, etcd, haproxy, pgbouncer, cert } =
+      this.#machine.layout;
+    const paths = [etc, tls, secrets, machine, tenure, etcd, haproxy, pgbouncer, cert];
+    for (let last = ''; !this.#finished; await clock.wait(MONITOR_MS)) {
+      const clockOffset = Math.round((clock.wall().getTime() - clock.now()) / CLOCK_STEP_MS);
+      const stamp = `${stampOf(paths)} ${clockOffset}`;
+      if (stamp !== last) this.#wake();
+      last = stamp;
+    }
+  }
+
   /** A loop of its own, because it waits for machines that are down. */
   async #monitorEtcd(): Promise<void> {
+    const position = new PositionRecorder(clock, () => this.#wakeAndCompare());
     while (!this.#finished) {
-      await this.#attempt("compare etcd's members", () => this.#monitor.compare(this.cluster));
-      await this.#attempt("record etcd's position", () =>
-        this.#monitor.recordPosition(this.cluster),
-      );
+      if (this.#watch.takeDoubt()) this.#monitor.requestComparison();
+      await this.#attempt("compare etcd's members", () => this.#monitor.compareIfDue(this.cluster));
+      await this.#attempt("record etcd's position", () => position.record(this.cluster));
       await clock.wait(MONITOR_MS);
     }
   }
@@ -183,6 +236,11 @@ class MachineService implements Backend {
     try {
       this.#lastRead = await this.cluster.read();
       this.#quorum = true;
+      const { members, voters } = this.#lastRead;
+      const { etcd } = this.cluster;
+      const urls = voters.map((address) => this.cluster.etcdUrl(address));
+      this.#watch.follow(etcd, this.#machine.cluster.own_etcd ? urls : [etcd.currentUrl]);
+      this.#monitor.memberCount = members.length;
       return this.#lastRead;
     } catch (error) {
       this.#quorum = false;
@@ -211,6 +269,7 @@ class MachineService implements Backend {
     const machine = this.#machine;
     const request = await this.rotation.requestIn(snapshot.registry);
     const removed = isRemoved(snapshot.registry, request);
+    this.#leaving = removed;
     if (!removed && !snapshot.registry.machines.some((one) => one.request === request)) {
       // This is the first machine, or etcd has lost the registry.
       await this.cluster.update(({ registry }) => withMachine(registry, { ...machine, request }));
@@ -261,10 +320,16 @@ class MachineService implements Backend {
   /** Only the machine of etcd's leader changes etcd, so that two never do so at once. */
   async #leadEtcd(snapshot: Snapshot): Promise<void> {
     const { cluster } = this;
-    const { address } = this.#machine;
-    const own = snapshot.voters.includes(address)
-      ? await cluster.etcd.status(cluster.etcdUrl(address))
-      : null;
+    const { address, name } = this.#machine;
+    const { members, registry, view, voters } = snapshot;
+    const mayChange =
+      !hasFinalMembers(members, registry.machines) ||
+      view.leader?.name === name ||
+      isDrained(view, name);
+    const own =
+      mayChange && voters.includes(address)
+        ? await cluster.etcd.status(cluster.etcdUrl(address))
+        : null;
     const leads = own !== null && own.id === own.leaderId;
     const change = leads ? nextEtcdChange(await cluster.observeEtcd(snapshot)) : null;
     const text = change === null ? '' : describeChange(change);

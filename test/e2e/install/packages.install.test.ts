@@ -85,7 +85,7 @@ describe('the npm package', () => {
     );
     expect(files('node_modules/node-linux-*/include')).toBe('');
     expect(files('dist/*')).toMatch(
-      /^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client dist\/dashboard$/,
+      /^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client dist\/dashboard dist\/machine\.js$/,
     );
     const notices = readFileSync(join(cwd, files('dist/*/lib/agent.cjs.LICENSES.txt')), 'utf8');
     expect(notices).toMatch(/^==== pg \S+ \(MIT\)[^=]+Permission is hereby granted/m);

@@ -1,0 +1,64 @@
+/**
+ * Records how far this machine's etcd member has got. etcd writes every entry and every election to its WAL, so the
+ * member is asked only when its files have changed.
+ */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../../base/clock.ts';
+import type { EtcdProgress, EtcdStatus } from '../../store/etcd/admin.ts';
+import type { Cluster } from '../cluster.ts';
+import { stampOf } from '../file-stamp.ts';
+import type { Layout } from '../layout.ts';
+import { readEtcdFile, writePosition } from './data-directory.ts';
+
+/** For a file system whose times are too coarse to show a write. */
+const RECHECK_MS = 60_000;
+
+type Status = EtcdStatus & EtcdProgress;
+
+/** Stays the same while the only new entries are changes of keys, which the watch reports. */
+const stateOf = (status: Status | null): string =>
+  status ? `${status.id} ${status.leaderId} ${status.index - status.revision}` : '';
+
+export class PositionRecorder {
+  readonly #clock: Clock;
+  readonly #onChange: () => void;
+  #status: Status | null = null;
+  #files: readonly string[] = [];
+  /** Set while the recorded position is the member's latest. */
+  #settled: { readonly stamp: string; readonly until: number } | null = null;
+
+  /** @param onChange etcd may have another leader or other members, or another program has changed its files */
+  constructor(clock: Clock, onChange: () => void) {
+    this.#clock = clock;
+    this.#onChange = onChange;
+  }
+
+  /** Records the previous call's position, because etcd reports an entry shortly before it is on disk. */
+  async record(cluster: Cluster): Promise<void> {
+    const { layout, address } = cluster.machine;
+    const [settled, previous, now] = [this.#settled, this.#status, this.#clock.now()];
+    if (settled && now < settled.until && settled.stamp === stampOf(this.#files)) return;
+    this.#settled = null;
+    // Without the list of files, the member is asked in every call.
+    const found = await memberFiles(layout).catch(() => null);
+    this.#files = found?.files ?? [];
+    const stamp = stampOf(this.#files);
+    const status = await cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null);
+    this.#status = status;
+    const isSame = status?.id === previous?.id && status?.index === previous?.index;
+    if (stateOf(status) !== stateOf(previous) || (isSame && settled && settled.stamp !== stamp))
+      this.#onChange();
+    if (previous && previous.id === status?.id) await writePosition(layout, previous);
+    if (found && isSame && (status?.leaderId || !found.hasMember))
+      this.#settled = { stamp, until: now + RECHECK_MS };
+  }
+}
+
+async function memberFiles(layout: Layout): Promise<{ hasMember: boolean; files: string[] }> {
+  const { hasMember, dataDir, walDir } = await readEtcdFile(layout);
+  if (!hasMember) return { hasMember, files: [layout.etcd] };
+  const segments = (await readdir(walDir)).filter((name) => name.endsWith('.wal')).sort();
+  const newest = join(walDir, segments.at(-1) ?? '');
+  return { hasMember, files: [walDir, newest, join(dataDir, 'member/snap/db')] };
+}
