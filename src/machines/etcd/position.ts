@@ -34,6 +34,10 @@ export class PositionRecorder {
     this.#onChange = onChange;
   }
 
+  get isSettled(): boolean {
+    return this.#settled !== null;
+  }
+
   /** Records the previous call's position, because etcd reports an entry shortly before it is on disk. */
   async record(cluster: Cluster): Promise<void> {
     const { layout, address } = cluster.machine;

@@ -12,6 +12,7 @@ import { RESTART_STATUS } from '../files/services.ts';
 import { isOwnAddress } from '../network.ts';
 import { clock } from '../programs.ts';
 import { type Machine, readMachine } from '../settings.ts';
+import { nextTick, TICK_MS } from '../tick.ts';
 import { recoveryFiles, writeJson } from './files.ts';
 import { type Hold, readHold, releaseHold } from './hold.ts';
 import { KeyCopy } from './kept-keys.ts';
@@ -22,7 +23,6 @@ import { answerRecovery, type ReadBody } from './requests.ts';
 import { switchEtcd } from './switch.ts';
 
 const HELD_MS = 100;
-const TICK_MS = 1000;
 const ASK_MS = 3000;
 /** While etcd answers. A lost address also ends the connections to it. */
 const ADDRESS_MS = 10_000;
@@ -173,7 +173,8 @@ export class RecoveryWatch {
 
   /** Logs a failure once. Never rejects. */
   async #repeat(ms: number, isFinished: () => boolean, work: () => Promise<void>): Promise<void> {
-    for (let last = ''; !isFinished(); await clock.wait(ms)) {
+    const pause = (): Promise<void> => (ms === TICK_MS ? nextTick() : clock.wait(ms));
+    for (let last = ''; !isFinished(); await pause()) {
       const failure = await work().then(() => '', messageOf);
       if (failure !== '' && failure !== last) this.#log(`cannot follow a recovery: ${failure}`);
       last = failure;

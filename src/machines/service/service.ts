@@ -37,6 +37,7 @@ import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
 import { ensureServerCertificate } from '../server-certificate.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
+import { nextTick } from '../tick.ts';
 import { DUTIES } from './duties.ts';
 import type { Duty, DutyContext } from './duty.ts';
 import { HealthReport } from './health-report.ts';
@@ -48,7 +49,8 @@ import { obtainCertificate } from './renewal.ts';
 import { RoundSchedule } from './round-schedule.ts';
 import { type Backend, listen, secureContext } from './server.ts';
 
-const MONITOR_MS = 1000;
+/** The time that etcd gets to write a reported entry to disk. */
+const POSITION_MS = 1000;
 /** A step of the wall clock by this much may make a certificate due. */
 const CLOCK_STEP_MS = 10_000;
 /** Bounds the renewals of a witness whose clock is wrong, to which every certificate looks due. */
@@ -86,6 +88,7 @@ class MachineService implements Backend {
   readonly healthReport: HealthReport;
   #lastRead: Snapshot | null = null;
   #quorum = false;
+  #etcdFault: string | null = null;
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
@@ -159,7 +162,7 @@ class MachineService implements Backend {
       compared: this.#monitor.compared,
       rotation: registry ? rotationIn(registry, this.#machine) : null,
       problems: [...this.#problems.values()],
-      etcdFault: await describeFault(this.#machine.layout).catch(() => null),
+      etcdFault: this.#etcdFault,
     };
   }
 
@@ -175,6 +178,7 @@ class MachineService implements Backend {
     while (!this.#finished) {
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
+      this.#etcdFault = await describeFault(layout).catch(() => null);
       await this.#attempt('renew the certificate', () => this.#renew());
       await this.#attempt('read the cluster', async () => this.#follow(await this.#read()));
       await this.#attempt('reload', () => this.#reload());
@@ -206,6 +210,7 @@ class MachineService implements Backend {
     if (this.#lastRead === null || this.#problems.size > 0 || !this.#watch.isComplete) return true;
     if (this.#leaving || this.#pending?.text || this.rotation.isWaiting) return true;
     const { members, registry } = this.#lastRead;
+    if (this.#monitor.compared.length < members.length) return true;
     return this.#machine.cluster.own_etcd && !hasFinalMembers(members, registry.machines);
   }
 
@@ -213,7 +218,7 @@ class MachineService implements Backend {
     const { etc, tls, secrets, machine, tenure, etcd, haproxy, pgbouncer, cert } =
       this.#machine.layout;
     const paths = [etc, tls, secrets, machine, tenure, etcd, haproxy, pgbouncer, cert];
-    for (let last = ''; !this.#finished; await clock.wait(MONITOR_MS)) {
+    for (let last = ''; !this.#finished; await nextTick()) {
       const clockOffset = Math.round((clock.wall().getTime() - clock.now()) / CLOCK_STEP_MS);
       const stamp = `${stampOf(paths)} ${clockOffset}`;
       if (stamp !== last) this.#wake();
@@ -228,7 +233,7 @@ class MachineService implements Backend {
       if (this.#watch.takeDoubt()) this.#monitor.requestComparison();
       await this.#attempt("compare etcd's members", () => this.#monitor.compareIfDue(this.cluster));
       await this.#attempt("record etcd's position", () => position.record(this.cluster));
-      await clock.wait(MONITOR_MS);
+      await (position.isSettled ? nextTick() : clock.wait(POSITION_MS));
     }
   }
 
