@@ -23,14 +23,26 @@ const ready = {
   },
 };
 
+/** Fastify loads these only for route schemas and for `inject`. A script's whole text stays in memory. */
+const UNUSED = [
+  '@fastify/ajv-compiler',
+  '@fastify/fast-json-stringify-compiler',
+  'light-my-request',
+];
+
 export default ['agent', 'cli', 'machine'].map((program) => ({
   input: `src/${program}.ts`,
   plugins: [ready, notices],
   platform: 'node',
+  external: UNUSED,
   output: {
     file: `${process.env.BUILD_FOLDER}/lib/${program}.cjs`,
     format: 'cjs',
     codeSplitting: false,
-    minify: { compress: true, mangle: false, codegen: { removeWhitespace: true } },
+    minify: {
+      compress: true,
+      mangle: { toplevel: false, keepNames: true },
+      codegen: { removeWhitespace: true },
+    },
   },
 }));
