@@ -12,6 +12,7 @@ import type { CallbackEvent } from '../core/model/events.ts';
 import type { JobState, RequestAnswer } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { longestCycleMs } from '../core/model/timing.ts';
+import { isPrimaryStopping } from '../core/operations/switchover.ts';
 import { loggedOutcome } from '../core/patroni-phrases.ts';
 import { isOurs } from '../core/replica/identity.ts';
 import { jobName } from '../core/situation.ts';
@@ -408,6 +409,8 @@ export class Runtime {
       const plan = this.requests.adopt(cluster.value, identity.name);
       if (plan !== null) log('info', `a restart is scheduled for ${plan.at}`);
     }
+    const streams = postgres.sql.known && postgres.sql.value.walReceiver?.status === 'streaming';
+    if (streams && isPrimaryStopping(cluster.value)) this.#options.postgres.expectSwitchover?.();
     const idle = postgres.sql.known ? idleSlots(postgres.sql.value, cluster.value) : [];
     this.#problems.see(...cluster.value.problems, ...idle);
     await this.#configuration.update(cluster.value, postgres);

@@ -79,7 +79,8 @@ export async function waitForPrimary(context: Context, signal: AbortSignal): Pro
   const found = new AbortController();
   const members = context.status.snapshot().cluster?.members ?? [];
   const asking = members.flatMap(({ apiUrl }) => {
-    const url = URL.parse('/primary', apiUrl ?? '');
+    // The member holds its answer. Polling would cost the candidate a TLS handshake every few ms of its promotion.
+    const url = URL.parse('/primary?watch', apiUrl ?? '');
     if (url === null) return [];
     const over = AbortSignal.any([signal, found.signal]);
     const question = { url, tls: context.peerTls(), signal: over };

@@ -31,7 +31,7 @@ import {
 } from './postgres.ts';
 import { ServerProbe } from './probe/probe.ts';
 import { StatisticsReader } from './probe/statistics.ts';
-import { checkpointServer } from './process/checkpoint.ts';
+import { checkpointServer, walSinceCheckpoint } from './process/checkpoint.ts';
 import { Instance } from './process/instance.ts';
 import { Postmaster } from './process/postmaster.ts';
 import { prepareStop } from './process/prepare-stop.ts';
@@ -50,6 +50,7 @@ import { emptyUnused } from './provision/tablespaces.ts';
 import { terminateConflicts } from './replication/conflicts.ts';
 import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
+import { restartpointOn } from './replication/restartpoint.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
 import { awaitSlotCopies } from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
@@ -287,6 +288,18 @@ export class LocalPostgres implements Postgres {
     await checkpointServer(this.#parts, stallMs);
   }
 
+  async walSinceCheckpoint(): Promise<number | null> {
+    return await walSinceCheckpoint(this.#parts);
+  }
+
+  async restartpointOn(standby: Upstream, limitMs: number): Promise<void> {
+    await restartpointOn(this.#parts, standby, limitMs);
+  }
+
+  expectSwitchover(): void {
+    this.#bypass.beforeStreamEnds();
+  }
+
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {
     const [claim, stallMs, , , { archiveWaitMs } = {}] = how;
     const histories = this.#restoreProbe.historiesFrom(claim ?? 0);
@@ -307,6 +320,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async disconnect(): Promise<void> {
+    this.#bypass.beforeStreamEnds();
     await disconnectStandby(this.#parts);
   }
 

@@ -263,6 +263,15 @@ export interface Postgres {
   /** CHECKPOINT while serving. @throws PostgresError it failed, or made no progress for `stallMs` */
   checkpoint(stallMs: number): Promise<void>;
 
+  /** The bytes of WAL since the primary's last checkpoint began, or null if that is unknown. Never rejects. */
+  walSinceCheckpoint?(): Promise<number | null>;
+
+  /** Runs a restartpoint on a standby once it has replayed this primary's last checkpoint. Never rejects. */
+  restartpointOn?(standby: Upstream, limitMs: number): Promise<void>;
+
+  /** This standby's primary is about to send its last WAL, so the end of the stream is no reason to ask the archive. */
+  expectSwitchover?(): void;
+
   /**
    * Writes placeholder history files up to the reserved timeline minus one (rule S6), promotes, waits until the server
    * accepts writes, and returns its new timeline.

@@ -1,9 +1,12 @@
 /** Starts a stopped PostgreSQL as a standby so that it can join the leader race (field D13). */
 import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
+import { validHandover } from '../memory/last-leader.ts';
 import type { Decision } from '../model/model.ts';
 import { awaitsSuccessor, pauseAfterFailure } from '../replica/bootstrap.ts';
-import { decision, type Situation } from '../situation.ts';
+import { decision, leaderlessMs, type Situation } from '../situation.ts';
+import { activeSync } from '../sync/eligibility.ts';
 import { mayRaceAfterManualPromotion } from '../timeline/manual-promotion.ts';
+import { awaitsNamedCandidate } from './candidates.ts';
 import { requestedFailover } from './requested-candidate.ts';
 
 const SOON_MS = 250;
@@ -69,6 +72,14 @@ export function startStandby(situation: Situation): Decision | null {
       [],
       SOON_MS,
     );
+  if (yieldsToCandidate(situation))
+    return decision(
+      observation,
+      'campaign.start-standby',
+      'waiting for the switchover candidate to take the leader key before starting',
+      [],
+      SOON_MS,
+    );
   return decision(
     observation,
     'campaign.start-standby',
@@ -76,4 +87,16 @@ export function startStandby(situation: Situation): Decision | null {
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
     SOON_MS,
   );
+}
+
+/** A start would only compete with the promotion, if other standbys can confirm the first commits (rule F4). */
+function yieldsToCandidate(situation: Situation): boolean {
+  const { observation, cluster } = situation;
+  const { name, settings } = observation;
+  const handover = validHandover(situation);
+  if (handover?.leader !== name || handover.floorLsn === null) return false;
+  // With zones, this member may be the only standby outside the candidate's zone.
+  const spare =
+    (activeSync({ settings, cluster })?.quorum ?? 0) > 0 && !settings.synchronousCrossZone;
+  return spare && awaitsNamedCandidate(handover, cluster, name, leaderlessMs(situation));
 }

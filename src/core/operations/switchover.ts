@@ -48,6 +48,14 @@ function pendingRequest(situation: Situation): FailoverRequest | null {
   return situation.ours && situation.mayWrite && runs ? situation.cluster.failover : null;
 }
 
+/** Whether the leader is about to shut down its primary on request, or is doing so. */
+export function isPrimaryStopping(cluster: ClusterView): boolean {
+  const { leader, failover } = cluster;
+  if (leader === null) return false;
+  const isRequested = failover?.leader === leader.name && failover.scheduledAt === null;
+  return isRequested || memberNamed(cluster, leader.name)?.state === 'stopping';
+}
+
 type Answer = (situation: Situation, request: FailoverRequest) => Decision | null;
 
 /** Applies `answer` to a request that is due. A scheduled request is not handled while the cluster is paused. */

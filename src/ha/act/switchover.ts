@@ -24,6 +24,12 @@ const KEEP_MS = 5000;
 const AFTER_STOP_MS = 1500;
 /** Once one candidate has the shutdown checkpoint, how long to wait for one with a higher priority. */
 const PREFERENCE_MS = 250;
+/** With less WAL since the last checkpoint, few buffers are dirty, and a further checkpoint would save nothing. */
+const BUSY_WAL_BYTES = 1024 * 1024;
+/** The longest wait for the candidates' restartpoints. */
+const RESTARTPOINT_MS = 10_000;
+/** The longest wait for the last checkpoint, during which the poolers' clients and new logins are held. */
+const LAST_CHECKPOINT_MS = 500;
 
 export interface SwitchoverOptions {
   readonly clock: Clock;
@@ -103,7 +109,9 @@ async function prepare(
   const candidates = options.candidates.map(({ name }) => name);
   // `before_stop` may block clients, so in a switchover that can be refused it runs after the checks.
   if (!canWait) await options.beforeStop();
+  const busy = canWait && (await isBusy(options));
   await Promise.all([connect(options, asking), checkpoint(options)]);
+  if (busy) await flushCandidates(options);
   refuseIfCancelled(options);
   const stopArchiver = (await options.keepsArchiver?.()) === false;
   await postgres.prepareStop?.({ candidates, catchUpMs: canWait ? stallMs : 0, stopArchiver });
@@ -111,7 +119,28 @@ async function prepare(
   refuseIfCancelled(options);
   if (canWait) await options.beforeStop();
   if (options.pausePoolers) await pausePoolers(options);
+  await shortenShutdown(options);
   return { stopArchiver };
+}
+
+async function isBusy({ postgres }: SwitchoverOptions): Promise<boolean> {
+  return ((await postgres.walSinceCheckpoint?.()) ?? 0) >= BUSY_WAL_BYTES;
+}
+
+/** Otherwise the checkpoint after the promotion writes their dirty buffers, in competition with the first commits. */
+async function flushCandidates(options: SwitchoverOptions): Promise<void> {
+  const { clock, postgres, candidates } = options;
+  refuseIfCancelled(options);
+  const all = Promise.all(candidates.map((one) => postgres.restartpointOn?.(one, RESTARTPOINT_MS)));
+  await within(clock, RESTARTPOINT_MS, 'the restartpoints', all).catch(() => undefined);
+}
+
+/** Writes what became dirty during the preparation. If that takes longer, the shutdown waits for the rest. */
+async function shortenShutdown(options: SwitchoverOptions): Promise<void> {
+  const { clock, postgres, stallMs = DEFAULT_STALL_MS } = options;
+  if (!(await isBusy(options))) return;
+  const done = postgres.checkpoint(stallMs);
+  await within(clock, LAST_CHECKPOINT_MS, 'CHECKPOINT', done).catch(() => undefined);
 }
 
 /** @throws NotBegun the switchover was cancelled while transactions were finishing */

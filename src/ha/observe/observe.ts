@@ -210,8 +210,8 @@ function needsPeers(
   if (wasRecentlyReset(memory, now, settings.ttlMs)) return true;
   if (lastLeader !== null && lastLeader.name !== handover?.leader) return true;
   const leaderlessMs = now - (leaderlessSince ?? now);
-  if (failover === null && awaitsNamedCandidate(handover, cluster, name, leaderlessMs))
-    return false;
+  const planned = failover === null || failover.leader === handover?.leader;
+  if (planned && awaitsNamedCandidate(handover, cluster, name, leaderlessMs)) return false;
   const floor = handover?.floorLsn ?? null;
   if (handover?.candidate !== name || !sql.known) return true;
   const { inRecovery } = sql.value;

@@ -10,7 +10,7 @@ import { type ProcessEntry, processTitle, signalProcess } from '../../base/proc.
 import { ProgressWatch } from '../../base/progress.ts';
 import { followedBy } from '../conf/conffile.ts';
 import type { Parts } from '../parts.ts';
-import { Children, recoveryProgress } from '../process/children.ts';
+import { Children, recoveryProgress, recoverySegment } from '../process/children.ts';
 import { historyName } from '../wal/history.ts';
 import { isWrapper, LAST_MISS_STATUS, type RestoreFiles, restoreFiles } from './restore-wrapper.ts';
 
@@ -124,6 +124,11 @@ export class RestoreBypass {
     this.whileConnecting();
   }
 
+  /** In a switchover or takeover, the standbys have every acknowledged commit without the archive. */
+  beforeStreamEnds(): void {
+    if (!this.#active && !this.#needed) this.whileConnecting();
+  }
+
   /** For a standby that is about to connect. Ends by itself, soon if the standby cannot stream. */
   whileConnecting(): void {
     const { settings, recoveryCommands } = this.#parts.configuration;
@@ -164,6 +169,7 @@ export class RestoreBypass {
     if (drainMs > 0) await this.#raise(this.#files.retry);
     this.#begin(async (signal) => {
       if (drainMs > 0) await this.#untilDrained(drainMs, ofStandbyCluster, signal);
+      else await this.#raise(this.#files.local);
       await this.#untilSlow(signal);
       await this.#skip(signal);
       while (!signal.aborted) await clock.wait(STREAMING_MS, signal);
@@ -198,7 +204,7 @@ export class RestoreBypass {
   }
 
   async #resume(): Promise<void> {
-    for (const link of [this.#files.retry, this.#files.skip])
+    for (const link of [this.#files.retry, this.#files.local, this.#files.skip])
       await rm(link, { force: true }).catch(() => undefined);
   }
 
@@ -235,13 +241,20 @@ export class RestoreBypass {
   }
 
   async #untilSettled(signal: AbortSignal): Promise<void> {
-    const { clock, session } = this.#parts;
+    const { clock, session, postmaster } = this.#parts;
+    let segment = '';
     const begunAt = clock.now();
     const idle = new ProgressWatch(clock, { stallMs: IDLE_MS });
     while (!signal.aborted && idle.expired() === null) {
       const [row] = await session.query(STANDBY, QUERY_MS).catch(() => []);
       const streams = row?.receiver === 'streaming';
       if (row?.recovery === 'f' || (streams && clock.now() - begunAt >= STREAMING_MS)) return;
+      // A rewound server refuses queries until it is consistent, but its process title shows how far it is.
+      const reached = row ? '' : recoverySegment(this.#parts, postmaster.current());
+      if (reached > segment) {
+        segment = reached;
+        idle.note(segment);
+      }
       idle.note(streams ? `streaming ${clock.now()}` : (row?.replayed ?? null));
       await clock.wait(streams ? IDLE_MS / 3 : POLL_MS, signal);
     }

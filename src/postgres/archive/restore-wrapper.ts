@@ -18,6 +18,8 @@ const HOOK_LIMIT_SECONDS = 3600;
 export interface RestoreFiles {
   /** While it exists, the command reports every file as missing. */
   readonly skip: string;
+  /** While it exists, the command reports the files that pg_wal has as missing, so that PostgreSQL reads those. */
+  readonly local: string;
   /** While it exists, a segment is fetched again after an error. */
   readonly retry: string;
   /** A directory of history files that are delivered without the archive. */
@@ -31,6 +33,7 @@ export interface RestoreFiles {
 export function restoreFiles(folder: string): RestoreFiles {
   return {
     skip: join(folder, 'restore.skip'),
+    local: join(folder, 'restore.local'),
     retry: join(folder, 'restore.retry'),
     histories: join(folder, 'restore.histories'),
     status: join(folder, 'restore.status'),
@@ -90,6 +93,7 @@ export function wrapRestoreCommand(command: string, files: RestoreFiles): string
     'PATH=$PATH:/usr/bin:/bin',
     // Only shell built-ins, because the daemon kills child processes when it starts a bypass.
     `test -e ${path(files.histories)}/%f && { while IFS= read -r line; do printf '%%s\\n' "$line"; done <${path(files.histories)}/%f >"%p"; exit; }`,
+    `test -e ${path(files.local)} && test -e pg_wal/%f && exit 1`,
     `valid() { case %f in *.history) ${IS_HISTORY};; *) ${IS_SEGMENT};; esac; }`,
     `while :; do ${attempt.join('; ')}; done`,
     'test $s = 0',

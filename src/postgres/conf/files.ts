@@ -175,9 +175,13 @@ export async function awaitedTarget(places: Places): Promise<string | null> {
 
 /** Keeps copies in the data directory, so that a clone gets the files even if they live elsewhere. */
 async function keepCopies(places: Places): Promise<void> {
-  for (const path of [places.conf, places.baseConf, places.hba, places.ident]) {
-    if (await exists(path)) await copyFile(path, copyOf(path, places));
-  }
+  // Overwriting a file waits for a busy disk, and a promotion waits for this.
+  const keep = async (path: string): Promise<void> => {
+    const copy = copyOf(path, places);
+    const [text, kept] = await Promise.all([readIfThere(path), readIfThere(copy)]);
+    if (text !== null && text !== kept) await copyFile(path, copy);
+  };
+  await Promise.all([places.conf, places.baseConf, places.hba, places.ident].map(keep));
 }
 
 /** A restore looks for the usual name of the generated file. */

@@ -11,6 +11,7 @@ import { readControlState } from './shutdown.ts';
 
 /** The previous checkpoint, one that was running, and ours. Later ones mean that our backend hangs. */
 const MOST_CHECKPOINTS = 3;
+const QUERY_MS = 1000;
 
 /** @throws PostgresError it failed, or made no progress for `stallMs` (the cause is a TimeoutError) */
 export async function checkpointServer(parts: Parts, stallMs: number): Promise<void> {
@@ -31,4 +32,11 @@ export async function checkpointServer(parts: Parts, stallMs: number): Promise<v
   } catch (error) {
     throw new PostgresError(`checkpoint: ${messageOf(error)}`, { cause: error });
   }
+}
+
+/** See {@link Postgres.walSinceCheckpoint}. */
+export async function walSinceCheckpoint({ session }: Parts): Promise<number | null> {
+  const sql = 'SELECT pg_current_wal_lsn() - redo_lsn AS bytes FROM pg_control_checkpoint()';
+  const [row] = await session.query(sql, QUERY_MS).catch(() => []);
+  return row?.bytes ? Number(row.bytes) : null;
 }

@@ -63,3 +63,9 @@ export function recoveryProgress(parts: Parts, postmaster: ProcessIdentity | nul
   const written = outputOf([startup, ...children.below([startup])]);
   return `${segment} ${written} ${diskWaitOf(startup.pid)}`;
 }
+
+/** The name of the segment that recovery has reached, without its timeline. Empty if it is unknown. */
+export function recoverySegment(parts: Parts, postmaster: ProcessIdentity | null): string {
+  const [startup] = Children.of(parts, postmaster)?.ofKind('startup') ?? [];
+  return (startup && /[0-9A-F]{8}([0-9A-F]{16})/.exec(processTitle(startup.pid))?.[1]) ?? '';
+}

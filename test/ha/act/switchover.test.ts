@@ -22,6 +22,8 @@ class Scene {
   status: StatusContent | null = null;
   checkpoint: () => Promise<void> = async () => undefined;
   resign: () => Promise<boolean> = async () => true;
+  restartpoint: () => Promise<void> = async () => undefined;
+  walBytes = 0;
   cleanEnd = true;
   /** The LSN of every streaming standby before the stop. */
   written = 0;
@@ -38,6 +40,11 @@ class Scene {
       checkpoint: async () => {
         this.done.push('checkpoint');
         await this.checkpoint();
+      },
+      walSinceCheckpoint: async () => this.walBytes,
+      restartpointOn: async ({ name }: Upstream) => {
+        this.done.push(`restartpoint ${name}`);
+        await this.restartpoint();
       },
       stop: async (
         mode: string,
@@ -109,6 +116,36 @@ class Scene {
     }
   }
 }
+
+describe('a switchover of a busy primary', () => {
+  it.each(['ends', 'hangs'])(
+    'writes dirty buffers first, and goes on when that %s',
+    async (how) => {
+      const scene = new Scene();
+      const work = (): Promise<void> =>
+        how === 'ends' ? Promise.resolve() : new Promise(() => undefined);
+      scene.positions.n2 = END.lsn;
+      scene.walBytes = 2 ** 20;
+      scene.restartpoint = work;
+      const pausePoolers = async (): Promise<void> => {
+        scene.done.push('pause');
+        scene.checkpoint = work;
+      };
+      const run = scene.run({ canWait: true, pausePoolers });
+      await scene.pass(how === 'ends' ? 0 : 10_600);
+      expect(scene.done).toEqual([
+        'checkpoint',
+        'restartpoint n2',
+        'restartpoint n3',
+        'pause',
+        'checkpoint',
+        'stop fast, to be a standby',
+        'resign',
+      ]);
+      await run;
+    },
+  );
+});
 
 describe('a switchover', () => {
   it('checkpoints while serving, stops, and releases the key with the shutdown LSN', async () => {

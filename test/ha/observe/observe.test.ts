@@ -177,6 +177,11 @@ describe('peers', () => {
       asked(given.leaderless({ handover: other }), standby, null, ms);
     expect(await since(999)).toEqual([]);
     expect(await since(1000)).toEqual(['n3']);
+    const requested = given.leaderless({
+      handover: other,
+      failover: { ...failover, leader: 'n1' },
+    });
+    expect(await asked(requested)).toEqual([]);
     const gone = given.leaderless({ handover: { ...other, candidate: 'n9' } });
     expect(await asked(gone)).toEqual(['n3']);
     expect(await asked({ ...given.leaderless({ handover: other }), failover })).toEqual(['n3']);

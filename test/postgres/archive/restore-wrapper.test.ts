@@ -66,6 +66,14 @@ it.each(['false', 'exit 74', 'true'])('takes `%s` for a missing file', (command)
   expect(existsSync(join(cwd, STATE, 'restore.failure'))).toBe(false);
 });
 
+it('fetches only what pg_wal lacks while restore.local exists', () => {
+  mkdirSync(join(cwd, 'pg_wal'));
+  writeFileSync(join(cwd, 'pg_wal', SEGMENT), '');
+  expect(statusOf('cp %f %p', SEGMENT)).toBe(0);
+  writeFileSync(join(cwd, STATE, 'restore.local'), '');
+  expect([SEGMENT, HISTORY].map((name) => statusOf('cp %f %p', name))).toEqual([1, 0]);
+});
+
 it('neither hides errors from the recovery of a backup, nor bypasses its archive', () => {
   writeFileSync(join(cwd, 'recovery.signal'), '');
   writeFileSync(join(cwd, STATE, 'restore.skip'), '');
