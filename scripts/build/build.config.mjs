@@ -41,7 +41,7 @@ export default ['agent', 'cli', 'machine'].map((program) => ({
     codeSplitting: false,
     minify: {
       compress: true,
-      mangle: { toplevel: false, keepNames: true },
+      mangle: false,
       codegen: { removeWhitespace: true },
     },
   },
