@@ -1,7 +1,7 @@
 /** On the primary: keeps the restore windows in `tenure/backup` up to date, apart from the jobs. */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock } from '../base/clock.ts';
+import { type Clock, untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Config } from '../config/config.ts';
@@ -68,7 +68,7 @@ export class RecoveryWatch {
     const { clock, signal } = this.#task;
     while (!signal.aborted) {
       const pauseMs = await this.#cycle().then(
-        () => CYCLE_MS,
+        () => untilTick(clock, CYCLE_MS),
         (error: unknown) => {
           // PostgreSQL or etcd is unavailable, which the HA loop reports.
           this.#options.log('debug', `cannot update the restore window: ${messageOf(error)}`);

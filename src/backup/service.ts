@@ -1,5 +1,6 @@
 /** A member's backup loop. It runs beside the HA loop, which never waits for it. */
 
+import { untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { BackupSection } from '../config/schema/backup.ts';
@@ -55,7 +56,7 @@ export class BackupService {
     while (!this.#closed.signal.aborted) {
       this.#wake = new AbortController();
       const ok = await this.#try('coordinate backups', () => this.#cycle());
-      if (ok) await clock.wait(CYCLE_MS, this.#wake.signal);
+      if (ok) await clock.wait(untilTick(clock, CYCLE_MS), this.#wake.signal);
       else await clock.wait(RETRY_MS, this.#closed.signal);
     }
   }

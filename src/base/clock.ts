@@ -104,12 +104,20 @@ export class RealClock implements Clock {
     let timer: NodeJS.Timeout;
     const check = (): void => {
       const left = instant - this.now();
-      if (left > 0) timer = setTimeout(check, Math.min(left, LONGEST_TIMER_MS));
+      if (left > 0) timer = setTimeout(check, Math.min(left, untilTick(this, LONGEST_TIMER_MS)));
       else call();
     };
     timer = setTimeout(check, Math.max(0, Math.min(instant - this.now(), LONGEST_TIMER_MS)));
     return () => clearTimeout(timer);
   }
+}
+
+/** Timers fire up to this much early. */
+const EARLY_MS = 2;
+
+/** The time until the next multiple of `everyMs`. Loops that wait this long wake together, which saves CPU time. */
+export function untilTick(clock: Pick<Clock, 'now'>, everyMs: number): number {
+  return Math.min(everyMs, everyMs + EARLY_MS - ((clock.now() + EARLY_MS) % everyMs));
 }
 
 /** Work did not finish in time. It may still be running. */

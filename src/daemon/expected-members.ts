@@ -1,7 +1,7 @@
 /** Keeps `tenure/expected` current, outside the HA loop. Every daemon does, because the leader may run Patroni. */
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../base/clock.ts';
+import { type Clock, untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { WarnOnce } from '../base/warn-once.ts';
@@ -27,7 +27,7 @@ export async function recordExpectedMembers(options: Options, signal: AbortSigna
   const warnings = new WarnOnce((text) => log('warning', text));
   while (!signal.aborted) {
     const pauseMs = await update(options, warnings).then(
-      () => INTERVAL_MS,
+      () => untilTick(clock, INTERVAL_MS),
       (error: unknown) => {
         // The HA loop reports the failures of etcd.
         log('debug', `cannot record the expected members: ${messageOf(error)}`);

@@ -6,7 +6,7 @@
 import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { packageFile } from '../base/assets.ts';
-import { type Clock, within } from '../base/clock.ts';
+import { type Clock, untilTick, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
@@ -226,7 +226,7 @@ export class GuardSupervisor implements Guard {
       this.#readAnswers();
       if (this.#problem() === null) this.#send(`${this.#nextId()} ask`);
       else if (!(await this.#replace())) await clock.wait(RETRY_MS, signal);
-      await clock.wait(CHECK_INTERVAL_MS, signal);
+      await clock.wait(untilTick(clock, CHECK_INTERVAL_MS), signal);
     }
   }
 

@@ -1,5 +1,6 @@
 /** Runs the notifications of one daemon. Each receiver has its own task, so one that hangs delays no other. */
 import { randomUUID } from 'node:crypto';
+import { untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import {
@@ -102,7 +103,7 @@ export class Notifier {
       this.#start('findings', () => this.#announceChanges());
       for (const one of this.#configured())
         this.#start(one, () => (one === 'heartbeat' ? this.#beat() : this.#deliver(one)));
-      await this.#context.clock.wait(TICK_MS, signal);
+      await this.#context.clock.wait(untilTick(this.#context.clock, TICK_MS), signal);
     }
   }
 

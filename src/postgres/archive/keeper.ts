@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path';
-import { within } from '../../base/clock.ts';
+import { untilTick, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { createEmpty, exists, fileMode } from '../../base/files.ts';
 import type { ArchiveBacklog } from '../../base/measures.ts';
@@ -211,7 +211,7 @@ export class ArchiveKeeper {
         this.#logError(error),
       );
       if (!this.#isActive()) break;
-      await this.#parts.clock.wait(INTERVAL_MS, signal);
+      await this.#parts.clock.wait(untilTick(this.#parts.clock, INTERVAL_MS), signal);
     }
     this.#polling = false;
   }
