@@ -25,7 +25,7 @@ export async function underPgbench(fault: Fault, roles: Roles, offsetMs: number)
   // pgbench ends when a connection breaks, so it is started again, as a pool would reconnect.
   await entry.run(
     `sudo systemd-run --unit pgbench --collect -p StandardOutput=null -E PGPASSWORD=${login.password} sh -c 'while :; do
-      /usr/lib/postgresql/*/bin/pgbench -h ${entry.address} -p 5000 -U postgres -n -c 8 -j 2 -T 3600; sleep 0.05; done'`,
+      /usr/lib/postgresql/*/bin/pgbench -h ${entry.address} -p 5000 -U postgres -n -c 8 -j 2 -T 3600 postgres; sleep 0.05; done'`,
   );
   try {
     return await withWriter(login, async (writer) => {
