@@ -46,7 +46,7 @@ const chartServers = (backend: Backend): string =>
 const CHART: HaproxyOptions = {
   ...COMPOSE,
   maxconn: {
-    global: '{{ mul 2 .Values.haproxy.maxConnections | add 20 }}',
+    global: '{{ mul 2 .Values.haproxy.maxConnections | add 300 }}',
     eachPort: '{{ int .Values.haproxy.maxConnections }}',
   },
   idleTimeout: `{{ .Values.haproxy.idleTimeout | default "${HAPROXY_DEFAULTS.idleTimeout}" }}`,

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { ApiListenError } from '../api/errors.ts';
 import { allowedNetworks } from '../api/http/access.ts';
+import { LoginHold } from '../api/http/login-hold.ts';
 import type { Operator } from '../api/operator.ts';
 import { patroniBody } from '../api/patroni.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
@@ -34,6 +35,7 @@ import { GuardSupervisor } from '../fence/guard-supervisor.ts';
 import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
 import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
+import { withLoginHold } from '../ha/act/poolers.ts';
 import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
 import type { BeforeCycle } from '../ha/runtime.ts';
@@ -101,6 +103,7 @@ export class Daemon {
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
+  readonly #loginHold = new LoginHold(this.#clock);
   readonly #addresses = new AddressCache(this.#clock);
   readonly #credentials: Credentials;
   readonly #tokens: Tokens;
@@ -189,7 +192,7 @@ export class Daemon {
       ),
       log: named('ha', log),
       measures: this.#measures,
-      poolers: () => this.#poolerLoader.poolers,
+      poolers: () => withLoginHold(clock, this.#loginHold, this.#poolerLoader.poolers),
       beforeCycle,
       onSeen: () => this.#onObserved(),
       exclusiveWork: async (seen) => (await this.#upgrades.see(seen)) ?? this.#restores.see(seen),
@@ -352,6 +355,7 @@ export class Daemon {
       host,
       port,
       freshen: () => this.#runtime.freshen(),
+      loginHold: this.#loginHold,
       onProbe: (standby) => this.#runtime.probedBy(standby),
       operator: { ...this.#operator(), monitor },
       onError: (error) => apiLog('error', `REST API error: ${String(error)}`),

@@ -10,7 +10,7 @@ import { isLocal, parseAddress } from './endpoints.ts';
 import type { Marker, Markers, PausePlan } from './markers.ts';
 import { COMMAND_MS, type Endpoint, type PgBouncer } from './pgbouncer.ts';
 import { leadsToPrimary, poll } from './route-check.ts';
-import { retryLogins } from './server-logins.ts';
+import { noLoginInProgress, retryLogins } from './server-logins.ts';
 
 const REFRESH_MS = 500;
 /** Any member may take over a marker that has not been refreshed for this long, ms. */
@@ -66,6 +66,11 @@ export class Pause {
     if (!written.known) throw new Error(`could not record the pause (${written.why})`);
     if (written.value) void this.#keepFresh();
     return written.value;
+  }
+
+  async isLoggingIn(): Promise<boolean> {
+    const names = this.#marker.routes.flatMap(({ databases }) => databases);
+    return !(await noLoginInProgress(this.pooler, names));
   }
 
   /** Sends PAUSE and waits for open transactions. Never rejects. */

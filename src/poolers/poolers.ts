@@ -28,6 +28,12 @@ const LOGINS_MS = 1000;
 const DIAGNOSE_MS = 5000;
 const CACHE_MS = 950;
 
+/** Makes the proxies behind the poolers hold new connections. */
+interface Hold {
+  begin(signal: AbortSignal): Promise<void>;
+  end(): void;
+}
+
 export class Poolers {
   readonly #context: Context;
   readonly #markers: Markers;
@@ -51,11 +57,11 @@ export class Poolers {
    * Returns when the poolers are paused, their time is up or `signal` aborts. Never rejects.
    * @param over resolves when the next primary to be found is the one to resume on
    */
-  pause(over: Promise<void>, signal: AbortSignal): Promise<void> {
+  pause(over: Promise<void>, signal: AbortSignal, hold?: Hold): Promise<void> {
     if (signal.aborted) return Promise.resolve();
     return new Promise((proceed) => {
       signal.addEventListener('abort', () => proceed());
-      const move = this.#move(over, signal, proceed).finally(() => this.#moves.delete(move));
+      const move = this.#move(over, signal, proceed, hold).finally(() => this.#moves.delete(move));
       this.#moves.add(move);
     });
   }
@@ -82,11 +88,17 @@ export class Poolers {
     this.#closed.abort();
   }
 
-  async #move(over: Promise<void>, signal: AbortSignal, onDrained: () => void): Promise<void> {
+  async #move(
+    over: Promise<void>,
+    signal: AbortSignal,
+    onDrained: () => void,
+    hold?: Hold,
+  ): Promise<void> {
     const { clock, settings } = this.#context;
     const endpoints = await resolveEndpoints(clock, settings().urls);
     // All are prepared first, so that an unreachable pooler does not lengthen the pause of the others.
     const pauses = (await Promise.all(endpoints.map((one) => this.#prepare(one)))).flat();
+    if (hold) await this.#holdLogins(hold, pauses, signal);
     await Promise.all(pauses.map((pause) => pause.drain(signal)));
     onDrained();
     if (pauses.length === 0) return;
@@ -98,6 +110,20 @@ export class Poolers {
     await waitForPrimary(this.#context, deadline.signal);
     await Promise.all(pauses.map((pause) => this.#recovery.finish(pause, deadline.signal)));
     deadline.abort();
+  }
+
+  /** Ends the hold again if it has caught a pooler's own login, which PAUSE would turn into a failure. */
+  async #holdLogins(hold: Hold, pauses: readonly Pause[], signal: AbortSignal): Promise<void> {
+    await hold.begin(signal);
+    await poll(
+      this.#context,
+      AbortSignal.any([signal, AbortSignal.timeout(LOGINS_MS)]),
+      async () => {
+        const caught = (await Promise.all(pauses.map((one) => one.isLoggingIn()))).includes(true);
+        if (caught) hold.end();
+        return !caught;
+      },
+    );
   }
 
   /** Empty: the pooler is not to be paused. */

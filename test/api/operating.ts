@@ -167,7 +167,7 @@ export const said = ({ status, text }: Got): [number, string] => [status, text];
 /** The API over a scene. */
 export async function listen(
   scene: Scene,
-  options: Pick<ApiOptions, 'headers' | 'auditLog' | 'tls'> = {},
+  options: Pick<ApiOptions, 'headers' | 'auditLog' | 'tls' | 'loginHold'> = {},
 ): Promise<{ readonly port: number; readonly ask: Ask }> {
   const api = await startApi({
     status: { snapshot: () => scene.snapshot },

@@ -10,6 +10,7 @@ import type { View } from '../answer.ts';
 import { comesBack, maySoonLead, servingPostgres, withLastHeard } from '../facts.ts';
 import { asksForPrimary } from '../health.ts';
 import { healthCheck, ROUTES } from '../routes.ts';
+import type { LoginHold } from './login-hold.ts';
 import { Answers, type SerializedAnswer } from './serialize.ts';
 
 /**
@@ -28,6 +29,15 @@ const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
 
 /** With this parameter, a failing primary check is always held, and a passing one reports the timeline. */
 const WATCH = /[?&]watch(?:[=&]|$)/;
+
+/** With this parameter, an answer that HAProxy already has is held for up to that many ms. */
+const HOLD = /[?&]hold=(\d{1,9})(?:&|$)/;
+const LONGEST_HOLD_MS = 2000;
+/** Some answers change without an event, as at the end of the lease. */
+const RECHECK_MS = 1000;
+/** The state that HAProxy reaches after enough checks with a status. */
+const STATES: Readonly<Record<number, string>> = { 200: 'UP', 404: 'NOLB', 503: 'DOWN' };
+const REFUSAL: SerializedAnswer = { status: 503, type: null, text: undefined };
 
 /** A standby's probe of its leader (peers/leader-probe.ts). It asks only whether the daemon answers. */
 const STANDBY_PROBE = '/health?standby=';
@@ -51,6 +61,7 @@ export interface ChecksOptions {
   /** Calls back when the answer may be another one; the returned function ends that. Absent: nothing is held. */
   readonly onChange: ((listener: () => void) => () => void) | undefined;
   readonly onProbe?: ((standby: string) => void) | undefined;
+  readonly loginHold?: LoginHold | undefined;
   /** Added to every answer. */
   readonly headers: () => Readonly<Record<string, string>>;
 }
@@ -60,6 +71,8 @@ export class HealthChecks {
   readonly #answers: Answers;
   /** Each ends the wait of one. */
   readonly #held = new Set<() => void>();
+  /** Each ends the wait of a passing primary check. */
+  readonly #passing = new Set<() => void>();
   /** Addresses that have this node for no primary. */
   readonly #refused = new Set<string>();
 
@@ -71,7 +84,7 @@ export class HealthChecks {
   /** The answer that can be sent at once. Null: it is no plain check, or one to be held. */
   now(method: string, url: string, socket: Socket): SerializedAnswer | null {
     const path = pathOf(method, url);
-    if (path === null) return null;
+    if (path === null || HOLD.test(url)) return null;
     try {
       return this.#unlessHeld(method, url, path, socket);
     } catch {
@@ -85,6 +98,11 @@ export class HealthChecks {
     const { method = '', url = '', socket } = request;
     const path = pathOf(method, url);
     if (path === null) return false;
+    const holdMs = HOLD.exec(url)?.[1];
+    if (holdMs !== undefined) {
+      this.#answerOnChange(request, response, path, Math.min(Number(holdMs), LONGEST_HOLD_MS));
+      return true;
+    }
     const answer = this.#unlessHeld(method, url, path, socket);
     if (answer === null && !isRoutedTo(request)) this.#hold(request, response, path);
     else this.#send(response, answer ?? this.#answers.to(method, url));
@@ -128,27 +146,77 @@ export class HealthChecks {
   }
 
   #hold(request: IncomingMessage, response: ServerResponse, path: string): void {
-    const { clock, onChange } = this.#options;
     const { method, url = '', socket } = request;
+    const isOver = (): boolean => !this.#isForLater(url, path, socket);
+    this.#wait(response, HOLD_MS, isOver, () => {
+      const answer = this.#answers.to(method, url);
+      this.#remember(socket, answer.status);
+      this.#send(response, answer);
+    });
+  }
+
+  #answerOnChange(
+    request: IncomingMessage,
+    response: ServerResponse,
+    path: string,
+    holdMs: number,
+  ): void {
+    const { method, url = '' } = request;
+    const primary = asksForPrimary(path);
+    const logins = primary ? this.#options.loginHold : undefined;
+    const current = (): SerializedAnswer =>
+      logins?.active ? REFUSAL : this.#answers.to(method, url);
+    const state = stateOf(request);
+    const send = (): void => {
+      const answer = current();
+      // "UP 1/3" is the last state before DOWN.
+      if (answer.status === 200 || /^UP(?! 1\/)/.test(state)) logins?.answered(holdMs > 0);
+      this.#send(response, answer);
+    };
+    if (isRoutedTo(request)) logins?.arrived();
+    const { status } = current();
+    const ms = holdMs || (status === 503 && WATCH.test(url) ? HOLD_MS : 0);
+    const isOver = (): boolean => current().status !== status;
+    if (ms === 0 || state !== STATES[status] || this.#held.size >= MOST_HELD) send();
+    else if (status === 503) this.#wait(response, ms, isOver, send);
+    // Failed checks close a replica's sessions, so a brief failure or stall must not count more than without the hold.
+    else if (!primary) this.#wait(response, Math.min(ms, RECHECK_MS), () => false, send);
+    else {
+      // All end together, so that the proxies' next checks overlap and a login hold reaches them at once.
+      const end = this.#wait(response, ms, isOver, () => {
+        send();
+        for (const other of this.#passing) other();
+      });
+      this.#passing.add(end);
+      response.once('close', () => this.#passing.delete(end));
+    }
+  }
+
+  /** Calls `send` after `ms`, or earlier when `isOver` or when the returned function is called. */
+  #wait(response: ServerResponse, ms: number, isOver: () => boolean, send: () => void): () => void {
+    const { clock, onChange, loginHold } = this.#options;
     const end = (): void => {
       if (!this.#held.delete(end)) return;
-      forget?.();
-      cancel();
+      for (const cancel of subscriptions) cancel?.();
       if (response.destroyed) return;
       try {
-        const answer = this.#answers.to(method, url);
-        this.#remember(socket, answer.status);
-        this.#send(response, answer);
+        send();
       } catch {
         response.destroy();
       }
     };
+    const recheck = (): void => {
+      if (isOver()) end();
+    };
+    const subscriptions = [
+      onChange?.(recheck),
+      loginHold?.onChange(recheck),
+      clock.after(ms, end),
+      ms > RECHECK_MS ? clock.after(RECHECK_MS, recheck) : undefined,
+    ];
     this.#held.add(end);
-    const forget = onChange?.(() => {
-      if (!this.#isForLater(url, path, socket)) end();
-    });
-    const cancel = clock.after(HOLD_MS, end);
     response.once('close', end);
+    return end;
   }
 
   #send(response: ServerResponse, { status, type, text, headers }: SerializedAnswer): void {
@@ -168,8 +236,12 @@ function pathOf(method: string, url: string): string | null {
 }
 
 /** HAProxy (`http-check send-state`) still sends clients here, and needs `fall` prompt refusals to stop. */
-function isRoutedTo({ headers }: IncomingMessage): boolean {
-  return String(headers['x-haproxy-server-state']).startsWith('UP');
+function isRoutedTo(request: IncomingMessage): boolean {
+  return stateOf(request).startsWith('UP');
+}
+
+function stateOf({ headers }: IncomingMessage): string {
+  return String(headers['x-haproxy-server-state']).split(';')[0] ?? '';
 }
 
 function addressOf(socket: Socket): string {

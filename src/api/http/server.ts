@@ -38,6 +38,7 @@ import {
   Refusals,
 } from './limits.ts';
 import { loginOf } from './login.ts';
+import type { LoginHold } from './login-hold.ts';
 import { readRefusal } from './read-access.ts';
 import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
@@ -60,6 +61,7 @@ export interface ApiOptions {
   readonly onProbe?: (standby: string) => void;
   /** Absent: write requests get 501. */
   readonly operator?: Operator;
+  readonly loginHold?: LoginHold;
   /** Receives each internal error that caused a 500. */
   readonly onError?: (error: unknown) => void;
   /** Receives the refusals, each kind at most once a minute per address. */
@@ -167,8 +169,13 @@ function buildApi(options: ApiOptions): FastifyInstance {
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
   const { onChange } = options.operator ?? {};
-  const { onProbe } = options;
-  bypassForChecks(app, { status, clock, onChange, onProbe, headers: gate.headers }, queue, audit);
+  const { onProbe, loginHold } = options;
+  bypassForChecks(
+    app,
+    { status, clock, onChange, onProbe, loginHold, headers: gate.headers },
+    queue,
+    audit,
+  );
   boundConnections(app.server, MOST_CONNECTIONS, MOST_OF_ONE_NETWORK);
   outliveErrors(app.server, refusals);
   if (tls !== null) watchHandshakes(app.server, refusals);

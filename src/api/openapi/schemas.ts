@@ -118,8 +118,15 @@ export const tagQuery = (): z.ZodObject =>
       .describe('Any number of tag_<name>=<value> parameters. All must match.'),
   });
 
+const hold = (): z.ZodType =>
+  z
+    .string()
+    .optional()
+    .describe("Wait up to that many ms while the answer agrees with HAProxy's send-state header.");
+
 export const primaryQuery = (): z.ZodType =>
   z.object({
+    hold: hold(),
     watch: z
       .string()
       .optional()
@@ -135,6 +142,7 @@ export const replicaQuery = (): z.ZodType =>
       .string()
       .optional()
       .describe('Required state: streaming, or in archive recovery.'),
+    hold: hold(),
     drain: z
       .string()
       .optional()

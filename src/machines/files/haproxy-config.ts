@@ -65,6 +65,7 @@ export function haproxyConfig(machine: Machine): string {
       stats: `${local}:${ports.stats}`,
     },
     agent: { host: local, port: ports.agent },
+    longChecks: true,
     adminSocket: layout.haproxySocket,
     clientsFile: layout.haproxyClients,
     servers: (backend) => [...checks[backend], ...serverLines(machine, backend, [])],
@@ -87,13 +88,17 @@ export function withServers(machine: Machine, text: string, machines: readonly S
   return result;
 }
 
-/** The commands that give a running HAProxy the same servers. They change nothing when repeated. */
-export function serverCommands(machines: readonly Server[]): string[] {
-  return BACKENDS.flatMap((backend) =>
-    slotsOf(machines).flatMap(([id, server]) =>
-      (server ? [`addr ${server.address}`, 'state ready'] : ['state maint']).map(
+/**
+ * The commands that give a running HAProxy the same servers. They change nothing when repeated.
+ * @param holds only the agent may enable a server of `primary`, because held connections go to any enabled one
+ */
+export function serverCommands(machines: readonly Server[], holds: boolean): string[] {
+  return BACKENDS.flatMap((backend) => {
+    const enable = holds && backend === 'primary' ? [] : ['state ready'];
+    return slotsOf(machines).flatMap(([id, server]) =>
+      (server ? [`addr ${server.address}`, ...enable] : ['state maint']).map(
         (change) => `set server ${backend}/${id} ${change}`,
       ),
-    ),
-  );
+    );
+  });
 }

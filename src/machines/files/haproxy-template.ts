@@ -1,4 +1,12 @@
 /** The one source of HAProxy's configuration: for `init`, and for the files in deploy (scripts/build/haproxy-files.ts). */
+import {
+  AGENT_INTER,
+  AGENT_RULES,
+  type Agent,
+  leaderRules,
+  primaryRules,
+  SPREAD_RULE,
+} from './haproxy-hold.ts';
 
 export const BACKENDS = ['leader', 'primary', 'replicas'] as const;
 export type Backend = (typeof BACKENDS)[number];
@@ -14,7 +22,9 @@ export interface HaproxyOptions {
   readonly maxconn: { readonly global: string; readonly eachPort?: string };
   readonly idleTimeout: string;
   readonly binds: Readonly<Record<'primary' | 'replicas' | 'stats', string>>;
-  readonly agent: { readonly host: string; readonly port: number };
+  readonly agent: Agent;
+  /** The daemons delay an unchanged answer. This is for checks with TLS and `inter 1s`. */
+  readonly longChecks?: boolean;
   readonly adminSocket?: string;
   /** A file of the networks that may connect. */
   readonly clientsFile?: string;
@@ -31,7 +41,7 @@ export const HAPROXY_DEFAULTS: Omit<HaproxyOptions, 'servers'> = {
   plainChecks: false,
   comments: true,
   logs: true,
-  maxconn: { global: '2020', eachPort: '1000' },
+  maxconn: { global: '2300', eachPort: '1000' },
   idleTimeout: '24d',
   binds: { primary: '*:5000', replicas: '*:5001', stats: '127.0.0.1:7000' },
   agent: { host: '127.0.0.1', port: 7001 },
@@ -86,6 +96,7 @@ ${indented([
   !plainChecks &&
     '# More than "primary" and "replicas" together, so that clients cannot lock out the agent checks.',
   `maxconn ${maxconn.global}`,
+  !plainChecks && SPREAD_RULE,
   logs && 'log stdout format raw local0 notice',
 ])}`;
 
@@ -98,8 +109,7 @@ ${indented([
   maxconn.eachPort && `maxconn ${maxconn.eachPort}`,
 ])}
 
-    # Do not retry a refused connection. HAProxy waits a second between retries, which would delay
-    # every client that reconnects during a failover.
+    # A retry on the same server would only delay a client that reconnects during a failover.
     retries 0
     timeout connect 200ms
 
@@ -129,12 +139,25 @@ ${indented([
     # more than 100 ms.
     default-server inter 200ms fastinter 5ms downinter 100ms fall 3 rise 1 on-marked-down shutdown-sessions`;
 
-const leaderSection: Section = ({ servers }) => `\
+export function longCheck(path: string): string {
+  return `\
+    # With "hold", the daemon delays an unchanged answer by up to that many ms, which saves TLS handshakes.
+    option httpchk OPTIONS ${path}&hold=1800
+    timeout check 2s`;
+}
+
+export const LONG_REPLICA_CHECK = `${longCheck('/replica?drain')}\n    http-check send-state`;
+
+const SHORT_LEADER_CHECK = `\
+    # With "hold", a primary fails this check shortly before a planned stop.
+    option httpchk OPTIONS /primary?watch&hold=0`;
+
+const leaderSection: Section = ({ servers, agent, longChecks }) => `\
 # Asks the daemons which node is the primary, and stores its name in proc.primary. No client
 # connects through this backend, so a failed check closes no session.
 backend leader
     # With "watch", a standby answers at the moment of its promotion, and a primary adds its timeline.
-    option httpchk OPTIONS /primary?watch
+${longChecks ? longCheck('/primary?watch') : SHORT_LEADER_CHECK}
     http-check send-state
     http-check expect status 200
 
@@ -146,6 +169,7 @@ backend leader
     http-check expect on-error "replaced by a primary on a later timeline" ! hdr name tenure-timeline value-lf %[var(check.outdated,0)]
 
     http-check set-var(proc.primary) srv_name
+${leaderRules(agent)}
     default-server downinter 50ms
 ${indented(servers('leader'))}`;
 
@@ -166,17 +190,12 @@ function cancelRules(...before: Lines): string {
 
 const primarySection: Section = (options) => `${listen('primary', options)}
     tcp-request inspect-delay 1s
-    tcp-request content reject if { nbsrv(leader) eq 0 }
-    # After a start or reload, HAProxy considers every server up. Wait for a daemon's answer.
-    tcp-request content reject if !{ var(proc.primary) -m found } WAIT_END
+${primaryRules(options.agent)}
+
 ${cancelRules()}
 
-    # Use a new primary at once, before its next agent check.
-    use-server %[var(proc.primary)] if TRUE
-    force-persist if TRUE
-
     # The agent marks a node down, which closes its sessions, once another node is the primary.
-    default-server agent-addr ${options.agent.host} agent-port ${options.agent.port} agent-inter 100ms
+    default-server agent-addr ${options.agent.host} agent-port ${options.agent.port} agent-inter ${AGENT_INTER}
 ${indented(options.servers('primary'))}`;
 
 const plainPrimarySection: Section = (options) => `${listen('primary', options)}
@@ -190,25 +209,19 @@ ${indented(options.servers('replicas'))}`;
 const replicasSection: Section = (options) => `${listen('replicas', options)}
     balance roundrobin
     # A replica that is being drained answers 404. It gets no new sessions and keeps the open ones.
-    option httpchk OPTIONS /replica?drain
+${options.longChecks ? LONG_REPLICA_CHECK : '    option httpchk OPTIONS /replica?drain'}
     http-check disable-on-404
     http-check expect status 200
 ${indented(options.servers('replicas'))}`;
 
 const agentSection: Section = ({ agent }) => `\
 # Answers the agent checks with what the daemons reported: a frozen or cut-off node cannot report its
-# own replacement. An agent check reads "up" or "down" from the status line.
+# own replacement.
 frontend agent
     bind ${agent.host}:${agent.port}
-    mode http
     no log
     timeout client 10s
-    # Forget the timeline while there is no primary. A recreated cluster starts on a lower one.
-    http-request set-var(proc.timeline) int(0) if { nbsrv(leader) eq 0 }
-    http-request return status 503 if { path,field(2,/),strcmp(proc.primary) -m bool }
-    http-request return status 200
-    http-after-response set-status 200 reason "up" if { status 200 }
-    http-after-response set-status 503 reason "down #another node is the primary" if { status 503 }`;
+${AGENT_RULES}`;
 
 const statsSection: Section = ({ binds }) => `listen stats
     bind ${binds.stats}

@@ -8,6 +8,7 @@ import { pgbouncerReconnectDuty } from '../pgbouncer/reconnect-duty.ts';
 import { formerWorkersDuty } from '../restarts/former-workers.ts';
 import { secretsDuty } from '../secrets/duty.ts';
 import type { Duty, DutyContext } from './duty.ts';
+import { haproxyRulesDuty } from './haproxy-rules-duty.ts';
 
 /** In the order in which they run. */
 export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
@@ -16,6 +17,7 @@ export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
   serverCertificateDuty,
   sourceAddressesDuty,
   haproxyClientsDuty,
+  haproxyRulesDuty,
   pgbouncerClientsDuty,
   pgbouncerDuty,
   pgbouncerReconnectDuty,

@@ -1,6 +1,7 @@
 /** HAProxy's runtime API. */
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { HOLD_SERVER } from '../files/haproxy-hold.ts';
 import type { Layout } from '../layout.ts';
 
 const HAPROXY_MS = 5000;
@@ -18,4 +19,11 @@ export async function askHaproxy(
   const refused = lines.find((line) => !accepted.test(line));
   if (refused !== undefined) throw new Error(`HAProxy answered: ${refused}`);
   return lines;
+}
+
+/** False: HAProxy runs with the rules of an earlier release. */
+export async function holdsConnections(layout: Layout): Promise<boolean> {
+  const [answer] = await askHaproxy(layout, [`get weight primary/${HOLD_SERVER}`]);
+  if (answer === undefined) throw new Error('HAProxy does not answer');
+  return /^\d/.test(answer);
 }

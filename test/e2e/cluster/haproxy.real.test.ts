@@ -61,7 +61,7 @@ function nodeOf(session: Socket): Promise<string | null> {
   return new Promise((resolve) => {
     if (session.closed) resolve(null);
     session.once('data', (name) => resolve(String(name))).once('close', () => resolve(null));
-    session.write('?');
+    session.write('a message');
   });
 }
 
@@ -124,6 +124,34 @@ it.each([
   const session = await sessionTo(proxy, 'n2');
   await moreChecks(n2, 3);
   for (const one of [session, open(proxy), open(proxy)]) expect(await nodeOf(one)).toBe('n2');
+});
+
+it.each([
+  ['the next primary', 'n2', 10, false],
+  ['the same primary', 'n1', 10, false],
+  ['the next primary, with the cancel rules', 'n2', 10, true],
+  ['the next primary, however many', 'n2', 300, false],
+])('holds new connections for %s', async (_what, name, count, dropCancels) => {
+  const [n1, n2] = [await member('n1', 200, 1), await member('n2', 503, 2)];
+  const proxy = await HAProxy.start(lab, [await member('n0', 503), n1, n2], { dropCancels });
+  await sessionTo(proxy, 'n1');
+  n1.status = 503;
+  await moreChecks(n1, 4);
+  const held = Array.from({ length: count }, () => nodeOf(open(proxy)));
+  await moreChecks(n1, 25);
+  (name === 'n1' ? n1 : n2).status = 200;
+  expect([...new Set(await Promise.all(held))]).toEqual([name]);
+});
+
+it('retries a refused connection on the next primary, before any check has failed', async () => {
+  const [n1, n2] = [await member('n1', 200, 1), await member('n2', 503, 2)];
+  const proxy = await HAProxy.start(lab, [{ ...n1, postgresPort: await lab.port() }, n2]);
+  await moreChecks(n1, 4);
+  n1.status = 'silent';
+  const held = nodeOf(open(proxy));
+  await moreChecks(n2, 10);
+  n2.status = 200;
+  expect(await held).toBe('n2');
 });
 
 it('sends no client to an unchecked node after a start', async () => {

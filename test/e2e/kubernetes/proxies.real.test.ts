@@ -45,8 +45,8 @@ async function startProxy(config: string, passes: string[]) {
   const local = config
     .replace(/^resolvers .*\n( .*\n)*/m, '')
     .replace(/ resolvers .*/, '')
-    .replaceAll(/^( +server) \S+ \S+:/gm, '$1 node1 10.0.0.11:')
-    .replaceAll(/GET \/\S+/g, 'GET /node1')
+    .replaceAll(/^( +server) [^_]\S+ \S+:/gm, '$1 node1 10.0.0.11:')
+    .replaceAll(/GET \/[^_]\S+/g, 'GET /node1')
     .replace(/^global$/m, `$&\n    stats socket 127.0.0.1:${await port()}`);
   const path = join(lab.folder, `${ports.primary}.cfg`);
   writeFileSync(path, labConfig(local, [member], ports));

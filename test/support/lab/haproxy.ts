@@ -52,7 +52,7 @@ export function labConfig(
     7001: ports.agent,
   };
   return deployed
-    .replaceAll(/^( +server .*\n)(?: +server .*\n)*/gm, (_all, first: string) =>
+    .replaceAll(/^( +server node.*\n)(?: +server node.*\n)*/gm, (_all, first: string) =>
       backends.map((backend) => serverLine(first, backend)).join(''),
     )
     .replaceAll(/^ +bind .*:(\d+)$/gm, (_line, port: string) => {
@@ -60,7 +60,7 @@ export function labConfig(
         throw new Error(`the lab has no replacement for HAProxy's port ${port}`);
       return `    bind 127.0.0.1:${listeners[port]}`;
     })
-    .replace(/agent-port \d+/, `agent-port ${ports.agent}`);
+    .replaceAll(/(?<=agent-port |127\.0\.0\.1:)7001\b/g, String(ports.agent));
 }
 
 function serverLine(example: string, backend: Backend): string {
@@ -137,7 +137,7 @@ export class HAProxy {
       .filter((row) => row[0] === section && SERVING.test(row[status] ?? ''))
       .filter((row) => section !== 'primary' || !notLeading.includes(row[1]))
       .map((row) => row[1] ?? '')
-      .filter((name) => name !== 'BACKEND' && name !== 'FRONTEND');
+      .filter((name) => !['BACKEND', 'FRONTEND', '_hold'].includes(name));
   }
 }
 

@@ -1,0 +1,86 @@
+/**
+ * Makes the proxies hold new connections before a planned stop of the primary, by failing their checks while
+ * PostgreSQL still runs. Only primary checks with the parameter `hold` take part.
+ */
+import type { Clock } from '../../base/clock.ts';
+
+/** A proxy that has not checked again after this long is not waited for, ms. */
+const RETURN_MS = 1300;
+/** For the logins in progress, and for HAProxy's agent check, which comes every 150 ms. */
+const LOGINS_MS = 250;
+const POLL_MS = 5;
+const MOST_PROXIES = 100;
+
+interface AbsentProxy {
+  readonly until: number;
+  readonly waits: boolean;
+}
+
+export class LoginHold {
+  readonly #clock: Clock;
+  /** The proxies that route to this node and are between two checks. They are counted, as they have no identity. */
+  #absent: AbsentProxy[] = [];
+  readonly #listeners = new Set<() => void>();
+  #active = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get active(): boolean {
+    return this.#active;
+  }
+
+  /** A check has come from a proxy that routes to this node. */
+  arrived(): void {
+    this.#expected().shift();
+  }
+
+  /**
+   * A proxy has its answer, and routes to this node until its next check.
+   * @param waits that check can be delayed
+   */
+  answered(waits: boolean): void {
+    if (this.#expected().length < MOST_PROXIES)
+      this.#absent.push({ until: this.#clock.now() + RETURN_MS, waits });
+  }
+
+  /** Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Returns when no login is on its way through a proxy, within three seconds, or on `signal`. */
+  async begin(signal: AbortSignal): Promise<void> {
+    if (this.#active) return;
+    // Otherwise the first proxy would hold its clients until the last one checks.
+    await this.#waitWhile(() => this.#expected().some(({ waits }) => waits), signal);
+    if (signal.aborted) return;
+    this.#set(true);
+    if (this.#expected().length === 0) return;
+    await this.#waitWhile(() => this.#expected().length > 0, signal);
+    await this.#clock.wait(LOGINS_MS, signal);
+  }
+
+  end(): void {
+    this.#set(false);
+  }
+
+  #set(active: boolean): void {
+    this.#active = active;
+    for (const listener of [...this.#listeners]) listener();
+  }
+
+  #expected(): AbsentProxy[] {
+    const now = this.#clock.now();
+    this.#absent = this.#absent.filter(({ until }) => until > now);
+    return this.#absent;
+  }
+
+  async #waitWhile(condition: () => boolean, signal: AbortSignal): Promise<void> {
+    const end = this.#clock.now() + RETURN_MS;
+    while (condition() && !signal.aborted && this.#clock.now() < end)
+      await this.#clock.wait(POLL_MS, signal);
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * The rules with which HAProxy holds a new connection while the primary moves. HAProxy cannot wait for a variable,
+ * so they wait in local connections that a server's change of state closes. See docs/design/haproxy.md.
+ */
+
+export interface Agent {
+  readonly host: string;
+  readonly port: number;
+}
+
+export const HOLD_SERVER = '_hold';
+export const AGENT_INTER = '5ms';
+export const SPREAD_RULE = 'max-spread-checks 10ms';
+const HOLD_MS = 5000;
+
+const ROUTE_ACLS = `\
+    acl has_leader nbsrv(leader) gt 0
+    acl is_current var(proc.routed),strcmp(proc.primary) eq 0`;
+
+export function leaderRules({ host, port }: Agent): string {
+  const local = `${host}:${port} no-check weight 0`;
+  return `
+    # The frontend "agent" lets its connections wait on these three. A node that comes up ends the waits
+    # on the first two. The agent marks the third down to release the held clients.
+    server _short ${local} backup send-proxy-v2
+    server _long ${local} backup send-proxy
+    server _held ${local} send-proxy on-marked-down shutdown-sessions agent-check agent-port ${port} agent-inter ${AGENT_INTER} agent-send "GET /_held HTTP/1.0\\n\\n"
+    default-server on-marked-up shutdown-backup-sessions
+    # A connection that it sends to a node fails on purpose. The node is then down until it passes a new check.
+    default-server socks4 ${host}:${port} observe layer4 error-limit 1 on-error mark-down
+    use-server %[var(sess.server)] if TRUE
+    force-persist if TRUE
+    no option srvtcpka
+`;
+}
+
+/** @param connectMs the section's `timeout connect` */
+export function primaryRules({ host, port }: Agent, connectMs = 200): string {
+  return `${ROUTE_ACLS}
+    # Beyond 50 held clients, a new one first waits for inspect-delay, so that they do not all log in at
+    # once and exceed max_connections.
+    tcp-request content set-var(sess.delayed) bool(1) if { srv_conn(primary/${HOLD_SERVER}) ge 50 } WAIT_END
+    tcp-request content set-var(proc.routed,ifnotset) var(proc.primary)
+    # The time of the last attempt to connect, until one succeeds.
+    tcp-request content set-var(proc.attempt) date(0,ms) if has_leader is_current
+    tcp-response content set-var(proc.attempt) int(0)
+    use-server %[var(proc.routed)] if has_leader is_current
+    # Use a new primary before its next agent check.
+    force-persist if has_leader is_current { nbsrv(primary) le 1 }
+
+    # Without a reachable primary, a connection waits in a handshake with ${HOLD_SERVER} that never succeeds,
+    # and is retried on the next primary. It is closed after retries times "timeout connect".
+    use-server ${HOLD_SERVER} if TRUE
+    server ${HOLD_SERVER} ${host}:1 no-check socks4 ${host}:${port}
+    retries ${Math.max(3, Math.round(HOLD_MS / connectMs))}
+    option redispatch 1
+    balance roundrobin
+    # An agent check waits for up to 4 s.
+    timeout check 5s
+    # A node takes no retry until the agent has enabled it.
+    default-server disabled`;
+}
+
+export const AGENT_RULES = `\
+    maxconn 1000
+    no option clitcpka
+    # The first bytes tell where a connection comes from.
+    acl from_check req.payload(0,1) -m str G
+    acl from_short req.payload(0,1) -m bin 0d
+    acl from_long req.payload(0,1) -m str P
+    acl from_hold req.payload(0,4) -m bin 04010001
+${ROUTE_ACLS}
+    # ${HOLD_SERVER} counts as a server.
+    acl no_route nbsrv(primary) le 1
+    acl is_connecting var(proc.attempt) -m int gt 0
+    acl has_held srv_conn(leader/_held) gt 0
+    acl for_routed var(sess.node),strcmp(proc.routed) eq 0
+    acl for_primary var(sess.node),strcmp(proc.primary) eq 0
+    acl for_former var(sess.node),strcmp(proc.former) eq 0
+    acl for_held var(sess.node) -m str _held
+
+    # The length of a short wait. It must be less than "timeout connect".
+    tcp-request inspect-delay 150ms
+    tcp-request content reject if from_short WAIT_END
+    tcp-request content accept if from_long
+    tcp-request content reject if !from_check !from_hold
+
+    # proc.routed follows proc.primary once the former primary takes no more retries.
+    tcp-request content set-var(proc.former) var(proc.routed) if no_route !is_current
+    tcp-request content set-var(proc.former_attempt) var(proc.attempt) if no_route is_connecting !is_current || no_route is_connecting !has_leader
+    tcp-request content set-var(proc.attempt) int(0) if no_route
+    tcp-request content set-var(proc.routed) var(proc.primary) if no_route
+    tcp-request content set-var(sess.open) bool(1) if has_leader is_current !no_route
+    acl is_open var(sess.open) -m found
+
+    # A rejected client is retried. Beyond 100 held clients, that happens after "timeout connect".
+    tcp-request content reject if from_hold is_open !is_connecting || from_hold is_open has_held
+    tcp-request content reject if from_hold no_route { srv_conn(leader/_held) ge 100 }
+    tcp-request content set-var(sess.server) str(_held) if from_hold
+    # The client could not connect to the primary. Have that node checked again.
+    tcp-request content set-var(sess.server) var(proc.routed) if from_hold is_open
+    tcp-request content set-var(proc.attempt) date(0,ms) if from_hold is_open
+    tcp-request content accept if from_hold
+
+    tcp-request content set-var(sess.node) 'req.payload(0,0),word(2,"/ ")'
+    tcp-request content set-var(sess.server) str(_long)
+    tcp-request content set-var(sess.server) str(_short) if for_routed || has_leader !{ var(proc.primary) -m found }
+    # A replaced primary must not count for has_leader until its checks have timed out.
+    acl for_replaced var(sess.node),strcmp(proc.replaced) eq 0
+    tcp-request content set-var(sess.server) var(sess.node) if for_replaced !for_primary { nbsrv(leader) gt 1 }
+    tcp-request content unset-var(proc.replaced) if for_replaced
+
+    # Forget the timeline after 20 short waits without a primary. A recreated cluster starts on a lower one.
+    tcp-request content set-var(proc.waits) var(proc.waits,0),add(1) if for_routed
+    tcp-request content set-var(proc.waits) int(0) if has_leader
+    tcp-request content set-var(proc.timeline) int(0) if { var(proc.waits) -m int gt 20 }
+
+    use_backend agent-wait if from_long
+    use_backend leader if from_hold
+    # A check is answered while a server's state has to change, and at times in case an answer was lost.
+    use_backend agent-answer if for_former || for_routed !has_leader !no_route || { nbsrv(primary) gt 2 }
+    use_backend agent-answer if for_routed has_leader !is_open || for_primary has_leader !is_open
+    use_backend agent-answer if for_held has_leader !is_open { var(proc.primary) -m found } || for_held { var(proc.released) -m found }
+    use_backend agent-answer if for_held is_open has_held
+    use_backend agent-answer if !for_routed { var(sess.server) -m beg _ } { rand(4) eq 0 }
+    default_backend leader
+
+backend agent-wait
+    tcp-request inspect-delay 4s
+    tcp-request content reject if WAIT_END
+
+# An agent check reads the words of the status line. A node at 0% keeps its sessions and takes no retries.
+backend agent-answer
+    mode http
+${ROUTE_ACLS}
+    acl for_routed var(sess.node),strcmp(proc.routed) eq 0
+    acl for_former var(sess.node),strcmp(proc.former) eq 0
+    # _held goes down for one check.
+    http-request set-var(txn.release) bool(1) if { path /_held } { var(sess.open) -m found } { srv_conn(leader/_held) gt 0 } !{ var(proc.released) -m found }
+    http-request unset-var(proc.released) if { path /_held }
+    http-request set-var(proc.released) var(txn.release)
+    http-request return status 410 if { var(txn.release) -m found }
+    http-request return status 200 if { path /_held } || for_routed has_leader is_current
+    http-request return status 202 if for_routed || { var(sess.node),strcmp(proc.primary) eq 0 } || !{ var(proc.routed) -m found }
+    # Closing the sessions would also close a client that is still trying to connect.
+    http-request return status 202 if for_former { date(0,ms),sub(proc.former_attempt) -m int 0:220 }
+    http-request set-var(proc.replaced) var(proc.former) if for_former
+    http-request unset-var(proc.former) if for_former
+    http-request return status 503
+    http-after-response set-status 200 reason "ready up 100%" if { status 200 }
+    http-after-response set-status 202 reason "0%" if { status 202 }
+    http-after-response set-status 410 reason "down #the held clients are released" if { status 410 }
+    http-after-response set-status 503 reason "down #another node is the primary" if { status 503 }`;

@@ -1,0 +1,127 @@
+/** Adds the rules that hold new connections to the haproxy.cfg of an earlier release, and keeps the operator's lines. */
+import {
+  AGENT_INTER,
+  AGENT_RULES,
+  type Agent,
+  HOLD_SERVER,
+  leaderRules,
+  primaryRules,
+  SPREAD_RULE,
+} from './haproxy-hold.ts';
+import { HAPROXY_DEFAULTS, LONG_REPLICA_CHECK, longCheck } from './haproxy-template.ts';
+
+const SECTION =
+  /^(?=[ \t]*(?:global|defaults|listen|frontend|backend|resolvers|peers|userlist)\s)/m;
+
+export class EditedRules extends Error {}
+
+export const hasHoldRules = (text: string): boolean => text.includes(`server ${HOLD_SERVER} `);
+
+/** @throws EditedRules the operator's edits conflict with the new rules */
+export function withHoldRules(text: string): string {
+  if (hasHoldRules(text)) return text;
+  const sections = text.split(SECTION);
+  const indexOf = (heading: string): number =>
+    sections.findIndex((section) => linesOf(section)[0] === heading);
+  const read = (heading: string): string => sections[indexOf(heading)] ?? '';
+  const edit = (heading: string, change: (section: string) => string): void => {
+    if (indexOf(heading) < 0) throw new EditedRules(`it lacks the section "${heading}"`);
+    sections[indexOf(heading)] = change(read(heading));
+  };
+  const [, host, port] = /agent-addr (\S+) agent-port (\d+)/.exec(read('listen primary')) ?? [];
+  if (host === undefined) throw new EditedRules('it lacks the agent of "listen primary"');
+  const agent = { host, port: Number(port) };
+  const defaults = read('defaults');
+  forbid(defaults, /^default-server .*\b(send-proxy|maxconn|ssl(?<!check-ssl))\b/);
+  // A check with the operator's timeout stays as it is.
+  const mayDelay = (section: string): boolean =>
+    timeoutMs('check', defaults) === 1000 && timeoutMs('check', section) === undefined;
+  edit('global', migrateGlobal);
+  edit('backend leader', (section) => migrateLeader(section, agent, mayDelay(section)));
+  edit('listen primary', (section) =>
+    migratePrimary(section, agent, timeoutMs('connect', defaults + section)),
+  );
+  edit('frontend agent', migrateAgent);
+  const replicaCheck = 'option httpchk OPTIONS /replica?drain';
+  if (linesOf(read('listen replicas')).includes(replicaCheck) && mayDelay(read('listen replicas')))
+    edit('listen replicas', (section) => replace(section, { [replicaCheck]: LONG_REPLICA_CHECK }));
+  return sections.join('');
+}
+
+function migrateGlobal(section: string): string {
+  return section
+    .replace('\n', `\n    ${SPREAD_RULE}\n`)
+    .replace(/maxconn 2020\b/, `maxconn ${HAPROXY_DEFAULTS.maxconn.global}`);
+}
+
+function migrateLeader(section: string, agent: Agent, mayDelay: boolean): string {
+  const check = 'option httpchk OPTIONS /primary?watch';
+  const last = 'http-check set-var(proc.primary) srv_name';
+  return replace(section, {
+    [check]: mayDelay ? longCheck('/primary?watch') : `    ${check}&hold=0`,
+    [last]: `    ${last}\n${leaderRules(agent)}`,
+  });
+}
+
+function migratePrimary(section: string, agent: Agent, connectMs?: number): string {
+  forbid(section, /^(retries|balance|timeout check|server(?!.* agent-check)) /);
+  return replace(section, {
+    'tcp-request content reject if { nbsrv(leader) eq 0 }': primaryRules(agent, connectMs),
+    'tcp-request content reject if !{ var(proc.primary) -m found } WAIT_END': '',
+    'use-server %[var(proc.primary)] if TRUE': null,
+    'force-persist if TRUE': null,
+  })
+    .replace(
+      /^ *# After a start or reload, HAProxy considers.*\n|^\n? *# Use a new primary at.*\n/gm,
+      '',
+    )
+    .replace(/agent-inter \S+/, `agent-inter ${AGENT_INTER}`);
+}
+
+function migrateAgent(section: string): string {
+  const rest = replace(section.replace(/^ *# Forget the timeline while.*\n/m, ''), {
+    'mode http': null,
+    'http-request set-var(proc.timeline) int(0) if { nbsrv(leader) eq 0 }': null,
+    'http-request return status 503 if { path,field(2,/),strcmp(proc.primary) -m bool }': null,
+    'http-request return status 200': null,
+    'http-after-response set-status 200 reason "up" if { status 200 }': null,
+    'http-after-response set-status 503 reason "down #another node is the primary" if { status 503 }':
+      null,
+  });
+  forbid(rest, /^http-/);
+  return `${rest.trimEnd()}\n${AGENT_RULES}\n\n`;
+}
+
+/** Without comments and extra spaces. */
+function linesOf(section: string): string[] {
+  return section.split('\n').map((line) =>
+    line
+      .replace(/("[^"]*")|#.*/g, '$1')
+      .replace(/\s+/g, ' ')
+      .trim(),
+  );
+}
+
+/** @param changes the new text for each line; null removes it */
+function replace(section: string, changes: Readonly<Record<string, string | null>>): string {
+  const lines = linesOf(section);
+  const result: (string | null)[] = section.split('\n');
+  for (const [line, text] of Object.entries(changes)) {
+    if (!lines.includes(line)) throw new EditedRules(`"${lines[0]}" lacks the line "${line}"`);
+    result[lines.indexOf(line)] = text;
+  }
+  return result.filter((line) => line !== null).join('\n');
+}
+
+function forbid(section: string, pattern: RegExp): void {
+  const lines = linesOf(section);
+  const found = lines.find((line) => pattern.test(line));
+  if (found !== undefined) throw new EditedRules(`"${lines[0]}" has the line "${found}"`);
+}
+
+function timeoutMs(name: string, text: string): number | undefined {
+  const line = linesOf(text).findLast((one) => one.startsWith(`timeout ${name} `));
+  const [, count, unit] = / (\d+)(ms|s|m)?$/.exec(line ?? '') ?? [];
+  if (count === undefined) return undefined;
+  return Number(count) * (unit === 'm' ? 60_000 : unit === 's' ? 1000 : 1);
+}
