@@ -1,6 +1,6 @@
 /**
- * Health checks, which balancers ask for without end, past the framework (rule F6); and held while
- * this node may take writes at any moment, so that a balancer need not come again to hear that it does.
+ * Serves the frequent health checks of load balancers without Fastify (rule F6). While this member may become the
+ * primary at any moment, the response is held, so that the load balancer learns of the promotion without another check.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -14,17 +14,16 @@ import type { LoginHold } from './login-hold.ts';
 import { Answers, type SerializedAnswer } from './serialize.ts';
 
 /**
- * Longest time that an answer is held, ms: less than the second that many a check waits for, ours in
- * `deploy/haproxy` too. A balancer that waits for less gives up and comes again; it has this node for down by then,
- * and nothing is lost.
+ * The default hold, which is below the common check timeout of one second. A shorter timeout does no harm, because that
+ * load balancer already regards this member as down.
  */
 const HOLD_MS = 900;
-/** Others are answered at once. */
+/** Further checks are answered at once. */
 const MOST_HELD = 100;
-/** Balancers that are remembered. */
+/** The limit on remembered load balancer addresses. */
 const MOST_BALANCERS = 1000;
 
-/** What needs nobody to decode it, nor a bound on its length. */
+/** A URL that is short and needs no decoding. */
 const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
 
 /** With this parameter, a failing primary check is always held, and a passing one reports the timeline. */
@@ -58,7 +57,7 @@ const ROUTED: ReadonlySet<string> = new Set(
 export interface ChecksOptions {
   readonly status: StatusSource;
   readonly clock: Clock;
-  /** Calls back when the answer may be another one; the returned function ends that. Absent: nothing is held. */
+  /** Subscribes to changes of the status, and returns a function that unsubscribes. Undefined: no check is held. */
   readonly onChange: ((listener: () => void) => () => void) | undefined;
   readonly onProbe?: ((standby: string) => void) | undefined;
   readonly loginHold?: LoginHold | undefined;
@@ -69,11 +68,11 @@ export interface ChecksOptions {
 export class HealthChecks {
   readonly #options: ChecksOptions;
   readonly #answers: Answers;
-  /** Each ends the wait of one. */
+  /** Each function releases one held check. */
   readonly #held = new Set<() => void>();
-  /** Each ends the wait of a passing primary check. */
+  /** Each function releases one passing primary check. */
   readonly #passing = new Set<() => void>();
-  /** Addresses that have this node for no primary. */
+  /** The addresses whose last primary check failed. */
   readonly #refused = new Set<string>();
 
   constructor(options: ChecksOptions) {
@@ -81,19 +80,19 @@ export class HealthChecks {
     this.#answers = new Answers(options.status, checkWithTimeline);
   }
 
-  /** The answer that can be sent at once. Null: it is no plain check, or one to be held. */
+  /** Returns null if the request is not a plain health check, or must be held. */
   now(method: string, url: string, socket: Socket): SerializedAnswer | null {
     const path = pathOf(method, url);
     if (path === null || HOLD.test(url)) return null;
     try {
       return this.#unlessHeld(method, url, path, socket);
     } catch {
-      // What it is, the framework finds out as well, and tells.
+      // Fastify will meet the same error, and report it.
       return null;
     }
   }
 
-  /** False: it is none, or none for here. @throws what the view throws, with nothing sent */
+  /** Returns false if the request is not a plain health check. @throws the view's error, before anything is sent */
   answer(request: IncomingMessage, response: ServerResponse): boolean {
     const { method = '', url = '', socket } = request;
     const path = pathOf(method, url);
@@ -122,14 +121,14 @@ export class HealthChecks {
     return held ? null : answer;
   }
 
-  /** All are answered as things stand; nothing is held any more. */
+  /** Answers all held checks with the current status. */
   close(): void {
     for (const end of [...this.#held]) end();
   }
 
   /**
-   * Whoever still sends clients to a leader that has crashed is told at once: each that tries would cost it a process
-   * while it recovers. When it is back is what the next check waits for.
+   * A load balancer that still routes to a crashed leader gets its 503 at once, because each connection costs the
+   * recovering server a process. Its next check is held until the server is back.
    */
   #isForLater(url: string, path: string, socket: Socket): boolean {
     const { status, onChange } = this.#options;
@@ -228,7 +227,7 @@ export class HealthChecks {
   }
 }
 
-/** Null: it is no plain health check. */
+/** Null: the request is not a plain health check. */
 function pathOf(method: string, url: string): string | null {
   if (method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD') return null;
   const segment = PLAIN.exec(url)?.[1];
