@@ -1,5 +1,5 @@
 /** A cluster in the mode of the sample configuration, whose archive commands all fail in the same way. */
-import { renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { flushArchiver, untilNothingIsKeptAside, WalArchive } from '../../support/lab/archive.ts';
@@ -30,6 +30,7 @@ beforeAll(async () => {
       archive_mode: 'on',
       archive_command: `. ${fault}; ${archive.parameters.archive_command}`,
       wal_keep_size: '1GB',
+      log_checkpoints: 'on',
     },
     recovery_conf: {
       restore_command: `to=%p; . ${fault}; cp ${archive.folder}/%f %p`,
@@ -64,6 +65,21 @@ async function switchOverWith(script: string): Promise<Node> {
   expect((await commit()).primary.name).toBe(first.name);
   return first;
 }
+
+it(
+  'prepares the candidate of a busy primary, and restores no history file that it has',
+  CASE,
+  async () => {
+    const old = await switchOverWith('');
+    await old.query('CHECKPOINT');
+    await old.query('CREATE TABLE filler AS SELECT generate_series(1, 100000)');
+    await flushArchiver(old);
+    const log = readFileSync((await switchOverWith('')).log, 'utf8');
+    const [before, promotion] = log.split('received promote request');
+    expect(before).toContain('restartpoint starting: immediate');
+    expect(promotion).not.toContain('restored log file');
+  },
+);
 
 it('switches over while the commands exit with 255, and names them', CASE, async () => {
   const primary = await switchOverWith('exit 255');
