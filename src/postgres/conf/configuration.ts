@@ -48,6 +48,7 @@ import {
   writeFiles,
 } from './files.ts';
 import { readWithIncludes } from './included.ts';
+import { replacePlaceholder } from './placeholder.ts';
 import { CHANGE_MS, SerialQueue } from './queue.ts';
 import { rulesWithoutClients, TemporarySettings } from './temporary.ts';
 import { SettingsValidator } from './validate.ts';
@@ -291,6 +292,14 @@ export class Configuration {
     if (!durable) this.#needsSync ||= changed;
     else await this.syncConf();
     return (await this.#restrictOtherFiles(settings, gateFile)) || changed || cleaned;
+  }
+
+  /** A shortcut for `writeNow` without fsync. Returns false if the files must be generated, as for failover slots. */
+  async replacePlaceholder(names: string): Promise<boolean> {
+    if (this.failover !== null) return false;
+    const replaced = await replacePlaceholder(this.#places, names).catch(() => false);
+    this.#needsSync ||= replaced;
+    return replaced;
   }
 
   async #hbaRules(settings: ServerSettings, role: RunsAs['role']): Promise<string[] | null> {

@@ -51,6 +51,7 @@ export async function setSynchronousNames(
       Math.max(CHANGE_MS, timeoutMs),
       async () => {
         configuration.synchronousNames = names;
+        if (names && (await configuration.replacePlaceholder(names))) return true;
         // Skip validation and fsync here: commits wait only for the value to be in force.
         const as = await configuration.current();
         return await configuration.writeNow(as, { validateNow: false, durable: false });

@@ -29,6 +29,7 @@ it('names are in force after one checkpoint, however often the caller timed out'
       take: async (_what: string, _ms: number, work: () => Promise<unknown>) => await work(),
     },
     current: async () => ({ role: 'primary' }),
+    replacePlaceholder: async () => false,
     writeNow: async () => {
       const changed = server.names === '';
       server.names = '"n2"';
