@@ -191,7 +191,7 @@ export class ServerProbe {
     if (!session.connected) return null;
     try {
       const [[row], pinged] = await Promise.all([
-        session.query({ name: 'activity', text: ACTIVITY_SQL }, SQL_MS),
+        session.query(ACTIVITY_SQL, SQL_MS),
         this.#sharedPing(),
         // PostgreSQL keeps answering from memory after its data directory has gone.
         access(`${places.dataDir}/PG_VERSION`),

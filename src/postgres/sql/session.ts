@@ -3,7 +3,7 @@
  * (53300). Its end is also the only event when an adopted postmaster dies.
  */
 import { isIP, Socket } from 'node:net';
-import { Client, type ClientConfig, type QueryConfig } from 'pg';
+import { Client, type ClientConfig } from 'pg';
 import { type Clock, TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../../base/net/tls.ts';
@@ -312,12 +312,11 @@ export class Session {
   }
 
   /**
-   * @param sql with a `name`, the statement is planned once for each connection
    * @param timeoutMs for the query alone, without the login
    * @throws TimeoutError, an error of the server, or as {@link connect}
    */
   async query(
-    sql: string | QueryConfig,
+    sql: string,
     timeoutMs: number,
     wait: LoginWait = { patienceMs: this.#options.patienceMs },
   ): Promise<Row[]> {
