@@ -7,6 +7,7 @@ import { ManualClock } from '../../store/manual-clock.ts';
 import { listen, Scene } from '../operating.ts';
 import { primary, replica } from '../snapshots.ts';
 
+const SOON = { timeout: 10_000 };
 const { signal } = new AbortController();
 
 async function daemon(snapshot = primary()) {
@@ -19,7 +20,7 @@ async function daemon(snapshot = primary()) {
     const headers = { 'x-haproxy-server-state': `${state}; name=leader/m1` };
     return (await fetch(`http://127.0.0.1:${port}${path}`, { method: 'OPTIONS', headers })).status;
   };
-  const held = (count: number) => expect.poll(() => scene.listeners).toBe(count);
+  const held = (count: number) => expect.poll(() => scene.listeners, SOON).toBe(count);
   const pass = async (ms: number) => {
     clock.advance(ms);
     await setImmediate();

@@ -1,0 +1,50 @@
+/** The update of an earlier release's file, on a running HAProxy. */
+import { randomInt } from 'node:crypto';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import type { Cluster, Snapshot } from '../../src/machines/cluster.ts';
+import { layoutOf } from '../../src/machines/layout.ts';
+import { findProgram } from '../../src/machines/programs.ts';
+import type { DutyContext } from '../../src/machines/service/duty.ts';
+import { haproxyRulesDuty } from '../../src/machines/service/haproxy-rules-duty.ts';
+import { holdsConnections } from '../../src/machines/service/haproxy-socket.ts';
+import { Lab } from '../support/lab/index.ts';
+
+const SOON = { timeout: 20_000 };
+
+it('reloads HAProxy once, and leaves a conflicting or invalid file alone', async () => {
+  const lab = Lab.open();
+  onTestFinished(() => lab.close());
+  const layout = layoutOf(lab.path('db1'));
+  for (const file of [layout.haproxy, layout.haproxySocket])
+    mkdirSync(dirname(file), { recursive: true });
+  const earlier = readFileSync(join(import.meta.dirname, 'earlier-haproxy.cfg'), 'utf8')
+    .replace(/(?<=stats socket )\S+/, layout.haproxySocket)
+    .replaceAll(/check-ssl .* ca-file \S+/g, '')
+    .replaceAll(/\*|127\.0\.0\.1/g, `127.9.${randomInt(250)}.1`);
+  writeFileSync(layout.haproxy, earlier);
+  const command = [findProgram('haproxy') ?? 'haproxy', '-W', '-f', layout.haproxy];
+  await lab.spawn(command, { name: 'haproxy', cwd: layout.root });
+  await expect.poll(() => holdsConnections(layout), SOON).toBe(false);
+
+  const lines: string[] = [];
+  const duty = haproxyRulesDuty({
+    cluster: () => ({ machine: { layout } }) as Cluster,
+    log: (line: string): void => void lines.push(line),
+  } as DutyContext);
+  const followTwice = async (text: string) => {
+    writeFileSync(layout.haproxy, text);
+    await duty.follow({} as Snapshot);
+    await duty.follow({} as Snapshot);
+  };
+  await followTwice(earlier.replace('force-persist if TRUE', ''));
+  await expect(followTwice(`${earlier}nonsense\n`)).rejects.toThrow();
+  expect(readFileSync(layout.haproxy, 'utf8')).toBe(`${earlier}nonsense\n`);
+  await followTwice(earlier);
+  await expect.poll(() => holdsConnections(layout), SOON).toBe(true);
+  expect(lines).toEqual([
+    expect.stringContaining('lacks the line "force-persist if TRUE"'),
+    expect.stringContaining('reloaded HAProxy'),
+  ]);
+}, 60_000);
