@@ -47,6 +47,7 @@ import { toolCounts } from '../postgres/exec/run.ts';
 import { localScripts } from '../postgres/exec/scripts.ts';
 import type { ToolName } from '../postgres/exec/tools.ts';
 import { LocalPostgres } from '../postgres/local.ts';
+import { watchLogins } from '../postgres/process/logins.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
 import { withUsablePgpass } from '../postgres/sql/pgpass-place.ts';
 import { DecisionLogFile } from '../state/decision-log.ts';
@@ -103,7 +104,10 @@ export class Daemon {
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
-  readonly #loginHold = new LoginHold(this.#clock);
+  readonly #loginHold: LoginHold = new LoginHold(this.#clock, () => {
+    const postmaster = this.#runtime.status.postgres?.postmaster;
+    return postmaster?.kind === 'alive' ? watchLogins(postmaster.pid) : null;
+  });
   readonly #addresses = new AddressCache(this.#clock);
   readonly #credentials: Credentials;
   readonly #tokens: Tokens;

@@ -11,6 +11,8 @@ const LOGINS_MS = 250;
 const POLL_MS = 5;
 const MOST_PROXIES = 100;
 
+type LoginWatch = () => (() => boolean) | null;
+
 interface AbsentProxy {
   readonly until: number;
   readonly waits: boolean;
@@ -18,12 +20,15 @@ interface AbsentProxy {
 
 export class LoginHold {
   readonly #clock: Clock;
+  readonly #watchLogins: LoginWatch | undefined;
   /** The proxies that route to this node and are between two checks. They are counted, as they have no identity. */
   #absent: AbsentProxy[] = [];
   readonly #listeners = new Set<() => void>();
   #active = false;
 
-  constructor(clock: Clock) {
+  /** @param watchLogins returns a test for whether one of the present logins is still in progress */
+  constructor(clock: Clock, watchLogins?: LoginWatch) {
+    this.#watchLogins = watchLogins;
     this.#clock = clock;
   }
 
@@ -51,7 +56,7 @@ export class LoginHold {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Returns when no login is on its way through a proxy, within three seconds, or on `signal`. */
+  /** Returns when no login is on its way through a proxy, within about four seconds, or on `signal`. */
   async begin(signal: AbortSignal): Promise<void> {
     if (this.#active) return;
     // Otherwise the first proxy would hold its clients until the last one checks.
@@ -61,6 +66,8 @@ export class LoginHold {
     if (this.#expected().length === 0) return;
     await this.#waitWhile(() => this.#expected().length > 0, signal);
     await this.#clock.wait(LOGINS_MS, signal);
+    const inProgress = this.#watchLogins?.();
+    if (inProgress) await this.#waitWhile(inProgress, signal);
   }
 
   end(): void {

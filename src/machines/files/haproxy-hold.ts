@@ -40,13 +40,10 @@ export function primaryRules({ host, port }: Agent, connectMs = 200): string {
     # Beyond 50 held clients, a new one first waits for inspect-delay, so that they do not all log in at
     # once and exceed max_connections.
     tcp-request content set-var(sess.delayed) bool(1) if { srv_conn(primary/${HOLD_SERVER}) ge 50 } WAIT_END
-    tcp-request content set-var(proc.routed,ifnotset) var(proc.primary)
     # The time of the last attempt to connect, until one succeeds.
     tcp-request content set-var(proc.attempt) date(0,ms) if has_leader is_current
     tcp-response content set-var(proc.attempt) int(0)
     use-server %[var(proc.routed)] if has_leader is_current
-    # Use a new primary before its next agent check.
-    force-persist if has_leader is_current { nbsrv(primary) le 1 }
 
     # Without a reachable primary, a connection waits in a handshake with ${HOLD_SERVER} that never succeeds,
     # and is retried on the next primary. It is closed after retries times "timeout connect".
@@ -86,6 +83,7 @@ ${ROUTE_ACLS}
     tcp-request content reject if !from_check !from_hold
 
     # proc.routed follows proc.primary once the former primary takes no more retries.
+    tcp-request content set-var(proc.earlier) var(proc.former) if no_route !is_current
     tcp-request content set-var(proc.former) var(proc.routed) if no_route !is_current
     tcp-request content set-var(proc.former_attempt) var(proc.attempt) if no_route is_connecting !is_current || no_route is_connecting !has_leader
     tcp-request content set-var(proc.attempt) int(0) if no_route
@@ -121,7 +119,7 @@ ${ROUTE_ACLS}
     use_backend agent-answer if for_former || for_routed !has_leader !no_route || { nbsrv(primary) gt 2 }
     use_backend agent-answer if for_routed has_leader !is_open || for_primary has_leader !is_open
     use_backend agent-answer if for_held has_leader !is_open { var(proc.primary) -m found } || for_held { var(proc.released) -m found }
-    use_backend agent-answer if for_held is_open has_held
+    use_backend agent-answer if for_held is_open has_held || { var(sess.node),strcmp(proc.earlier) eq 0 }
     use_backend agent-answer if !for_routed { var(sess.server) -m beg _ } { rand(4) eq 0 }
     default_backend leader
 
@@ -135,6 +133,7 @@ backend agent-answer
 ${ROUTE_ACLS}
     acl for_routed var(sess.node),strcmp(proc.routed) eq 0
     acl for_former var(sess.node),strcmp(proc.former) eq 0
+    http-request unset-var(proc.earlier) if { var(sess.node),strcmp(proc.earlier) eq 0 }
     # _held goes down for one check.
     http-request set-var(txn.release) bool(1) if { path /_held } { var(sess.open) -m found } { srv_conn(leader/_held) gt 0 } !{ var(proc.released) -m found }
     http-request unset-var(proc.released) if { path /_held }

@@ -82,6 +82,18 @@ it('refuses all proxies together, and waits until each has this node down', asyn
   expect(await next).toBe(200);
 });
 
+it('waits for a slow login', async () => {
+  const { clock, pass } = await daemon();
+  const loggedInAt = clock.now() + 1000;
+  const hold = new LoginHold(clock, () => () => clock.now() < loggedInAt);
+  hold.answered(false);
+  const begunAt = hold.begin(signal).then(() => clock.now());
+  await pass(0);
+  hold.arrived();
+  for (let step = 0; step < 20; step += 1) await pass(100);
+  expect(await begunAt).toBe(loggedInAt);
+});
+
 it('stops waiting for a proxy that has gone', async () => {
   const { loginHold, check, pass } = await daemon();
   await check('DOWN');

@@ -3,9 +3,11 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { listen, Scene } from '../../api/operating.ts';
 import { postgres, primary, primarySql, replica } from '../../api/snapshots.ts';
+import { Random } from '../../sim/random.ts';
 import { Authority } from '../../support/lab/certificates.ts';
 import { type Backend, HAProxy } from '../../support/lab/haproxy.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
@@ -138,7 +140,7 @@ it.each([
   n1.status = 503;
   await moreChecks(n1, 4);
   const held = Array.from({ length: count }, () => nodeOf(open(proxy)));
-  await moreChecks(n1, 25);
+  await moreChecks(n1, 8);
   (name === 'n1' ? n1 : n2).status = 200;
   expect([...new Set(await Promise.all(held))]).toEqual([name]);
 });
@@ -212,4 +214,68 @@ it.each([false, true])(
     await waitFor('a held check', DEADLINE_MS, () => scene.listeners > 0);
     expect(await proxy.up('primary')).toEqual([]);
   },
+);
+
+it.each([1])(
+  'settles on the one primary after random events (seed %i)',
+  async (seed) => {
+    const random = new Random(seed);
+    const nodes = await Promise.all([1, 2, 3, 4, 5].map((n) => member(`n${n}`, 503)));
+    const refusing = Object.assign(await member('n6', 503), { postgresPort: await lab.port() });
+    // Its checks, 50 ms apart, pace the events.
+    const standby = await member('n7', 503);
+    const adminSocket = `${lab.folder}/admin.sock`;
+    const proxy = await HAProxy.start(lab, [...nodes, refusing, standby], { adminSocket });
+    const ask = (command: string) => text(connect(adminSocket).end(`${command}\n`));
+    const connections = async () =>
+      Number(/^agent,FRONTEND.*/m.exec(await statistics(proxy))?.[0].split(',')[7]);
+    const sessions = new Map<Socket, string | null>();
+    const openSessions = (count: number): void => {
+      for (const one of Array.from({ length: count }, () => open(proxy)))
+        void nodeOf(one).then((name) => sessions.set(one, name));
+    };
+    let [leader, timeline] = [refusing, 0];
+    const moveTo = (node: typeof leader): void => {
+      leader.status = random.pick([200, 503, 'silent', 'reset'] as const);
+      leader = Object.assign(node, { status: 200, timeline: ++timeline });
+    };
+    const setSlot = async (name: string): Promise<void> => {
+      await ask(`set server leader/${name} state maint; set server primary/${name} state maint`);
+      await ask(`set server leader/${name} state ready`);
+    };
+    const events = [
+      () => moveTo(random.pick(nodes)),
+      () => moveTo(random.pick(nodes)),
+      () => moveTo(refusing),
+      () => Object.assign(leader, { status: random.pick([200, 503, 'silent', 'reset']) }),
+      () => setSlot(random.pick(nodes).name),
+      () => openSessions(120),
+    ];
+    for (let burst = 0; burst < 8; burst += 1) {
+      for (let step = 0; step < 8; step += 1) {
+        await random.pick(events)();
+        openSessions(1);
+        await moreChecks(standby, random.pick([0, 1, 1, 2, 4]));
+      }
+      if (burst === 3) {
+        for (const node of [...nodes, refusing]) node.status = 503;
+        await moreChecks(standby, 110);
+      }
+      moveTo(random.pick(nodes));
+      const kept = await sessionTo(proxy, leader.name);
+      await waitFor("the end of the others' sessions", 3000, () =>
+        [...sessions].every(([one, name]) => one.closed || name === leader.name),
+      );
+      await waitFor('the agent checks to rest', DEADLINE_MS, async () => {
+        const before = await connections();
+        await moreChecks(standby, 10);
+        return (await connections()) - before < 50;
+      });
+      expect(await nodeOf(kept)).toBe(leader.name);
+      expect([...sessions.values()]).not.toContain(standby.name);
+      for (const one of sessions.keys()) one.destroy();
+      sessions.set(kept, leader.name);
+    }
+  },
+  180_000,
 );

@@ -25,10 +25,11 @@ await runScript(async (lab) => {
     const outcomes: string[] = [];
     const logins: Promise<unknown>[] = [];
     const timer = setInterval(() => {
+      const since = performance.now();
       if (logins.length - outcomes.length < MOST_PENDING)
         logins.push(
           logIn()
-            .catch(String)
+            .catch((error) => `${error} after ${Math.round((performance.now() - since) / 1000)} s`)
             .then((one) => outcomes.push(one)),
         );
     }, 20);

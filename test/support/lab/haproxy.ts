@@ -37,6 +37,7 @@ export interface HAProxyOptions {
   readonly serverOptions?: string;
   /** A second address for the primary's port, for clients in other network namespaces. */
   readonly alsoOn?: string;
+  readonly adminSocket?: string;
 }
 
 /** The deployed configuration with these servers and listening ports. */
@@ -90,7 +91,13 @@ export class HAProxy {
   static async start(
     lab: Lab,
     backends: readonly Backend[],
-    { httpchk = false, dropCancels = false, serverOptions = '', alsoOn }: HAProxyOptions = {},
+    {
+      httpchk = false,
+      dropCancels = false,
+      serverOptions = '',
+      alsoOn,
+      adminSocket,
+    }: HAProxyOptions = {},
   ): Promise<HAProxy> {
     const folder = lab.path(`haproxy${httpchk ? '-httpchk' : ''}${dropCancels ? '-cancels' : ''}`);
     const ports = {
@@ -106,9 +113,12 @@ export class HAProxy {
     );
     const chosen = dropCancels ? deployed.replaceAll('# tcp-request', 'tcp-request') : deployed;
     const bind = alsoOn === undefined ? '' : `    bind ${alsoOn}:${ports.primary}\n`;
+    const admin = adminSocket ? `    stats socket ${adminSocket} level admin\n` : '';
     writeFileSync(
       file,
-      labConfig(chosen, backends, ports).replace('listen primary\n', `$&${bind}`),
+      labConfig(chosen, backends, ports)
+        .replace('listen primary\n', `$&${bind}`)
+        .replace(/^global\n/m, `$&${admin}`),
     );
     await validate(file);
     const running = await lab.spawn([program(), '-db', '-f', file], {

@@ -69,11 +69,9 @@ listen primary
     acl has_leader nbsrv(leader) gt 0
     acl is_current var(proc.routed),strcmp(proc.primary) eq 0
     tcp-request content set-var(sess.delayed) bool(1) if { srv_conn(primary/_hold) ge 50 } WAIT_END
-    tcp-request content set-var(proc.routed,ifnotset) var(proc.primary)
     tcp-request content set-var(proc.attempt) date(0,ms) if has_leader is_current
     tcp-response content set-var(proc.attempt) int(0)
     use-server %[var(proc.routed)] if has_leader is_current
-    force-persist if has_leader is_current { nbsrv(primary) le 1 }
     use-server _hold if TRUE
     server _hold 127.0.0.1:1 no-check socks4 127.0.0.1:7001
     retries 25
@@ -115,6 +113,7 @@ frontend agent
     tcp-request content reject if from_short WAIT_END
     tcp-request content accept if from_long
     tcp-request content reject if !from_check !from_hold
+    tcp-request content set-var(proc.earlier) var(proc.former) if no_route !is_current
     tcp-request content set-var(proc.former) var(proc.routed) if no_route !is_current
     tcp-request content set-var(proc.former_attempt) var(proc.attempt) if no_route is_connecting !is_current || no_route is_connecting !has_leader
     tcp-request content set-var(proc.attempt) int(0) if no_route
@@ -141,7 +140,7 @@ frontend agent
     use_backend agent-answer if for_former || for_routed !has_leader !no_route || { nbsrv(primary) gt 2 }
     use_backend agent-answer if for_routed has_leader !is_open || for_primary has_leader !is_open
     use_backend agent-answer if for_held has_leader !is_open { var(proc.primary) -m found } || for_held { var(proc.released) -m found }
-    use_backend agent-answer if for_held is_open has_held
+    use_backend agent-answer if for_held is_open has_held || { var(sess.node),strcmp(proc.earlier) eq 0 }
     use_backend agent-answer if !for_routed { var(sess.server) -m beg _ } { rand(4) eq 0 }
     default_backend leader
 backend agent-wait
@@ -153,6 +152,7 @@ backend agent-answer
     acl is_current var(proc.routed),strcmp(proc.primary) eq 0
     acl for_routed var(sess.node),strcmp(proc.routed) eq 0
     acl for_former var(sess.node),strcmp(proc.former) eq 0
+    http-request unset-var(proc.earlier) if { var(sess.node),strcmp(proc.earlier) eq 0 }
     http-request set-var(txn.release) bool(1) if { path /_held } { var(sess.open) -m found } { srv_conn(leader/_held) gt 0 } !{ var(proc.released) -m found }
     http-request unset-var(proc.released) if { path /_held }
     http-request set-var(proc.released) var(txn.release)
