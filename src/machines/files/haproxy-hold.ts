@@ -103,6 +103,8 @@ ${ROUTE_ACLS}
     tcp-request content set-var(sess.node) 'req.payload(0,0),word(2,"/ ")'
     tcp-request content set-var(sess.server) str(_long)
     tcp-request content set-var(sess.server) str(_short) if for_routed || has_leader !{ var(proc.primary) -m found }
+    # A wait that begins just as a node comes up can miss that event, so keep it short during a move.
+    tcp-request content set-var(sess.server) str(_short) if { srv_conn(primary/${HOLD_SERVER}) gt 0 } || { var(proc.waits) -m int 1:20 }
     # A replaced primary must not count for has_leader until its checks have timed out.
     acl for_replaced var(sess.node),strcmp(proc.replaced) eq 0
     tcp-request content set-var(sess.server) var(sess.node) if for_replaced !for_primary { nbsrv(leader) gt 1 }

@@ -129,6 +129,7 @@ frontend agent
     tcp-request content set-var(sess.node) 'req.payload(0,0),word(2,"/ ")'
     tcp-request content set-var(sess.server) str(_long)
     tcp-request content set-var(sess.server) str(_short) if for_routed || has_leader !{ var(proc.primary) -m found }
+    tcp-request content set-var(sess.server) str(_short) if { srv_conn(primary/_hold) gt 0 } || { var(proc.waits) -m int 1:20 }
     acl for_replaced var(sess.node),strcmp(proc.replaced) eq 0
     tcp-request content set-var(sess.server) var(sess.node) if for_replaced !for_primary { nbsrv(leader) gt 1 }
     tcp-request content unset-var(proc.replaced) if for_replaced
