@@ -118,7 +118,8 @@ async function prepare(
   if (canWait) await requireCaughtUpCandidate(options);
   refuseIfCancelled(options);
   if (canWait) await options.beforeStop();
-  if (options.pausePoolers) await pausePoolers(options);
+  // What became dirty during the restartpoints would be too much for the last checkpoint alone.
+  if (options.pausePoolers) await Promise.all([pausePoolers(options), shortenShutdown(options)]);
   await shortenShutdown(options);
   return { stopArchiver };
 }

@@ -132,12 +132,13 @@ describe('a switchover of a busy primary', () => {
         scene.checkpoint = work;
       };
       const run = scene.run({ canWait: true, pausePoolers });
-      await scene.pass(how === 'ends' ? 0 : 10_600);
+      await scene.pass(how === 'ends' ? 0 : 11_100);
       expect(scene.done).toEqual([
         'checkpoint',
         'restartpoint n2',
         'restartpoint n3',
         'pause',
+        'checkpoint',
         'checkpoint',
         'stop fast, to be a standby',
         'resign',
