@@ -15,7 +15,7 @@ import { type Measurement, options } from './options.ts';
 import { changeToPatroni } from './patroni.ts';
 
 /** The work that follows a start ends within this time. */
-const CALM_MS = 30_000;
+const CALM_MS = 45_000;
 const LOOP_WAIT_MS = 10_000;
 
 const machines = new Machines('198.18.10.');

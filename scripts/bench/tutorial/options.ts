@@ -4,11 +4,11 @@ import { messageOf } from '../../../src/base/errors.ts';
 import { numberIn } from '../options.ts';
 
 export const MEASUREMENTS = [
-  'idle',
   'switchover',
   'power-loss',
   'switchover-logins',
   'power-loss-logins',
+  'idle',
 ] as const;
 export type Measurement = (typeof MEASUREMENTS)[number];
 
