@@ -210,7 +210,7 @@ describe('priority mode', () => {
   it('D38: HAProxy lets no cancel request through, where it is told to', async () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const proxy = await HAProxy.start(lab, cluster.nodes, { dropCancels: true });
-    // Every server is up until its first check.
+    // No server takes connections until its first check.
     await waitFor(
       'the primary alone to be up',
       DEADLINE_MS,

@@ -1,5 +1,7 @@
 import { chmodSync, existsSync, writeFileSync } from 'node:fs';
+import { createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   Etcd,
@@ -114,8 +116,13 @@ test('the steady writer measures an outage and finds no row missing after a clea
 
 test('HAProxy sends nothing to nodes whose daemon does not answer', async () => {
   const node = { name: 'n1', postgresPort: await lab.port(), restPort: await lab.port() };
+  const postgres = createServer((socket) => socket.end('reached'));
+  lab.onClose(async () => void postgres.close());
+  postgres.listen(node.postgresPort, '127.0.0.1');
   const haproxy = await HAProxy.start(lab, [node]);
-  await waitFor('the first check', 5000, async () => (await haproxy.up('primary')).length === 0);
+  // HAProxy holds the connection for 5 s, and then closes it.
+  expect(await text(createConnection(haproxy.ports.primary, '127.0.0.1'))).toBe('');
+  expect(await haproxy.up('primary')).toEqual([]);
 });
 
 test('closing leaves no process and no folder, even of what nobody stopped', async () => {
