@@ -121,6 +121,7 @@ async function prepare(
   // What became dirty during the restartpoints would be too much for the last checkpoint alone.
   if (options.pausePoolers) await Promise.all([pausePoolers(options), shortenShutdown(options)]);
   await shortenShutdown(options);
+  refuseIfCancelled(options);
   return { stopArchiver };
 }
 

@@ -118,6 +118,14 @@ class Scene {
 }
 
 describe('a switchover of a busy primary', () => {
+  it('can be cancelled during its last checkpoint', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn;
+    scene.walBytes = 2 ** 20;
+    const whyCancelled = () => (scene.done.lastIndexOf('checkpoint') > 0 ? 'of a pause' : null);
+    await expect(scene.run({ canWait: true, whyCancelled })).rejects.toThrow('nothing was stopped');
+  });
+
   it.each(['ends', 'hangs'])(
     'writes dirty buffers first, and goes on when that %s',
     async (how) => {
