@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { JobBody } from './jobs.ts';
 
 /** HAProxy closes a connection that it has held for 5 s, and the stop needs some of that time. */
-const LONGEST_DRAIN_MS = 3200;
+const LONGEST_DRAIN_MS = 1000;
 
 /** Makes the proxies hold new connections. */
 interface Hold {

@@ -113,7 +113,7 @@ it('admits logins during a long drain of the poolers, and after the job', async 
   });
   void control.pause(clock.wait(11_000), signal);
   const states: boolean[] = [];
-  for (const ms of [0, 4000, 6000, 1000]) {
+  for (const ms of [0, 1000, 9000, 1000]) {
     await pass(ms);
     states.push(loginHold.active);
   }
