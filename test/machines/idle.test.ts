@@ -45,6 +45,18 @@ describe('the pauses between rounds', () => {
     expect(await pauseOf(schedule, true)).toBe(500);
   });
 
+  it.each([
+    [2000, 2000],
+    [60_000, 15_000],
+  ])('last through a switchover of %i ms for %i ms', async (lasts, waited) => {
+    const from = clock.now();
+    const ended = new RoundSchedule(clock, 86_400)
+      .yieldWhile(() => clock.now() < from + lasts)
+      .then(() => true);
+    while (!(await Promise.race([ended, setImmediate(false)]))) clock.advance(500);
+    expect(clock.now() - from).toBe(waited);
+  });
+
   it('stay short for a short-lived certificate', async () => {
     expect(Math.max(...(await idlePauses(new RoundSchedule(clock, 30))))).toBe(1000);
   });
@@ -83,6 +95,18 @@ describe('the watch', () => {
     expect(wakes(member, { role: 'replica', xlog_location: 2 })).toBe(false);
     expect(wakes(member, { role: 'primary', xlog_location: 2 })).toBe(true);
     expect(wakes(member, null)).toBe(true);
+  });
+
+  it('tells a running switchover from a scheduled one and from a failover', () => {
+    const { watch, wakes } = watching();
+    const requests = [
+      { leader: 'db1' },
+      null,
+      { leader: 'db1', scheduled_at: '2030-01-01' },
+      { member: 'db2' },
+    ];
+    const seen = requests.map((one) => wakes(keys.failover, one) && watch.isSwitchingOver);
+    expect(seen).toEqual([true, false, false, false]);
   });
 
   it('works while one member is silent, and has the members compared', () => {

@@ -19,6 +19,8 @@ export class KeyWatch {
   readonly #members = new Map<string, string>();
   #urls: readonly string[] = [];
   #interrupted = false;
+  /** A switchover is requested for now. The new leader withdraws the request after its first commits. */
+  isSwitchingOver = false;
 
   /** @param onChange a key has changed, or a change may have been missed */
   constructor(keys: Keys, onChange: () => void) {
@@ -59,6 +61,7 @@ export class KeyWatch {
         onChange: (changes) => {
           for (const change of changes) {
             watch.revision = change.modRevision;
+            if (change.key === this.#keys.failover) this.isSwitchingOver = isSwitchover(change);
             if (this.#matters(change)) this.#onChange();
           }
         },
@@ -70,6 +73,7 @@ export class KeyWatch {
 
   #onGap(): void {
     this.#interrupted = true;
+    this.isSwitchingOver = false;
     this.#members.clear();
     this.#onChange();
   }
@@ -86,4 +90,9 @@ export class KeyWatch {
     this.#members.set(key, JSON.stringify([member.state, member.role, member.timeline]));
     return this.#members.get(key) !== before;
   }
+}
+
+function isSwitchover({ value }: Change): boolean {
+  const request = parseJson(value ?? '');
+  return isObject(request) && Boolean(request.leader) && !request.scheduled_at;
 }

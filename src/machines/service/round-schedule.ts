@@ -9,6 +9,8 @@ const GROWTH = 4;
 /** A certificate is renewed halfway through its life, and is reported in the last third. */
 const ROUNDS_PER_CERTIFICATE = 30;
 
+const LONGEST_YIELD_MS = 15_000;
+
 export class RoundSchedule {
   readonly #clock: Clock;
   readonly #longestMs: number;
@@ -23,6 +25,12 @@ export class RoundSchedule {
   /** Asks for a round that begins after this call. */
   wake(): void {
     this.#changed.abort('changed');
+  }
+
+  /** Postpones a round that would compete with a switchover for the CPU and for etcd. */
+  async yieldWhile(isSwitchingOver: () => boolean): Promise<void> {
+    const end = this.#clock.now() + LONGEST_YIELD_MS;
+    while (isSwitchingOver() && this.#clock.now() < end) await this.#clock.wait(SHORTEST_MS);
   }
 
   /** @param busy work is pending or failing */

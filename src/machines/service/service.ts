@@ -184,6 +184,7 @@ class MachineService implements Backend {
       await this.#attempt('reload', () => this.#reload());
       this.#logins?.wake();
       await this.#schedule.pause(this.#isBusy());
+      await this.#schedule.yieldWhile(() => this.#watch.isSwitchingOver);
     }
     await files;
     await monitoring;
@@ -197,7 +198,7 @@ class MachineService implements Backend {
   #wake(): void {
     this.#schedule.wake();
     // A round may be waiting for a login through PgBouncer.
-    this.#logins?.wake();
+    if (!this.#watch.isSwitchingOver) this.#logins?.wake();
   }
 
   #wakeAndCompare(): void {
