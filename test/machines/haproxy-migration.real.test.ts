@@ -6,6 +6,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { Cluster, Snapshot } from '../../src/machines/cluster.ts';
 import { layoutOf } from '../../src/machines/layout.ts';
 import { findProgram } from '../../src/machines/programs.ts';
+import { reloadHaproxy } from '../../src/machines/restarts/haproxy.ts';
+import { hasEarlierRules } from '../../src/machines/restarts/running.ts';
 import type { DutyContext } from '../../src/machines/service/duty.ts';
 import { haproxyRulesDuty } from '../../src/machines/service/haproxy-rules-duty.ts';
 import { holdsConnections } from '../../src/machines/service/haproxy-socket.ts';
@@ -13,7 +15,7 @@ import { Lab } from '../support/lab/index.ts';
 
 const SOON = { timeout: 20_000 };
 
-it('reloads HAProxy once, and leaves a conflicting or invalid file alone', async () => {
+it('leaves the reload to a rolling restart, and leaves a conflicting or invalid file alone', async () => {
   const lab = Lab.open();
   onTestFinished(() => lab.close());
   const layout = layoutOf(lab.path('db1'));
@@ -39,12 +41,16 @@ it('reloads HAProxy once, and leaves a conflicting or invalid file alone', async
     await duty.follow({} as Snapshot);
   };
   await followTwice(earlier.replace('force-persist if TRUE', ''));
+  expect(await hasEarlierRules(layout)).toBe(false);
   await expect(followTwice(`${earlier}nonsense\n`)).rejects.toThrow();
   expect(readFileSync(layout.haproxy, 'utf8')).toBe(`${earlier}nonsense\n`);
   await followTwice(earlier);
+  expect(await hasEarlierRules(layout)).toBe(true);
+  await reloadHaproxy({ layout });
   await expect.poll(() => holdsConnections(layout), SOON).toBe(true);
+  expect(await hasEarlierRules(layout)).toBe(false);
   expect(lines).toEqual([
     expect.stringContaining('lacks the line "force-persist if TRUE"'),
-    expect.stringContaining('reloaded HAProxy'),
+    expect.stringContaining('updated the rules'),
   ]);
 }, 60_000);

@@ -40,7 +40,7 @@ it("keeps the operator's edits, and holds for 5 s with their timeout", () => {
       .replace('timeout check 1s', 'timeout check 5s')
       .replaceAll('# tcp-request', 'tcp-request') + own,
   );
-  for (const kept of ['maxconn 9000', '1s # far away', 'retries 5\n', 'watch&hold=0\n', own])
+  for (const kept of ['maxconn 9280', '1s # far away', 'retries 5\n', 'watch&hold=0\n', own])
     expect(text).toContain(kept);
   expect(text).not.toContain('timeout check 2s');
   // An accept rule ends the evaluation.

@@ -58,6 +58,11 @@ export function primaryRules({ host, port }: Agent, connectMs = 200): string {
     default-server disabled`;
 }
 
+/** For the servers m1 to m16 of `init`. The agent checks of unused ones would take CPU time from a promotion. */
+export const SLOTS_RULE = `\
+    # The highest number in the names of the servers that are in use.
+    http-check set-var(proc.slots,iflt) srv_name,ltrim(m),add(0)`;
+
 export const AGENT_RULES = `\
     maxconn 1000
     no option clitcpka
@@ -75,6 +80,7 @@ ${ROUTE_ACLS}
     acl for_primary var(sess.node),strcmp(proc.primary) eq 0
     acl for_former var(sess.node),strcmp(proc.former) eq 0
     acl for_held var(sess.node) -m str _held
+    acl for_unused var(sess.node),ltrim(m),sub(proc.slots) -m int gt 0
 
     # The length of a short wait. It must be less than "timeout connect".
     tcp-request inspect-delay 150ms
@@ -104,7 +110,7 @@ ${ROUTE_ACLS}
     tcp-request content set-var(sess.server) str(_long)
     tcp-request content set-var(sess.server) str(_short) if for_routed || has_leader !{ var(proc.primary) -m found }
     # A wait that begins just as a node comes up can miss that event, so keep it short during a move.
-    tcp-request content set-var(sess.server) str(_short) if { srv_conn(primary/${HOLD_SERVER}) gt 0 } || { var(proc.waits) -m int 1:20 }
+    tcp-request content set-var(sess.server) str(_short) if !for_unused { srv_conn(primary/${HOLD_SERVER}) gt 0 } || !for_unused { var(proc.waits) -m int 1:20 }
     # A replaced primary must not count for has_leader until its checks have timed out.
     acl for_replaced var(sess.node),strcmp(proc.replaced) eq 0
     tcp-request content set-var(sess.server) var(sess.node) if for_replaced !for_primary { nbsrv(leader) gt 1 }

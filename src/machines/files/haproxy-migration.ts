@@ -6,14 +6,17 @@ import {
   HOLD_SERVER,
   leaderRules,
   primaryRules,
+  SLOTS_RULE,
   SPREAD_RULE,
 } from './haproxy-hold.ts';
 import { HAPROXY_DEFAULTS, LONG_REPLICA_CHECK, longCheck } from './haproxy-template.ts';
 
+/** What the new rules add to the global maxconn, whose default was 2020. */
+const WAITING_CONNECTIONS = Number(HAPROXY_DEFAULTS.maxconn.global) - 2020;
 const SECTION =
   /^(?=[ \t]*(?:global|defaults|listen|frontend|backend|resolvers|peers|userlist)\s)/m;
 
-export class EditedRules extends Error {}
+class EditedRules extends Error {}
 
 export const hasHoldRules = (text: string): boolean => text.includes(`server ${HOLD_SERVER} `);
 
@@ -48,17 +51,30 @@ export function withHoldRules(text: string): string {
   return sections.join('');
 }
 
+/** The edit that prevents the update, or null. */
+export function conflictIn(text: string): string | null {
+  try {
+    withHoldRules(text);
+    return null;
+  } catch (error) {
+    if (error instanceof EditedRules) return error.message;
+    throw error;
+  }
+}
+
 function migrateGlobal(section: string): string {
   return section
     .replace('\n', `\n    ${SPREAD_RULE}\n`)
-    .replace(/maxconn 2020\b/, `maxconn ${HAPROXY_DEFAULTS.maxconn.global}`);
+    .replace(/(?<=^\s*maxconn\s+)\d+/m, (limit) => String(Number(limit) + WAITING_CONNECTIONS));
 }
 
 function migrateLeader(section: string, agent: Agent, mayDelay: boolean): string {
   const check = 'option httpchk OPTIONS /primary?watch';
+  const expect = 'http-check expect status 200';
   const last = 'http-check set-var(proc.primary) srv_name';
   return replace(section, {
     [check]: mayDelay ? longCheck('/primary?watch') : `    ${check}&hold=0`,
+    [expect]: `${SLOTS_RULE}\n    ${expect}`,
     [last]: `    ${last}\n${leaderRules(agent)}`,
   });
 }

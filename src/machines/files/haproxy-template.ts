@@ -5,6 +5,7 @@ import {
   type Agent,
   leaderRules,
   primaryRules,
+  SLOTS_RULE,
   SPREAD_RULE,
 } from './haproxy-hold.ts';
 
@@ -159,6 +160,7 @@ backend leader
     # With "watch", a standby answers at the moment of its promotion, and a primary adds its timeline.
 ${longChecks ? longCheck('/primary?watch') : SHORT_LEADER_CHECK}
     http-check send-state
+${SLOTS_RULE}
     http-check expect status 200
 
     # A primary that was cut off and replaced answers 200 until its lease ends. Remember the highest

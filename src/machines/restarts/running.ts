@@ -8,10 +8,12 @@ import {
   serviceSchema,
 } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
+import { conflictIn } from '../files/haproxy-migration.ts';
 import { shipped } from '../files/services.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { findProgram } from '../programs.ts';
+import { holdsConnections } from '../service/haproxy-socket.ts';
 import { etcdProcesses, processesOf, startedDaemon } from '../service/processes.ts';
 import { haproxyProcesses } from './haproxy.ts';
 
@@ -45,7 +47,7 @@ export async function runningServices(cluster: Cluster): Promise<RunningService[
     const found = processOf(cluster.machine.layout, service);
     if (found === undefined) return [];
     try {
-      const outdated = await whyOutdated(service, found);
+      const outdated = await whyOutdated(cluster.machine.layout, service, found);
       const ready = await isReady(cluster, service, found).catch(() => false);
       return [{ service, instance: instanceOf(found), ready, outdated }];
     } catch (error) {
@@ -65,7 +67,17 @@ export async function installedProgram({ pid }: ProcessEntry): Promise<string | 
   return path && (await realpath(path).catch(() => null));
 }
 
-async function whyOutdated(service: ServiceName, found: ProcessEntry): Promise<string | null> {
+/** Also true before tenure-machine has updated the file, which it does in its first round. */
+export async function hasEarlierRules(layout: Layout): Promise<boolean> {
+  if (await holdsConnections(layout).catch(() => true)) return false;
+  return conflictIn(await readFile(layout.haproxy, 'utf8')) === null;
+}
+
+async function whyOutdated(
+  layout: Layout,
+  service: ServiceName,
+  found: ProcessEntry,
+): Promise<string | null> {
   if (service === 'haproxy-sessions') return 'it holds sessions without health checks';
   // etcd's launcher checks its data and corrects its configuration.
   const script =
@@ -76,6 +88,7 @@ async function whyOutdated(service: ServiceName, found: ProcessEntry): Promise<s
     return 'Tenure was updated';
   const replaced = await replacedFilesOf(found.pid);
   if (replaced.length > 0) return `replaced: ${replaced.join(', ')}`;
+  if (service === 'haproxy' && (await hasEarlierRules(layout))) return 'its rules were updated';
   const installed = await installedProgram(found);
   const running = await readlink(`/proc/${found.pid}/exe`).catch(() => installed);
   return installed === null || installed === running ? null : `${installed} is installed`;

@@ -46,6 +46,7 @@ defaults
 backend leader
     option httpchk OPTIONS /primary?watch&hold=0
     http-check send-state
+    http-check set-var(proc.slots,iflt) srv_name,ltrim(m),add(0)
     http-check expect status 200
     http-check set-var(check.timeline) res.hdr_val(tenure-timeline)
     http-check set-var(proc.timeline,iflt) var(check.timeline)
@@ -109,6 +110,7 @@ frontend agent
     acl for_primary var(sess.node),strcmp(proc.primary) eq 0
     acl for_former var(sess.node),strcmp(proc.former) eq 0
     acl for_held var(sess.node) -m str _held
+    acl for_unused var(sess.node),ltrim(m),sub(proc.slots) -m int gt 0
     tcp-request inspect-delay 150ms
     tcp-request content reject if from_short WAIT_END
     tcp-request content accept if from_long
@@ -129,7 +131,7 @@ frontend agent
     tcp-request content set-var(sess.node) 'req.payload(0,0),word(2,"/ ")'
     tcp-request content set-var(sess.server) str(_long)
     tcp-request content set-var(sess.server) str(_short) if for_routed || has_leader !{ var(proc.primary) -m found }
-    tcp-request content set-var(sess.server) str(_short) if { srv_conn(primary/_hold) gt 0 } || { var(proc.waits) -m int 1:20 }
+    tcp-request content set-var(sess.server) str(_short) if !for_unused { srv_conn(primary/_hold) gt 0 } || !for_unused { var(proc.waits) -m int 1:20 }
     acl for_replaced var(sess.node),strcmp(proc.replaced) eq 0
     tcp-request content set-var(sess.server) var(sess.node) if for_replaced !for_primary { nbsrv(leader) gt 1 }
     tcp-request content unset-var(proc.replaced) if for_replaced
