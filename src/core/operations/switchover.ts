@@ -56,6 +56,13 @@ export function isPrimaryStopping(cluster: ClusterView): boolean {
   return isRequested || memberNamed(cluster, leader.name)?.state === 'stopping';
 }
 
+/** Whether a requested switchover has stopped the primary, and its successor has not yet withdrawn the request. */
+export function isPrimaryMoving(cluster: ClusterView | null): boolean {
+  const from = cluster?.failover?.leader;
+  if (!cluster || !from || cluster.failover?.scheduledAt) return false;
+  return cluster.leader?.name !== from || memberNamed(cluster, from)?.state === 'stopping';
+}
+
 type Answer = (situation: Situation, request: FailoverRequest) => Decision | null;
 
 /** Applies `answer` to a request that is due. A scheduled request is not handled while the cluster is paused. */

@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Clock, within } from '../../base/clock.ts';
 import { SingleFlight } from '../../base/single-flight.ts';
+import { isPrimaryMoving } from '../../core/operations/switchover.ts';
 import { Evidence } from '../../health/evidence.ts';
 import type { Facts, MemberFacts } from '../../health/facts.ts';
 import { findingKey } from '../../health/identity.ts';
@@ -24,6 +25,8 @@ const ROUND_MS = 15_000;
 const QUICK_ROUND_MS = 5000;
 /** After a change in etcd. It keeps the round out of a takeover's way, and bounds the rate of rounds. */
 const CHANGE_MS = 1000;
+/** How long a round is postponed for a switchover, with which it would compete for the CPU. */
+const SWITCHOVER_MS = 3000;
 /** How long a round waits for the other sources. A later answer serves the next one. */
 const SOURCES_MS = 1000;
 /** A daemon that has just started has read neither etcd nor its peers. */
@@ -187,14 +190,16 @@ export class HealthService {
   }
 
   async #run(): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, status } = this.#options;
     const { signal } = this.#closed;
     this.#tracker = new Tracker(await this.#file.load());
     for (let everyMs = QUICK_ROUND_MS; ; ) {
       // The members' rounds coincide, so that one query of each server answers them all.
       const leftMs = everyMs - ((clock.wall().getTime() + CHANGE_MS) % everyMs);
       await clock.wait(leftMs, this.#wake.signal);
-      await clock.wait(CHANGE_MS, signal);
+      const latest = clock.now() + SWITCHOVER_MS;
+      do await clock.wait(CHANGE_MS, signal);
+      while (!signal.aborted && isPrimaryMoving(status.snapshot().cluster) && clock.now() < latest);
       if (signal.aborted) return;
       const changed = this.#wake.signal.aborted;
       this.#wake = new AbortController();
