@@ -216,6 +216,7 @@ if [ -n "$own" ]; then
   # What a run that was killed has left in the cache.
   left=$(docker ps -aq)
   [ -z "$left" ] || docker rm -fv $left > /dev/null
+  docker network prune -f > /dev/null
 fi
 
 # Runs a command where it reaches the containers, with the names of the images in its environment.
