@@ -86,11 +86,12 @@ describe('the watch', () => {
     return { watch, streams, follow, wakes, onChange };
   }
 
-  it('reports every change but that of a WAL position', () => {
+  it('reports every change but those of WAL positions and backups', () => {
     const { wakes } = watching();
     const member = `${keys.members}db1`;
     expect(wakes(keys.config, {})).toBe(true);
     expect(wakes(keys.status, {})).toBe(false);
+    expect(wakes(keys.backup, {})).toBe(false);
     expect(wakes(member, { role: 'replica', xlog_location: 1 })).toBe(true);
     expect(wakes(member, { role: 'replica', xlog_location: 2 })).toBe(false);
     expect(wakes(member, { role: 'primary', xlog_location: 2 })).toBe(true);

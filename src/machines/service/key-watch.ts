@@ -78,9 +78,10 @@ export class KeyWatch {
     this.#onChange();
   }
 
-  /** WAL positions change in every HA cycle of a busy cluster, and no duty reads them. */
+  /** WAL positions change in every HA cycle, and the backup key with every archived segment. No duty reads them. */
   #matters({ key, value }: Change): boolean {
-    if (!key.startsWith(this.#keys.members)) return key !== this.#keys.status;
+    const { members, status, backup } = this.#keys;
+    if (!key.startsWith(members)) return key !== status && key !== backup;
     const before = this.#members.get(key);
     const member = parseJson(value ?? '');
     if (!isObject(member)) {
