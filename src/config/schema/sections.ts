@@ -146,7 +146,7 @@ export const tagsSchema = z
         .meta({ description: 'Never promote this member. Default: off.' }),
       failover_priority: integer(-1_000_000).optional().meta({
         description:
-          'Among candidates with the same WAL position, the highest priority wins; 0 means never promote. Default: 1.',
+          'Among candidates that have or can fetch all WAL, the highest priority wins; 0 means never promote. Default: 1.',
       }),
       noloadbalance: boolean().optional().meta({
         description:
