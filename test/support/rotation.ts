@@ -28,6 +28,8 @@ export const SERIAL_FILES: readonly string[] = [
   'test/machines/expected-members.real.test.ts',
   'test/notify/notify.real.test.ts',
   'test/health/unattended.real.test.ts',
+  'test/machines/idle.real.test.ts',
+  'test/e2e/cluster/held-logins.real.test.ts',
 ];
 
 /** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
