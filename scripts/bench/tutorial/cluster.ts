@@ -29,6 +29,8 @@ export async function createCluster(machines: Machines): Promise<void> {
   await first.run(
     'sudo tenurectl init --scope shop --stop-postgresql --pgbouncer --backup-repository /mnt/backups',
   );
+  // The power losses come in quick succession.
+  await first.run('sudo tenurectl edit-config --force -s tenure.takeover_limit=1000');
   for (const one of machines.all.slice(1)) await joinThrough(first, one);
   await eventually(first, 'sudo tenurectl backup list', /\d{8}-\d{6}F/);
 }
