@@ -32,8 +32,12 @@ async function measure(daemon: string, units: Units, rows: readonly Measurement[
   const rounds: Figures[] = [];
   results.set(daemon, rounds);
   for (const row of rows) {
+    const { primary } = await settle(machines);
+    const needsTables = row === 'switchover' || row === 'power-loss';
+    if (needsTables && !(await psql(primary, "SELECT to_regclass('pgbench_accounts')")))
+      await primary.run('sudo -iu postgres pgbench -iq -s 30');
     // A spread checkpoint or an autovacuum would otherwise last into the next row.
-    await psql((await settle(machines)).primary, 'VACUUM; CHECKPOINT');
+    await psql(primary, 'VACUUM; CHECKPOINT');
     if (row === 'idle') await pause(CALM_MS);
     for (let round = 0; round < options.rounds; round += 1) {
       const figures = await play(row, await settle(machines), units, round);
@@ -49,8 +53,6 @@ async function measure(daemon: string, units: Units, rows: readonly Measurement[
 async function bench(): Promise<void> {
   await machines.boot(3);
   await createCluster(machines);
-  const { primary } = await settle(machines);
-  await primary.run('sudo -iu postgres pgbench -iq -s 30');
   await measure('Tenure', { daemon: 'tenure@main', service: 'tenure-machine' }, options.rows);
   if (!options.patroni) return;
   // Behind httpchk.cfg every login fails for as long as the outage lasts.

@@ -4,18 +4,18 @@ import { messageOf } from '../../../src/base/errors.ts';
 import { numberIn } from '../options.ts';
 
 export const MEASUREMENTS = [
+  'idle',
   'switchover',
   'power-loss',
   'switchover-logins',
   'power-loss-logins',
-  'idle',
 ] as const;
 export type Measurement = (typeof MEASUREMENTS)[number];
 
 const USAGE = `usage: npm run bench:tutorial -- [OPTIONS]
   --rows A,B,…    only these: ${MEASUREMENTS.join(', ')}
   --rounds N      rounds of each (default 5)
-  --idle N        seconds that an idle round lasts (default 60)
+  --idle N        seconds that an idle round lasts (default 30)
   --no-patroni    measure only Tenure
   --logs FOLDER   save the machines' journals there`;
 
@@ -49,7 +49,7 @@ function read(): Options {
   return {
     rows: MEASUREMENTS.filter((one) => named.includes(one)),
     rounds: numberIn('rounds', values.rounds, 5),
-    idleSeconds: numberIn('idle', values.idle, 60),
+    idleSeconds: numberIn('idle', values.idle, 30),
     patroni: !values['no-patroni'],
     logs: values.logs,
   };

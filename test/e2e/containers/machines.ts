@@ -64,7 +64,8 @@ export class Machine {
       `systemd on ${this.name}`,
       120_000,
       async (seen) => {
-        const { output } = await this.type('systemctl is-system-running --wait');
+        // As root, systemctl does not depend on D-Bus, which can be missing after a power loss.
+        const { output } = await this.type('sudo systemctl is-system-running --wait');
         seen(output);
         return /^(running|degraded)$/.test(output);
       },
