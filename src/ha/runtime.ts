@@ -45,6 +45,7 @@ import type { PartialObservation } from './observe/partial-observation.ts';
 import type { PolicySource } from './policy-source.ts';
 import { Publisher } from './publish.ts';
 import { Requests } from './requests.ts';
+import { TakeoverExpiry } from './takeover/expiry.ts';
 import { TakeoverWatches } from './takeover/watches.ts';
 
 export interface RuntimeOptions {
@@ -98,6 +99,7 @@ export class Runtime {
   readonly #measures: Measures;
   readonly #recorder: FailoverRecorder | undefined;
   readonly #watches: TakeoverWatches;
+  readonly #takeoverExpiry: TakeoverExpiry;
   #loop: Loop | null = null;
   readonly #freshProbe = new FreshProbe(() => this.#probePostgres());
   #stopRequested = false;
@@ -146,6 +148,7 @@ export class Runtime {
     });
     this.#fence = this.#newFence();
     this.#watches = this.#newWatches();
+    this.#takeoverExpiry = new TakeoverExpiry(clock, store);
     const job = (): ReturnType<Status['snapshot']>['job'] => this.#jobs.state;
     this.status = new Status(identity, policy.settings, {
       clock,
@@ -422,6 +425,7 @@ export class Runtime {
     if (!cluster.known) return;
     const { identity, postgres } = this.#options;
     this.#watches.see(cluster.value, settings);
+    this.#takeoverExpiry.observe(cluster.value);
     const { takeovers } = cluster.value;
     if (takeovers === undefined) return;
     postgres.noteTakeover?.(Math.max(...takeovers.map(({ timeline }) => timeline)));

@@ -47,7 +47,7 @@ import type {
   Store,
 } from './store.ts';
 import { writeSync } from './sync.ts';
-import { deleteVote, writeVote } from './takeover.ts';
+import { deleteTakeover, deleteVote, writeVote } from './takeover.ts';
 import { TokensKey } from './tokens-key.ts';
 import { UpgradeKey } from './upgrade-key.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
@@ -209,6 +209,10 @@ export class ClusterStore implements Store {
 
   writeVote(vote: NewVote, modRevision: number | null): Promise<number | null> {
     return writeVote(this.#calls, vote, modRevision);
+  }
+
+  deleteTakeover(timeline: number, modRevision: number): Promise<void> {
+    return deleteTakeover(this.#calls, timeline, modRevision);
   }
 
   deleteVote(name: string): Promise<void> {

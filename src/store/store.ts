@@ -105,6 +105,8 @@ export interface Store {
   /** Returns the vote's new mod_revision, or null if `modRevision` is given and no longer matches. */
   writeVote(vote: NewVote, modRevision: number | null): Promise<number | null>;
   deleteVote(name: string): Promise<void>;
+  /** Deletes the record of a takeover, if it still has this mod_revision. */
+  deleteTakeover(timeline: number, modRevision: number): Promise<void>;
   /** Releases the newest reservation, for which no promotion was requested. False if it or the leader key changed. */
   releaseTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean>;
   /** Reserves a timeline while this member leads. False if the leader key or the reservations have changed. */

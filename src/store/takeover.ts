@@ -32,6 +32,15 @@ export async function deleteVote(calls: Calls, name: string): Promise<void> {
   await calls.transact([], [{ delete: voteKey(calls.keys, name) }], [], calls.budget());
 }
 
+export async function deleteTakeover(
+  calls: Calls,
+  timeline: number,
+  modRevision: number,
+): Promise<void> {
+  const key = takeoverKey(calls.keys, timeline);
+  await calls.transact([{ key, modRevision }], [{ delete: key }], [], calls.budget());
+}
+
 export async function takeoverTerms(
   calls: Calls,
   winner: string,
@@ -48,7 +57,7 @@ export async function takeoverTerms(
       ...votes.map(({ name, modRevision }) => ({ key: voteKey(keys, name), modRevision })),
     ],
     effects: [
-      { put: takeoverKey(keys, timeline), value: encodeTakeover(from, winner), leaseId },
+      { put: takeoverKey(keys, timeline), value: encodeTakeover(from, winner, recordMs), leaseId },
       ...votes.map(({ name }) => ({ delete: voteKey(keys, name) })),
       // As if its lease had expired: no member waits for it, and a live daemon registers again.
       { delete: memberKey(keys, from) },

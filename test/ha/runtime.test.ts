@@ -208,3 +208,14 @@ it('a server with unknown state is probed when it is promoted, not when the job 
   await turns();
   expect(check('/primary', new URLSearchParams(), runtime.status.snapshot())).toBe(200);
 });
+
+it('deletes the records of takeovers whose window has passed', async () => {
+  const { client, runtime, pass } = await scene();
+  const records = [5000, 5000, 90_000].map((ms, index) => ({
+    put: `/service/demo/tenure/takeovers/${index + 1}`,
+    value: JSON.stringify({ from: 'n2', to: 'n1', window_ms: ms }),
+  }));
+  await client.transact([], records, [], { timeoutMs: 100 });
+  await pass(45_000);
+  expect(runtime.status.snapshot().cluster?.takeovers).toMatchObject([{ timeline: 3 }]);
+});

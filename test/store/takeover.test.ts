@@ -1,4 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
+import { TakeoverExpiry } from '../../src/ha/takeover/expiry.ts';
 import type { CampaignResult, Leadership, NewVote } from '../../src/store/store.ts';
 import { ManualClock } from './manual-clock.ts';
 import { MemoryStore } from './memory.ts';
@@ -6,6 +7,7 @@ import { member, Scene } from './scene.ts';
 
 const SYNC = { leader: 'n1', standbys: ['n2'], quorum: 0 };
 let clock: ManualClock;
+let memory: MemoryStore;
 let scene: Scene;
 let leadership: Leadership;
 let vote: NewVote;
@@ -13,7 +15,7 @@ let takeOver: () => Promise<CampaignResult>;
 
 beforeEach(async () => {
   clock = new ManualClock();
-  const memory = new MemoryStore(clock);
+  memory = new MemoryStore(clock);
   scene = new Scene({ client: () => memory.client(), until: () => expect.unreachable() }, clock);
   const { one, two } = scene;
   leadership = await scene.lead();
@@ -85,4 +87,18 @@ it('reports invalid keys and does not count them', async () => {
   await scene.put('tenure/takeovers/x', '{"from":"n1"}');
   const { votes, takeovers, problems } = await scene.two.read();
   expect([votes, takeovers, problems.length]).toEqual([undefined, undefined, 2]);
+});
+
+it('deletes the record after its window, although etcd elections extend its lease', async () => {
+  await takeOver();
+  await scene.put('tenure/takeovers/1', '{"from":"older","to":"n1"}');
+  const expiry = new TakeoverExpiry(clock, scene.two);
+  const recordsAfter = async (ms: number) => {
+    clock.advance(ms);
+    memory.changeLeader();
+    expiry.observe(await scene.two.read());
+    return (await scene.two.read()).takeovers?.map(({ from }) => from);
+  };
+  for (const ms of [0, 30_000, 30_000]) expect(await recordsAfter(ms)).toEqual(['older', 'n1']);
+  expect(await recordsAfter(1)).toEqual(['older']);
 });

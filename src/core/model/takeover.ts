@@ -28,6 +28,8 @@ export interface RecentTakeover {
   readonly timeline: number;
   /** The deposed leader. */
   readonly from: string;
+  /** Absent in the records of older daemons, which end only with their lease. */
+  readonly expiry?: { readonly afterMs: number; readonly modRevision: number };
 }
 
 /** What the transaction that replaces the leader key compares and records. */

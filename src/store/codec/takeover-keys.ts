@@ -24,8 +24,8 @@ export function encodeVote(
   return compactJson({ leader_revision: leaderRevision, lsn, priority, replay });
 }
 
-export function encodeTakeover(from: string, to: string): string {
-  return compactJson({ from, to });
+export function encodeTakeover(from: string, to: string, windowMs: number): string {
+  return compactJson({ from, to, window_ms: Math.ceil(windowMs) });
 }
 
 /** Invalid keys are reported and left out. */
@@ -73,11 +73,16 @@ function decodeLag(value: unknown): ReplayLag | undefined {
   return lagOf(value.bytes, REPLAY_OBSTACLES.find((one) => one === value.obstacle) ?? null);
 }
 
-function decodeTakeover(id: string, { value }: KeyValue, report: Report): RecentTakeover[] {
+function decodeTakeover(
+  id: string,
+  { value, modRevision }: KeyValue,
+  report: Report,
+): RecentTakeover[] {
   const parsed = parseJson(value);
   const timeline = Number(id);
-  if (isObject(parsed) && typeof parsed.from === 'string' && isTimeline(timeline))
-    return [{ timeline, from: parsed.from }];
+  const { from, window_ms: afterMs } = isObject(parsed) ? parsed : {};
+  if (typeof from === 'string' && isTimeline(timeline))
+    return [{ timeline, from, ...(isWhole(afterMs) && { expiry: { afterMs, modRevision } }) }];
   report(value, '{"from","to"} under the number of a timeline');
   return [];
 }
