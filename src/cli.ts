@@ -128,7 +128,7 @@ async function open(
   const onCall = (_kind: string, outcome: string): void => {
     unansweredFile = outcome === 'answered' || storeUrl !== undefined ? undefined : path;
   };
-  const etcd = new EtcdKeyValueStore({ ...config.store, onCall }, clock);
+  const etcd = new EtcdKeyValueStore({ ...config.store, onCall, shortLived: true }, clock);
   const members = new HttpMemberApi(config);
   return scopes.map((scope) => {
     if (scope === null) throw new NoClusterName();

@@ -35,7 +35,7 @@ export async function withSession<T>(
       .join();
     if (open[0]?.stamp === stamp) return open[0];
     const config = loadClient({ path, storeUrl: undefined, insecure: false }, {});
-    const etcd = new EtcdKeyValueStore(config.store, clock);
+    const etcd = new EtcdKeyValueStore({ ...config.store, shortLived: true }, clock);
     const options = { namespace: NAMESPACE, scope, clock, retryTimeoutMs: STORE_MS };
     const store = new ClusterStore(etcd, options);
     const clients = { stamp, etcd, store, members: new HttpMemberApi(config) };

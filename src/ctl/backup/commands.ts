@@ -179,7 +179,8 @@ export class Commands implements BackupCommands {
     const { store, namespace, scope } = loadClient(this.#options, this.#env);
     const name = cluster ?? scope;
     if (!name) throw new NoClusterName();
-    return [new EtcdKeyValueStore(store, this.#task.clock), keysOf(namespace, name)];
+    const etcd = new EtcdKeyValueStore({ ...store, shortLived: true }, this.#task.clock);
+    return [etcd, keysOf(namespace, name)];
   }
 
   async #withRepository(

@@ -92,10 +92,22 @@ export class Endpoint {
   #loginUsed = true;
   #closed = false;
   #patience: number;
+  readonly #connectMs: number;
 
-  /** @param patience the factor for the time limits of the first connection; see {@link MAX_PATIENCE} */
-  constructor(url: string, tls: Tls, login: Login | null, clock: Clock, patience = 1) {
+  /**
+   * @param patience the factor for the time limits of the first connection; see {@link MAX_PATIENCE}
+   * @param connectMs the least time limit for every probe and handshake
+   */
+  constructor(
+    url: string,
+    tls: Tls,
+    login: Login | null,
+    clock: Clock,
+    patience = 1,
+    connectMs = 0,
+  ) {
     this.#patience = patience;
+    this.#connectMs = connectMs;
     this.#clock = clock;
     this.url = url.replace(/\/+$/, '');
     this.#tls = tls;
@@ -166,7 +178,8 @@ export class Endpoint {
     if (needsHandshake) this.#patience = Math.min(2 * patience, MAX_PATIENCE);
     const probeMs = await this.#probe(Math.min(patience * PROBE_MS, LONGEST_PROBE_MS));
     // Without TLS each service connects within its first request: three round trips, where the probe took two.
-    if (!this.#isSecure) this.reads.took(1.5 * probeMs);
+    // A command has no other measure of a slow machine before its first request.
+    if (!this.#isSecure || this.#connectMs > 0) this.reads.took(1.5 * probeMs);
     const client = new Etcd3(this.#options());
     if (login !== null) loginOnOwnConnection(client);
     if (this.#isSecure) sendNoAddressAsName(client);
@@ -187,7 +200,10 @@ export class Endpoint {
 
   /** @throws ProbeFailed, with the client closed */
   async #handshake(client: Etcd3, leastMs: number): Promise<void> {
-    const limitMs = Math.min(this.#handshakes.limit(leastMs), HANDSHAKE_MS.most);
+    const limitMs = Math.min(
+      this.#handshakes.limit(Math.max(leastMs, this.#connectMs)),
+      HANDSHAKE_MS.most,
+    );
     const from = this.#clock.now();
     try {
       await within(this.#clock, limitMs, this.url, warmUp(client));
@@ -231,7 +247,7 @@ export class Endpoint {
 
   /** @returns how long the answer took, ms @throws ProbeFailed */
   async #probe(leastMs: number): Promise<number> {
-    const limit = (): number => Math.ceil(this.#probes.limit(leastMs));
+    const limit = (): number => Math.ceil(this.#probes.limit(Math.max(leastMs, this.#connectMs)));
     const { names = NO_NAMES, ...material } = this.#tls;
     const from = this.#clock.now();
     const stop = new AbortController();

@@ -48,6 +48,11 @@ export interface EtcdOptions {
   readonly onCall?: (kind: CallKind, outcome: CallOutcome, ms: number) => void;
   /** Saves discovered etcd members for the next run of the daemon, which otherwise knows only `urls`. */
   readonly members?: SavedEtcdMembers;
+  /**
+   * For tenurectl: a slow connection is not started again. The daemon's limits grow with each failure, but a command
+   * ends before they suit a loaded machine. The next endpoint is still tried after {@link PROBE_MS}.
+   */
+  readonly shortLived?: boolean;
 }
 
 export type CallOutcome = 'answered' | 'refused' | 'failed';
@@ -97,6 +102,7 @@ export class Endpoints {
   #members: EtcdMembers | undefined;
   readonly #kept: SavedEtcdMembers | undefined;
   readonly #discovery: SrvDiscovery | undefined;
+  readonly #connectMs: number;
   #memberCount = 0;
   readonly #histories: Histories;
   readonly #logins: Logins;
@@ -116,6 +122,7 @@ export class Endpoints {
     this.#clock = clock;
     this.#tls = options.tls ?? {};
     this.#login = loginOf(options);
+    this.#connectMs = options.shortLived ? TRIAL.ms : 0;
     this.#kept = options.members;
     this.#onCall = options.onCall;
     this.#histories = new Histories(clock, 0);
@@ -319,7 +326,7 @@ export class Endpoints {
   }
 
   #endpoint(url: string): Endpoint {
-    return new Endpoint(url, this.#tls, this.#login, this.#clock);
+    return new Endpoint(url, this.#tls, this.#login, this.#clock, 1, this.#connectMs);
   }
 
   /** See {@link IsMember}. Never rejects. */

@@ -369,3 +369,27 @@ describe('a request that is late', () => {
     expect(fakes[0]?.probes).toBe(1);
   });
 });
+
+describe('a short-lived client', () => {
+  /** The first endpoint answers its probes this late. */
+  function connect(count: number, lateMs: number): void {
+    endpoints.close();
+    const clock = new RealClock();
+    fakes[0]?.server.removeAllListeners('request').on('request', (_request, response) => {
+      clock.after(lateMs, () => response.end('{}'));
+    });
+    const urls = fakes.slice(0, count).map(({ url }) => url);
+    endpoints = new Endpoints({ urls, shortLived: true }, clock);
+  }
+
+  it('uses a connection that takes most of the time of its call', { timeout: 15_000 }, async () => {
+    connect(1, 3000);
+    expect((await call('read', [header(7)], { timeoutMs: 5000 })).outcome).toEqual(header(7));
+  });
+
+  it('tries the next endpoint meanwhile', async () => {
+    connect(2, 3000);
+    await call('read', [header(7)], { timeoutMs: 5000 });
+    expect(endpoints.preferred?.url).toBe(fakes[1]?.url);
+  });
+});
