@@ -78,7 +78,7 @@ export function examine(facts: Facts): Report {
     const results = [...check(facts)].map((result) =>
       'id' in result
         ? (contradictionOf(facts, result) ?? result)
-        : { member: result.member, reason: whySilent(facts, result.member) ?? result.reason },
+        : { ...result, reason: whySilent(facts, result.member) ?? result.reason },
     );
     results.push(
       ...remainingFaults(

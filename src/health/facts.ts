@@ -64,6 +64,8 @@ export type { Finding, Step };
 export interface Unchecked {
   readonly member: string | null;
   readonly reason: string;
+  /** No answer is missing: the check cannot judge this setup, however often it runs. */
+  readonly permanent?: true;
 }
 
 /** @typeParam T what the generator returns besides */

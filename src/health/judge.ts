@@ -35,9 +35,7 @@ export function healthOf(
     planned.length > 0 ? planned : [...new Set(findings.flatMap((one) => one.maintenance ?? []))];
   const uncertain =
     facts.members.some(({ diagnostics }) => !diagnostics.known) ||
-    report.unchecked.some(
-      ({ checks }) => checks.includes('disk') || checks.includes('wraparound'),
-    ) ||
+    report.unchecked.some(({ permanent }) => !permanent) ||
     suspected.some(({ costly }) => costly || status.state !== 'healthy');
   const quiet = uncertain ? 'unknown' : 'ok';
   return {

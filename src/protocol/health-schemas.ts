@@ -32,7 +32,12 @@ export const clusterHealth = (): z.ZodType<ClusterHealth> =>
     findings: z.array(trackedFinding()),
     maintenance: z.array(z.string()),
     unchecked: z.array(
-      z.object({ member: z.string().nullable(), checks: z.array(z.string()), reason: z.string() }),
+      z.object({
+        member: z.string().nullable(),
+        checks: z.array(z.string()),
+        reason: z.string(),
+        permanent: z.literal(true).optional(),
+      }),
     ),
   });
 

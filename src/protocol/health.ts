@@ -54,5 +54,7 @@ export interface ClusterHealth {
     readonly member: string | null;
     readonly checks: readonly string[];
     readonly reason: string;
+    /** The check cannot judge this setup. Any other entry keeps the level from being `ok`. */
+    readonly permanent?: true | undefined;
   }[];
 }

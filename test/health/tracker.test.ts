@@ -66,6 +66,8 @@ it('counts a fault once it has lasted, is not ok meanwhile, and clears it at onc
 it.each<[string, Changes]>([
   ['free space', { standby: { resources: { disks: UNKNOWN } } }],
   ['age of the databases', { primary: { resources: { limits: undefined } } }],
+  ['state of pg_rewind', { n2: { rewind: UNKNOWN } }],
+  ['state of the slots', { standby: { server: { slots: null } } }],
 ])('is not ok while the %s cannot be measured', (_name, changes) => {
   const daemon = new Daemon();
   expect([daemon.sees(15, changes), daemon.health.level]).toEqual([[], 'unknown']);
@@ -225,4 +227,10 @@ it('reports a pause once, so that one silence covers it', () => {
   const takeover = { afterMs: 1000, obstacle: 'the cluster is paused' };
   const ids = new Daemon().sees(90, { status: { paused: true, takeover } });
   expect(ids).toEqual(['failover.paused']);
+});
+
+it('is ok although PostgreSQL 14 records no collation versions', () => {
+  const daemon = new Daemon();
+  daemon.sees(15, { n2: { collations: { value: { mismatches: null } } } });
+  expect(daemon.health).toMatchObject({ level: 'ok', unchecked: [{ permanent: true }] });
 });

@@ -155,6 +155,7 @@ function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Resul
       yield {
         member: null,
         reason: `the members have no full record of what was archived on timeline ${timeline}`,
+        permanent: true,
       };
     else
       yield {

@@ -42,6 +42,7 @@ export function* checkCollations(facts: Facts): Results {
       yield {
         member: null,
         reason: 'databases have no recorded collation version before PostgreSQL 15',
+        permanent: true,
       };
     for (const { database, recorded, actual } of own.mismatches ?? []) {
       // Rebuilding the indexes on the primary also repairs the standbys that have its library.

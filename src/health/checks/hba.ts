@@ -61,6 +61,7 @@ export function* checkHba(facts: Facts): Results {
       yield {
         member: name,
         reason: `postgresql.${hba.key} refers to other files or has a line that is not understood`,
+        permanent: true,
       };
     else if (mayBePrimary(facts, name))
       compared.push({ name, lines: clientRules(facts, member, hba) });
@@ -163,6 +164,7 @@ function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Re
     yield {
       member: target,
       reason: `only PostgreSQL can tell whether postgresql.${hba?.key} admits the ${what}`,
+      permanent: true,
     };
   else if (!admitted)
     yield {
