@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { FINDING_IDS } from '../../src/health/finding-ids.ts';
+import { CLUSTER_FINDING_IDS, FINDING_IDS } from '../../src/health/finding-ids.ts';
 import { silenceOf } from '../../src/health/silences.ts';
 import { Scene } from './scene.ts';
 
@@ -59,6 +59,7 @@ it.each([
   ['silence add slots.idle --reason x --until soon', '--until must be a time'],
   ['silence add slots.idle --reason x --until now', 'in the future'],
   ['silence add slots.idle --reason x --for 1h -m n5', 'no member n5'],
+  ['silence add etcd.voter-down --reason x --for 1h -m n2', 'whole cluster; leave out --member'],
   ['silence add slot.idle --reason x --for 1h', 'similar ids: slots.idle'],
   ['silence remove slots.idle', 'no silence for slots.idle'],
   ['member remove n1 --force', 'is the leader'],
@@ -103,4 +104,9 @@ it('every finding of the checks and the manual can be silenced', () => {
     /(?<=^\| [^|\n]*`)[a-z]+\.[a-z-]+(?=`)/gm,
   );
   expect(new Set(FINDING_IDS)).toEqual(new Set([...(inChecks ?? []), ...(inManual ?? [])]));
+  const literals = textOf('src/health/checks/*.ts').matchAll(
+    /id: '(.+)',\n(?:.*\n){0,3}? *(member\b.*),/g,
+  );
+  for (const [, id = '', member] of literals)
+    expect(CLUSTER_FINDING_IDS.includes(id), id).toBe(member === 'member: null');
 });

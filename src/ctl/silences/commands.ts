@@ -2,9 +2,10 @@
 import { parseDuration } from '../../config/schema/values.ts';
 import { MAX_SILENCE_TEXT, MAX_SILENCES, type Silence } from '../../core/model/health-lists.ts';
 import type { ClusterView } from '../../core/model/model.ts';
-import { FINDING_IDS } from '../../health/finding-ids.ts';
+import { CLUSTER_FINDING_IDS, FINDING_IDS } from '../../health/finding-ids.ts';
 import { hexEscape } from '../../health/remedies.ts';
 import { silenceOf } from '../../health/silences.ts';
+import type { Finding } from '../../protocol/health.ts';
 import { silencesInForce } from '../../protocol/silences.ts';
 import { type Format, printRows } from '../formats.ts';
 import { memberNames, readCluster, updateList } from '../health-lists.ts';
@@ -44,6 +45,7 @@ export async function add(session: Session, id: string, options: AddOptions): Pr
   const [asked] = leaderFirst(view);
   const findings = (asked && (await clusterStatusOf(session, asked)))?.health?.findings;
   const matches = findings?.some((finding) => silenceOf([silence], finding, now));
+  if (member !== undefined && !matches) refuseClusterFinding(id, findings);
   const names = memberNames(view);
   // A witness has findings, but no member key.
   const mayBeWitness = matches ?? view.machineAddresses !== undefined;
@@ -61,6 +63,15 @@ export async function add(session: Session, id: string, options: AddOptions): Pr
   });
   session.terminal.say(`Silenced ${titleOf(id, options)} until ${silence.until}.`);
   if (matches === false) session.terminal.say('No finding matches it at present.');
+}
+
+/** @throws CtlError the finding names no member, so a silence for one member would not cover it */
+function refuseClusterFinding(id: string, findings: readonly Finding[] = []): void {
+  const open = findings.filter((one) => one.id === id && one.member === null);
+  if (open.length === 0 && !CLUSTER_FINDING_IDS.includes(id)) return;
+  const subjects = open.flatMap(({ subject }) => (subject ? JSON.stringify(subject) : []));
+  const hint = subjects.length > 0 ? `, or use --subject with ${subjects.join(' or ')}` : '';
+  throw new CtlError(`${id} is reported for the whole cluster; leave out --member${hint}`);
 }
 
 function checkId(id: string): void {
