@@ -63,6 +63,7 @@ export class Restores {
       config,
       awaitPoolers,
       holdsLeaderKey: () => runtime().holdsLeaderKey,
+      expectRestore: (expected) => runtime().expectRestore(expected),
       answers: (apiUrl) => peers.liveness(apiUrl, PEER_MS),
       saveUnarchivedWal: () => postgres.archive.saveBacklog({}),
       requireBasebackup: (required) => {

@@ -223,6 +223,11 @@ export class Runtime {
     return this.#lease.facts().holdsLeaderKey;
   }
 
+  /** See {@link LeaseKeeper.expectRestore}. */
+  expectRestore(expected: boolean): void {
+    this.#lease.expectRestore(expected);
+  }
+
   /** Wakes the HA loop. */
   hint(why: string): void {
     this.#loop?.hint(why);

@@ -58,19 +58,24 @@ async function commit(
  * @returns whether PostgreSQL must stay stopped
  */
 export async function commitStopped(daemon: Work, request: RestoreRequest): Promise<boolean> {
-  const { name, store, holdsLeaderKey } = daemon.context;
+  const { name, store, holdsLeaderKey, expectRestore } = daemon.context;
   try {
     for (;;) {
       const view = await requireSource(daemon, request);
       if (view.leader?.name !== name || !holdsLeaderKey())
         throw new Error(`${name} lost the leader key`);
+      // A renewal may find the new leader key before the transaction is answered.
+      expectRestore(true);
       if (await commit(daemon, view, request, [name])) return true;
+      expectRestore(false);
       await daemon.context.parts.clock.wait(POLL_MS);
     }
   } catch (error) {
-    return await giveUp(daemon, request, messageOf(error))
+    const committed = await giveUp(daemon, request, messageOf(error))
       .then(async () => (await store.read()).restore?.last?.id === request.id)
-      .catch(() => true);
+      .catch(() => null);
+    expectRestore(committed === true);
+    return committed ?? true;
   }
 }
 

@@ -8,6 +8,8 @@ export interface Context extends MemberContext {
   /** With the effective `tenure.backup`. */
   readonly config: () => Config;
   readonly holdsLeaderKey: () => boolean;
+  /** While true, the loss of the present leader key is not logged as a fault. */
+  readonly expectRestore: (expected: boolean) => void;
   readonly answers: (apiUrl: string) => Promise<boolean>;
   /** Resolves when the poolers that this daemon has paused are resumed. */
   readonly awaitPoolers: () => Promise<void>;

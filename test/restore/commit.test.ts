@@ -1,5 +1,5 @@
 /** The transaction of a restore in place, over a store in memory. n1 leads and has stopped; n2 is the source. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { commitStopped, switchWithoutLeader } from '../../src/restore/commit.ts';
 import type { Context } from '../../src/restore/context.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
@@ -42,6 +42,7 @@ async function prepared(changes: Partial<Context> = {}) {
     },
     settings: () => ({ ttlMs: 30_000 }),
     holdsLeaderKey: () => true,
+    expectRestore: vi.fn(),
     hasFailsafePromise: () => false,
     answers: async () => true,
     ...changes,
@@ -69,6 +70,7 @@ describe('the commit of a restore in place', () => {
   it('elects the source alone, and locks out earlier releases', async () => {
     const { raw, store, leaseId, work } = await prepared();
     expect(await commitStopped(work, request)).toBe(true);
+    expect(work.context.expectRestore).toHaveBeenLastCalledWith(true);
     expect(await store.read()).toMatchObject({
       leader: { name: 'n2', leaseId },
       sync: { leader: 'n2', standbys: [] },
@@ -120,6 +122,7 @@ describe('the commit of a restore in place', () => {
         throw new Error('no answer');
       };
       expect(await commitStopped(work, request)).toBe(applied);
+      expect(work.context.expectRestore).toHaveBeenLastCalledWith(applied);
       expect(await arrive()).toBe(false);
     },
   );

@@ -41,6 +41,8 @@ export class LeaseKeeper {
   #leadership: Leadership | null = null;
   /** The leadership whose release was sent without a reply. etcd may still carry that release out. */
   #unconfirmedRelease: Leadership | null = null;
+  /** The leadership that a restore in place is about to end. It affects only the log. */
+  #endedByRestore: Leadership | null = null;
   /** The lease for a new ttl. While it is set, the leader key may be on it, or a delayed move may put it there. */
   #pending: PendingLease | null = null;
   #deadline: number | null = null;
@@ -271,6 +273,11 @@ export class LeaseKeeper {
     if (this.#leadership === null) this.#deadline = null;
   }
 
+  /** Announces that this member's restore in place will rewrite the leader key, or withdraws that. */
+  expectRestore(expected: boolean): void {
+    this.#endedByRestore = expected ? this.#leadership : null;
+  }
+
   /** Ends the wait for the next renewal. */
   renewNow(): void {
     this.#wake.abort();
@@ -415,9 +422,13 @@ export class LeaseKeeper {
   }
 
   #loseLeadership(why: string, level: 'info' | 'error' = 'error'): void {
+    const planned = this.#leadership === this.#endedByRestore;
+    const text = planned
+      ? 'gave up the leader key for the restore in place'
+      : `lost the leader key: ${why}`;
     this.#leadership = null;
     this.#options.onSettled();
-    this.#options.log(level, `lost the leader key: ${why}`, {
+    this.#options.log(planned ? 'info' : level, text, {
       event: 'lease.lost',
       leader: undefined,
     });

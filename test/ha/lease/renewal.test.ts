@@ -57,14 +57,29 @@ beforeEach(async () => {
   await pass(50);
 });
 
-const lead = async (): Promise<void> => {
+const lead = async (timeline = 1): Promise<void> => {
   const view = etcd.now().kvs.find((kv) => kv.key === '/service/test/tenure/timeline');
-  const campaign = keeper.campaign(1, view?.modRevision ?? 0);
+  const campaign = keeper.campaign(timeline, view?.modRevision ?? 0);
   await pass(100);
   expect((await campaign).won).toBe(true);
 };
 
 describe('the lease keeper', () => {
+  it('logs no loss for the one leadership that a restore in place ends', async () => {
+    let timeline = 1;
+    const lossesAfter = async (...announcements: boolean[]): Promise<number> => {
+      await lead(timeline++);
+      for (const expected of announcements) keeper.expectRestore(expected);
+      await client.transact([], [{ delete: '/service/test/leader' }], [], { timeoutMs: 100 });
+      await pass(TTL_MS / 2);
+      expect(keeper.facts().holdsLeaderKey).toBe(false);
+      return losses.length;
+    };
+    expect(await lossesAfter(true)).toBe(0);
+    expect(await lossesAfter()).toBe(1);
+    expect(await lossesAfter(true, false)).toBe(2);
+  });
+
   it('has no deadline before leadership was proven', () => {
     expect(keeper.facts()).toMatchObject({ holdsLeaderKey: false, deadline: null });
     expect(keeper.facts().leaseId).not.toBeNull();
