@@ -15,6 +15,11 @@ const report = process.env.TENURE_TEST_REPORT;
 /** `quick`: what `npm test` runs. `rest`: what it leaves out. Not set: both. */
 const part = process.env.TENURE_TEST_PART;
 
+const leftOut =
+  part === 'rest'
+    ? [...MAIN_PATHS, ...filesLeftOut(process.env.TENURE_MUTANT_SHARE, process.env.TENURE_CI_PART)]
+    : [];
+
 const unit: Project = {
   name: 'unit',
   include: part === 'rest' ? [] : ['test/**/*.test.ts'],
@@ -28,7 +33,7 @@ const unit: Project = {
 const simulation: Project = {
   name: 'simulation',
   include: [part === 'quick' ? 'test/**/schedules.sim.test.ts' : 'test/**/*.sim.test.ts'],
-  exclude: part === 'rest' ? ['test/**/schedules.sim.test.ts'] : [],
+  exclude: part === 'rest' ? ['test/**/schedules.sim.test.ts', ...leftOut] : [],
   maxWorkers: 4,
   maxConcurrency: 2,
   sequence: { groupOrder: 1 },
@@ -45,9 +50,6 @@ const realServers: Project = {
   hookTimeout: 180_000,
   sequence: { groupOrder: 1 },
 };
-
-const leftOut =
-  part === 'rest' ? [...MAIN_PATHS, ...filesLeftOut(process.env.TENURE_MUTANT_SHARE)] : [];
 
 const integration: Project = {
   ...realServers,

@@ -34,7 +34,25 @@ check() {
     "$@" 2>&1 | tee "$log" || code=$?
   fi
   [ "$code" = 0 ] || result="failed: $(cause "$log")(exit code $code)"
-  echo "$name $result" >> "$checks"
+  lacks_docker "$name" || echo "$name $result" >> "$checks"
+}
+
+# containers NAME TASK ARGS...
+# ARGS go to containers.sh, which makes the second try itself and names its report after TASK.
+containers() {
+  local name=$1 task=$2
+  title "$name"
+  shift 2
+  TENURE_TEST_REPORT=$folder/$name sh scripts/env/containers.sh "$@" || status=1
+  lacks_docker "$name" || reports+=("$folder/$name.$task")
+}
+
+# lacks_docker NAME
+# Succeeds, and tells the summary, if containers.sh could not run that part.
+lacks_docker() {
+  [ -e "$folder/$1.unavailable" ] || return 1
+  cp "$folder/$1.unavailable" "$folder/containers.unavailable"
+  skipped "$1" 'Docker cannot run here'
 }
 
 # skipped WHAT REASON

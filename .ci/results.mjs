@@ -107,7 +107,7 @@ function sum(status, containers, ...reports) {
       failures.push(`outside of any test: ${error}`);
     if (report === undefined) {
       failures.push(`${name}: no report`);
-      return { numPassedTests: 0, numPendingTests: 0 };
+      return { numPassedTests: 0 };
     }
     const repeated = new Map((second?.testResults ?? []).map((one) => [pathOf(one), one]));
     passed += report.numPassedTests;
@@ -131,19 +131,11 @@ function sum(status, containers, ...reports) {
     else passed += 1;
     if (/ at the second try, .* passed$/.test(line)) console.log(`PASSED ONLY ${line}`);
   }
-  for (const name of reports) count(name);
+  for (const name of reports)
+    console.log(`${basename(name)}: ${count(name).numPassedTests} passed`);
   const unavailable = read(`${containers}.unavailable`);
-  if (unavailable !== undefined) {
+  if (unavailable !== undefined)
     console.log(`container tests: NOT RUN, Docker cannot run here: ${unavailable.trim()}`);
-  } else if (read(`${containers}.machines`) !== undefined) {
-    console.log(`systemd machines: ${count(`${containers}.tutorial`).numPassedTests} passed`);
-  } else {
-    const { numPassedTests: ran, numPendingTests: skipped } = count(`${containers}.tests`);
-    const { numPassedTests: with17 } = count(`${containers}.postgres17`);
-    console.log(
-      `container tests: ${ran} passed, ${skipped} skipped; with PostgreSQL 17: ${with17} passed`,
-    );
-  }
   failures.push(...reportSkips(skips));
   if (status !== '0' && failures.length === 0) failures.push(`a part ended with status ${status}`);
   // Named below everything else: the end of a long output is what is read first, or kept at all.

@@ -1,21 +1,12 @@
 #!/bin/sh
-# npm run test:upgrade [-- VITEST OPTIONS]: builds the earlier releases from git history, and runs test/e2e/upgrade
-# with each of them and the working tree. Needs the npm registry.
+# npm run test:upgrade [-- [--no-machines] VITEST OPTIONS]: builds the earlier releases from git history, and runs
+# test/e2e/upgrade with each of them and the working tree. Then it upgrades a cluster that `init` of d07aee3a has made
+# on systemd machines. Needs the npm registry.
+#   --no-machines   without the systemd machines, which need Docker or root
 set -eu
-newest=d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7
-older="c40c0db323789f1c4c9b12ab9f11d7641056be0a 1ed08814112c7ce2eb65b4e8cc599dde6699cd2f"
-# Every share of CI has the newest release. Shares 1 and 4 add the first older one, and shares 2 and 5 the second.
-share=${TENURE_MUTANT_SHARE:-1/1}
-releases=$newest
-number=0
-for release in $older; do
-  number=$((number + 1))
-  if [ "$share" = 1/1 ] || [ $((${share%/*} % 3)) = $((number % 3)) ]; then
-    releases="$releases $release"
-  elif [ -n "${TENURE_TEST_REPORT:-}" ]; then
-    printf 'SKIPPED the upgrade from %.8s: not in share %s\n' "$release" "$share" >> "$TENURE_TEST_REPORT.checks"
-  fi
-done
+releases="d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7 c40c0db323789f1c4c9b12ab9f11d7641056be0a 1ed08814112c7ce2eb65b4e8cc599dde6699cd2f"
+machines=yes
+[ "${1:-}" != --no-machines ] || { machines=; shift; }
 cd "$(dirname "$0")/../.."
 for release in $releases; do
   git cat-file -e "$release^{commit}" 2> /dev/null || {
@@ -38,5 +29,9 @@ for release in $releases; do
   (cd "$folder" && npm run --silent --prefer-offline build)
 done
 
+status=0
 TENURE_TEST_PREVIOUS=$previous \
-  sh scripts/env/unprivileged.sh vitest run --configLoader native --project install test/e2e/upgrade "$@"
+  sh scripts/env/unprivileged.sh vitest run --configLoader native --project install test/e2e/upgrade "$@" || status=1
+[ -z "$machines" ] ||
+  sh scripts/env/containers.sh tutorial test/e2e/containers/tutorial.release.container.test.ts "$@" || status=1
+exit "$status"

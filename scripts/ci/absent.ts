@@ -1,10 +1,11 @@
-/** absent.ts FOLDER SHARE: prints, as a list of `Skip`, the test files that none of the reports in FOLDER has. */
+/** absent.ts FOLDER SHARE [PART]: prints, as a list of `Skip`, the test files that none of the reports in FOLDER has. */
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { filesLeftOut, isContainerFileLeftOut } from '../../test/support/rotation.ts';
+import { filesLeftOut } from '../../test/support/rotation.ts';
 import type { Skip } from '../../test/support/skips.ts';
 
-const [folder = '', share = ''] = process.argv.slice(2);
+const [folder = '', share = '', part] = process.argv.slice(2);
+const leftOut = filesLeftOut(share, part);
 
 function read(name: string): string {
   try {
@@ -28,10 +29,8 @@ function reasonFor(file: string): string | null {
   const obstacle = read('containers.unavailable').trim();
   if (file.endsWith('.kubernetes.test.ts')) return 'only npm run test:kubernetes runs it';
   if (file.endsWith('.container.test.ts') && obstacle) return `Docker cannot run here: ${obstacle}`;
-  const rotated = file.endsWith('.container.test.ts')
-    ? isContainerFileLeftOut(file, share)
-    : filesLeftOut(share).includes(file);
-  return rotated ? `not in share ${share}` : null;
+  if (!leftOut.includes(file)) return null;
+  return part ? `not in the ${part} part of share ${share}` : `not in share ${share}`;
 }
 
 const ran = new Set(readdirSync(folder).flatMap(filesIn));

@@ -4,11 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { run } from '../support/lab/run.ts';
-import { partOf } from '../support/rotation.ts';
 
 const DEADLINE_MS = 900_000;
-/** A search of every state takes minutes, so CI runs each mode for one commit in six. */
-const FULLY_SEARCHED = partOf([0, 1], 6, process.env.TENURE_MUTANT_SHARE);
 const LOST_COMMIT = /assertion violated .*flushed\[leader\]>=acknowledged/;
 
 /** Returns the verifier's report. Optimizing pays only for a search that visits every state. */
@@ -28,8 +25,7 @@ async function search(
 }
 
 describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
-  it.for([0, 1])('loses no acknowledged commit with QUORUM_MODE=%i', async (mode, { skip }) => {
-    skip(!FULLY_SEARCHED.includes(mode), 'another share has this search');
+  it.each([0, 1])('loses no acknowledged commit with QUORUM_MODE=%i', async (mode) => {
     const report = await search([`QUORUM_MODE=${mode}`], '-O1');
     expect(report).toContain('errors: 0');
     expect(report).not.toMatch(/Search not completed|depth too small|out of memory/);

@@ -60,7 +60,14 @@ it('so are tests of containers, and what passes then is named', () => {
   write(`${containers}.tests`, 'passed');
   write(`${containers}.postgres17`, 'failed');
   write(`${containers}.postgres17.again`, 'passed');
-  const said = results('sum', '0', containers, report);
+  const said = results(
+    'sum',
+    '0',
+    containers,
+    report,
+    `${containers}.tests`,
+    `${containers}.postgres17`,
+  );
   expect(said).toContain('PASSED ONLY AT THE SECOND TRY test/e2e/cluster/one.real.test.ts: a test');
   expect(said).toMatch(/\n3 passed, 0 failed\n$/);
 });

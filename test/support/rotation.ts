@@ -1,4 +1,4 @@
-/** CI runs a part of the real-server files for each commit, because all of them take too long. */
+/** The whole suite takes hours, so CI runs a common part for every commit, and one share of the rest. */
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { shareOf } from '../mutants/share.ts';
@@ -32,8 +32,8 @@ export const SERIAL_FILES: readonly string[] = [
   'test/e2e/cluster/held-logins.real.test.ts',
 ];
 
-/** Every sixth file belongs to the same part. The order makes the parts take about equally long. */
-export const ROTATED_FILES: readonly string[] = [
+/** Listed so that they spread evenly over the shares. */
+const SLOW_FILES: readonly string[] = [
   'test/postgres/rewind/rewind-standby.real.test.ts',
   'test/postgres/rewind/rejoin.real.test.ts',
   'test/e2e/cluster/logical-slots.real.test.ts',
@@ -64,7 +64,6 @@ export const ROTATED_FILES: readonly string[] = [
   'test/backup/repository.real.test.ts',
   'test/backup/verify.real.test.ts',
   'test/backup/backup.real.test.ts',
-  ...SERIAL_FILES,
   'test/e2e/cluster/tokens.real.test.ts',
   'test/ctl/maintenance/rolling/rolling.real.test.ts',
   'test/ctl/maintenance/rolling/killed.real.test.ts',
@@ -94,59 +93,94 @@ export const CONSTANT_FILES: readonly string[] = [
   'test/e2e/cluster/takeover.real.test.ts',
 ];
 
-/** All other real-server files run in every second share. */
-export const ALTERNATING_FILES: readonly string[] = globSync('test/**/*.real.test.ts', {
-  cwd: join(import.meta.dirname, '../..'),
-})
-  .filter((file) => !ROTATED_FILES.includes(file) && !CONSTANT_FILES.includes(file))
-  .sort();
+const find = (pattern: string): string[] =>
+  globSync(pattern, {
+    cwd: join(import.meta.dirname, '../..'),
+    exclude: ['**/node_modules'],
+  }).sort();
 
-/**
- * The items that a run with this share takes: one of `parts` equal parts.
- * @param share `K/N`, as for the mutants; undefined or `1/1` takes all
- */
-export function partOf<T>(
-  items: readonly T[],
-  parts: number,
-  share: string | undefined,
-): readonly T[] {
-  if (share === undefined || share === '1/1') return items;
-  return shareOf(items, `${((Number.parseInt(share, 10) - 1) % parts) + 1}/${parts}`);
-}
+const ALL_FILES = find('test/**/*.test.ts');
 
-export function filesLeftOut(share: string | undefined): readonly string[] {
-  const taken = [...partOf(ROTATED_FILES, 6, share), ...partOf(ALTERNATING_FILES, 2, share)];
-  return [...ROTATED_FILES, ...ALTERNATING_FILES].filter((file) => !taken.includes(file));
-}
+/** The real-server files that run side by side. A new file is among them without being listed. */
+const PARALLEL_FILES = [
+  ...new Set([...SLOW_FILES, ...ALL_FILES.filter((file) => file.endsWith('.real.test.ts'))]),
+].filter((file) => !SERIAL_FILES.includes(file) && !CONSTANT_FILES.includes(file));
 
-interface MachineTests {
-  readonly debian: 12 | 13;
+/** Runs in every share, with that share's mutants. */
+export const MUTANTS_FILE = 'test/sim/tests/mutants.sim.test.ts';
+
+/** Work that has the machine to itself. */
+export interface Job {
+  /** Its name in .ci/run. */
+  readonly suite: string;
+  /** An estimate for two cores, with the building of images and packages. */
+  readonly minutes: number;
   readonly files: readonly string[];
 }
 
-const tutorial = (...parts: string[]): string[] =>
-  parts.map((part) => `test/e2e/containers/tutorial.${part && `${part}.`}container.test.ts`);
+const job = (suite: string, minutes: number, ...files: string[]): Job => ({
+  suite,
+  minutes,
+  files,
+});
 
-/** These shares test systemd machines. The remaining one tests the images, and a selection on PostgreSQL 17. */
-const MACHINE_TESTS: Readonly<Record<string, MachineTests>> = {
-  2: { debian: 13, files: tutorial('change', 'disk') },
-  3: { debian: 13, files: tutorial('', 'system') },
-  4: { debian: 13, files: tutorial('health') },
-  5: { debian: 13, files: tutorial('restore', 'recover') },
-  6: { debian: 12, files: tutorial('', 'release') },
+const tutorial = (part: string): string =>
+  `test/e2e/containers/tutorial.${part && `${part}.`}container.test.ts`;
+
+const MACHINE_FILES = find('test/e2e/containers/tutorial.*container.test.ts');
+const IMAGE_FILES = ALL_FILES.filter(
+  (file) => file.endsWith('.container.test.ts') && !MACHINE_FILES.includes(file),
+);
+
+const MACHINE_MINUTES: Readonly<Record<string, number>> = {
+  [tutorial('disk')]: 8,
+  [tutorial('health')]: 11,
+  [tutorial('manual')]: 13,
+  [tutorial('system')]: 10,
 };
 
-export function machineTestsOf(share: string): MachineTests | undefined {
-  return MACHINE_TESTS[Number.parseInt(share, 10)];
+const JOBS: readonly Job[] = [
+  ...SERIAL_FILES.map((file) => job('rest', 2, file)),
+  job('rest', 7, 'test/model/takeover.sim.test.ts'),
+  ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) => job(`chaos-${mode}`, 1.5)),
+  job('takeovers', 3),
+  job('upgrade', 6, ...find('test/e2e/upgrade/*.install.test.ts')),
+  job('install', 5, ...find('test/e2e/install/*.install.test.ts')),
+  job('site', 1),
+  job('images', 10, ...IMAGE_FILES),
+  job('postgres17', 10),
+  job('debian12', 9, tutorial('')),
+  job('debian12', 10, tutorial('release')),
+  ...MACHINE_FILES.filter((file) => file !== tutorial('release')).map((file) =>
+    job('debian13', MACHINE_MINUTES[file] ?? 9, file),
+  ),
+  job('chaos-machines', 9),
+];
+
+export const minutesOf = (jobs: readonly Job[]): number =>
+  jobs.reduce((sum, { minutes }) => sum + minutes, 0);
+
+/**
+ * Gives each job, longest first, to the share with the least work.
+ * @param share `K/N`, as for the mutants
+ */
+export function jobsOf(share: string): readonly Job[] {
+  const shares = Array.from({ length: Number(share.split('/')[1]) }, (): Job[] => []);
+  for (const next of JOBS.toSorted((one, other) => other.minutes - one.minutes))
+    shares.toSorted((one, other) => minutesOf(one) - minutesOf(other))[0]?.push(next);
+  return shareOf(shares, share).flat();
 }
 
-/** Whether another share runs this file of the project `containers`. */
-export function isContainerFileLeftOut(file: string, share: string): boolean {
-  if (share === '1/1') return false;
-  const own = machineTestsOf(share);
-  if (!file.includes('/tutorial.')) return own !== undefined;
-  return (
-    !own?.files.includes(file) &&
-    Object.values(MACHINE_TESTS).some(({ files }) => files.includes(file))
+export function rotatedFilesOf(share: string): readonly string[] {
+  const alone = jobsOf(share).flatMap(({ files }) => files);
+  return [MUTANTS_FILE, ...shareOf(PARALLEL_FILES, share), ...alone];
+}
+
+/** @param part `common` or `rotated` limits the run to that part */
+export function filesLeftOut(share = '1/1', part?: string): readonly string[] {
+  const rotated = rotatedFilesOf('1/1');
+  const taken = part === 'common' ? [] : rotatedFilesOf(share);
+  return ALL_FILES.filter((file) =>
+    rotated.includes(file) ? !taken.includes(file) : part === 'rotated',
   );
 }
