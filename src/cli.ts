@@ -1,6 +1,6 @@
 /**
  * The entry point of `tenurectl`: configuration, store and REST behind its commands, errors in one
- * line each. What takes long to load is loaded when a command needs it.
+ * line each. Slow modules are loaded on demand.
  */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -17,13 +17,13 @@ import { StreamTerminal } from './ctl/terminal.ts';
 import { layoutOf, machineConfigFile } from './machines/layout.ts';
 import type { MachineServices } from './protocol/machine-services.ts';
 
-/** For one operation on etcd, ms: a login to one that is busy takes seconds. */
+/** The timeout of one etcd operation. A login to a busy etcd takes seconds. */
 const STORE_MS = 10_000;
-/** Wrong usage, as click and most shells have it. */
+/** The exit code for wrong usage, as in click and most shells. */
 const WRONG_USAGE = 2;
 /** Variables that describe the local site, and so must not override the file of another one. */
 const SITE_VARIABLE = /^(DCS_URL$|(TENURE|PATRONI)_(SCOPE|NAMESPACE|ETCD|CTL_|RESTAPI_))/;
-/** Variables that say where a cluster is. */
+/** Variables that select a cluster. */
 const OTHER_CLUSTER = /^(DCS_URL$|(TENURE|PATRONI)_(CONFIGURATION$|ETCD))/;
 
 const { env, stdin, stdout, stderr } = process;
@@ -189,7 +189,7 @@ function configFile({ configFile: option, dcsUrl, otherSite }: Globals): string 
   return elsewhere ? undefined : machineConfigFile(layoutOf('/'));
 }
 
-/** One line, whatever it was. */
+/** Formats any error as one line. */
 function lineOf(error: unknown): string {
   const message = withAccountHint(messageOf(error));
   return `Error: ${message.replace(/:\n\s*/, ': ').replace(/\n\s*/g, '; ')}`;
@@ -214,7 +214,7 @@ async function main(): Promise<number> {
   try {
     return await run(process.argv.slice(2), wiring);
   } catch (error) {
-    // It has been said already.
+    // Commander has already printed the message.
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
     const line = lineOf(error);
     terminal.warn(await withWayOut(line).catch(() => line));
@@ -225,6 +225,6 @@ async function main(): Promise<number> {
 void main().then(async (code) => {
   if (unansweredFile !== undefined) await warnIfLockedOut(unansweredFile).catch(() => undefined);
   const lost = await terminal.lost();
-  // Whoever reads no more, as `head` does, has what it wanted.
+  // A reader that closes the pipe early, as `head` does, is not an error.
   process.exit(lost === null || lost.code === 'EPIPE' ? code : code || 1);
 });

@@ -93,7 +93,7 @@ const SLOW_ELECTION_MS = 5000;
 
 /**
  * How long an answer waits for a fresh probe of PostgreSQL, ms. It must reach the caller in time even if the server is
- * unresponsive, because it also says whether this member leads.
+ * unresponsive, because it also reports whether this member leads.
  * @param patienceMs the caller's timeout; NaN if it has not sent one
  */
 export function lookTime(

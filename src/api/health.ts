@@ -1,8 +1,8 @@
 /**
  * Computes the status of a health check from its path, its parameters and a snapshot (C-3.2). Pure.
  *
- * `/`, `/primary` and `/leader` require both proven leadership and a PostgreSQL that accepts writes. Patroni looks only
- * at the leader key, so its checks also pass during a promotion or demotion (D7).
+ * `/`, `/primary` and `/leader` require both proven leadership and a PostgreSQL that accepts writes. Patroni checks
+ * only the leader key, so its checks also pass during a promotion or demotion (D7).
  */
 import { replicationState } from '../core/model/replication-state.ts';
 import { textOf } from '../core/model/text.ts';

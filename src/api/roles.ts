@@ -85,7 +85,7 @@ export function routeName(route: Route): string {
   return `${route.kind === 'write' ? route.method : 'GET'} ${route.path}`;
 }
 
-/** A route that the table lacks is closed rather than open. */
+/** A route that is missing from the table is restricted by default. */
 export function roleOf(route: Route): Role {
   return route.kind === 'health' ? 'anyone' : (ROUTE_ROLES[routeName(route)] ?? 'admin');
 }

@@ -107,7 +107,7 @@ async function revoke(context: WriteContext): Promise<Reply> {
   return refusal ?? reply(200, { own: context.login?.token === name });
 }
 
-/** Null once the result of `edit` is in etcd. An invalid value admits nobody, so it is replaced. */
+/** Null once the result of `edit` is in etcd. An invalid value holds no usable token, so it is replaced. */
 async function change(
   { tokensKey }: WriteContext,
   edit: (tokens: readonly StoredToken[]) => StoredToken[] | Reply,

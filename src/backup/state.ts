@@ -40,7 +40,7 @@ const failure = z.object({
   error: z.string(),
 });
 
-/** The latest ones of a job, for whoever requested it. The member's log has them all. */
+/** The latest ones of a job, for the command that requested it. The member's log has them all. */
 const warnings = z.array(z.string()).optional();
 
 /** A place where the cluster has had a stanza. */

@@ -33,7 +33,7 @@ export function readBackupSection(written: Tree): BackupSection | undefined {
   };
 }
 
-/** The options and the stanza of one repository mean nothing for another. */
+/** The options and the stanza apply only to the repository that they were set for. */
 function namesOtherRepository({ repository }: Tree, shared: Tree): boolean {
   return (
     repository !== undefined && normalize(`${repository}/`) !== normalize(`${shared.repository}/`)
@@ -42,7 +42,7 @@ function namesOtherRepository({ repository }: Tree, shared: Tree): boolean {
 
 /**
  * The local configuration, with the section that is in force as its `tenure.backup`.
- * @param dynamic `/config`; null while it is not known: `bootstrap.dcs` stands in
+ * @param dynamic `/config`; null while it is unknown, in which case `bootstrap.dcs` is used
  */
 export function withClusterBackup(config: Config, dynamic: Tree | null): Config {
   const shared = sharedBackup(dynamic ?? config.bootstrapDynamic);
@@ -67,7 +67,7 @@ export function backupOverrides({ typedBackup: local = {} }: Config, dynamic: Tr
   return differing(local, shared, 'tenure.backup');
 }
 
-/** A section that was mistyped directly in etcd must not end the backups. */
+/** A section that was mistyped directly in etcd must not stop the backups. */
 export function keepBackupSection(before: Tree | null, after: Tree, warnings: string[]): Tree {
   const backup = sharedBackup(before);
   if (backup === undefined || valueAt(after, PATH) == null || sharedBackup(after)) return after;

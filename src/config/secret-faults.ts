@@ -4,7 +4,7 @@ import { valueAt } from './errors.ts';
 import type { Tree } from './merge.ts';
 import { FILE_OPTION, SECRET_OPTION } from './schema/backup.ts';
 
-/** One line for each, without its value. Keys that are misplaced or misspelled count too. */
+/** Returns one line for each secret, without its value. Keys that are misplaced or misspelled count too. */
 export function secretFaults(before: Tree, after: Tree): string[] {
   const below = (value: unknown, path: readonly string[]): string[] => {
     if (isObject(value))

@@ -1,4 +1,4 @@
-/** Stands in for etcd with the members' REST API, so that roles and the audit log apply. */
+/** Accesses etcd through the members' REST API, so that roles and the audit log apply. */
 import { messageOf } from '../base/errors.ts';
 import { type PublicKeys, publicKeysSchema } from '../protocol/public-keys.ts';
 import { keysOf } from '../store/codec/keys.ts';

@@ -1,4 +1,4 @@
-/** Tells a command that waits for a member when to give up. The daemon itself repeats a failed job without end. */
+/** Tells a command that waits for a member when to give up. The daemon itself retries a failed job indefinitely. */
 import type { State } from './member-status.ts';
 
 /** A restart of the primary fails a few attempts in quick succession. */

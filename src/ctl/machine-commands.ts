@@ -33,7 +33,7 @@ export interface InitOptions extends SetupOptions, InitBackupOptions {
   readonly certificateLifetime: string;
   readonly portOffset: string;
   readonly pgbouncer?: boolean;
-  /** Both are separated by commas. */
+  /** This option and `dnsName` are comma-separated lists. */
   readonly clientNetworks?: string;
   readonly dnsName?: string;
   readonly adopt?: boolean;

@@ -28,7 +28,7 @@ export async function listMembers(session: Session): Promise<MemberList> {
   try {
     return await within(session.clock, ETCD_WAIT_MS, 'etcd', fromEtcd);
   } catch (error) {
-    // etcd may only be slow, so its read stays in the race.
+    // etcd may only be slow, so its answer is still used if it arrives first.
     return await Promise.any([fromEtcd, fromLocalMember(session, messageOf(error))]).catch(
       ({ errors }: AggregateError) => {
         throw new CtlError(errors.map(messageOf).join('; '));

@@ -1,4 +1,4 @@
-/** `tenurectl notify test`. Every daemon sends, because any of them may have to. */
+/** `tenurectl notify test`. Every daemon sends a test, because any of them may send a real notification. */
 import { messageOf } from '../base/errors.ts';
 import { NOTIFICATIONS_PATH, type TestReply, testReplySchema } from '../protocol/notifications.ts';
 import { listMembers } from './member-list.ts';
@@ -37,7 +37,7 @@ export async function testNotifications(session: Session): Promise<void> {
   terminal.say('Each receiver accepted the test. Check that it has reached you.');
 }
 
-/** A string says why the member was not tested. */
+/** A string is the reason why the member was not tested. */
 async function testOn(
   { members }: Session,
   member: MemberAddress,

@@ -47,7 +47,7 @@ export interface Session {
   readonly machineProgress?: () => Promise<readonly MachineProgress[] | null>;
   /** Null: as for `services`. */
   readonly inspectRotation?: () => Promise<RotationFacts | null>;
-  /** On such a machine, adds what to do to a message that etcd does not answer or that there is no leader. */
+  /** On a machine of `init` or `join`, appends the remedy to an error about an unreachable etcd or a missing leader. */
   readonly withWayOut?: (message: string) => Promise<string>;
   readonly terminal: Terminal;
 }

@@ -81,6 +81,7 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
   // When the membership shrinks, any follower will do.
   const successor = preferredEtcdLeader(followers, (one) => ({ witness: machineOf(one)?.witness }));
 
+  // Removed machines go first. A leader among them passes on its leadership, if necessary to a promoted learner.
   const leaving = members.find((one) => one !== leader && removed.includes(one.address));
   if (leaving) return change('remove', leaving, leaving.healthy ? SETTLE_MS : 0);
   if (removed.includes(leader.address)) {
@@ -88,6 +89,7 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
     return learner?.healthy ? change('promote', learner) : null;
   }
 
+  // An etcd leader on the primary's machine would add an etcd election to the failover after that machine's loss.
   if (voters.length >= VOTERS) {
     const misplaced = leader.address === state.primary || drained.includes(leader.address);
     const fit = preferredEtcdLeader(followers, (one) => ({
@@ -101,7 +103,9 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
     ({ address, ready }) => ready && !members.some((one) => one.address === address),
   );
   if (learner === undefined && spare) return change('add', spare);
+  // A second voter is safe only if a third can follow at once.
   if (voters.length === 1) return learner?.healthy && spare ? change('promote', learner) : null;
+  // Two voters must not last: grow to three, or give up the learner and shrink to one.
   if (learner) {
     return learner.healthy ? change('promote', learner) : change('abandon', learner, LEARNER_MS);
   }

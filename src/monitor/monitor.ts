@@ -98,7 +98,7 @@ export class Monitor {
     const { cluster, now } = snapshot;
     if (cluster === this.#view || this.#closed.signal.aborted) return;
     const optime = cluster?.status.optime ?? null;
-    // Dates the WAL while nobody is looking. An unchanged value may be the former primary's.
+    // Records WAL times between status requests. An unchanged value may be the former primary's.
     if (optime !== this.#view?.status.optime)
       this.#walTimes = withSample(this.#walTimes, optime, now);
     this.#view = cluster;

@@ -42,7 +42,7 @@ export function receivedLsn(collected: Collected, member: CollectedMember): numb
   return Math.min(end, end - lag + flushLsn - replayLsn);
 }
 
-/** The standby's own word comes first: a former upstream keeps its walsender until wal_sender_timeout. */
+/** The standby's own report takes precedence: a former upstream keeps its walsender until wal_sender_timeout. */
 function linkOf({ members }: Collected, { name, report }: CollectedMember): Link | undefined {
   const receiver = report?.statistics?.receiver;
   if (receiver === null) return undefined;

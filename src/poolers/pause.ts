@@ -31,7 +31,7 @@ export class Pause {
   readonly #ended = new AbortController();
   #since: number;
   #refreshedAt: number;
-  /** The plan comes from a marker in etcd, not from this daemon's look at the pooler. */
+  /** The plan comes from a marker in etcd, not from this daemon's observation of the pooler. */
   #inherited = false;
   #takenOver = false;
   /** PAUSE may have reached the pooler after another member took over and resumed it. */

@@ -1,4 +1,4 @@
-/** What `tenure` does beside serving: it looks at a configuration, or makes one (C-6.9). */
+/** The options of `tenure` that validate or generate a configuration (C-6.9). */
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
@@ -41,7 +41,7 @@ export function leaveRoot(path: string | undefined): void {
   if (owner !== null) become(owner);
 }
 
-/** Of a configuration that could be read, with its certificates. What this machine lacks for it is a warning. */
+/** Validates a loaded configuration and its certificates. A requirement that this machine lacks is a warning. */
 export async function validate(
   path: string | undefined,
   { config, warnings }: Loaded,
@@ -96,7 +96,7 @@ async function machineWarnings(config: Config, ignorePorts: boolean): Promise<re
   return warnings;
 }
 
-/** Null: somebody could listen there. */
+/** Null: the address can be bound. */
 function whyNotFree(host: string, port: number): Promise<string | null> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -112,7 +112,7 @@ export function writeSample(path: string | undefined): number {
   return hand(sampleConfig(), path);
 }
 
-/** @throws PostgresError there is nobody to ask; Error as above */
+/** @throws PostgresError the server cannot be reached; Error as above */
 export async function writeConfigOf(
   path: string | undefined,
   dsn: string | undefined,
@@ -125,7 +125,7 @@ export async function writeConfigOf(
   return hand(configOf(server), path);
 }
 
-/** Passwords will stand in it; one that is there is somebody's work. */
+/** The file is private because it will hold passwords. An existing file is never overwritten. */
 function hand(text: string, path: string | undefined): number {
   const write = (file: string): void => writeFileSync(file, text, { mode: 0o600, flag: 'wx' });
   try {

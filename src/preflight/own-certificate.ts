@@ -1,6 +1,6 @@
 /**
- * Whether members could ask each other over https, before one of them runs: Patroni's do not look at the address in a
- * certificate, so that the files may have been wrong for years. Nothing is sent anywhere: both sides are here.
+ * Checks before startup that members can reach each other over HTTPS. Patroni does not verify the address in a
+ * certificate, so a wrong one may have gone unnoticed. Both sides of the handshake run in this process.
  */
 import { duplexPair } from 'node:stream';
 import { connect, TLSSocket } from 'node:tls';
@@ -25,7 +25,7 @@ export async function ownCertificateWarnings(
     isServer: true,
     requestCert: verifyClient !== 'none',
   });
-  // What is wrong is heard on the other side.
+  // The client side reports the error.
   server.on('error', () => undefined);
   const client = connect({ ...material, socket: theirs, host: restapi.connect_address.host });
   try {

@@ -1,6 +1,6 @@
 /**
  * What `--validate-config` finds beyond the file itself: in the settings that all members share, and in the
- * operator's own programs. A failover is no time to find out.
+ * operator's own programs. These faults would otherwise appear only in a failover.
  */
 
 import { constants, type Stats } from 'node:fs';
@@ -20,7 +20,7 @@ import { parseJson } from '../core/model/input-limits.ts';
 import { shellWords } from '../postgres/exec/tool-options.ts';
 import { rejectedParameters } from './parameter-check.ts';
 
-/** Larger files are programs of a machine, not of a person, bytes. */
+/** A larger file is assumed to be a binary, not a script. */
 const SCRIPT_BYTES = 256 * 1024;
 
 export async function sharedWarnings(config: Config): Promise<readonly string[]> {
@@ -40,12 +40,12 @@ export async function sharedWarnings(config: Config): Promise<readonly string[]>
 }
 
 /**
- * A node of a cluster that runs has a copy of `/config` beside its data, Patroni's too. A new cluster begins with
+ * A member of an existing cluster has a copy of `/config`, also under Patroni. A new cluster begins with
  * bootstrap.dcs.
  */
 async function sharedSettings(config: Config): Promise<{
   readonly dynamic: Readonly<Record<string, unknown>>;
-  /** How its keys begin. */
+  /** The prefix of its keys in messages. */
   readonly name: string;
   readonly problem: readonly string[];
 }> {
@@ -62,7 +62,7 @@ async function sharedSettings(config: Config): Promise<{
   }
 }
 
-/** Where the daemon's own folder cannot be made, it does not start: often the data lie below a folder of root's. */
+/** The daemon does not start if it cannot create its state directory, as when root owns the parent. */
 export async function folderWarnings({ postgresql, tenure }: Config): Promise<readonly string[]> {
   const { state_dir: folder } = tenure;
   let place = folder;
@@ -103,7 +103,7 @@ async function scriptWarnings(scripts: Effective['scripts']): Promise<readonly s
     try {
       const words = shellWords(command ?? '');
       paths = words.filter((word) => word.startsWith('/'));
-      // Another one is looked for in PATH, which may be another for the daemon.
+      // A relative command is not checked, because the daemon's PATH may differ.
       if (words[0]?.startsWith('/')) await access(words[0], constants.X_OK);
     } catch (error) {
       warnings.push(`${key} cannot be run: ${error instanceof Error ? error.message : ''}`);
@@ -120,7 +120,7 @@ async function scriptWarnings(scripts: Effective['scripts']): Promise<readonly s
   return warnings;
 }
 
-/** '' where there is none that a person has written. */
+/** Returns '' if the file is unreadable or too large for a script. */
 async function scriptText(path: string): Promise<string> {
   try {
     const { size } = await stat(path);

@@ -22,7 +22,7 @@ export interface Caller {
   readonly session?: string | undefined;
   /** The system user that tenurectl reports. Not verified. */
   readonly ctlUser?: string | undefined;
-  /** What a daemon sends to read the diagnostics. */
+  /** The key with which another daemon reads the diagnostics. */
   readonly memberKey?: string | undefined;
   /** The original caller's address, if a member forwarded the request. It can only restrict access. */
   readonly forwardedFor?: string;
@@ -93,7 +93,7 @@ function isListed(access: Access, address: string, view: ClusterView | null): bo
   return list.check(plain, isIP(plain) === 6 ? 'ipv6' : 'ipv4');
 }
 
-/** Addresses and networks. A host name admits nobody until it has been resolved, which this call starts. */
+/** Addresses and networks. A host name matches no client until it is resolved. This call starts the lookup. */
 export function allowedNetworks(access: Access, view: ClusterView | null): readonly string[] {
   const { allowlist, includeMembers, addressesOf } = access;
   const listed = (allowlist ?? []).flatMap((entry) =>

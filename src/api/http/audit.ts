@@ -42,7 +42,7 @@ export class AuditLog {
     this.#write(request, answer, answer.refused ? 'refused' : outcome, login);
   }
 
-  /** A request that was turned away earlier. Anyone can cause these, so their rate is bounded. */
+  /** A request that was refused before its handler. Any client can cause these, so their rate is bounded. */
   refused(request: IncomingMessage, answer: Reply): void {
     if (['GET', 'HEAD', 'OPTIONS'].includes(request.method ?? '')) return;
     const client = networkOf(callerOf(request).address);

@@ -181,7 +181,7 @@ export class HealthChecks {
     // Failed checks close a replica's sessions, so a brief failure or stall must not count more than without the hold.
     else if (!primary) this.#wait(response, Math.min(ms, RECHECK_MS), () => false, send);
     else {
-      // All end together, so that the proxies' next checks overlap and a login hold reaches them at once.
+      // All holds end together, so that the proxies' next checks overlap and a login hold reaches them at once.
       const end = this.#wait(response, ms, isOver, () => {
         send();
         for (const other of this.#passing) other();

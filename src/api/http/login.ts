@@ -53,7 +53,7 @@ export function loginOf(access: Access, authorization?: string): Login | null {
 
 /** Null if the caller has `role`, or this API asks for no login. */
 export function lacksRole(access: Access, role: Role, authorization?: string): Reply | null {
-  // Tokens close an API without a password too. Otherwise a viewer would gain by sending nothing.
+  // Once tokens exist, a login is required even without a password. Otherwise omitting a token would grant more rights.
   const closed = access.credentials !== null || (access.tokens !== undefined && role !== 'member');
   if (!closed || role === 'anyone') return null;
   const login = loginOf(access, authorization);

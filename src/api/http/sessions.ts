@@ -9,7 +9,7 @@ import type { Clock } from '../../base/clock.ts';
 export const SESSION_HEADER = 'tenure-session';
 
 const IDLE_MS = 12 * 3_600_000;
-/** For each user, so that a viewer cannot push out the sessions of others. */
+/** The limit is per user, so that a viewer cannot evict other users' sessions. */
 const MOST_SESSIONS = 100;
 
 interface Session {

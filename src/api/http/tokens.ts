@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { type TokenInfo, tokenSchema } from '../../protocol/tokens.ts';
 
 export interface StoredToken extends TokenInfo {
-  /** Of the secret, in hex. The secret has 256 random bits, so a slow hash would add nothing. */
+  /** The hash of the secret, in hex. The secret has 256 random bits, so a slow hash would add nothing. */
   readonly sha256: string;
 }
 

@@ -4,7 +4,7 @@ import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 
 /** How long a scrape waits when it can fall back on the previous status, ms. */
 const SHORT_WAIT_MS = 300;
-/** Otherwise it outwaits the collection's own timeouts, well within Prometheus's default of 10 s. */
+/** The wait without a previous status. It exceeds the collection's timeouts, and is below Prometheus's default of 10 s. */
 const LONG_WAIT_MS = 3000;
 /** Covers one scrape interval of 15 s. */
 const MAX_AGE_MS = 20_000;

@@ -1,4 +1,4 @@
-/** Questions about the members that the monitoring routes and the metrics share. */
+/** Selects and classifies members, for the monitoring routes and the metrics. */
 import type { ClusterState, ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 
 export const CLUSTER_STATES = [

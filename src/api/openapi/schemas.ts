@@ -1,4 +1,4 @@
-/** Schemas of responses and of health-check parameters. They describe; nothing is parsed with them. */
+/** Schemas of responses and of health-check parameters. They are used only for documentation. */
 import { z } from 'zod';
 
 export const anyObject = (): z.ZodType => z.looseObject({});

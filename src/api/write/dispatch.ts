@@ -91,7 +91,7 @@ export function refusalOf(
   }
   const rules = route.forReaders ? loginOnly(operator.access()) : operator.access();
   const access = route.listedOnly ? listedOnly(rules) : rules;
-  // Before the password, or a foreign page could make the browser prompt for it.
+  // The origin is checked before the password, or a foreign page could make the browser prompt for it.
   const refusal = isCrossOrigin(request.headers, headers())
     ? CROSS_ORIGIN
     : denied(access, caller, operator.snapshot().cluster, roleOf(route));

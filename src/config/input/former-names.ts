@@ -16,7 +16,7 @@ export function renamedPostgresql(section: Tree): Tree {
   return former === undefined ? section : { create_replica_methods: former, ...others };
 }
 
-/** Before `authentication` existed, the users stood in `postgresql` itself, and `pg_rewind` named a superuser. */
+/** Before `authentication` existed, the users were set in `postgresql` itself, and `pg_rewind` named a superuser. */
 function renamedUsers(section: Tree): Tree {
   const { replication, pg_rewind: rewind, superuser = rewind, ...others } = section;
   if (section.authentication !== undefined || !isObject(replication)) return section;

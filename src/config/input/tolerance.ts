@@ -90,7 +90,7 @@ const REPAIRS: readonly (readonly [RegExp, (value: unknown) => Repair | null])[]
   ],
 ];
 
-/** Unset, these would open the REST API, or choose another cluster. */
+/** Ignoring one of these keys would leave the REST API unprotected, or select another cluster. */
 const NEVER_UNSET = /^(namespace|restapi\.authentication.*|restapi\.allowlist\[.*)$/;
 
 function repairOf(path: Path, value: unknown, allowed: string): Repair | null {
@@ -116,7 +116,7 @@ function repairOf(path: Path, value: unknown, allowed: string): Repair | null {
   // Without the value, backups might go to another place, or unencrypted.
   if (name.startsWith('bootstrap.dcs.tenure.backup')) return null;
   if (name.startsWith('bootstrap.dcs.')) {
-    // As in /config a list is taken whole or not at all: the order of pg_hba decides who gets in.
+    // As in /config a list is taken whole or not at all: the order of pg_hba decides access.
     const index = path.findIndex((part) => typeof part === 'number');
     if (index < 0) return LEFT_OUT;
     return { path: path.slice(0, index), effect: 'the whole list is ignored' };
@@ -138,7 +138,7 @@ function isEmpty(value: unknown, allowed: string): boolean {
 export interface Tolerated<T> {
   /** Null: there are faults. */
   readonly data: T | null;
-  /** With the repairs. */
+  /** The configuration after the tolerated values were replaced. */
   readonly tree: Tree;
   /** If there is a fault, the tolerated values are listed too, so that one edit can correct all. */
   readonly faults: readonly string[];
@@ -173,7 +173,7 @@ export function parseTolerantly<T>(schema: z.ZodType<T>, written: Tree): Tolerat
   return { data: null, tree, faults: [...faults], warnings: [] };
 }
 
-/** For `/config`, which is read key by key: one blank line must not cost the whole of pg_hba. */
+/** For `/config`, which is read key by key: one blank line must not invalidate all of pg_hba. */
 export function withoutBlankEntries(schema: z.ZodType, tree: Tree): Tree {
   const blank = (schema.safeParse(tree).error?.issues ?? []).filter(
     ({ path }) => typeof path.at(-1) === 'number' && isEmpty(valueAt(tree, path), ''),

@@ -118,7 +118,7 @@ export class YamlValues {
     return Object.fromEntries([...merged.flat(), ...own]);
   }
 
-  /** As written: `on` and `0640` are names here. */
+  /** Keys keep their spelling: `on` and `0640` are not converted. */
   #key(key: unknown, at: Node): string {
     const value = this.read(key, []);
     if (isScalar(key)) return key.source ?? String(value);

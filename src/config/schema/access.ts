@@ -1,9 +1,9 @@
-/** The keys of `tenure` in the dynamic configuration that say who may connect, and under which names. */
+/** The keys of `tenure` in the dynamic configuration for the allowed client networks and the cluster's DNS names. */
 import { isIP } from 'node:net';
 import * as z from 'zod';
 import { covers, hasHostBits, IPV4_MAPPED, networkOf } from '../../base/net/networks.ts';
 
-/** Keeps pg_hba.conf and the certificate within reason. */
+/** Limits the size of pg_hba.conf and of the certificate. */
 const MAX_ENTRIES = 200;
 const DNS_NAME = /^(?=.{1,253}$)(\*\.(?=.+\.))?(\w[\w-]{0,62}\.)*(?!\d+$)\w[\w-]{0,62}$/;
 

@@ -96,7 +96,7 @@ function nearest(key: string, known: readonly string[]): string | null {
   return best;
 }
 
-/** Levenshtein distance, or more than `limit` when it is out of reach by length alone. */
+/** Levenshtein distance, or more than `limit` if the lengths alone differ by more than that. */
 function edits(left: string, right: string, limit: number): number {
   if (Math.abs(left.length - right.length) > limit) return limit + 1;
   let previous = Array.from({ length: right.length + 1 }, (_, index) => index);

@@ -1,5 +1,5 @@
 /**
- * Derives from the commander program what may stand at the cursor. An argument or an option's value
+ * Derives from the commander program what is valid at the cursor. An argument or an option's value
  * is completed by its choices, or by its placeholder: `file`, `directory`, `cluster` or `member`.
  */
 import { type Command, Help, type Option } from 'commander';

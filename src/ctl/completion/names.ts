@@ -13,7 +13,7 @@ export type OpenSessions = (
 /** The shell is blocked meanwhile. It leaves the local member time to answer in place of etcd. */
 const LOOKUP_MS = ETCD_WAIT_MS + 1000;
 
-/** The names found in time. An error has no place on the command line; running the command shows it. */
+/** The names found in time. Errors are suppressed during completion; running the command shows them. */
 export async function namesFor(expected: Expected, open: OpenSessions): Promise<string[]> {
   const { kinds, cluster, operands } = expected;
   if (!kinds.includes('cluster') && !kinds.includes('member')) return [];

@@ -1,5 +1,5 @@
 /**
- * The scripts know no command: they ask tenurectl at each Tab, and never expand what it answers.
+ * The scripts contain no command names. They ask tenurectl at each Tab, and never expand what it answers.
  * The answer is a line with `words`, `files` or `directories`, one line for each word, and an empty
  * line. The scripts stop at that line, because an unanswered name lookup can delay the exit.
  */

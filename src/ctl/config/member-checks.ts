@@ -65,7 +65,7 @@ export function findingsOf(
   return byMembers(
     [...checks].flatMap(([member, check]) => {
       if (typeof check !== 'string') return check[kind].map((text) => [member, text] as const);
-      // A mixed cluster is no fault, and the report after the write names its Patroni members.
+      // A mixed cluster is not an error, and the report after the write names its Patroni members.
       return kind === 'warnings' && check !== PATRONI
         ? [[member, `the change was not checked there: ${check}`] as const]
         : [];

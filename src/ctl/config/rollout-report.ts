@@ -1,4 +1,4 @@
-/** Says where a stored change of `/config` applies, and what is left to do. Pure. */
+/** Reports where a stored change of `/config` applies, and what is left to do. Pure. */
 import { slotName } from '../../core/model/names.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
 import type { State } from '../member-status.ts';
@@ -40,7 +40,7 @@ function concernedMachines({ change, machines }: Rollout): readonly MachineProgr
   return concerns ? (machines ?? []) : [];
 }
 
-/** The members and machines that answer, but have not taken up the change. */
+/** The members and machines that answer, but have not applied the change. */
 export function awaited(rollout: Rollout): string[] {
   const { members, revision } = rollout;
   const daemons = members.filter(

@@ -19,7 +19,7 @@ export class Superseded extends CtlError {
 }
 
 /**
- * Reads the cluster once no command runs a procedure. The heartbeat of a killed command is waited out.
+ * Reads the cluster once no command runs a procedure. Waits for the heartbeat of a killed command to expire.
  * @throws CtlError a command is running one
  */
 export async function readWhenIdle({ store, clock }: Session): Promise<ClusterView> {

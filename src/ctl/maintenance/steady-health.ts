@@ -1,4 +1,4 @@
-/** Holds back a switchover while a member answers only now and then. A promotion on such machines may fail too. */
+/** Delays a switchover while a member answers only intermittently. A promotion on such machines may fail too. */
 import type { Clock } from '../../base/clock.ts';
 import { isUnresponsive, type LiveCluster } from './members.ts';
 
@@ -35,7 +35,7 @@ export class HealthWatch {
   }
 }
 
-/** Null: none of `names` is unsteady. Health that comes and goes looks like progress to the runner, so it is bounded here. */
+/** Null: none of `names` is unsteady. The runner counts each change of health as progress, so the wait is bounded here. */
 export function awaitSteadyHealth(
   unsteady: readonly Unsteady[],
   names: readonly string[],

@@ -27,7 +27,7 @@ export function configOf({ config }: ClusterView): Readonly<Record<string, unkno
   return config.kind === 'valid' ? config.values : {};
 }
 
-/** By its configuration, which the members may not have applied yet. */
+/** Whether the site is a standby by its configuration, which the members may not have applied yet. */
 export function isStandby(view: ClusterView): boolean {
   return asksForStandbyCluster(configOf(view).standby_cluster);
 }

@@ -58,7 +58,7 @@ export async function revoke(session: Session, name: string): Promise<void> {
   const { terminal } = session;
   checkName(name);
   const listed = await leaderFirst(session);
-  // A member that is cut off from etcd has no member key, and is the very one that keeps the token.
+  // A member that is cut off from etcd has no member key, but still accepts the token.
   const statuses = await Promise.all(listed.map((member) => clusterStatusOf(session, member)));
   const known = [...statuses.flatMap((status) => status?.members ?? []), ...listed];
   const members = [...new Map(known.map((member) => [member.name, member])).values()];

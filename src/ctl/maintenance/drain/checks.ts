@@ -161,7 +161,7 @@ export function drainPlan(facts: DrainFacts): string[] {
   return [...steps.filter((line) => line !== false), ...drainWarnings(facts)];
 }
 
-/** What the cluster is without while the member is drained. */
+/** What the cluster lacks while the member is drained. */
 export function drainWarnings(facts: DrainFacts): string[] {
   const { name, view } = facts;
   const standbys = remainingStandbys(facts);

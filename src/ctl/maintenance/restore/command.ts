@@ -66,7 +66,7 @@ interface Stage {
 }
 
 export async function restoreInPlace(session: Session, options: InPlaceOptions): Promise<void> {
-  // First, because a relative time counts from now.
+  // This runs first, because a relative time counts from now.
   const point = pointOf(options);
   const call = { session, options, view: await readWhenIdle(session) };
   if (options.cancel) await cancel(call);
@@ -114,7 +114,7 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
   });
 }
 
-/** The preview may be left from an earlier incident, and nobody reads the plan before the switch. */
+/** The preview may be left from an earlier incident, and the operator does not confirm the plan before the switch. */
 function refuseOldPreview(
   { phase, source, point }: RestoreRequest,
   wanted: RestorePoint | null,

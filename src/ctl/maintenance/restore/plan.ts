@@ -1,4 +1,4 @@
-/** Plans the stages of a restore in place from the members' checks, and says what each will lose. Pure. */
+/** Plans the stages of a restore in place from the members' checks, and describes what each will lose. Pure. */
 import { mayLead } from '../../../core/election/candidacy.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { nameKey, slotName } from '../../../core/model/names.ts';
@@ -62,7 +62,7 @@ function whyNotSource(facts: Facts, name: string): string | null {
   return member === facts.leader || mayLead(member) ? null : `${name} may not be promoted`;
 }
 
-/** The best one first. The primary restores only if no standby could replace it. */
+/** Sorted with the best source first. The primary restores only if no standby could replace it. */
 function candidates(facts: Facts): string[] {
   const { view, members, leader } = facts;
   // Load on a synchronous standby would slow down commits.

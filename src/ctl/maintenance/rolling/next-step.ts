@@ -151,7 +151,7 @@ export function postmastersOf(
   }));
 }
 
-/** Nothing is touched unless every member works, so at most one is out of service at a time. */
+/** No restart begins unless every member is healthy, so at most one is out of service at a time. */
 function awaitMembers(cluster: LiveCluster, state: State): Next | null {
   const [first] = unsettledMembers(cluster, state.members);
   return first ? wait(cluster, `Waiting: ${first.why}`, replayedBy(cluster, first.name)) : null;

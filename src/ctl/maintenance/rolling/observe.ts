@@ -32,7 +32,7 @@ export class Observer {
 
   async observe(view: ClusterView): Promise<Facts> {
     const { clock } = this.#session;
-    // First, so that the members' answers are not older than the news that a daemon has restarted.
+    // This is read first, so that the members' answers are newer than a report that a daemon has restarted.
     const machines = await this.#services?.list();
     const cluster = await observeMembers(this.#session, view);
     this.#firstLeader ??= cluster.leader?.name ?? null;
@@ -71,7 +71,7 @@ export class Observer {
   /** Observes until the members have noticed a setting or a package that changed just before the command. */
   async settle({ view, members }: LiveCluster): Promise<LiveCluster> {
     const { clock, store } = this.#session;
-    // Patroni and older daemons do not say which configuration they have applied.
+    // Patroni and older daemons do not report which configuration they have applied.
     if (members.some(({ tenure }) => !tenure?.maintenance)) {
       const configured = view.config.kind === 'valid' && view.config.values.loop_wait;
       await clock.wait(1000 * ((Number(configured) || DEFAULT_LOOP_WAIT_SECONDS) + 1));

@@ -104,7 +104,7 @@ export function lagsOnPurpose({ tenure, tags }: LiveMember): boolean {
   return isHeldBack(tenure?.replay) || tags.nostream;
 }
 
-/** The standbys that can become synchronous. The key's tags would not do: they have `nosync` around a restart. */
+/** The standbys that can become synchronous. The member key's tags are not used, because they have `nosync` around a restart. */
 export function synchronousCapable(cluster: LiveCluster): readonly LiveMember[] {
   return standbysOf(cluster).filter(({ live }) => {
     const { nosync, nostream, replicatefrom } = parseTags(live.tags ?? {});

@@ -38,7 +38,7 @@ export async function withRenewals(
     for (const renewal of renewalsOf([machine], pendingOnly)) {
       const { service, instance } = renewal;
       const check = () => services.restart(machine.address, { service, instance, dryRun: true });
-      // Twice, so that one slow answer of etcd leaves nothing out.
+      // The check is tried twice, so that one slow answer from etcd does not exclude a service.
       const obstacle = (await check()) && (await check());
       if (obstacle === null) renewals.push(renewal);
       else if (obstacle.temporary) skipped.push(`${titleOf(renewal)} is left out: ${obstacle.why}`);

@@ -27,7 +27,7 @@ export async function observe(session: Session, view: ClusterView): Promise<Fact
   };
 }
 
-/** A member that cannot be asked has that as its problem. */
+/** A failed request is reported as a problem of that member. */
 export async function checkMembers(
   session: Session,
   members: Facts['members'],

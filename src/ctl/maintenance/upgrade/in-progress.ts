@@ -1,4 +1,4 @@
-/** Keeps other procedures away from a major upgrade or a restore in place, which the daemons continue alone. Pure. */
+/** Blocks other procedures during a major upgrade or a restore in place, which the daemons continue alone. Pure. */
 
 import type { ClusterView } from '../../../core/model/model.ts';
 import { commandFor, isConfirmed, openSwitch, whyWaiting } from '../../../core/model/restore.ts';
@@ -11,7 +11,7 @@ function restoreProblem({ restore }: ClusterView): string | null {
   return change ? `a restore in place is switching; follow it with ${commandFor(change)}` : null;
 }
 
-/** Why the member has no data directory until `--finish`. Null: that is not so. */
+/** Why the member has no data directory until `--finish`. Null: the member is not waiting for that. */
 export function whyLeftEmpty({ upgrade, restore }: ClusterView, name: string): string | null {
   return whyEmpty(upgrade, name) ?? whyWaiting(restore, name);
 }

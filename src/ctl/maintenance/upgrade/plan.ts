@@ -1,4 +1,4 @@
-/** Plans an upgrade or a rollback from the members' checks, and says what it will mean. Pure. */
+/** Plans an upgrade or a rollback from the members' checks, and describes its effects. Pure. */
 
 import { isPaused } from '../../../core/model/cluster.ts';
 import { isDrained } from '../../../core/model/drain.ts';
