@@ -6,6 +6,7 @@ import { memberNames, readCluster, updateList } from './health-lists.ts';
 import type { ProcedureOptions } from './maintenance/procedure.ts';
 import { keeperWarning, switchProblem } from './maintenance/upgrade/in-progress.ts';
 import { stateOf } from './member-status.ts';
+import { pollUntil } from './poll.ts';
 import { CtlError, type Session } from './session.ts';
 
 const POLL_MS = 1000;
@@ -46,15 +47,16 @@ async function awaitKeyExpiry(
 ): Promise<ClusterView> {
   const { clock, terminal } = session;
   const deadline = clock.now() + 1000 * timeoutSeconds;
-  let view = await readCluster(session);
+  const view = await readCluster(session);
   const key = view.members.find((one) => one.name === name);
   if (key === undefined || typeof (await stateOf(session, key)) !== 'string') return view;
   terminal.say(`Waiting for the member key of ${name} to expire`);
-  while (view.members.some((one) => one.name === name) && clock.now() < deadline) {
-    await clock.wait(POLL_MS);
-    view = await readCluster(session);
-  }
-  return view;
+  return await pollUntil(
+    clock,
+    { everyMs: POLL_MS, limitMs: deadline - clock.now(), waitFirst: true },
+    () => readCluster(session),
+    ({ members }) => !members.some((one) => one.name === name),
+  );
 }
 
 function refuseObstacles(scope: string, view: ClusterView, name: string): void {

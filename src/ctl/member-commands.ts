@@ -219,6 +219,11 @@ function troubleOf(report: State | string): string {
 const WORKING_STATES = ['stopping', 'creating replica', 'starting'];
 const REINIT_IDLE_MS = 300_000;
 
+/** Patroni reports no jobs, so its state is used. */
+function isWorking({ tenure, state }: State): boolean {
+  return tenure ? tenure.job?.outcome === null : WORKING_STATES.includes(state ?? '');
+}
+
 /**
  * Waits for a new postmaster. A clone has no time limit.
  * @throws CtlError the clone keeps failing, or none is running
@@ -232,26 +237,21 @@ async function untilCopied(
   terminal.say(`Waiting for reinitialize to complete on: ${member.name}`);
   let lastTrouble = troubleOf(before);
   const failures = new JobFailures();
-  let workedAt = clock.now();
-  for (;;) {
-    await clock.wait(POLL_MS);
+  const whyNotDone = async (onProgress: () => void): Promise<string | null> => {
     const now = await stateOf(session, member);
-    if (typeof now !== 'string' && now.state === 'running' && startOf(now) !== startOf(before))
-      break;
+    const live = typeof now === 'string' ? {} : now;
+    if (live.state === 'running' && startOf(now) !== startOf(before)) return null;
     const trouble = troubleOf(now);
     if (trouble !== '' && trouble !== lastTrouble) terminal.warn(`${member.name}: ${trouble}`);
     lastTrouble = trouble;
-    const live = typeof now === 'string' ? {} : now;
-    // Patroni reports no jobs.
-    if (live.tenure ? live.tenure.job?.outcome === null : WORKING_STATES.includes(live.state ?? ''))
-      workedAt = clock.now();
+    if (isWorking(live)) onProgress();
     const failing = failures.note(jobFailureOf(member.name, live), clock.now());
     if (failing !== null) throw new CtlError(`${failing}. Its daemon keeps trying`);
-    if (clock.now() - workedAt > REINIT_IDLE_MS)
-      throw new CtlError(
-        `${member.name} is not being copied: ${trouble || (live.tenure?.why ?? `its state is ${live.state}`)}`,
-      );
-  }
+    return trouble || (live.tenure?.why ?? `its state is ${live.state}`);
+  };
+  const times = { everyMs: POLL_MS, limitMs: REINIT_IDLE_MS, waitFirst: true };
+  const why = await pollUntil(clock, times, whyNotDone, (reason) => reason === null);
+  if (why !== null) throw new CtlError(`${member.name} is not being copied: ${why}`);
   terminal.say(`Reinitialize is completed on: ${member.name}`);
 }
 

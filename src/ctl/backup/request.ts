@@ -12,6 +12,7 @@ import {
 } from '../../backup/state.ts';
 import type { StateKey } from '../../backup/state-key.ts';
 import type { Task } from '../../backup/task.ts';
+import { pollUntil } from '../poll.ts';
 import type { JobOptions } from './arguments.ts';
 
 const POLL_MS = 300;
@@ -28,11 +29,12 @@ function required(state: State | null): State {
 
 /** A primary writes the key only after it has inspected the repository, some seconds after its first start. */
 export async function awaitSetup({ clock, progress }: Task, key: StateKey): Promise<void> {
-  const deadline = clock.now() + SETUP_MS;
-  while ((await key.read()) === null && clock.now() < deadline) {
+  const isSetUp = async (): Promise<boolean> => {
+    if ((await key.read()) !== null) return true;
     progress('waiting for the primary to set up backups');
-    await clock.wait(POLL_MS);
-  }
+    return false;
+  };
+  await pollUntil(clock, { everyMs: POLL_MS, limitMs: SETUP_MS }, isSetUp, Boolean);
 }
 
 /** Returns the line that reports the success. */
@@ -66,18 +68,22 @@ async function follow(
   id: string,
   prefix: string,
 ): Promise<State> {
-  let last = { text: '', at: clock.now() };
-  while (clock.now() - last.at < STUCK_MS) {
-    await clock.wait(POLL_MS);
+  let lastText = '';
+  const stateAfterJob = async (onProgress: () => void): Promise<State | null> => {
     // An etcd election must not end the command.
     const read = await key.read().catch(() => undefined);
-    if (read === undefined) continue;
+    if (read === undefined) return null;
     const state = required(read);
     if (state.job?.id !== id) return state;
     progress(prefix + describe(state.job), state.job.attempt?.percent ?? undefined);
     const text = JSON.stringify(state.job);
-    if (text !== last.text) last = { text, at: clock.now() };
-  }
+    if (text !== lastText) onProgress();
+    lastText = text;
+    return null;
+  };
+  const times = { everyMs: POLL_MS, limitMs: STUCK_MS, waitFirst: true };
+  const ended = await pollUntil(clock, times, stateAfterJob, (state) => state !== null);
+  if (ended !== null) return ended;
   throw new Error(
     `no member has worked on the job for ${STUCK_MS / 1000} s; it stays submitted, and needs etcd and a running primary with tenure.backup`,
   );

@@ -6,6 +6,7 @@ import type { ClusterView } from '../../core/model/model.ts';
 import { membersOf } from '../member-selection.ts';
 import { stateOf } from '../member-status.ts';
 import { printMembers } from '../member-table.ts';
+import { pollUntil } from '../poll.ts';
 import { CtlError, type Session } from '../session.ts';
 import { timestamp } from '../status-commands.ts';
 import { configuredLogicalSlots } from './logical-slots.ts';
@@ -94,25 +95,30 @@ async function untilChanged(
   formerLeader: string,
 ): Promise<ClusterView> {
   const { clock, store, terminal } = session;
-  let last = { mark: '', at: clock.now() };
-  for (;;) {
+  let lastMark = '';
+  const observe = async (onProgress: () => void): Promise<ClusterView | string> => {
     const view = await store.read().catch(messageOf);
-    if (typeof view === 'string') terminal.warn(`Warning: ${view}`);
-    else {
-      const pending = progressOf(view, change, formerLeader);
-      const time = timestamp(clock.wall()).slice(0, 19);
-      terminal.say(`${time} ${pending ?? `cluster is successfully ${change.verb}d`}`);
-      if (pending === null) return view;
-      // A promotion first replays all WAL, which may take long.
-      const mark = `${pending} ${membersOf(view, 'leader')[0]?.replayLsn}`;
-      if (mark !== last.mark) last = { mark, at: clock.now() };
+    if (typeof view === 'string') {
+      terminal.warn(`Warning: ${view}`);
+      return view;
     }
-    if (clock.now() - last.at >= GIVE_UP_MINUTES * 60_000)
-      throw new CtlError(
-        `the ${change.noun} has made no progress for ${GIVE_UP_MINUTES} minutes: ${await causeOf(session, view)}. It stays configured, and the daemons continue it`,
-      );
-    await clock.wait(POLL_MS);
-  }
+    const pending = progressOf(view, change, formerLeader);
+    const time = timestamp(clock.wall()).slice(0, 19);
+    terminal.say(`${time} ${pending ?? `cluster is successfully ${change.verb}d`}`);
+    // A promotion first replays all WAL, which may take long.
+    const mark = `${pending} ${membersOf(view, 'leader')[0]?.replayLsn}`;
+    if (mark !== lastMark) onProgress();
+    lastMark = mark;
+    return view;
+  };
+  const isChanged = (view: ClusterView | string): view is ClusterView =>
+    typeof view !== 'string' && progressOf(view, change, formerLeader) === null;
+  const times = { everyMs: POLL_MS, limitMs: GIVE_UP_MINUTES * 60_000 };
+  const last = await pollUntil(clock, times, observe, isChanged);
+  if (isChanged(last)) return last;
+  throw new CtlError(
+    `the ${change.noun} has made no progress for ${GIVE_UP_MINUTES} minutes: ${await causeOf(session, last)}. It stays configured, and the daemons continue it`,
+  );
 }
 
 async function causeOf(session: Session, view: ClusterView | string): Promise<string> {

@@ -2,6 +2,7 @@
 import type { ClusterView } from '../../../core/model/model.ts';
 import type { MachineServices } from '../../../protocol/machine-services.ts';
 import { clusterStatusOf } from '../../member-status.ts';
+import { pollUntil } from '../../poll.ts';
 import type { Session } from '../../session.ts';
 import { type LiveCluster, observeMembers } from '../members.ts';
 import { ReadWatch } from '../reads.ts';
@@ -76,12 +77,13 @@ export class Observer {
       const configured = view.config.kind === 'valid' && view.config.values.loop_wait;
       await clock.wait(1000 * ((Number(configured) || DEFAULT_LOOP_WAIT_SECONDS) + 1));
     }
-    const end = clock.now() + SETTLE_MS;
-    for (;;) {
-      await clock.wait(POLL_MS);
-      const cluster = await observeMembers(this.#session, await store.read());
-      this.#firstLeader = cluster.leader?.name ?? null;
-      if (unsettledMembers(cluster, []).length === 0 || clock.now() >= end) return cluster;
-    }
+    const cluster = await pollUntil(
+      clock,
+      { everyMs: POLL_MS, limitMs: SETTLE_MS, waitFirst: true },
+      async () => await observeMembers(this.#session, await store.read()),
+      (observed) => unsettledMembers(observed, []).length === 0,
+    );
+    this.#firstLeader = cluster.leader?.name ?? null;
+    return cluster;
   }
 }

@@ -6,6 +6,7 @@ import {
   type MachineServices,
   SERVICE_TITLES,
 } from '../../../protocol/machine-services.ts';
+import { pollUntil } from '../../poll.ts';
 import type { Renewal } from './model.ts';
 import type { RollingPlan } from './plan.ts';
 import { renewalsOf, titleOf, uncheckedMachines } from './renewals.ts';
@@ -18,11 +19,12 @@ async function listPatiently(
   services: MachineServices,
   clock: Clock,
 ): Promise<readonly MachineReport[]> {
-  for (const end = clock.now() + START_MS; ; await clock.wait(POLL_MS)) {
-    const machines = await services.list();
-    if (clock.now() >= end || machines.every(({ error, older }) => older || !error))
-      return machines;
-  }
+  return await pollUntil(
+    clock,
+    { everyMs: POLL_MS, limitMs: START_MS },
+    () => services.list(),
+    (machines) => machines.every(({ error, older }) => older || !error),
+  );
 }
 
 /** An etcd member that cannot be spared is left out, so that a lost machine does not prevent the other restarts. */
