@@ -22,6 +22,7 @@ import { checkTiming } from './checks/timing.ts';
 import { checkWraparound } from './checks/wraparound.ts';
 import { contradictionOf } from './contradictions.ts';
 import { type Facts, type Finding, type Results, type Unchecked, whySilent } from './facts.ts';
+import { withSudo } from './remedies.ts';
 
 const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
   failover: checkFailover,
@@ -95,7 +96,7 @@ export function examine(facts: Facts): Report {
       partlyPassed.push(name);
     for (const result of results) {
       const key = JSON.stringify(result);
-      if ('id' in result) findings.set(key, result);
+      if ('id' in result) findings.set(key, withSudo(facts, result));
       else
         unchecked.set(key, {
           ...result,

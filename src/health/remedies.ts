@@ -1,6 +1,6 @@
 /** Builds commands for the operator to paste. Every name is quoted for SQL, libpq, YAML and the shell as needed. */
 import type { Diagnostics } from '../protocol/diagnostics.ts';
-import { diagnosticsOf, type Facts, type Step, statusOf, step } from './facts.ts';
+import { diagnosticsOf, type Facts, type Finding, type Step, statusOf, step } from './facts.ts';
 
 export function shell(...words: readonly string[]): string {
   return words.map(shellWord).join(' ');
@@ -24,6 +24,17 @@ export const literal = (text: string): string => `'${text.replaceAll("'", "''")}
 /** On the machines of `init` and `join`, an operator's own account can read neither the configuration nor the passwords. */
 const needsSudo = ({ services, options }: Facts): boolean =>
   services !== undefined && options.length === 0;
+
+const PRIVILEGED = /^(?=(?:tenurectl|systemctl|journalctl|sed) )/;
+
+/** Adds sudo to the commands of a remedy that need it on this machine. */
+export function withSudo(facts: Facts, finding: Finding): Finding {
+  if (!needsSudo(facts)) return finding;
+  const remedy = finding.remedy.map(({ text, command }) =>
+    step(text, command?.replace(PRIVILEGED, 'sudo ')),
+  );
+  return { ...finding, remedy };
+}
 
 const WITH_PASSWORD = `PGPASSWORD=$(sudo awk '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml)`;
 

@@ -16,7 +16,15 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { addressOptions, editConfig, psql, restartPending, shell, unify } from '../remedies.ts';
+import {
+  addressOptions,
+  editConfig,
+  psql,
+  restartPending,
+  shell,
+  tenurectl,
+  unify,
+} from '../remedies.ts';
 
 const IMPACT = 'Point-in-time recovery stops at the first WAL file that the archive lacks.';
 /** Files; 1 GB with the default segment size. */
@@ -191,6 +199,7 @@ function missing([timeline, from, to]: WalRange, archived: readonly WalRange[]):
 }
 
 function baseBackup(facts: Facts): string {
+  if (facts.status.known && facts.status.value.backup) return tenurectl(facts, 'backup create');
   const leader = leaderOf(facts) ?? '';
   const user = diagnosticsOf(facts, leader)?.policy.replicationUser ?? 'postgres';
   return shell(

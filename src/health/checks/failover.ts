@@ -121,6 +121,9 @@ function isUnreported({ stale }: MemberStatus): boolean {
   return stale === NO_REPORT_YET;
 }
 
+/** An operator token can write the record, so its command is offered for pasting only without shell syntax. */
+const PLAIN_COMMAND = /^tenurectl(?: (?:[\w@%+=:,./-]+|'[^'\p{Cc}]*'))+$/u;
+
 function unfinished({
   title,
   progress,
@@ -132,7 +135,11 @@ function unfinished({
     member: null,
     problem: `${title}: not finished (last message: ${progress}).`,
     impact: 'The members stay as its last step has left them.',
-    remedy: [step(`Continue it with: ${command}`)],
+    remedy: [
+      PLAIN_COMMAND.test(command)
+        ? step('Continue it', command)
+        : step(`Continue it with: ${command}`),
+    ],
   };
 }
 

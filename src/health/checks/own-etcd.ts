@@ -5,7 +5,7 @@ const VOTERS = 3;
 const LOGS = 'journalctl -u tenure-etcd -u tenure-machine';
 const RESTART = 'systemctl restart tenure-etcd tenure-machine';
 const REBUILD = step(
-  'If the quorum is lost for good, or the machines have new addresses, run tenurectl recover on a surviving database machine. If none is left, run tenurectl init --restore-from on a new one.',
+  'If the quorum is lost for good, or the machines have new addresses, run sudo tenurectl recover on a surviving database machine. If none is left, run sudo tenurectl init --restore-from on a new one.',
 );
 
 type Machines = OwnEtcdFacts['machines'];

@@ -526,3 +526,34 @@ it.each([
   const { findings } = examine(factsWith({ status: { problems: [problem] } }));
   expect(findings).toMatchObject([{ id, severity: 'error', member: 'n1' }]);
 });
+
+function commandsOf(changes: Changes): string[] {
+  const { findings } = examine(factsWith(changes));
+  return findings.flatMap(({ remedy }) => remedy.flatMap(({ command }) => command ?? []));
+}
+
+const interrupted = (command: string): Changes => ({
+  status: {
+    procedure: { kind: 'drain', title: 'Draining', progress: '', running: false, command },
+  },
+});
+
+it('prints every privileged command with sudo on the machines of init', () => {
+  const ownEtcd = known({ quorum: false, machines: [] });
+  const rotation = known({ open: true, unfinished: null, lockedOut: [] });
+  const commands = [
+    ...Object.values(TABLE).flatMap((rows) => rows.map(([, changes]) => changes)),
+    interrupted('tenurectl drain demo n2'),
+  ].flatMap((changes) =>
+    commandsOf({ ...changes, facts: { ...changes.facts, services: known([]), ownEtcd, rotation } }),
+  );
+  expect(commands).toContain('sudo tenurectl drain demo n2');
+  expect(
+    commands.filter((one) => !/^(sudo (?!sudo)|PGPASSWORD=|pg_basebackup )/.test(one)),
+  ).toEqual([]);
+});
+
+it('does not offer a recorded command with shell syntax for pasting', () => {
+  expect(commandsOf(interrupted("tenurectl drain 'a b'"))).toEqual(["tenurectl drain 'a b'"]);
+  expect(commandsOf(interrupted('tenurectl list; true'))).toEqual([]);
+});
