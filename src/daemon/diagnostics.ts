@@ -128,6 +128,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
     localParameters: Object.keys(config.postgresql.parameters ?? {}).filter(
       (name) => !isControlled(name),
     ),
+    logicalSlots: [...(settings.logicalSlots ?? [])],
     expectedSlots: [
       ...(cluster?.members ?? []).map(({ name }) => slotName(name)),
       ...(cluster?.status.retainSlots ?? []),

@@ -32,6 +32,10 @@ const policy = () =>
     localParameters: names(),
     /** The slots of present and recent members, and those that `slots` or `ignore_slots` name. */
     expectedSlots: names(),
+    /** The logical entries of `slots`. Earlier releases do not report them. */
+    logicalSlots: z
+      .array(z.object({ name: z.string(), database: z.string(), plugin: z.string() }))
+      .optional(),
     /** In force. */
     timing: z.object({ ttlMs: z.number(), loopWaitMs: z.number(), retryTimeoutMs: z.number() }),
     /** Why the timing in force differs from the configured one. */

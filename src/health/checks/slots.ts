@@ -29,15 +29,28 @@ export function* checkSlots(facts: Facts): Results {
           member: name,
           problem: `${problem}.`,
           impact: 'Its consumer receives no changes.',
-          remedy: [
-            step(
-              `See the log of ${name} for the cause. If the slot was lost, create it again and resynchronize its consumer.`,
-            ),
-          ],
+          remedy: recreateSlot(facts, name, problem),
         };
     for (const slot of server?.slots ?? [])
       if (!slot.active) yield* checkSlot(facts, name, slot, server?.walDisk?.freeBytes);
   }
+}
+
+function recreateSlot(facts: Facts, member: string, problem: string): Step[] {
+  const text = `See the log of ${member} for the cause. If the slot was lost, create it again and resynchronize its consumer`;
+  const slot = diagnosticsOf(facts, member)?.policy.logicalSlots?.find(({ name }) =>
+    problem.includes(`${UNUSABLE_LOGICAL_SLOT} ${name} `),
+  );
+  const server = statusOf(facts, member)?.server;
+  if (slot === undefined || !server) return [step(`${text}.`)];
+  const name = literal(slot.name);
+  const isInvalidated = server.slots?.some((one) => one.name === slot.name && one.lost);
+  const failover = (server.version ?? 0) >= 170_000 ? ', failover => true' : '';
+  const statements = [
+    ...(isInvalidated ? [`SELECT pg_drop_replication_slot(${name})`] : []),
+    `SELECT pg_create_logical_replication_slot(${name}, ${literal(slot.plugin)}${failover})`,
+  ];
+  return [step(text, psql(facts, member, statements, slot.database))];
 }
 
 function* checkSlot(

@@ -557,3 +557,22 @@ it('does not offer a recorded command with shell syntax for pasting', () => {
   expect(commandsOf(interrupted("tenurectl drain 'a b'"))).toEqual(["tenurectl drain 'a b'"]);
   expect(commandsOf(interrupted('tenurectl list; true'))).toEqual([]);
 });
+
+it.each([
+  [150_008, 'missing', /-d app -c "SELECT pg_create_\w+\('cdc', 'pgoutput'\)"$/],
+  [170_002, 'invalidated', /pg_drop_\w+\('cdc'\).*\('cdc', 'pgoutput', failover => true\)"$/],
+])('prints how to create a logical slot again on version %i if it is %s', (version, state, sql) => {
+  const lost = {
+    name: 'cdc',
+    type: 'logical',
+    active: false,
+    lost: true,
+    retainedBytes: null,
+  } as const;
+  const [command] = commandsOf({
+    status: { problems: [`n1: permanent logical slot cdc is ${state}`] },
+    n1: { policy: { logicalSlots: [{ name: 'cdc', database: 'app', plugin: 'pgoutput' }] } },
+    primary: { server: { version, slots: state === 'missing' ? [] : [lost] } },
+  });
+  expect(command).toMatch(sql);
+});
