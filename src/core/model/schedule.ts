@@ -65,6 +65,11 @@ function zone(offset: number): string {
   return `${offset < 0 ? '-' : '+'}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`;
 }
 
+/** Whether a request in the failover key is for a switchover that is not scheduled. A failover names no leader. */
+export function isImmediateSwitchover(request: { leader: unknown; scheduledAt: unknown }): boolean {
+  return Boolean(request.leader) && !request.scheduledAt;
+}
+
 export type Due =
   | { readonly when: 'now' }
   | { readonly when: 'later'; readonly inMs: number }

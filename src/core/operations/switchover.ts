@@ -17,7 +17,7 @@ import type {
 } from '../model/model.ts';
 import { describePromotionObstacle, isDiskObstacle } from '../model/promotion-obstacle.ts';
 import type { RuleId } from '../model/rules.ts';
-import { due } from '../model/schedule.ts';
+import { due, isImmediateSwitchover } from '../model/schedule.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import { walPosition } from '../model/wal-position.ts';
@@ -52,15 +52,17 @@ function pendingRequest(situation: Situation): FailoverRequest | null {
 export function isPrimaryStopping(cluster: ClusterView): boolean {
   const { leader, failover } = cluster;
   if (leader === null) return false;
-  const isRequested = failover?.leader === leader.name && failover.scheduledAt === null;
+  const isRequested = failover?.leader === leader.name && isImmediateSwitchover(failover);
   return isRequested || memberNamed(cluster, leader.name)?.state === 'stopping';
 }
 
 /** Whether a requested switchover has stopped the primary, and its successor has not yet withdrawn the request. */
 export function isPrimaryMoving(cluster: ClusterView | null): boolean {
-  const from = cluster?.failover?.leader;
-  if (!cluster || !from || cluster.failover?.scheduledAt) return false;
-  return cluster.leader?.name !== from || memberNamed(cluster, from)?.state === 'stopping';
+  if (!cluster?.failover || !isImmediateSwitchover(cluster.failover)) return false;
+  const { leader, failover } = cluster;
+  return (
+    leader?.name !== failover.leader || memberNamed(cluster, leader.name)?.state === 'stopping'
+  );
 }
 
 type Answer = (situation: Situation, request: FailoverRequest) => Decision | null;

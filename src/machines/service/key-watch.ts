@@ -1,6 +1,7 @@
 /** Watches the cluster's keys on every etcd voter, so that it also shows when a voter stops, starts or falls behind. */
 import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
+import { isImmediateSwitchover } from '../../core/model/schedule.ts';
 import type { Keys } from '../../store/codec/keys.ts';
 import type { EtcdAdmin } from '../../store/etcd/admin.ts';
 import type { Change } from '../../store/keyvalue.ts';
@@ -95,5 +96,8 @@ export class KeyWatch {
 
 function isSwitchover({ value }: Change): boolean {
   const request = parseJson(value ?? '');
-  return isObject(request) && Boolean(request.leader) && !request.scheduled_at;
+  return (
+    isObject(request) &&
+    isImmediateSwitchover({ leader: request.leader, scheduledAt: request.scheduled_at })
+  );
 }
