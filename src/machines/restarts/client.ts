@@ -3,7 +3,9 @@ import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import {
   type MachineServices,
+  type Obstacle,
   obstacleSchema,
+  type RestartRequest,
   SERVICE_TITLES,
   type ServiceName,
   type ServiceReport,
@@ -18,6 +20,7 @@ import { type Machine, readMachine } from '../settings.ts';
 
 const INSPECT_MS = 8000;
 const RESTART_MS = 60_000;
+const EXIT_MS = 10_000;
 const RETURN_MS = 120_000;
 const REGISTRY_MS = 10_000;
 const POLL_MS = 250;
@@ -47,12 +50,32 @@ export function machineServices(
         })),
       );
     },
-    restart: (address, request) =>
-      requestPeer(machine, address, '/restart', request, RESTART_MS).then(
-        (answer) => answerSchema.parse(answer).obstacle,
-        (error: unknown) => ({ why: messageOf(error), temporary: !(error instanceof Refusal) }),
-      ),
+    async restart(address, request) {
+      const obstacle = await requestRestart(machine, address, request);
+      if (obstacle === null && request.service === 'machine' && !request.dryRun)
+        await waitForExit(machine, address, request.instance);
+      return obstacle;
+    },
   };
+}
+
+function requestRestart(
+  machine: Machine,
+  address: string,
+  request: RestartRequest,
+): Promise<Obstacle | null> {
+  return requestPeer(machine, address, '/restart', request, RESTART_MS).then(
+    (answer) => answerSchema.parse(answer).obstacle,
+    (error: unknown) => ({ why: messageOf(error), temporary: !(error instanceof Refusal) }),
+  );
+}
+
+/** tenure-machine exits after its answer. A caller that still saw it would repeat the request, and get a reset. */
+async function waitForExit(machine: Machine, address: string, instance: string): Promise<void> {
+  for (const end = clock.now() + EXIT_MS; clock.now() < end; await clock.wait(POLL_MS)) {
+    const { services } = await inspect(machine, address);
+    if (!services.some((one) => one.instance === instance)) return;
+  }
 }
 
 async function inspect(machine: Machine, address: string): Promise<ServiceReport> {
