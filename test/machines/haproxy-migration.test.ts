@@ -2,11 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { withClientsRule } from '../../src/machines/access/client-files.ts';
-import {
-  haproxyConfig,
-  serverCommands,
-  withServers,
-} from '../../src/machines/files/haproxy-config.ts';
+import { haproxyConfig, withServers } from '../../src/machines/files/haproxy-config.ts';
 import { withHoldRules } from '../../src/machines/files/haproxy-migration.ts';
 import { DEFAULT_PORTS, layoutOf } from '../../src/machines/layout.ts';
 import { withClientCertificate } from '../../src/machines/rotation/haproxy.ts';
@@ -53,10 +49,4 @@ it.each([
   ['frontend agent', 'frontend own', 'lacks the section "frontend agent"'],
 ])('names a conflicting edit of "%s"', (line, edit, message) => {
   expect(() => withHoldRules(earlier.replace(line, edit))).toThrow(message);
-});
-
-it('leaves it to the agent to enable a server that would get held connections', () => {
-  const servers = [{ slot: 1, name: 'db1', address: '10.0.0.11', witness: false }];
-  expect(serverCommands(servers, false)).toContain('set server primary/m1 state ready');
-  expect(serverCommands(servers, true)).not.toContain('set server primary/m1 state ready');
 });

@@ -88,17 +88,13 @@ export function withServers(machine: Machine, text: string, machines: readonly S
   return result;
 }
 
-/**
- * The commands that give a running HAProxy the same servers. They change nothing when repeated.
- * @param holds only the agent may enable a server of `primary`, because held connections go to any enabled one
- */
-export function serverCommands(machines: readonly Server[], holds: boolean): string[] {
-  return BACKENDS.flatMap((backend) => {
-    const enable = holds && backend === 'primary' ? [] : ['state ready'];
-    return slotsOf(machines).flatMap(([id, server]) =>
-      (server ? [`addr ${server.address}`, ...enable] : ['state maint']).map(
+/** The commands that give a running HAProxy the same servers. They change nothing when repeated. */
+export function serverCommands(machines: readonly Server[]): string[] {
+  return BACKENDS.flatMap((backend) =>
+    slotsOf(machines).flatMap(([id, server]) =>
+      (server ? [`addr ${server.address}`, 'state ready'] : ['state maint']).map(
         (change) => `set server ${backend}/${id} ${change}`,
       ),
-    );
-  });
+    ),
+  );
 }

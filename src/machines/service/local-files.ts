@@ -4,7 +4,7 @@ import { writeIfChanged } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { serverCommands, withServers } from '../files/haproxy-config.ts';
 import { editYaml, type Machine } from '../settings.ts';
-import { askHaproxy, holdsConnections } from './haproxy-socket.ts';
+import { askHaproxy } from './haproxy-socket.ts';
 import { processesOf } from './processes.ts';
 
 /** HAProxy's answers to a successful `set server`. */
@@ -27,6 +27,5 @@ export async function updateHaproxy(machine: Machine, { registry }: Snapshot): P
   const before = await readFile(layout.haproxy, 'utf8');
   await writeIfChanged(layout.haproxy, withServers(machine, before, registry.machines), 0o600);
   if (processesOf(layout, 'haproxy').length === 0) return;
-  const commands = serverCommands(registry.machines, await holdsConnections(layout));
-  await askHaproxy(layout, commands, ACCEPTED);
+  await askHaproxy(layout, serverCommands(registry.machines), ACCEPTED);
 }

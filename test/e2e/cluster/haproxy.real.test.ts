@@ -145,6 +145,45 @@ it.each([
   expect([...new Set(await Promise.all(held))]).toEqual([name]);
 });
 
+it.each([
+  ['maint', null],
+  ['drain', 'n1'],
+])("keeps the operator's state %s, and holds new connections meanwhile", async (state, kept) => {
+  const [n1, n2] = [await member('n1', 200, 1), await member('n2', 503, 2)];
+  const adminSocket = `${lab.folder}/admin.sock`;
+  const proxy = await HAProxy.start(lab, [n1, n2], { adminSocket });
+  const set = (name: string, to: string) =>
+    text(connect(adminSocket).end(`set server primary/${name} state ${to}\n`));
+  const session = await sessionTo(proxy, 'n1');
+  await set('n1', state);
+  await set('n2', state);
+  const held = nodeOf(open(proxy));
+  await moreChecks(n2, 10);
+  expect(await nodeOf(session)).toBe(kept);
+  [n1.status, n2.status] = [503, 200];
+  await moreChecks(n1, 12);
+  await set('n1', 'ready');
+  expect(await Promise.race([held, moreChecks(n1, 6)])).toBeUndefined();
+  await set('n2', 'ready');
+  expect(await held).toBe('n2');
+});
+
+it('keeps holding while a node is up without a check, as when its name resolves again', async () => {
+  const [n1, n2] = [await member('n1', 200, 1), await member('n2', 'silent', 2)];
+  const adminSocket = `${lab.folder}/admin.sock`;
+  const proxy = await HAProxy.start(lab, [n1, n2], { adminSocket });
+  const ask = (command: string) => text(connect(adminSocket).end(`${command}\n`));
+  await ask('set server leader/n2 state maint');
+  await sessionTo(proxy, 'n1');
+  n1.status = 503;
+  await moreChecks(n1, 25);
+  const held = nodeOf(open(proxy));
+  await ask('set server leader/n2 state ready');
+  await moreChecks(n1, 8);
+  n2.status = 200;
+  expect(await held).toBe('n2');
+});
+
 it('retries a refused connection on the next primary, before any check has failed', async () => {
   const [n1, n2] = [await member('n1', 200, 1), await member('n2', 503, 2)];
   const proxy = await HAProxy.start(lab, [{ ...n1, postgresPort: await lab.port() }, n2]);
@@ -241,7 +280,7 @@ it.each([1])(
     };
     const setSlot = async (name: string): Promise<void> => {
       await ask(`set server leader/${name} state maint; set server primary/${name} state maint`);
-      await ask(`set server leader/${name} state ready`);
+      await ask(`set server leader/${name} state ready; set server primary/${name} state ready`);
     };
     const events = [
       () => moveTo(random.pick(nodes)),

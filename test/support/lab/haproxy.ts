@@ -147,7 +147,7 @@ export class HAProxy {
       .filter((row) => row[0] === section && SERVING.test(row[status] ?? ''))
       .filter((row) => section !== 'primary' || !notLeading.includes(row[1]))
       .map((row) => row[1] ?? '')
-      .filter((name) => !['BACKEND', 'FRONTEND', '_hold'].includes(name));
+      .filter((name) => !['BACKEND', 'FRONTEND', '_hold', '_held'].includes(name));
   }
 }
 

@@ -53,9 +53,10 @@ backend leader
     http-check set-var(check.outdated) var(proc.timeline),sub(check.timeline),bool,mul(check.timeline)
     http-check expect on-error "replaced by a primary on a later timeline" ! hdr name tenure-timeline value-lf %[var(check.outdated,0)]
     http-check set-var(proc.primary) srv_name
+    http-check set-var(proc.passed) date(0,ms)
+    mode http
     server _short 127.0.0.1:7001 no-check weight 0 backup send-proxy-v2
     server _long 127.0.0.1:7001 no-check weight 0 backup send-proxy
-    server _held 127.0.0.1:7001 no-check weight 0 send-proxy on-marked-down shutdown-sessions agent-check agent-port 7001 agent-inter 5ms agent-send "GET /_held HTTP/1.0\n\n"
     default-server on-marked-up shutdown-backup-sessions
     default-server socks4 127.0.0.1:7001 observe layer4 error-limit 1 on-error mark-down
     use-server %[var(sess.server)] if TRUE
@@ -67,19 +68,26 @@ backend leader
 listen primary
     bind *:5000
     tcp-request inspect-delay 1s
-    acl has_leader nbsrv(leader) gt 0
+    acl has_leader nbsrv(leader),mul(proc.passed) gt 0
     acl is_current var(proc.routed),strcmp(proc.primary) eq 0
+    acl no_route nbsrv(primary) le 1
+    acl from_agent fe_name -m str agent
+    tcp-request content accept if from_agent
+    tcp-request content reject if !no_route !{ var(proc.routed) -m found } WAIT_END
     tcp-request content set-var(sess.delayed) bool(1) if { srv_conn(primary/_hold) ge 50 } WAIT_END
-    tcp-request content set-var(proc.attempt) date(0,ms) if has_leader is_current
-    tcp-response content set-var(proc.attempt) int(0)
-    use-server %[var(proc.routed)] if has_leader is_current
+    tcp-request content set-var(proc.attempt) date(0,ms) if has_leader is_current !no_route
+    tcp-response content set-var(proc.attempt) int(0) if !from_agent
+    use-server _held if from_agent
+    force-persist if from_agent
+    server _held 127.0.0.1:7001 no-check weight 0 backup send-proxy
+    default-server on-marked-up shutdown-backup-sessions
+    use-server %[var(proc.routed)] if has_leader is_current !no_route
     use-server _hold if TRUE
     server _hold 127.0.0.1:1 no-check socks4 127.0.0.1:7001
     retries 25
     option redispatch 1
     balance roundrobin
     timeout check 5s
-    default-server disabled
     default-server agent-addr 127.0.0.1 agent-port 7001 agent-inter 5ms
     {{- include "tenure.servers" (list . `5432 agent-check agent-send "GET /NAME HTTP/1.0\n\n"`) }}
 
@@ -101,20 +109,20 @@ frontend agent
     acl from_short req.payload(0,1) -m bin 0d
     acl from_long req.payload(0,1) -m str P
     acl from_hold req.payload(0,4) -m bin 04010001
-    acl has_leader nbsrv(leader) gt 0
+    acl has_leader nbsrv(leader),mul(proc.passed) gt 0
     acl is_current var(proc.routed),strcmp(proc.primary) eq 0
     acl no_route nbsrv(primary) le 1
     acl is_connecting var(proc.attempt) -m int gt 0
-    acl has_held srv_conn(leader/_held) gt 0
     acl for_routed var(sess.node),strcmp(proc.routed) eq 0
     acl for_primary var(sess.node),strcmp(proc.primary) eq 0
     acl for_former var(sess.node),strcmp(proc.former) eq 0
-    acl for_held var(sess.node) -m str _held
     acl for_unused var(sess.node),ltrim(m),sub(proc.slots) -m int gt 0
     tcp-request inspect-delay 150ms
     tcp-request content reject if from_short WAIT_END
+    tcp-request content set-var(sess.node) 'req.payload(0,0),word(2,/),word(1," ")' if from_check || from_long { req.payload(0,0) -m sub HTTP }
     tcp-request content accept if from_long
     tcp-request content reject if !from_check !from_hold
+    tcp-request content set-var(proc.passed) int(0) if { nbsrv(leader) eq 0 } { date(0,ms),sub(proc.passed) gt 200 }
     tcp-request content set-var(proc.earlier) var(proc.former) if no_route !is_current
     tcp-request content set-var(proc.former) var(proc.routed) if no_route !is_current
     tcp-request content set-var(proc.former_attempt) var(proc.attempt) if no_route is_connecting !is_current || no_route is_connecting !has_leader
@@ -122,53 +130,60 @@ frontend agent
     tcp-request content set-var(proc.routed) var(proc.primary) if no_route
     tcp-request content set-var(sess.open) bool(1) if has_leader is_current !no_route
     acl is_open var(sess.open) -m found
-    tcp-request content reject if from_hold is_open !is_connecting || from_hold is_open has_held
-    tcp-request content reject if from_hold no_route { srv_conn(leader/_held) ge 100 }
-    tcp-request content set-var(sess.server) str(_held) if from_hold
-    tcp-request content set-var(sess.server) var(proc.routed) if from_hold is_open
+    tcp-request content set-var(proc.closed) date(0,ms) if !is_open
+    tcp-request content reject if from_hold is_open !is_connecting
+    tcp-request content reject if from_hold no_route { fe_conn ge 240 }
+    tcp-request content accept if from_hold { date(0,ms),sub(proc.closed) -m int 0:100 }
+    tcp-request content set-var(proc.passed) int(-1) if from_hold is_open
     tcp-request content set-var(proc.attempt) date(0,ms) if from_hold is_open
     tcp-request content accept if from_hold
-    tcp-request content set-var(sess.node) 'req.payload(0,0),word(2,"/ ")'
+    stick-table type string len 128 size 1k store conn_cnt,conn_rate(1s)
+    tcp-request content track-sc0 var(sess.node)
     tcp-request content set-var(sess.server) str(_long)
-    tcp-request content set-var(sess.server) str(_short) if for_routed || has_leader !{ var(proc.primary) -m found }
+    tcp-request content set-var(sess.server) str(_short) if for_routed || for_primary || { nbsrv(leader) gt 0 } !{ var(proc.primary) -m found }
     tcp-request content set-var(sess.server) str(_short) if !for_unused { srv_conn(primary/_hold) gt 0 } || !for_unused { var(proc.waits) -m int 1:20 }
+    acl is_unreachable var(proc.passed) -m int lt 0
+    tcp-request content set-var(sess.server) var(sess.node) if for_primary no_route is_unreachable
+    tcp-request content set-var(proc.passed) int(0) if for_primary no_route is_unreachable
     acl for_replaced var(sess.node),strcmp(proc.replaced) eq 0
     tcp-request content set-var(sess.server) var(sess.node) if for_replaced !for_primary { nbsrv(leader) gt 1 }
     tcp-request content unset-var(proc.replaced) if for_replaced
     tcp-request content set-var(proc.waits) var(proc.waits,0),add(1) if for_routed
     tcp-request content set-var(proc.waits) int(0) if has_leader
     tcp-request content set-var(proc.timeline) int(0) if { var(proc.waits) -m int gt 20 }
+    use_backend agent-wait-standby if from_long { var(sess.node) -m found } !for_unused
     use_backend agent-wait if from_long
-    use_backend leader if from_hold
+    use_backend agent-wait if from_hold has_leader
+    use_backend primary if from_hold
     use_backend agent-answer if for_former || for_routed !has_leader !no_route || { nbsrv(primary) gt 2 }
-    use_backend agent-answer if for_routed has_leader !is_open || for_primary has_leader !is_open
-    use_backend agent-answer if for_held has_leader !is_open { var(proc.primary) -m found } || for_held { var(proc.released) -m found }
-    use_backend agent-answer if for_held is_open has_held || { var(sess.node),strcmp(proc.earlier) eq 0 }
-    use_backend agent-answer if !for_routed { var(sess.server) -m beg _ } { rand(4) eq 0 }
+    use_backend agent-answer if { var(sess.node),strcmp(proc.earlier) eq 0 }
+    acl may_repeat sc0_conn_rate lt 50
+    use_backend agent-answer if for_routed has_leader !is_current || for_primary has_leader !is_open may_repeat
+    use_backend agent-answer if { sc0_conn_cnt le 3 }
+    use_backend agent-answer if !for_routed { var(sess.server) -m beg _ } { sc0_conn_cnt,mod(4) eq 1 }
     default_backend leader
+backend agent-wait-standby
+    tcp-request inspect-delay 1s
+    tcp-request content reject if WAIT_END
 backend agent-wait
     tcp-request inspect-delay 4s
     tcp-request content reject if WAIT_END
 backend agent-answer
     mode http
-    acl has_leader nbsrv(leader) gt 0
+    acl has_leader nbsrv(leader),mul(proc.passed) gt 0
     acl is_current var(proc.routed),strcmp(proc.primary) eq 0
+    acl no_route nbsrv(primary) le 1
     acl for_routed var(sess.node),strcmp(proc.routed) eq 0
     acl for_former var(sess.node),strcmp(proc.former) eq 0
     http-request unset-var(proc.earlier) if { var(sess.node),strcmp(proc.earlier) eq 0 }
-    http-request set-var(txn.release) bool(1) if { path /_held } { var(sess.open) -m found } { srv_conn(leader/_held) gt 0 } !{ var(proc.released) -m found }
-    http-request unset-var(proc.released) if { path /_held }
-    http-request set-var(proc.released) var(txn.release)
-    http-request return status 410 if { var(txn.release) -m found }
-    http-request return status 200 if { path /_held } || for_routed has_leader is_current
+    http-request return status 200 if for_routed has_leader is_current
     http-request return status 202 if for_routed || { var(sess.node),strcmp(proc.primary) eq 0 } || !{ var(proc.routed) -m found }
     http-request return status 202 if for_former { date(0,ms),sub(proc.former_attempt) -m int 0:220 }
     http-request set-var(proc.replaced) var(proc.former) if for_former
     http-request unset-var(proc.former) if for_former
     http-request return status 503
-    http-after-response set-status 200 reason "ready up 100%" if { status 200 }
+    http-after-response set-status 200 reason "up 100%" if { status 200 }
     http-after-response set-status 202 reason "0%" if { status 202 }
-    http-after-response set-status 410 reason "down #the held clients are released" if { status 410 }
     http-after-response set-status 503 reason "down #another node is the primary" if { status 503 }
 
 listen stats
