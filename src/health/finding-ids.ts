@@ -115,6 +115,7 @@ export const FINDING_IDS: readonly string[] = [
   'rewind.no-hints',
   'rewind.not-installed',
   'rewind.pgpass-unwritable',
+  'services.haproxy-rules',
   'services.outdated',
   'services.stopped',
   'settings.differ',

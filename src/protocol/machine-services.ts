@@ -55,6 +55,8 @@ const machineHealth = () =>
         dates: z.object({ notBefore: z.string(), notAfter: z.string() }).nullable(),
       }),
     ),
+    /** Present if the haproxy.cfg of an earlier release cannot be updated. */
+    haproxyRules: z.object({ file: z.string(), why: z.string() }).optional(),
     proxies: z.array(
       z.object({
         service: z.enum(['haproxy', 'pgbouncer']),

@@ -107,6 +107,11 @@ it.each<[string, Changes, RegExp]>([
     /^error certificates.unreadable/,
   ],
   [
+    'an edit that prevents the update of haproxy.cfg',
+    reporting({ haproxyRules: { file: 'haproxy.cfg', why: 'it lacks a line' } }),
+    /^warning services.haproxy-rules haproxy.cfg .*it lacks a line.*--rolling --pending$/,
+  ],
+  [
     'a suspended service',
     reporting({ stopped: [{ service: 'haproxy', frozen: true }] }),
     /-s CONT tenure-haproxy/,

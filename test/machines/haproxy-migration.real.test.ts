@@ -9,7 +9,7 @@ import { findProgram } from '../../src/machines/programs.ts';
 import { reloadHaproxy } from '../../src/machines/restarts/haproxy.ts';
 import { hasEarlierRules } from '../../src/machines/restarts/running.ts';
 import type { DutyContext } from '../../src/machines/service/duty.ts';
-import { haproxyRulesDuty } from '../../src/machines/service/haproxy-rules-duty.ts';
+import { haproxyRulesDuty, whyNotUpdated } from '../../src/machines/service/haproxy-rules-duty.ts';
 import { holdsConnections } from '../../src/machines/service/haproxy-socket.ts';
 import { Lab } from '../support/lab/index.ts';
 
@@ -44,6 +44,8 @@ it('leaves the reload to a rolling restart, and leaves a conflicting or invalid 
   expect(await hasEarlierRules(layout)).toBe(false);
   await expect(followTwice(`${earlier}nonsense\n`)).rejects.toThrow();
   expect(readFileSync(layout.haproxy, 'utf8')).toBe(`${earlier}nonsense\n`);
+  expect(await whyNotUpdated(layout.haproxy)).toContain('nonsense');
+  expect(await hasEarlierRules(layout)).toBe(false);
   await followTwice(earlier);
   expect(await hasEarlierRules(layout)).toBe(true);
   await reloadHaproxy({ layout });

@@ -1,5 +1,6 @@
 /** Whether the services that `init` and `join` set up are running, with the installed files. */
 import {
+  type MachineHealth,
   type MachineReport,
   SERVICE_TITLES,
   SERVICE_UNITS,
@@ -24,7 +25,8 @@ export function* checkServices(facts: Facts): Results {
     tenurectl(facts, 'restart', [], ['--rolling', '--pending']),
   );
   for (const machine of machines ?? []) yield* checkStopped(facts, machine);
-  for (const { name, services, error, older } of machines ?? []) {
+  for (const { name, services, error, older, health } of machines ?? []) {
+    if (health?.haproxyRules) yield earlierRules(facts, name, health.haproxyRules);
     const pending = services.flatMap(({ service, outdated }) =>
       outdated === null ? [] : `${SERVICE_TITLES[service]} (${outdated})`,
     );
@@ -41,6 +43,27 @@ export function* checkServices(facts: Facts): Results {
         remedy: older ? [update, restart] : [restart],
       };
   }
+}
+
+function earlierRules(
+  facts: Facts,
+  name: string,
+  { file, why }: NonNullable<MachineHealth['haproxyRules']>,
+): Finding {
+  return {
+    id: 'services.haproxy-rules',
+    severity: 'warning',
+    member: name,
+    problem: `${file} cannot be updated to this release's rules: ${why}.`,
+    impact:
+      "While the primary moves, this machine's HAProxy refuses new connections instead of holding them.",
+    remedy: [
+      step(
+        `Correct that in ${file} on ${name}. tenure-machine then updates the file, and keeps your other edits.`,
+      ),
+      step('Load the new rules', tenurectl(facts, 'restart', [], ['--rolling', '--pending'])),
+    ],
+  };
 }
 
 function* checkStopped(

@@ -8,11 +8,11 @@ import {
   serviceSchema,
 } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
-import { conflictIn } from '../files/haproxy-migration.ts';
 import { shipped } from '../files/services.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { findProgram } from '../programs.ts';
+import { whyNotUpdated } from '../service/haproxy-rules-duty.ts';
 import { holdsConnections } from '../service/haproxy-socket.ts';
 import { etcdProcesses, processesOf, startedDaemon } from '../service/processes.ts';
 import { haproxyProcesses } from './haproxy.ts';
@@ -70,7 +70,7 @@ export async function installedProgram({ pid }: ProcessEntry): Promise<string | 
 /** Also true before tenure-machine has updated the file, which it does in its first round. */
 export async function hasEarlierRules(layout: Layout): Promise<boolean> {
   if (await holdsConnections(layout).catch(() => true)) return false;
-  return conflictIn(await readFile(layout.haproxy, 'utf8')) === null;
+  return (await whyNotUpdated(layout.haproxy)) === null;
 }
 
 async function whyOutdated(

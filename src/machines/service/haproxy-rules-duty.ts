@@ -3,10 +3,20 @@
  * the open sessions without health checks.
  */
 import { readFile, rm } from 'node:fs/promises';
+import { messageOf } from '../../base/errors.ts';
 import { writeAtomically } from '../../base/files.ts';
 import { conflictIn, hasHoldRules, withHoldRules } from '../files/haproxy-migration.ts';
 import { findProgram, output } from '../programs.ts';
 import type { Duty, DutyContext } from './duty.ts';
+
+/** The text whose update failed last, for example because HAProxy rejected the result. */
+let failed: { readonly text: string; readonly why: string } | null = null;
+
+/** Null: the file has the present rules, or is about to get them. Only for use in tenure-machine. */
+export async function whyNotUpdated(file: string): Promise<string | null> {
+  const text = await readFile(file, 'utf8');
+  return failed?.text === text ? failed.why : conflictIn(text);
+}
 
 export function haproxyRulesDuty({ cluster, log }: DutyContext): Duty {
   let logged: string | null = null;
@@ -20,7 +30,10 @@ export function haproxyRulesDuty({ cluster, log }: DutyContext): Duty {
       if (hasHoldRules(text)) return;
       const conflict = conflictIn(text);
       if (conflict === null) {
-        await writeChecked(file, withHoldRules(text));
+        await writeChecked(file, withHoldRules(text)).catch((error: unknown) => {
+          failed = { text, why: messageOf(error) };
+          throw error;
+        });
         log(`updated the rules in ${file}; tenurectl restart --rolling --pending loads them`);
       } else if (conflict !== logged)
         log(

@@ -16,6 +16,7 @@ import { stampOf } from '../file-stamp.ts';
 import { clock } from '../programs.ts';
 import { processOf, runningServices } from '../restarts/running.ts';
 import type { Machine } from '../settings.ts';
+import { whyNotUpdated } from './haproxy-rules-duty.ts';
 import { processesOf } from './processes.ts';
 import { isPgBouncerOn, ProxyLoads } from './proxy-loads.ts';
 
@@ -67,8 +68,11 @@ export class HealthReport {
   async #measure(): Promise<Measured> {
     this.#measuring = true;
     const [disks, proxies] = await Promise.all([this.#disks.read(), this.#proxies.read()]);
+    const file = this.#machine.layout.haproxy;
+    // A witness has no such file.
+    const why = await whyNotUpdated(file).catch(() => null);
     this.#measuring = false;
-    return { disks, proxies };
+    return { disks, proxies, ...(why !== null && { haproxyRules: { file, why } }) };
   }
 
   async #readCertificates(): Promise<MachineHealth['certificates']> {
