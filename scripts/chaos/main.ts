@@ -25,7 +25,8 @@ const HELP = `usage: npm run chaos -- [OPTIONS]
   --mode MODE     ${MODES.join(', ')} (default ${MODES[0]})
   --faults N      inject at most N faults
   --out FILE      append the result of each fault to FILE as a line of JSON
-  --logs FOLDER   after a violation, copy the daemons' logs there`;
+  --logs FOLDER   after a violation, copy the daemons' logs there
+  --machines      operate the tutorial's cluster instead; see --machines --help`;
 
 function fail(message: string): never {
   console.error(`${message}\n${HELP}`);

@@ -2,6 +2,14 @@
 # npm run chaos: see scripts/chaos/main.ts.
 set -eu
 cd "$(dirname "$0")/../.."
+case " $* " in
+  *' --machines '*)
+    sh scripts/env/setup.sh
+    node_modules/.bin/node scripts/chaos/machines/options.ts "$@"
+    case " $* " in *' --help '*) exit 0 ;; esac
+    exec sh scripts/env/containers.sh chaos "$@"
+    ;;
+esac
 sh scripts/build/build.sh
 sh scripts/env/system-packages.sh
 sh scripts/env/system-packages.sh --optional iproute2 iptables || true

@@ -76,7 +76,7 @@ export function plan(seed: number, number: number, kinds: readonly Kind[]): Faul
   };
 }
 
-function shuffled<T>(list: readonly T[], random: Random): readonly T[] {
+export function shuffled<T>(list: readonly T[], random: Random): readonly T[] {
   return list
     .map((item) => ({ item, place: random.next() }))
     .sort((one, other) => one.place - other.place)

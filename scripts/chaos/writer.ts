@@ -38,6 +38,10 @@ export interface Target {
   readonly everyMs: number;
   /** A statement without an answer after this time is abandoned; what became of it is unknown. */
   readonly statementMs: number;
+  /** Logs in, if the lab's account does not apply. */
+  readonly open?: () => Promise<pg.Client>;
+  /** The pause after any failure, ms. */
+  readonly retryMs?: number;
 }
 
 export class Writer {
@@ -90,7 +94,7 @@ export class Writer {
       const begun = performance.now();
       const waitMs = await this.#insert().then(
         () => this.#target.everyMs - (performance.now() - begun),
-        (error: unknown) => this.#failed(error),
+        (error: unknown) => Math.max(this.#failed(error), this.#target.retryMs ?? 0),
       );
       if (waitMs > 0) await pause(waitMs);
     }
@@ -130,9 +134,10 @@ export class Writer {
   }
 
   async #connected(): Promise<pg.Client> {
-    const { host, port, statementMs } = this.#target;
+    const { host, port, statementMs, open } = this.#target;
     const deadlines = { connectMs: CONNECT_MS, statementMs };
-    const client = await connect({ host, port, ...deadlines, applicationName: 'chaos' });
+    const client = await (open?.() ??
+      connect({ host, port, ...deadlines, applicationName: 'chaos' }));
     client.on('notice', ({ code }) => {
       if (code === '01000') this.#cancelled = true;
     });

@@ -5,6 +5,7 @@
 #   tutorial     only the tests on systemd machines, which need one image and the .deb; ARGS: which files
 #   bench        scripts/bench-setup on the tutorial's machines; ARGS: its options
 #   benchmark    scripts/bench/tutorial, likewise
+#   chaos        scripts/chaos/machines, likewise
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   --no-tutorial  the task tests without the tutorial, its image and the .deb
@@ -29,7 +30,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) release=${2:?--debian needs 12 or 13}; shift 2; continue ;;
-    tests | tutorial | bench | benchmark) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | bench | benchmark | chaos) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
     *) break ;;
@@ -39,7 +40,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
 case $release in
   12) machine_suite=bookworm ;;
@@ -66,7 +67,7 @@ cleanup() {
   if [ -n "${own:-}" ]; then
     engine_stop
   else
-    for one in tenure etcd haproxy pgbouncer lab benchmark machine "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
+    for one in tenure etcd haproxy pgbouncer lab benchmark chaos machine "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
     for one in $fetched; do docker rmi "$one" > /dev/null 2>&1 || true; done
   fi
   [ -n "$cache" ] || rm -rf "$engine_work"
@@ -161,7 +162,7 @@ our_images() {
 packaging=
 case $no_tutorial$tasks in
   --no-tutorial*) ;;
-  *tests* | *tutorial* | *bench*)
+  *tests* | *tutorial* | *bench* | *chaos*)
     ${SUDO_USER:+sudo -u "$SUDO_USER" env PATH="$PATH"} npm run --silent package > "$engine_work/package.log" 2>&1 &
     packaging=$!
     ;;
@@ -189,6 +190,7 @@ if [ -n "$packaging" ]; then
   build machine --build-arg BASE="$debian" -f test/e2e/containers/machine.Dockerfile
   case $tasks in
     *benchmark*) build benchmark --build-arg BASE="$images/machine" -f scripts/bench/tutorial/machine.Dockerfile ;;
+    *chaos*) build chaos --build-arg BASE="$images/machine" -f scripts/chaos/machines/machine.Dockerfile ;;
   esac
   wait "$packaging" || { cat "$engine_work/package.log" >&2; exit 1; }
   deb=$PWD/$(tail -n 1 "$engine_work/package.log")
@@ -235,6 +237,7 @@ run_tutorial() {
 }
 run_bench() { beside_containers node scripts/bench-setup/main.ts "$@"; }
 run_benchmark() { beside_containers env TENURE_TEST_MACHINE="$images/benchmark" node scripts/bench/tutorial/main.ts "$@"; }
+run_chaos() { beside_containers env TENURE_TEST_MACHINE="$images/chaos" node scripts/chaos/machines/main.ts "$@"; }
 # As root, so that unprivileged.sh can copy a checkout that others may not read.
 machine=tenure-$postgres-$$
 run_postgres() {
@@ -249,7 +252,7 @@ run() {
   try=
   shift
   "run_${task%%[0-9]*}" "$@" && return 0
-  [ -n "$report" ] || return 1
+  [ -n "$report" ] && [ "$task" != chaos ] || return 1
   again=$(node .ci/results.mjs again "$report.$task")
   [ -n "$again" ] || return 1
   say "$task, once more:" $again

@@ -16,6 +16,24 @@ sed 's/^MemTotal:.*/MemTotal: 2097152 kB/' /proc/meminfo > /run/meminfo && mount
 mount --make-rshared /
 exec /usr/lib/systemd/systemd`;
 
+/**
+ * Puts /var/lib on an ext4 of its own, which can fill up, stall, and lose what was not synced. It needs no barriers,
+ * because the host keeps its power.
+ */
+const OWN_DISK = `
+mknod /dev/loop-control c 10 237
+for n in $(seq 0 127); do mknod /dev/loop$n b 7 $n; done
+[ -e /disk.img ] || mkfs.ext4 -q -m 0 -d /var/lib /disk.img 4G
+mount -o loop,nobarrier /disk.img /var/lib`;
+const LOOP_DEVICES = ['--device-cgroup-rule=b 7:* rmw', '--device-cgroup-rule=c 10:237 rmw'];
+/** A process that waits for a frozen file system cannot be killed. */
+const THAW = '[ ! -e /disk.img ] || fsfreeze --unfreeze /var/lib 2> /dev/null || true';
+/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. The processes stop first, so that none sees an I/O error. */
+const DROP_UNSYNCED = `if [ -e /disk.img ]; then
+  kill -STOP -1
+  perl -e 'open D, "<", "/var/lib" and ioctl D, 0x8004587d, $flags = pack "L", 2 or die $!'
+fi`;
+
 export interface Outcome {
   readonly code: number;
   /** Standard output and standard error, as a terminal would show them. */
@@ -75,13 +93,23 @@ export class Machine {
 
   /** The link goes down before the processes die, so that no peer sees a connection being closed. */
   async cutPower(): Promise<void> {
-    await docker('exec', this.#container, 'ip', 'link', 'set', 'eth0', 'down');
+    const script = `ip link set eth0 down\n${THAW}\n${DROP_UNSYNCED}`;
+    await docker('exec', this.#container, 'bash', '-ec', script);
     await docker('kill', this.#container);
   }
 
-  async reboot(): Promise<void> {
+  async shutDown(): Promise<void> {
     await docker('stop', '-t', '120', this.#container);
+  }
+
+  async reboot(): Promise<void> {
+    await this.shutDown();
     await this.powerOn();
+  }
+
+  async remove(): Promise<void> {
+    await execa('docker', ['exec', this.#container, 'sh', '-c', THAW], { reject: false });
+    await docker('rm', '--force', '--volumes', this.#container);
   }
 
   async journal(): Promise<string> {
@@ -96,10 +124,12 @@ export class Machine {
 export class Machines {
   readonly #network = `tenure-machines-${process.pid}`;
   readonly #machines = new Map<string, Machine>();
+  readonly #ownDisks: boolean;
   readonly subnet: string;
 
   /** @param subnet its own for each test file, because they may run side by side; 198.18.0.0/15 is for tests too */
-  constructor(subnet = SUBNET) {
+  constructor(subnet = SUBNET, { ownDisks = false } = {}) {
+    this.#ownDisks = ownDisks;
     this.subnet = subnet;
   }
 
@@ -113,13 +143,15 @@ export class Machines {
   async replace(count: number): Promise<void> {
     await this.#removeMachines();
     const booted = await Promise.allSettled(
-      Array.from({ length: count }, (_, index) => this.#boot(index + 1)),
+      Array.from({ length: count }, (_, index) => this.bootNew(`db${index + 1}`)),
     );
     for (const one of booted) if (one.status === 'rejected') throw one.reason;
   }
 
-  async #boot(number: number): Promise<void> {
-    const name = `db${number}`;
+  /** Boots a new machine, in place of the one with that name if there is one. */
+  async bootNew(name: string): Promise<Machine> {
+    await this.discard(name);
+    const number = Number(name.slice('db'.length));
     const machine = new Machine(name, `${this.subnet}${10 + number}`, `${this.#network}-${name}`);
     await docker(
       'create',
@@ -140,12 +172,19 @@ export class Machines {
       '--shm-size=1g',
       '--env=container=docker',
       '--stop-signal=SIGRTMIN+3',
+      ...(this.#ownDisks ? LOOP_DEVICES : []),
       told('TENURE_TEST_MACHINE'),
-      ...['sh', '-ec', BOOT],
+      ...['sh', '-ec', this.#ownDisks ? `${OWN_DISK}${BOOT}` : BOOT],
     );
     this.#machines.set(name, machine);
     await machine.upload(told('TENURE_TEST_DEB'));
     await machine.powerOn();
+    return machine;
+  }
+
+  async discard(name: string): Promise<void> {
+    await this.#machines.get(name)?.remove();
+    this.#machines.delete(name);
   }
 
   get(name: string): Machine {
@@ -159,9 +198,7 @@ export class Machines {
   }
 
   async #removeMachines(): Promise<void> {
-    const containers = this.all.map(({ name }) => `${this.#network}-${name}`);
-    if (containers.length > 0) await docker('rm', '--force', '--volumes', ...containers);
-    this.#machines.clear();
+    await Promise.all(this.all.map(({ name }) => this.discard(name)));
   }
 
   async remove(): Promise<void> {

@@ -1,0 +1,80 @@
+/** What must hold after each step, and for a restored backup. */
+import { waitFor } from '../../../test/support/lab/index.ts';
+import { TABLE } from '../writer.ts';
+import { ROWS } from './clients.ts';
+import type { Operator } from './operator.ts';
+import type { Scene } from './scene.ts';
+import { install } from './setup.ts';
+import { checkSubscriber } from './subscriber.ts';
+
+/** After a clean `doctor`, the proxies have this long to follow. */
+const ROUTES_MS = 20_000;
+const DIGEST = `SELECT count(*) || ' rows, ' || md5(string_agg(key, ',' ORDER BY key)) FROM (${ROWS}) keys`;
+
+export async function checkCluster(scene: Scene, operator: Operator): Promise<void> {
+  const { clients, report } = scene;
+  scene.cues.dispatchEvent(new Event('check'));
+  await scene.fault?.over;
+  await operator.restoreHealth();
+  await scene.distributeCa();
+  const routes = (): Promise<unknown> =>
+    Promise.all(scene.members.map((one) => clients.checkRoutes(one)));
+  await waitFor('the routes', ROUTES_MS, routes, 2000).catch((error: Error) =>
+    report.violation(`doctor is clean, but the run ${error.message}`),
+  );
+  const readAt = performance.now();
+  const rows = await waitFor(
+    'the rows',
+    ROUTES_MS,
+    () => clients.query(scene.member('primary'), 5000, ROWS),
+    1000,
+  );
+  for (const violation of clients.ledger.check(new Set(rows), readAt)) report.violation(violation);
+  await checkSubscriber(scene, rows);
+}
+
+export interface Moment {
+  readonly time: string;
+  readonly digest: string;
+}
+
+/** The lock keeps the writers from committing between the two queries. */
+export async function markMoment(scene: Scene): Promise<Moment> {
+  const output = await scene.sql(
+    `BEGIN; LOCK ${TABLE} IN SHARE MODE; SELECT clock_timestamp(); ${DIGEST}; COMMIT`,
+  );
+  const [time = '', digest = ''] = output.split('\n');
+  return { time, digest };
+}
+
+/** Restores "A copy of earlier data" on a new machine, and compares its rows. */
+export async function checkRestore(
+  scene: Scene,
+  operator: Operator,
+  { time, digest }: Moment,
+): Promise<void> {
+  const { machines, report } = scene;
+  const machine = await machines.bootNew('db5');
+  await install(machine);
+  const { code, output } = await operator.type(
+    machine,
+    `sudo tenurectl init --restore-from /mnt/backups --scope copy --time '${time}' --force`,
+  );
+  const found = code === 0 ? await scene.sql(DIGEST, machine) : output;
+  if (found === digest) report.say(`the backup restores ${digest}`);
+  else report.violation(`the backup should restore ${digest}, but gave: ${found}`);
+  await report.saveJournal(machine);
+  await machines.discard(machine.name);
+}
+
+/** The archive needs a commit after the target. */
+export async function checkNewestBackup(scene: Scene, operator: Operator): Promise<void> {
+  const moment = await markMoment(scene);
+  const file = await scene.sql(
+    'CREATE TABLE after_target (); SELECT pg_walfile_name(pg_switch_wal())',
+  );
+  const isArchived = async (): Promise<boolean> =>
+    (await scene.outside.run(`sudo find /mnt/backups -name '${file}-*' -mmin -2`)) !== '';
+  await waitFor(`${file} in the archive`, 60_000, isArchived, 1000);
+  await checkRestore(scene, operator, moment);
+}

@@ -1,0 +1,133 @@
+/** What happens to operators. Each fault ends by itself; its consequences are left to Tenure and the operator. */
+import { asRoot } from '../../../test/e2e/containers/cluster-checks.ts';
+import type { Machine } from '../../../test/e2e/containers/machines.ts';
+import { pause, waitFor } from '../../../test/support/lab/index.ts';
+import { COMMAND_PID } from './operator.ts';
+import type { Scene } from './scene.ts';
+import type { Fault, FaultKind } from './schedule.ts';
+
+/** Longer than `ttl`. */
+const LASTING_MS = 35_000;
+const NOTIFIED_MS = 150_000;
+
+type Action = (machine: Machine, scene: Scene) => Promise<unknown>;
+
+interface Effect {
+  readonly everywhere?: true;
+  readonly begin: Action;
+  readonly end?: Action;
+  /** The notifications that tell of it, as `Receiver.open` has them. */
+  readonly notice?: (victim: string) => string;
+}
+
+const script =
+  (text: string): Action =>
+  (machine) =>
+    machine.run(asRoot(text));
+const OUTAGE = 'isolated|etcd.no-quorum|failover.no-(primary|leader)';
+const unavailable = (victim: string): string =>
+  `${OUTAGE}|(member-down|not-promotable|voter-down) .*${victim}`;
+const POWER: Effect = {
+  begin: (machine) => machine.cutPower(),
+  end: (machine) => machine.powerOn(),
+};
+
+/** Changes the ARP entries between a machine and the other members. Clients still reach all of them. */
+const neighbours =
+  (command: (address: string) => string): Action =>
+  (machine, { machines, outside }) =>
+    Promise.all(
+      machines.all
+        .filter((peer) => peer !== machine && peer !== outside)
+        .flatMap((peer) => [
+          machine.run(command(peer.address)),
+          peer.type(command(machine.address)),
+        ]),
+    );
+
+const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
+  'power-loss': { ...POWER, notice: unavailable },
+  'total-power-loss': { ...POWER, everywhere: true },
+  'cut-network': {
+    begin: neighbours(
+      (address) =>
+        `sudo ip neigh replace ${address} dev eth0 lladdr 02:00:00:00:00:01 nud permanent`,
+    ),
+    end: neighbours(() => 'sudo ip neigh flush dev eth0 nud permanent'),
+    notice: unavailable,
+  },
+  'full-disk': {
+    begin: script('fallocate -l 4G /var/lib/filler || cat /dev/zero >> /var/lib/filler || true'),
+    end: script('rm /var/lib/filler'),
+    notice: (victim) => `disk.(full|space) ${victim}`,
+  },
+  'stalled-disk': {
+    begin: script('fsfreeze --freeze /var/lib'),
+    end: script('fsfreeze --unfreeze /var/lib'),
+    notice: unavailable,
+  },
+  'lost-etcd': {
+    begin: script(
+      'systemctl kill -s STOP tenure-etcd || true; rm -rf /var/lib/tenure/etcd/*; systemctl kill -s KILL tenure-etcd || true',
+    ),
+  },
+  // An empty directory of root, as a share leaves when it is not mounted.
+  'absent-repository': {
+    everywhere: true,
+    begin: script('mount -t tmpfs -o mode=755 absent /mnt/backups'),
+    end: script('umount --lazy /mnt/backups'),
+    notice: () => '^(archive|backup)\\.',
+  },
+  // tenurectl is the child of sudo, which is the child of the shell.
+  'killed-command': {
+    everywhere: true,
+    begin: script(
+      `[ ! -e ${COMMAND_PID} ] || pkill -KILL -P "$(pgrep -d , -P "$(cat ${COMMAND_PID})")" || true`,
+    ),
+  },
+};
+
+/** Begins the fault at once. It is over when the promise resolves, which never rejects. */
+export function inflict(scene: Scene, fault: Fault): Promise<void> {
+  const victims = EFFECTS[fault.kind].everywhere ? scene.members : [scene.member(fault.on)];
+  const over = play(scene, fault, victims).catch((error: Error) =>
+    scene.report.violation(`the lab failed: ${error.message}`),
+  );
+  scene.fault = { victims, over };
+  return over;
+}
+
+async function play(scene: Scene, fault: Fault, victims: readonly Machine[]): Promise<void> {
+  const { kind, seconds } = fault;
+  const { begin, end, notice } = EFFECTS[kind];
+  const names = victims.map(({ name }) => name).join(', ');
+  // Without a running daemon only the heartbeat's end tells, and a drained machine may be off.
+  const isExempt = (kind === 'power-loss' && scene.members.length === 1) || scene.drained === names;
+  scene.report.say(`${kind} on ${names}`);
+  await Promise.all(victims.map((one) => begin(one, scene)));
+  if (end === undefined) return;
+  await Promise.all([
+    pause(seconds === 'lasting' ? LASTING_MS : seconds * 1000),
+    seconds === 'lasting' &&
+      notice &&
+      !isExempt &&
+      expectNotice(scene, kind, new RegExp(notice(names))),
+  ]);
+  await Promise.all(victims.map((one) => end(one, scene)));
+  scene.report.say(`${kind} is over`);
+}
+
+async function expectNotice(
+  { receiver, report }: Scene,
+  kind: FaultKind,
+  pattern: RegExp,
+): Promise<void> {
+  const find = (): string | undefined => receiver.open.find((one) => pattern.test(one));
+  await waitFor('a notification', NOTIFIED_MS, find, 500).then(
+    (found) => report.say(`notified: ${found}`),
+    () =>
+      report.violation(
+        `${kind} was not notified in ${NOTIFIED_MS / 1000} s; open are: ${receiver.open.join(', ') || 'none'}`,
+      ),
+  );
+}

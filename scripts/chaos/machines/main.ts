@@ -1,0 +1,77 @@
+/**
+ * npm run chaos -- --machines: an operator maintains the tutorial's cluster while faults happen to it.
+ * Exit code 1 after any violation. A cluster that the operator cannot repair is one, and the run goes on with a new one.
+ */
+import { messageOf } from '../../../src/base/errors.ts';
+import { checkCluster, checkNewestBackup } from './checks.ts';
+import { finish } from './operations.ts';
+import { Operator } from './operator.ts';
+import { options } from './options.ts';
+import { Report } from './report.ts';
+import { watchGrowth } from './sampler.ts';
+import { Scene } from './scene.ts';
+import { formatStep, type Step, stepsOf } from './schedule.ts';
+import { createCluster } from './setup.ts';
+import { takeStep } from './step.ts';
+
+const report = new Report(options.logs);
+const steps: Iterator<Step, undefined> = options.steps?.values() ?? stepsOf(options.seed);
+const taken: string[] = [];
+let end: number | undefined;
+let isStopped = false;
+
+const hasStepsLeft = (): boolean =>
+  !isStopped && taken.length !== options.steps?.length && performance.now() < (end ?? 0);
+
+async function operate(scene: Scene): Promise<void> {
+  const operator = new Operator(scene);
+  report.begin('set-up');
+  await createCluster(scene, operator);
+  await checkCluster(scene, operator);
+  end ??= performance.now() + options.minutes * 60_000;
+  const checkGrowth = watchGrowth(scene);
+  try {
+    while (hasStepsLeft()) {
+      const step = steps.next().value ?? {};
+      report.begin(`step ${taken.push(formatStep(step))}, ${formatStep(step)}`);
+      await takeStep(scene, operator, step);
+      await scene.saveJournals();
+    }
+    report.begin('final checks');
+    await finish(scene, operator);
+    await checkCluster(scene, operator);
+    await checkNewestBackup(scene, operator);
+  } finally {
+    checkGrowth();
+  }
+}
+
+const stopped = new Promise<never>((_resolve, reject) => {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+    process.on(signal, () => {
+      isStopped = true;
+      reject(new Error(`stopped by ${signal}`));
+    });
+});
+
+do {
+  const scene = new Scene(report);
+  const before = report.violations.length;
+  await Promise.race([operate(scene), stopped]).catch((error) =>
+    report.violation(messageOf(error)),
+  );
+  const { acknowledged, announced } = scene.clients.ledger;
+  report.say(`${acknowledged} rows acknowledged, of which plans gave up ${announced}`);
+  if (report.violations.length > before && options.logs === undefined)
+    for (const one of scene.machines.all) console.error(`--- ${one.name}\n${await one.journal()}`);
+  await scene.close();
+} while (hasStepsLeft());
+
+const { violations } = report;
+for (const violation of violations) console.log(`VIOLATION in ${violation}`);
+if (violations.length > 0 && taken.length > 0)
+  console.log(`To repeat: npm run chaos -- --machines --steps ${taken.join(',')}`);
+console.log(
+  `${taken.length} steps, ${violations.length} violations (machines${options.steps ? '' : `, seed ${options.seed}`})`,
+);
+process.exit(violations.length > 0 ? 1 : 0);

@@ -1,0 +1,48 @@
+/** What a run prints and saves. */
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Machine } from '../../../test/e2e/containers/machines.ts';
+
+const stamped = (text: string): string => `${new Date().toISOString().slice(11, 19)} ${text}`;
+
+export class Report {
+  readonly violations: string[] = [];
+  readonly #folder: string | undefined;
+  #stage = '';
+
+  constructor(folder: string | undefined) {
+    this.#folder = folder;
+  }
+
+  begin(stage: string): void {
+    this.#stage = stage;
+    this.say(`== ${stage}`);
+  }
+
+  say(text: string): void {
+    console.log(stamped(text));
+    this.detail(text);
+  }
+
+  detail(text: string): void {
+    this.#append('transcript', stamped(text));
+  }
+
+  violation(text: string): void {
+    this.violations.push(`${this.#stage}: ${text}`);
+    this.say(`VIOLATION: ${text}`);
+  }
+
+  /** Appends what the machine has logged since the last call. */
+  async saveJournal(machine: Machine): Promise<void> {
+    if (this.#folder === undefined) return;
+    const { output } = await machine.type(
+      "sudo journalctl --no-pager -q -o short-precise --cursor-file /root/cursor -u 'tenure*'",
+    );
+    this.#append(machine.name, output);
+  }
+
+  #append(name: string, text: string): void {
+    if (this.#folder !== undefined) appendFileSync(join(this.#folder, `${name}.log`), `${text}\n`);
+  }
+}
