@@ -81,7 +81,7 @@ function* checkStopped(
       impact: IMPACTS[service],
       remedy: [
         step(`Run on ${name}`, `sudo systemctl ${action} ${unit}`),
-        step(`If that does not help, journalctl -u ${unit} shows the cause.`),
+        step(`If that does not help, sudo journalctl -u ${unit} shows the cause.`),
       ],
     };
   };
