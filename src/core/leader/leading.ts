@@ -233,8 +233,10 @@ export function giveUp(situation: Situation): Decision | null {
   const found = observation.postgres.postmaster.kind !== 'none';
   const failed = failedStarts(observation).filter(({ notBegun }) => !(notBegun && found)).length;
   if (perhapsServes(observation, failed > 0)) return null;
-  if (failed === 0 && down <= observation.settings.primaryStartTimeoutMs) return null;
   const hasTime = observation.settings.primaryStartTimeoutMs > 0;
+  // In the cycle that detects a crash, the downtime is still 0.
+  const atOnce = !hasTime && observation.memory.crashes.at(-1) === since;
+  if (failed === 0 && !atOnce && down <= observation.settings.primaryStartTimeoutMs) return null;
   if (failed === 0 && hasTime && (since === null || isShutDown(observation))) return null;
   // After a failed switchover or restart, starting again comes first because it loses nothing (rule F4).
   if (failed === 0 && isDownAfterFailedJob(observation)) return null;

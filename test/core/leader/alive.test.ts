@@ -80,6 +80,17 @@ describe('a primary that holds the lease', () => {
       because: 'that is what it was set for',
     },
     {
+      given: 'a crash that this cycle is the first to observe, and primary_start_timeout 0',
+      observation: given.leader({
+        postgres: given.stopped('in production'),
+        settings: atOnce,
+        memory: { ...downFor(0), crashes: [given.NOW] },
+      }),
+      rule: 'lead.give-up',
+      steps: ['killEverything', 'markStandby', 'resign'],
+      because: 'the failover must not depend on how quickly the postmaster exits',
+    },
+    {
       given: "the superuser's password was changed in the database",
       observation: given.leader({ postgres: WRONG_PASSWORD, memory: downFor(300_001) }),
       rule: 'lead.wait-for-server',
