@@ -15,6 +15,7 @@ import {
   stopAtFirstFailure,
 } from './cluster-checks.ts';
 import { type Machine, Machines } from './machines.ts';
+import { serveBucket } from './object-storage.ts';
 import { etcdVoters, loginAt, Tutorial } from './tutorial.ts';
 
 const machines = new Machines('198.18.2.');
@@ -26,9 +27,6 @@ const TIMELINE =
   'SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8), pg_postmaster_start_time()';
 
 /** db3 also serves the bucket, and stays on throughout. */
-const STORAGE = `mkdir -p /srv/s3/backups; cd /srv
-  openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=db3 -addext subjectAltName=DNS:db3 -keyout s3.key -out s3.crt
-  systemd-run /home/dba/rclone serve s3 /srv/s3 --addr :9000 --config= --cert /srv/s3.crt --key /srv/s3.key --auth-key access-key,secret-key`;
 const BACKUP = `{repository: s3://backups/postgres, options: {repo1-s3-endpoint: db3, repo1-s3-region: eu-west-1, repo1-s3-uri-style: path, repo1-storage-port: 9000}}`;
 
 /** The ports of `server` at which a user on `client` can log in. */
@@ -111,9 +109,7 @@ describe('without an edited file', {
   });
 
   it('backups on S3 and a larger shared_buffers need one rolling restart', async () => {
-    await db(3).upload(RCLONE ?? '');
-    await db(3).run(asRoot(STORAGE));
-    await ctl(3, 'secret set repo1-storage-ca-file --file /srv/s3.crt');
+    await serveBucket(db(3), 'backups');
     await ctl(
       3,
       `secret set --secrets-file - <<< $'repo1-s3-key=access-key\\nrepo1-s3-key-secret=secret-key'`,
