@@ -8,6 +8,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { RealClock } from '../../src/base/clock.ts';
 import { runImport } from '../../src/importer/import.ts';
 import type { ImportRequest } from '../../src/importer/request.ts';
+import type { Credentials } from '../../src/postgres/options.ts';
+import { Authority } from '../support/lab/certificates.ts';
 import { guarantee } from '../support/lab/failures.ts';
 import { ACCOUNTS, binDir, Lab, PostgresServer } from '../support/lab/index.ts';
 
@@ -15,10 +17,14 @@ const HOST = '127.0.0.1';
 
 let lab: Lab;
 let server: PostgresServer;
+let authority: Authority;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const parameters = { fsync: 'off', TimeZone: 'America/New_York' };
+  authority = new Authority(join(lab.folder, 'ca'));
+  const { certfile, keyfile } = authority.issue('target');
+  const tls = { ssl: 'on', ssl_cert_file: certfile, ssl_key_file: keyfile };
+  const parameters = { fsync: 'off', TimeZone: 'America/New_York', ...tls };
   server = await PostgresServer.start(lab, { name: 'target', parameters });
   await server.query('CREATE ROLE app LOGIN');
 });
@@ -37,7 +43,12 @@ function sqliteFile(sql: string): string {
 }
 
 /** @returns the warnings */
-async function importFile(source: string, dbname: string, options: Partial<ImportRequest> = {}) {
+async function importFile(
+  source: string,
+  dbname: string,
+  options: Partial<ImportRequest> = {},
+  login: Partial<Credentials> = {},
+) {
   const warnings: string[] = [];
   await runImport(
     { method: 'sqlite', source, dbname, cutoverTimeoutMs: 0, ...options },
@@ -48,7 +59,7 @@ async function importFile(source: string, dbname: string, options: Partial<Impor
       leader: async () => ({ host: HOST, port: server.port }),
       cutoverApproved: async () => {},
     },
-    { superuser: ACCOUNTS.superuser, binDir: binDir() },
+    { superuser: { ...ACCOUNTS.superuser, ...login }, binDir: binDir() },
   );
   return warnings;
 }
@@ -285,6 +296,12 @@ it("passes pgloader's warnings on", async () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   const file = sqliteFile('CREATE TABLE t (id INTEGER PRIMARY KEY)');
   expect(await importFile(file, 'warned')).toEqual(['pgloader: odd value DETAIL: more']);
+});
+
+it('loads with sslmode=require into a server that has a private CA', async () => {
+  const file = sqliteFile('CREATE TABLE t (id INTEGER PRIMARY KEY); INSERT INTO t VALUES (7)');
+  await importFile(file, 'encrypted', {}, { sslmode: 'require', sslrootcert: authority.file });
+  expect(await ask('encrypted', 'SELECT id::int FROM t')).toEqual([[7]]);
 });
 
 describe('--data-only', () => {

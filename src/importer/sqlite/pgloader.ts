@@ -126,6 +126,8 @@ export async function load(
       PGPORT: String(target.port),
       PGUSER: target.user.username,
       PGPASSFILE: passfile,
+      // With sslmode=require, pgloader checks the issuer despite --no-ssl-cert-verification.
+      ...(target.user.sslrootcert ? { SSL_CERT_FILE: target.user.sslrootcert } : {}),
     },
     clock,
     signal,
