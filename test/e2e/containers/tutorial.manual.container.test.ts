@@ -11,6 +11,7 @@ import { serveBucket } from './object-storage.ts';
 import { Tutorial } from './tutorial.ts';
 
 const PATIENTLY = { timeout: 120_000, interval: 1000 };
+const NO_LEADER = /^(?!.*Leader)/s;
 
 const machines = new Machines('198.18.12.');
 const tutorial = new Tutorial(machines);
@@ -116,13 +117,19 @@ describe('the manual', { timeout: 600_000 }, () => {
   });
 
   types('security', 'Roles and tokens', 'Rotating credentials');
-  types(
-    'troubleshooting',
-    'First steps',
-    'The daemon does not start',
-    'Forcing a failover',
-    'A replica does not stream',
-  );
+  types('troubleshooting', 'First steps', 'The daemon does not start', 'A replica does not stream');
+
+  it('troubleshooting: Forcing a failover', async () => {
+    // The pause prevents the automatic failover.
+    await ctl('pause --wait');
+    onTestFinished(async () => void (await ctl('resume --wait')), 120_000);
+    await db(1).run(
+      'sudo -iu postgres /usr/lib/postgresql/*/bin/pg_ctl -D /var/lib/postgresql/shop stop',
+    );
+    await eventually(db(2), 'sudo tenurectl list', NO_LEADER);
+    await tutorial.follow('Forcing a failover', 'troubleshooting');
+    await expect.poll(() => primaryBehind(db(3)), PATIENTLY).toBe(db(2).address);
+  });
 
   types('backups', 'Turning backups off');
 
@@ -145,7 +152,7 @@ describe('the manual', { timeout: 600_000 }, () => {
       line.replace('/17/', '/*/'),
     );
     await psql(db(1), 'CREATE TABLE unmanaged AS SELECT 7');
-    await eventually(db(1), 'sudo tenurectl list', /^(?!.*Leader)/s);
+    await eventually(db(1), 'sudo tenurectl list', NO_LEADER);
     await db(1).run('sudo systemctl start tenure@main');
     await eventually(db(1), 'sudo tenurectl list', /db1 .* Leader/);
     for (const number of [2, 3]) await db(number).run('sudo systemctl start tenure@main');
