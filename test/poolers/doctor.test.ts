@@ -4,7 +4,7 @@ import { examine } from '../../src/health/examine.ts';
 import type { PoolerDiagnostics } from '../../src/protocol/diagnostics.ts';
 import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
-const GUIDE = readFileSync(new URL('../../docs/guide/pgbouncer.md', import.meta.url), 'utf8');
+const GUIDE = readFileSync(new URL('../../docs/reference/findings.md', import.meta.url), 'utf8');
 const databases = { sessionMode: [], uncheckedRoute: [], ownMinPoolSize: [], unidentified: [] };
 const lookup = { failed: [], unchecked: [], missingRoles: [] };
 const SOUND = {
