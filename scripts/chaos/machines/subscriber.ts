@@ -20,13 +20,14 @@ export async function resubscribe(scene: Scene): Promise<void> {
       `sudo tenurectl connection -U ${APP.user} --dbname ${APP.database} --driver libpq --ca-file /etc/shop-ca.crt`,
     );
   const url = `${/postgresql:\/\/\S+/.exec(printed)?.[0]}&password=${APP.password}`;
-  await scene.sql(
+  const subscribe = (): Promise<string> => scene.sql(
     `SELECT 'ALTER SUBSCRIPTION ${SLOT} DISABLE', 'ALTER SUBSCRIPTION ${SLOT} SET (slot_name = NONE)',
        'DROP SUBSCRIPTION ${SLOT}' FROM pg_subscription \\gexec
      TRUNCATE ${TABLE};
      CREATE SUBSCRIPTION ${SLOT} CONNECTION '${url}' PUBLICATION ${SLOT} WITH (create_slot = false)`,
     outside,
   );
+  await waitFor('the subscription', CATCH_UP_MS, subscribe, 2000);
   const isCopied = async (): Promise<boolean> =>
     (await scene.sql('SELECT srsubstate FROM pg_subscription_rel', outside)) === 'r';
   await waitFor("the subscriber's copy", CATCH_UP_MS, isCopied, 1000);

@@ -5,7 +5,10 @@ import { FAULTS, formatStep, OPERATIONS, parseStep, stepsOf } from '../../../scr
 import { write } from './histories.ts';
 
 describe('the steps of chaos on machines', () => {
-  const drawn = (seed: number) => stepsOf(seed).take(22).toArray();
+  const drawn = (seed: number) => {
+    const steps = stepsOf(seed);
+    return Array.from({ length: 22 }, () => steps.next().value);
+  };
 
   it('depend on the seed alone, and have every kind', () => {
     expect(drawn(1)).toEqual(drawn(1));
