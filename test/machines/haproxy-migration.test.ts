@@ -50,3 +50,10 @@ it.each([
 ])('names a conflicting edit of "%s"', (line, edit, message) => {
   expect(() => withHoldRules(earlier.replace(line, edit))).toThrow(message);
 });
+
+it('changes nothing in a new file, whose HAProxy would have to reload', () => {
+  const text = haproxyConfig(machine);
+  expect(withClientsRule(machine, text)).toBe(text);
+  expect(withClientCertificate(text, machine.layout)).toBe(text);
+  expect(withHoldRules(text)).toBe(text);
+});

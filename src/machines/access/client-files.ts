@@ -39,8 +39,9 @@ export function withClientsRule(
     `^\\s*((listen|default_backend|use_backend)\\s+(primary|replicas)(\\s|$)|server\\s+\\S+\\s+\\S+:(${ports.postgres}|${ports.pgbouncer})\\b|bind\\s+\\S*:(${ports.primary}|${ports.replicas})\\b)`,
     'm',
   );
+  // Only HAProxy itself connects to the frontend "agent".
   const takesClients = (section: string): boolean =>
-    /^\s*(listen|frontend)\s/.test(section) && route.test(section);
+    /^\s*(listen|frontend)\s+(?!agent\s)\S/.test(section) && route.test(section);
   const sections = text.split(SECTION);
   if (!sections.some(takesClients))
     throw new Error(`${layout.haproxy} has no section for port ${ports.primary}`);
