@@ -1,16 +1,16 @@
 /** An operator who knows the manual's commands, repeats one that was interrupted, and types the remedies of `doctor`. */
 import type { Finding } from '../../../src/protocol/health.ts';
 import type { Machine, Outcome } from '../../../test/e2e/containers/machines.ts';
-import { pause, within } from '../../../test/support/lab/wait.ts';
+import { pause, waitFor, within } from '../../../test/support/lab/wait.ts';
 import { announcedLoss } from './ledger.ts';
 import { PATIENCE_MS, type Scene } from './scene.ts';
-import { resubscribe, SLOT } from './subscriber.ts';
+import { resubscribe, SLOT, unsubscribe } from './subscriber.ts';
 
 /** Holds the process id of the shell that runs the operator's command. */
 export const COMMAND_PID = '/run/lock/operator.pid';
 /** The cluster gets this long to mend a finding by itself, and after each remedy. */
 const GRACE_MS = 30_000;
-const LOOK_MS = 4000;
+const LOOK_MS = 8000;
 /** Remedies that give something up, or need a terminal. */
 const NOT_TYPED = /^Only if|will not return| -W$|edit-config shop$|journalctl/;
 const CONSUMER_WARNING = new RegExp(`[Ll]ogical (consumer|slot)|\\b${SLOT}\\b`);
@@ -91,6 +91,7 @@ export class Operator {
   async restoreHealth(): Promise<void> {
     const end = performance.now() + PATIENCE_MS;
     for (;;) {
+      await this.#awaitStandbys();
       const problems = await this.#treat([]);
       if (problems.length === 0) return;
       if (performance.now() > end)
@@ -99,6 +100,15 @@ export class Operator {
         );
       await pause(LOOK_MS);
     }
+  }
+
+  /** `doctor` costs the machines much more than this query. */
+  async #awaitStandbys(): Promise<void> {
+    const scene = this.#scene;
+    const sql = "SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'";
+    const bothStream = async (): Promise<boolean> =>
+      (await scene.clients.query(scene.member('primary'), 5432, sql)).length === 2;
+    await waitFor('two standbys', GRACE_MS, bothStream, 2000).catch(() => {});
   }
 
   /** Runs `doctor`, and applies the remedy that is most overdue. @returns the problems */
@@ -138,6 +148,7 @@ export class Operator {
     const machine =
       scene.members.find(({ name }) => name === finding.member) ?? scene.member('primary');
     for (const { text, command } of finding.remedy) {
+      if (/stop (its|the) consumer/i.test(text)) await unsubscribe(scene);
       if (command !== null && !NOT_TYPED.test(text) && !NOT_TYPED.test(command))
         await this.type(machine, `yes | ${command}`);
       if (/resynchronize (its|the) consumer/i.test(text)) await resubscribe(scene);

@@ -10,10 +10,19 @@ const LOG = `/var/log/postgresql/postgresql-${OLD_VERSION}-main.log`;
 const SLOT_ERROR = `ERROR.*(slot "${SLOT}" does not exist|can no longer|invalidated|already been removed|duplicate key)`;
 const CATCH_UP_MS = 60_000;
 
+export async function unsubscribe(scene: Scene): Promise<void> {
+  await scene.sql(
+    `SELECT 'ALTER SUBSCRIPTION ${SLOT} DISABLE', 'ALTER SUBSCRIPTION ${SLOT} SET (slot_name = NONE)',
+       'DROP SUBSCRIPTION ${SLOT}' FROM pg_subscription \\gexec`,
+    scene.outside,
+  );
+}
+
 /** Gives the subscriber a new copy. */
 export async function resubscribe(scene: Scene): Promise<void> {
   const { outside, report } = scene;
   report.say('the subscriber gets a new copy');
+  await unsubscribe(scene);
   const printed = await scene
     .member('primary')
     .run(
@@ -21,9 +30,7 @@ export async function resubscribe(scene: Scene): Promise<void> {
     );
   const url = `${/postgresql:\/\/\S+/.exec(printed)?.[0]}&password=${APP.password}`;
   const subscribe = (): Promise<string> => scene.sql(
-    `SELECT 'ALTER SUBSCRIPTION ${SLOT} DISABLE', 'ALTER SUBSCRIPTION ${SLOT} SET (slot_name = NONE)',
-       'DROP SUBSCRIPTION ${SLOT}' FROM pg_subscription \\gexec
-     TRUNCATE ${TABLE};
+    `TRUNCATE ${TABLE};
      CREATE SUBSCRIPTION ${SLOT} CONNECTION '${url}' PUBLICATION ${SLOT} WITH (create_slot = false)`,
     outside,
   );
