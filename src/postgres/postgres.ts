@@ -248,7 +248,7 @@ export interface Postgres {
   prepareStop?(how: StopPreparation): Promise<void>;
 
   /**
-   * Waits until a candidate has a usable copy of every failover slot, and returns the candidates that do.
+   * Waits until a candidate has a usable copy of every failover or copied slot, and returns the candidates that do.
    * @param onWait may throw to end the wait
    * @throws NotBegun none has in time
    */

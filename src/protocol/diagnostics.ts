@@ -174,10 +174,16 @@ const logicalSlots = () =>
         name: z.string(),
         failover: z.boolean(),
         synced: z.boolean(),
-        /** Neither temporary nor invalidated. */
+        /** Neither temporary nor invalidated, nor a copy that a promotion would drop. */
         usable: z.boolean(),
         /** The record of a failover that the consumer may have been ahead of. */
         forkFile: text(),
+        /** The daemon has created, adopted or copied it. Older daemons omit this field and the following ones. */
+        managed: z.boolean().optional(),
+        /** On a primary: its consumer has confirmed a position beyond the end of the WAL. */
+        beyondWal: z.boolean().optional(),
+        plugin: text().optional(),
+        database: text().optional(),
       }),
     ),
     /** The slots in synchronized_standby_slots that hold consumers up. */

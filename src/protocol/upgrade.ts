@@ -23,11 +23,21 @@ const collation = () =>
     conditions: z.array(z.string()),
   });
 
+const replication = () =>
+  z.object({
+    logicalSlots: z.array(z.string()),
+    subscriptions: z.array(z.string()),
+    /** The application names of its WAL readers. */
+    readers: z.array(z.string()),
+  });
+
 export const upgradeCheckSchema = () =>
   z.object({
     problems: z.array(z.string()),
     /** The system identifier of the kept data of that version. */
     kept: z.string().nullable(),
+    /** For a rollback. Absent: PostgreSQL does not answer, or the daemon is older. */
+    replication: replication().optional(),
     /** Null: not collected, for a rollback or after a problem. */
     server: z
       .object({
@@ -36,10 +46,7 @@ export const upgradeCheckSchema = () =>
         bytes: z.number(),
         /** Why this member could not be cloned while it keeps its old data. */
         obstacleToKeeping: z.string().nullable(),
-        logicalSlots: z.array(z.string()),
-        subscriptions: z.array(z.string()),
-        /** The application names of its WAL readers. */
-        readers: z.array(z.string()),
+        ...replication().shape,
         /** `database: extension`, where the new version has another default version. */
         outdatedExtensions: z.array(z.string()),
         /** On the primary, the collations whose version changes. Earlier releases do not check them. */
@@ -52,4 +59,5 @@ export const upgradeCheckSchema = () =>
 
 export type CheckRequest = z.infer<ReturnType<typeof checkRequestSchema>>;
 export type UpgradeCheck = z.infer<ReturnType<typeof upgradeCheckSchema>>;
+export type Replication = z.infer<ReturnType<typeof replication>>;
 export type PlannedCollation = z.infer<ReturnType<typeof collation>>;

@@ -36,7 +36,7 @@ async function requireSource({ context }: Work, request: RestoreRequest): Promis
 }
 
 async function commit(
-  { context: { store, parts } }: Work,
+  { context: { store, parts, settings } }: Work,
   view: ClusterView,
   { id, system, point, source, timeline = 0 }: RestoreRequest,
   keepers: readonly string[],
@@ -45,7 +45,7 @@ async function commit(
   const at = parts.clock.wall().toISOString();
   const change = { id, system, point, source, timeline, folder, at, keepers };
   const last = { ...change, waiting: [], served: false, finished: false };
-  if (!(await store.restore.commit(last, view))) return false;
+  if (!(await store.restore.commit(last, view, settings().logicalSlots))) return false;
   parts.log('info', `switched the cluster to the data of ${source}, on timeline ${timeline}`, {
     event: 'restore.switched',
   });

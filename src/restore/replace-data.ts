@@ -17,6 +17,7 @@ import {
 import { copyEntries } from '../postgres/provision/own-files.ts';
 import { emptyWithoutLinks } from '../postgres/provision/swap.ts';
 import { removePostgresFiles } from '../postgres/provision/tablespaces.ts';
+import { dropLogicalSlots } from '../upgrade/logical-slots.ts';
 import { expectClone, forgetFormerData, forgetStandbys } from '../upgrade/switch.ts';
 import { moveProblems } from './checks.ts';
 import { clearServer } from './copy-server.ts';
@@ -89,6 +90,7 @@ export async function replaceData(
   const folder = folders.path(incoming.name);
   if (await exists(folder)) {
     await clearServer(work, folder);
+    await dropLogicalSlots(folder, parts.log);
     await carryOverSettings(work, folders.path(aside), folder);
     await editHistory(folder, incoming.timeline, (entries) =>
       entries.map((entry) =>

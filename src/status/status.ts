@@ -456,6 +456,7 @@ export class Status implements StatusSource {
     const replay = sql && replayObstacle(sql);
     const [{ postgres }, memory] = [now, this.#memory];
     const binaries = postgres?.binaries;
+    const isBusy = this.#withdrawing || this.#job()?.outcome === null;
     const obstacle = postgres && memory && promotionObstacle({ ...now, postgres, memory });
     return {
       version: TENURE_VERSION,
@@ -464,6 +465,7 @@ export class Status implements StatusSource {
       fastForward: true,
       maintenance: true,
       failoverSlots: true,
+      ...(postgres?.copyableSlots && { slotCopy: isBusy ? 'restarting' : 'waiting' }),
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
       ...(obstacle && { promotionObstacle: obstacle }),

@@ -1,11 +1,13 @@
 /** Writes `tenure/restore`, alone or together with the cluster's switch to other data. */
 import type { ClusterView } from '../core/model/model.ts';
 import type { RestoreSwitch } from '../core/model/restore.ts';
+import type { LogicalSlot } from '../core/model/settings.ts';
 import type { Calls } from './calls.ts';
 import { encodeSync, restoredInitialize } from './codec/codecs.ts';
 import { parseRestore } from './codec/restore-key.ts';
 import { encodeElected, encodeReservations } from './codec/tenure-keys.ts';
 import { writeRecord } from './record-write.ts';
+import { resetStatus } from './status-reset.ts';
 
 export class RestoreKey {
   readonly #calls: Calls;
@@ -26,7 +28,11 @@ export class RestoreKey {
    * `seen` accepts no writes (rule S1).
    * @returns false if the record, the leader key or the reservations have changed since `seen`
    */
-  async commit(last: RestoreSwitch, seen: ClusterView): Promise<boolean> {
+  async commit(
+    last: RestoreSwitch,
+    seen: ClusterView,
+    lost?: readonly LogicalSlot[],
+  ): Promise<boolean> {
     const { keys } = this.#calls;
     const { source, system, timeline } = last;
     const { leaseId, apiUrl = null } = seen.members.find(({ name }) => name === source) ?? {};
@@ -34,7 +40,7 @@ export class RestoreKey {
     const claims = encodeReservations([...(seen.timelines?.claims ?? []), [timeline, source]]);
     const sync = encodeSync({ leader: source, standbys: [], quorum: 0 });
     const { status, optime, unconfirmed, handover, floor, demotion, failover } = keys;
-    const outdated = [status, optime, unconfirmed, handover, floor, demotion, failover];
+    const outdated = [optime, unconfirmed, handover, floor, demotion, failover];
     return await writeRecord(this.#calls, {
       key: keys.restore,
       record: { last },
@@ -49,6 +55,7 @@ export class RestoreKey {
         { put: keys.elected, value: encodeElected(source, leaseId, apiUrl) },
         { put: keys.timeline, value: claims },
         seen.sync === null ? { delete: keys.sync } : { put: keys.sync, value: sync },
+        resetStatus(status, lost),
         ...outdated.map((key) => ({ delete: key })),
       ],
     });

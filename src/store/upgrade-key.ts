@@ -1,6 +1,7 @@
 /** Writes `tenure/upgrade`, alone or together with the cluster's change to another system identifier. */
 import type { TimelineReservations } from '../core/model/cluster.ts';
 import type { HistoryEntry } from '../core/model/history.ts';
+import type { LogicalSlot } from '../core/model/settings.ts';
 import type { UpgradeRecord } from '../core/model/upgrade.ts';
 import type { Calls } from './calls.ts';
 import { encodeHistory } from './codec/codecs.ts';
@@ -9,6 +10,7 @@ import { parseUpgrade } from './codec/upgrade-key.ts';
 import type { Compare, Operation } from './keyvalue.ts';
 import { leadershipCompares } from './lease-renewal.ts';
 import { writeRecord } from './record-write.ts';
+import { resetStatus } from './status-reset.ts';
 import type { Leadership } from './store.ts';
 
 interface RollbackElection {
@@ -34,9 +36,14 @@ export class UpgradeKey {
   }
 
   /** Commits an upgrade. It fails if another member has become the leader on the old data (rule S2). */
-  switchAsLeader(record: UpgradeRecord, modRevision: number, as: Leadership): Promise<boolean> {
+  switchAsLeader(
+    record: UpgradeRecord,
+    modRevision: number,
+    as: Leadership,
+    lost?: readonly LogicalSlot[],
+  ): Promise<boolean> {
     const guards = leadershipCompares(this.#calls.keys.leader, as);
-    return this.#write(record, modRevision, guards, this.#switchTo(record));
+    return this.#write(record, modRevision, guards, this.#switchTo(record, lost));
   }
 
   /**
@@ -47,6 +54,7 @@ export class UpgradeKey {
     record: UpgradeRecord,
     modRevision: number,
     { leaseId, history, timeline, seen }: RollbackElection,
+    lost?: readonly LogicalSlot[],
   ): Promise<boolean> {
     const { keys } = this.#calls;
     return this.#write(
@@ -57,7 +65,7 @@ export class UpgradeKey {
         { key: keys.timeline, modRevision: seen?.modRevision ?? 0 },
       ],
       [
-        ...this.#switchTo(record),
+        ...this.#switchTo(record, lost),
         { put: keys.leader, value: record.source, leaseId },
         {
           put: keys.timeline,
@@ -70,10 +78,10 @@ export class UpgradeKey {
   }
 
   /** The deleted keys describe the former data. */
-  #switchTo({ target }: UpgradeRecord): Operation[] {
+  #switchTo({ target }: UpgradeRecord, lost?: readonly LogicalSlot[]): Operation[] {
     const { initialize, sync, status, unconfirmed } = this.#calls.keys;
-    const deleted = [sync, status, unconfirmed].map((key) => ({ delete: key }));
-    return [{ put: initialize, value: target.system }, ...deleted];
+    const deleted = [sync, unconfirmed].map((key) => ({ delete: key }));
+    return [{ put: initialize, value: target.system }, resetStatus(status, lost), ...deleted];
   }
 
   async #write(

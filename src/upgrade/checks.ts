@@ -32,6 +32,7 @@ import {
   type DatabaseInventory,
   readCluster,
   readDatabases,
+  readReplication,
 } from './inventory.ts';
 import type { Journal } from './journal.ts';
 import { deleteTree } from './logged-files.ts';
@@ -83,7 +84,8 @@ async function checkRollback(
     ['waiting', 'keeping'].includes(journal.step);
   const isThere =
     isUntouched && (await exists(disabledControl(versionFolder(journal.dataDir, version))));
-  return { problems: [], kept: isThere ? journal.former.system : null, server: null };
+  const replication = await readReplication(parts);
+  return { problems: [], kept: isThere ? journal.former.system : null, server: null, replication };
 }
 
 async function checkUpgrade(

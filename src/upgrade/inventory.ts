@@ -1,10 +1,13 @@
 /** Reads from the running server what a new major version has to match or provide. */
 
+import { within } from '../base/clock.ts';
 import type { Parts } from '../postgres/parts.ts';
 import { collationsQuery, type UsedCollation } from '../postgres/sql/collations.ts';
 import { localSession } from '../postgres/sql/local-session.ts';
+import type { Replication } from '../protocol/upgrade.ts';
 
 const QUERY_MS = 120_000;
+const REPLICATION_MS = 5000;
 const SETTINGS = '-c statement_timeout=0 -c search_path=pg_catalog -c jit=off';
 
 interface Setting {
@@ -37,6 +40,10 @@ export interface ClusterInventory {
   readonly archiverFails: boolean;
 }
 
+const REPLICATION = `ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
+  ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
+  ARRAY(SELECT application_name FROM pg_stat_replication) AS readers`;
+
 const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS version,
   NOT pg_is_in_recovery() AS "isPrimary",
   current_setting('port')::int AS port,
@@ -58,9 +65,7 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
   (SELECT string_agg(setting, ',') FROM pg_settings WHERE name IN ('shared_preload_libraries', 'archive_library'))
     || ',' || (SELECT reset_val FROM pg_settings WHERE name = 'session_preload_libraries') AS preloaded,
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
-  ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
-  ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
-  ARRAY(SELECT application_name FROM pg_stat_replication) AS readers,
+  ${REPLICATION},
   current_setting('archive_mode') <> 'off'
     AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> '' AS archives,
   (SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false) FROM pg_stat_archiver) AS "archiverFails"
@@ -93,6 +98,12 @@ export async function select<Row>(parts: Parts, sql: string, database?: string):
 
 export function readCluster(parts: Parts): Promise<ClusterInventory> {
   return select(parts, CLUSTER);
+}
+
+/** Undefined: the server does not answer, which must not hold up a rollback. */
+export function readReplication(parts: Parts): Promise<Replication | undefined> {
+  const answer = select<Replication>(parts, `SELECT ${REPLICATION}`);
+  return within(parts.clock, REPLICATION_MS, 'PostgreSQL', answer).catch(() => undefined);
 }
 
 export async function readDatabases(

@@ -1,7 +1,4 @@
-/**
- * From version 17 on, pg_upgrade would copy logical slots, and the change of the timeline would remove their WAL. They
- * are moved aside instead, and return if the upgrade is undone. The server must be stopped.
- */
+/** Takes the logical slots out of a data directory. Its server must be stopped. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -14,18 +11,43 @@ import { deleteTree, renamePath } from './logged-files.ts';
 /** Offsets in a slot's `state` file, PostgreSQL's ReplicationSlotOnDisk. */
 const [CHECKSUM, CHECKSUMMED, DATABASE] = [4, 8, 80];
 
+async function* logicalSlotsIn(
+  data: string,
+): AsyncGenerator<{ name: string; file: string; state: Buffer }> {
+  const slots = join(data, 'pg_replslot');
+  for (const name of (await entriesOf(slots)).filter((one) => /^\w+$/.test(one))) {
+    const file = join(slots, name, 'state');
+    const state = await readFile(file);
+    if (state.readUInt32LE(DATABASE) !== 0) yield { name, file, state };
+  }
+}
+
 /**
+ * For the data that a rollback returns to. A consumer would resume at its LSN of the abandoned data, without an error.
+ * Can be repeated after a crash.
+ */
+export async function dropLogicalSlots(data: string, log: Log): Promise<void> {
+  for await (const { name, file } of logicalSlotsIn(data)) {
+    const slot = dirname(file);
+    log('warning', `dropping logical slot ${name}: its consumer may have read the abandoned data`);
+    // PostgreSQL deletes a `.tmp` directory at startup.
+    await deleteTree(`${slot}.tmp`, log);
+    await renamePath(slot, `${slot}.tmp`, log);
+    await syncFolder(dirname(slot));
+  }
+}
+
+/**
+ * From version 17 on, pg_upgrade would copy logical slots, and the change of the timeline would remove their WAL. They
+ * are moved aside instead, and return if the upgrade is undone.
+ *
  * Each logical slot is replaced by a physical one with the same restart_lsn and catalog_xmin. pg_upgrade runs the old
  * server, which would otherwise remove WAL and catalog rows that the slot needs.
  */
 export async function moveSlotsAside(data: string, aside: string, log: Log): Promise<void> {
-  const slots = join(data, 'pg_replslot');
   await makePrivateFolder(aside);
   await syncFolder(dirname(aside));
-  for (const name of (await entriesOf(slots)).filter((one) => /^\w+$/.test(one))) {
-    const file = join(slots, name, 'state');
-    const state = await readFile(file);
-    if (state.readUInt32LE(DATABASE) === 0) continue;
+  for await (const { name, file, state } of logicalSlotsIn(data)) {
     await renamePath(file, join(aside, name), log);
     await syncFolder(aside);
     state.writeUInt32LE(0, DATABASE);

@@ -76,9 +76,10 @@ async function convertAndCommit(
     const switchedAt = parts.clock.wall().toISOString();
     const record = { ...now, phase: 'switched', timeline, switchedAt } as const;
     const key = { ...leader, leaseId: leader.leaseId };
+    const { logicalSlots } = context.settings();
     // A transaction that throws may still have taken effect.
     mayBeCommitted = true;
-    mayBeCommitted = await store.upgrade.switchAsLeader(record, now.modRevision, key);
+    mayBeCommitted = await store.upgrade.switchAsLeader(record, now.modRevision, key, logicalSlots);
     if (!mayBeCommitted) throw new Error(NOT_COMMITTED);
 
     await completeSwitch(context, journal);

@@ -23,6 +23,7 @@ import {
 } from './directories.ts';
 import type { Journal } from './journal.ts';
 import { renameIfThere } from './logged-files.ts';
+import { dropLogicalSlots } from './logical-slots.ts';
 import { findBinDir, presentBinDir, usualBinDirs } from './programs.ts';
 
 const POLL_MS = 200;
@@ -121,6 +122,7 @@ async function install(
   ];
   if (converted && layout.pg_wal !== undefined)
     await takeOverWalDirectory(from, to, layout.pg_wal, parts.log);
+  if (target.version < former.version) await dropLogicalSlots(to, parts.log);
   await moveIntoPlace(dataDir, target.version, converted ? 'primary' : 'standby', parts.log);
   await parts.markers.setIncarnation(newIncarnation());
   if (converted) await forgetStandbys(parts.places.conf, settings());
@@ -164,7 +166,8 @@ export async function leadRollback(
       const record = { ...upgrade, phase: 'switched', switchedAt } as const;
       const timeline = nextTimeline(view, upgrade.timeline ?? 0);
       const election = { leaseId, history: rows, timeline, seen: view.timelines };
-      if (await store.upgrade.switchBack(record, upgrade.modRevision, election)) return;
+      const lost = settings().logicalSlots;
+      if (await store.upgrade.switchBack(record, upgrade.modRevision, election, lost)) return;
     }
     await parts.clock.wait(POLL_MS, signal);
   }

@@ -276,3 +276,15 @@ it('reads --address', () => {
   for (const text of ['', 'db2=', '=10.0.0.5', 'db2=host', '10.0.0.5,db1=10.0.0.6'])
     expect(() => movesFrom([text], 'db1')).toThrow(/^--address: found/);
 });
+
+it('withdraws what /status assures about logical consumers, and keeps their slots known', () => {
+  const status = { logical: { primary: 'db1', synchronous: true } };
+  const plain = planOf(db(1, { keys: keysWith({ status }) }));
+  const logicalSlots = [{ name: 'feed', database: 'app', plugin: 'pgoutput' }];
+  const plan = { ...plain, settings: { ...plain.settings, logicalSlots } };
+  const keys = newKeys(plan, { text: '', signature: '' });
+  expect(JSON.parse(keys['/service/shop/status'] ?? '')).toMatchObject({
+    slots: { feed: 0 },
+    logical: { primary: '', synchronous: false },
+  });
+});

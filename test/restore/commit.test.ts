@@ -142,3 +142,10 @@ describe('the commit of a restore in place', () => {
     },
   );
 });
+
+it('keeps the lost logical slots in /status, so that the new leader does not create them', async () => {
+  const logicalSlots = [{ name: 'feed', database: 'app', plugin: 'pgoutput' }];
+  const { store } = await prepared();
+  expect(await store.restore.commit(SWITCHED, await store.read(), logicalSlots)).toBe(true);
+  expect((await store.read()).status).toMatchObject({ optime: null, slots: { feed: 0 } });
+});

@@ -91,6 +91,8 @@ export interface TenureRecord {
   readonly maintenance?: true;
   /** The member sets up the synchronization of failover slots. */
   readonly failoverSlots?: true;
+  /** The standby needs a restart to copy logical slots. */
+  readonly slotCopy?: 'waiting' | 'restarting';
   /** Absent: replay runs freely, or its version does not report this. */
   readonly replay?: ReplayObstacle;
   /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */

@@ -3,12 +3,12 @@ import type { Decision, Member } from '../model/model.ts';
 import { followUpstream } from '../replica/cascading.ts';
 import { decision, type Rule, runsAsStandby, type Situation } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
-import { withdraw } from '../sync/leave-sync.ts';
+import { hasReplacement, isListedInSync, withdraw } from '../sync/leave-sync.ts';
 import { logicalTask } from './logical-slots.ts';
 
 const RULE = 'follow.copy-slots';
 const SOON_MS = 200;
-/** The interval between two standbys' turns, so that the second sees the first one restarting. */
+/** The interval between two standbys' turns, for earlier releases, which do not publish `slotCopy`. */
 const TURN_MS = 2000;
 /** How long a standby waits for another that is not streaming, ms. */
 const PATIENCE_MS = 60_000;
@@ -59,18 +59,32 @@ function restartFailed({ observation: { job, now } }: Situation): boolean {
 }
 
 /** Standbys take turns, the synchronous ones last, so that another can replace each of them. */
-function hasTurn({ observation, cluster, otherLeader }: Situation, waitedMs: number): boolean {
+function hasTurn(situation: Situation, waitedMs: number): boolean {
+  const { observation, cluster, otherLeader } = situation;
   const standbys = cluster.members.filter(
     ({ name, leaseId, tags }) =>
       name !== otherLeader?.name && leaseId !== null && !tags.nostream && !tags.nofailover,
   );
   const last = ({ name }: Member): number => Number(isSynchronous(name, cluster));
-  const turn = standbys
-    .toSorted((one, other) => last(one) - last(other))
-    .findIndex(({ name }) => name === observation.name);
+  const queue = standbys.toSorted((one, other) => last(one) - last(other));
+  const turn = queue.findIndex(({ name }) => name === observation.name);
   const othersStream = standbys.every(
     ({ name, state, replicationState }) =>
       name === observation.name || (state === 'running' && replicationState === 'streaming'),
   );
-  return waitedMs >= turn * TURN_MS + (othersStream ? 0 : PATIENCE_MS);
+  // Each standby begins to wait at another moment, so only the member keys can order them.
+  const hasBegun = observation.memory.withdrawingSince !== null;
+  const isNext = queue.every(({ tenure }, index) => {
+    if (index === turn) return tenure?.slotCopy !== undefined;
+    return tenure?.slotCopy === 'waiting'
+      ? index > turn || hasBegun
+      : tenure?.slotCopy === undefined;
+  });
+  // The standby that restarted last streams before it is back in `/sync`.
+  const quorumIsShort =
+    observation.settings.synchronousMode === 'quorum' &&
+    isListedInSync(situation) &&
+    hasReplacement(situation);
+  const obstacles = Number(!isNext) + Number(!othersStream || quorumIsShort);
+  return waitedMs >= turn * TURN_MS + obstacles * PATIENCE_MS;
 }

@@ -32,12 +32,16 @@ export interface ServerSlots {
   readonly inRecovery: boolean;
   readonly walLevel: string;
   readonly slots: readonly SlotRow[];
+  /** Where the WAL of a primary ended after its slots were read. */
+  readonly endLsn?: number | null;
 }
 
 export type SlotAction =
   | { readonly do: 'nothing' | 'adopt' | 'copy' }
   /** PostgreSQL's worker has yet to make a usable copy. */
   | { readonly do: 'synchronize' }
+  /** The slot skips changes, which has to be known after the WAL has passed its position too. */
+  | { readonly do: 'flag' }
   /** The consumer may have been ahead of a fork. */
   | { readonly do: 'check'; readonly forkLsn: number }
   | { readonly do: 'create'; readonly slot: LogicalSlot }
@@ -67,6 +71,10 @@ export function isUsable({ lost, temporary, confirmedLsn }: SlotRow): boolean {
   return !lost && !temporary && confirmedLsn !== null;
 }
 
+function isBeyondWal(row: SlotRow | undefined, primary: ServerSlots | null): boolean {
+  return (row?.confirmedLsn ?? 0) > (primary?.endLsn ?? Infinity);
+}
+
 /** @param primary null: this server is the primary, or the primary has not answered */
 export function planSlot(
   name: string,
@@ -82,6 +90,8 @@ export function planSlot(
   const action = isFailover
     ? forFailoverSlot(name, task, local, primary)
     : actionFor(name, task, local, primary);
+  if (action.do === 'nothing' && isBeyondWal(own, local) && own?.forkLsn !== 0)
+    return { do: 'flag' };
   if (action.do === 'nothing' && !local.inRecovery && own?.forkLsn != null)
     return { do: 'check', forkLsn: own.forkLsn };
   if (action.do !== 'drop') return action;
@@ -177,13 +187,15 @@ function onStandby(
   primary: ServerSlots | null,
 ): SlotAction {
   const source = slotNamed(primary, slot.name);
-  const usable = isCopyable(source, slot);
+  const usable = isCopyable(source, slot) && !isBeyondWal(source, primary);
   if (own === undefined) return usable ? { do: 'copy' } : NOTHING;
   if (own.mark !== null && usable && !matches(own, slot))
     return { do: 'drop', level: 'info', why: "it no longer matches the primary's slot" };
   if (!matches(own, slot)) return mismatch(own);
   if (own.lost) return { do: 'drop', level: 'warning', why: 'PostgreSQL has invalidated the copy' };
   if (primary !== null && !usable) return warning(NOT_ADVANCED);
+  if (isBeyondWal(own, primary))
+    return { do: 'drop', level: 'warning', why: "the copy's position is beyond the primary's WAL" };
   // `/status` also names slots that the primary has lost, so only the primary itself is believed at first.
   const published = own.mark === 'safe' || task.direct ? task.published[slot.name] : undefined;
   const to = source?.confirmedLsn ?? published;

@@ -9,6 +9,7 @@ import {
   mayBePrimary,
   need,
   type Results,
+  type Step,
   statusOf,
   step,
 } from '../facts.ts';
@@ -45,30 +46,65 @@ export function* checkLogicalSlots(facts: Facts): Results {
   }
 }
 
+type Slot = LogicalSlotFacts['slots'][number];
+
+/** A consumer that still runs would move the new slot to its former position, and continue without an error. */
+export function replaceSlot(
+  facts: Facts,
+  member: string,
+  { name, database, plugin, failover }: Pick<Slot, 'name' | 'database' | 'plugin' | 'failover'>,
+  exists: boolean,
+): Step[] {
+  const text = exists ? 'Drop the slot and create it again' : 'Create the slot again';
+  const statements = [
+    ...(exists ? [`SELECT pg_drop_replication_slot(${literal(name)})`] : []),
+    `SELECT pg_create_logical_replication_slot(${literal(name)}, ${literal(plugin ?? '')}${failover ? ', failover => true' : ''})`,
+  ];
+  return [
+    step(
+      'Stop the consumer. On a subscriber, disable the subscription, set its slot_name to NONE, and drop it.',
+    ),
+    database && plugin ? step(text, psql(facts, member, statements, database)) : step(`${text}.`),
+    step(
+      'Resynchronize the consumer. On a subscriber, empty the tables and subscribe with create_slot = false.',
+    ),
+  ];
+}
+
+function* checkPosition(facts: Facts, member: string, slot: Slot): Results {
+  const { name, forkFile, beyondWal } = slot;
+  const finding = { id: 'slots.consumer-ahead', subject: name, severity: 'error', member } as const;
+  if (beyondWal)
+    yield {
+      ...finding,
+      problem: `The position of logical slot ${name} is beyond the end of the WAL.`,
+      impact: 'The slot skips every commit up to that position, also for a new consumer.',
+      remedy: replaceSlot(facts, member, slot, true),
+    };
+  else if (forkFile !== null)
+    yield {
+      ...finding,
+      problem: `The consumer of logical slot ${name} may have read WAL that the cluster has abandoned, as in a failover.`,
+      impact: 'It may miss committed rows, and have rows that the cluster lacks.',
+      remedy: [
+        step(
+          'If the consumer has not connected since, start it: the error ends if it resumes before the fork. Otherwise continue.',
+        ),
+        ...replaceSlot(facts, member, slot, true),
+        step(
+          "Only if you have verified the consumer's data instead, clear the error",
+          psql(facts, member, [`COPY (SELECT WHERE false) TO ${literal(forkFile)}`]),
+        ),
+      ],
+    };
+}
+
 function* checkConsumers(
   facts: Facts,
   member: string,
   { slots, awaited }: LogicalSlotFacts,
 ): Results {
-  for (const { name, forkFile } of slots)
-    if (forkFile !== null)
-      yield {
-        id: 'slots.consumer-ahead',
-        subject: name,
-        severity: 'error',
-        member,
-        problem: `The consumer of logical slot ${name} may have been ahead of the standby that a failover promoted.`,
-        impact: 'It may miss committed rows, and have rows that the cluster lacks.',
-        remedy: [
-          step(
-            'If the consumer has not connected since, start it: the error ends if it resumes before the fork.',
-          ),
-          step(
-            'Otherwise resynchronize the consumer or compare its data, then clear the error',
-            psql(facts, member, [`COPY (SELECT WHERE false) TO ${literal(forkFile)}`]),
-          ),
-        ],
-      };
+  for (const slot of slots) yield* checkPosition(facts, member, slot);
   const consumers = slots.filter(({ failover }) => failover).map(({ name }) => name);
   for (const { name, state } of awaited) {
     const owner = facts.members.find((one) => slotName(one.name) === name)?.name;
@@ -92,23 +128,28 @@ function* checkConsumers(
 function* checkCopies(facts: Facts, member: string, { slots }: LogicalSlotFacts): Results {
   if (member === leaderOf(facts) || !mayBePrimary(facts, member)) return;
   const { nostream } = parseTags(statusOf(facts, member)?.tags ?? {});
-  for (const { name, failover, usable } of slotsOf(facts, leaderOf(facts)))
-    if (failover && usable && !slots.some((copy) => copy.name === name && copy.usable))
+  const configured = diagnosticsOf(facts, leaderOf(facts) ?? '')?.policy.logicalSlots ?? [];
+  const kept = slotsOf(facts, leaderOf(facts)).filter(
+    ({ name, failover, managed }) =>
+      failover || (managed && configured.some((one) => one.name === name)),
+  );
+  for (const { name, failover, usable, beyondWal } of kept)
+    if (usable && !beyondWal && !slots.some((copy) => copy.name === name && copy.usable))
       yield {
         id: 'slots.not-synchronized',
         subject: name,
         severity: 'warning',
         member,
-        problem: `${member} has no usable copy of failover slot ${name}.`,
+        problem: `${member} has no usable copy of ${failover ? 'failover' : 'logical'} slot ${name}.`,
         impact: 'A failover to this member loses the slot, and a switchover is refused.',
         remedy: nostream
           ? [step('A nostream member keeps no copies. Tag it nofailover too.')]
           : [
               step(
-                "A new copy becomes usable once the consumer advances. If it does not, see PostgreSQL's log.",
+                `A new copy becomes usable once the consumer advances. If it does not, see ${failover ? "PostgreSQL's" : "the daemon's"} log.`,
               ),
               step(
-                'If the consumer is idle or this standby cascades, copy the slot with a restart',
+                `If ${failover ? 'the consumer is idle or this standby cascades' : 'the copy stays missing'}, copy the slot with a restart`,
                 tenurectl(facts, 'restart', [member]),
               ),
             ],

@@ -15,7 +15,7 @@ import {
   step,
 } from '../facts.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
-import { checkLogicalSlots, isFailoverCopy } from './logical-slots.ts';
+import { checkLogicalSlots, isFailoverCopy, replaceSlot } from './logical-slots.ts';
 
 export function* checkSlots(facts: Facts): Results {
   yield* checkLogicalSlots(facts);
@@ -37,20 +37,17 @@ export function* checkSlots(facts: Facts): Results {
 }
 
 function recreateSlot(facts: Facts, member: string, problem: string): Step[] {
-  const text = `See the log of ${member} for the cause. If the slot was lost, create it again and resynchronize its consumer`;
   const slot = diagnosticsOf(facts, member)?.policy.logicalSlots?.find(({ name }) =>
     problem.includes(`${UNUSABLE_LOGICAL_SLOT} ${name} `),
   );
   const server = statusOf(facts, member)?.server;
-  if (slot === undefined || !server) return [step(`${text}.`)];
-  const name = literal(slot.name);
-  const isInvalidated = server.slots?.some((one) => one.name === slot.name && one.lost);
-  const failover = (server.version ?? 0) >= 170_000 ? ', failover => true' : '';
-  const statements = [
-    ...(isInvalidated ? [`SELECT pg_drop_replication_slot(${name})`] : []),
-    `SELECT pg_create_logical_replication_slot(${name}, ${literal(slot.plugin)}${failover})`,
+  const failover = (server?.version ?? 0) >= 170_000;
+  return [
+    step(
+      `An upgrade, a restore or a rollback loses the slot. For other causes, see the log of ${member}.`,
+    ),
+    ...replaceSlot(facts, member, { name: '', ...slot, failover }, problem.endsWith('invalidated')),
   ];
-  return [step(text, psql(facts, member, statements, slot.database))];
 }
 
 function* checkSlot(

@@ -2,7 +2,7 @@
 import { pendingRequest, type RestoreRecord } from '../../core/model/restore.ts';
 import { isOpen } from '../../core/model/upgrade.ts';
 import { recordedTimeline } from '../../core/timeline/reservations.ts';
-import { encodeFailover } from '../../store/codec/codecs.ts';
+import { encodeFailover, encodeStatus } from '../../store/codec/codecs.ts';
 import { drainedKey } from '../../store/codec/drained-keys.ts';
 import { keysOf } from '../../store/codec/keys.ts';
 import { machinesKey, removedKey } from '../../store/codec/machine-keys.ts';
@@ -12,7 +12,7 @@ import { type Registry, sha256, vacated, withMachine, withoutMachine } from '../
 import { replaceAddresses } from './addresses.ts';
 import { KEPT_NOTICES, type Notice, noticesIn, type Signed } from './notice.ts';
 import { hasAbandonedData, systemOf } from './plan.ts';
-import type { Plan } from './plan-text.ts';
+import { mayHaveConsumersAhead, type Plan } from './plan-text.ts';
 
 /** The lost machines may have been promoted unseen, or may be when they return (rule S6). */
 const SKIPPED_TIMELINES = 10;
@@ -52,6 +52,7 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
     ...Object.fromEntries(kept),
     ...(systemOf(view) !== data.system && { [keys.initialize]: data.system }),
     ...(view.restore && { [keys.restore]: JSON.stringify(newRestore(plan)) }),
+    ...(mayHaveConsumersAhead(plan) && { [keys.status]: newStatus(plan) }),
     [keys.config]: replaceAddresses(JSON.stringify(config), survivors),
     [keys.timeline]: newReservations(plan),
     [keys.failover]: failoverTo(own.name),
@@ -60,6 +61,20 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
     [machinesKey(keys)]: JSON.stringify(registry),
     [removedKey(keys)]: JSON.stringify(vacated(registry, 'name')),
   };
+}
+
+/**
+ * A consumer may have read from a later primary than `/status` knows. Without that key's assurances, the promotion
+ * records a fork for each logical slot, and a missing one is not created again.
+ */
+function newStatus({ view: { status }, settings: { logicalSlots = [] } }: Plan): string {
+  const { failoverSlots = [], forks = {} } = status.logical ?? {};
+  return encodeStatus({
+    optime: status.optime ?? 0,
+    slots: { ...Object.fromEntries(logicalSlots.map(({ name }) => [name, 0])), ...status.slots },
+    retainSlots: status.retainSlots,
+    logical: { primary: '', failoverSlots, synchronous: false, standbySlots: {}, forks },
+  });
 }
 
 /** Otherwise the members would wait for a lost source, or put aside the only data that are left. */

@@ -1,6 +1,7 @@
 /** What the operator reads before confirming a recovery. Pure. */
 import { formatLsn } from '../../core/model/lsn.ts';
 import { openSwitch, pendingRequest } from '../../core/model/restore.ts';
+import type { Settings } from '../../core/model/settings.ts';
 import { isOpen } from '../../core/model/upgrade.ts';
 import type { ArchiveFacts } from './archive.ts';
 import type { Commit } from './local-wal.ts';
@@ -14,11 +15,10 @@ export interface Plan extends Situation {
   /** The last commit that the recovered cluster will have. Null: none is recent. */
   readonly commit: Commit | null;
   readonly verdict: Verdict;
-  readonly settings: {
-    readonly paused: boolean;
-    readonly synchronousModeStrict: boolean;
-    readonly standbyCluster: boolean;
-  };
+  readonly settings: Pick<
+    Settings,
+    'paused' | 'synchronousModeStrict' | 'standbyCluster' | 'logicalSlots'
+  >;
 }
 
 export function planText(plan: Plan): string {
@@ -89,8 +89,14 @@ function kept({ own, archive, keys }: Plan): string[] {
   return [`The data of ${own.name}.${more}`, source];
 }
 
-function notes({ own, survivors, lost, view, settings, verdict }: Plan): string[] {
-  const { upgrade, procedure, drained, status } = view;
+export function mayHaveConsumersAhead({ view, settings, verdict }: Plan): boolean {
+  const hasSlots = view.status.logical !== undefined || (settings.logicalSlots ?? []).length > 0;
+  return hasSlots && verdict.holdsAll !== 'yes';
+}
+
+function notes(plan: Plan): string[] {
+  const { own, survivors, lost, view, settings } = plan;
+  const { upgrade, procedure, drained } = view;
   const isAlone = survivors.every((one) => one.witness || one.name === own.name);
   const keeper = lost.find(({ name }) => isOpen(upgrade) && name === upgrade.keeper);
   return [
@@ -106,9 +112,7 @@ function notes({ own, survivors, lost, view, settings, verdict }: Plan): string[
     lost.some(({ name }) => name === openSwitch(view.restore)?.keepers[0]) &&
       'The restore in place cannot be rolled back, because a lost machine kept the abandoned data.',
     procedure && `An unfinished procedure stays open: ${procedure.command}`,
-    verdict.holdsAll !== 'yes' &&
-      status.logical &&
-      'Logical consumers may have received commits that are lost.',
+    mayHaveConsumersAhead(plan) && 'Logical consumers may have received commits that are lost.',
     lost.length > 0 &&
       'A lost machine that returns and reaches this cluster stops itself, and keeps its data.',
     lost.length > 0 &&

@@ -3,7 +3,8 @@ import type { Upstream } from '../../core/model/model.ts';
 import type { LogicalSlotFacts } from '../../protocol/diagnostics.ts';
 import type { Parts } from '../parts.ts';
 import { slotList } from '../replication/failover-settings.ts';
-import { FORK_FILE, FORK_SQL } from '../replication/slot-files.ts';
+import { IS_USABLE, WAL_END } from '../replication/logical-queries.ts';
+import { FORK_FILE, FORK_SQL, MARK_SQL } from '../replication/slot-files.ts';
 import { refusedSyncLogin } from '../replication/slot-sync.ts';
 import { SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Select } from './query.ts';
@@ -15,7 +16,9 @@ const POLL_MS = 100;
 const SQL = `SELECT pg_is_in_recovery() AS "inRecovery",
   coalesce(current_setting('synchronized_standby_slots', true), '') AS listed,
   (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'failover', ${slotFlag('failover')},
-      'synced', ${slotFlag('synced')}, 'usable', NOT temporary AND wal_status IS DISTINCT FROM 'lost',
+      'synced', ${slotFlag('synced')}, 'usable', ${IS_USABLE},
+      'managed', ${MARK_SQL} IS NOT NULL, 'beyondWal', coalesce(confirmed_flush_lsn > ${WAL_END}, false),
+      'plugin', plugin, 'database', (SELECT datname FROM pg_database WHERE oid = datoid),
       'forkFile', CASE WHEN ${FORK_SQL} IS NOT NULL
         THEN current_setting('data_directory') || '/pg_replslot/' || slot_name || '/${FORK_FILE}' END)), '[]')
     FROM ${SLOTS} s WHERE slot_type = 'logical') AS slots,

@@ -2,14 +2,27 @@
 import { escapeLiteral } from 'pg';
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
 import type { Upstream } from '../../core/model/model.ts';
-import type { ServerSlots } from '../../core/slots/logical-plan.ts';
+import { DETECTS_CONFLICTS, type ServerSlots } from '../../core/slots/logical-plan.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { ACTIVITY, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
-import { FORK_SQL, MARK_SQL } from './slot-files.ts';
+import { FORK_SQL, MARK_FILE, MARK_SQL } from './slot-files.ts';
 
 export const QUERY_MS = 2000;
+
+/** Null on a standby. */
+export const WAL_END = 'CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_insert_lsn() END';
+
+/**
+ * Whether the logical slot `s` is usable, on a standby after a promotion (see `unsafeCopies`). The rewind user may run
+ * this.
+ */
+export const IS_USABLE = `NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND confirmed_flush_lsn IS NOT NULL
+  AND CASE WHEN ${slotFlag('failover')} OR NOT pg_is_in_recovery() THEN true
+    ELSE confirmed_flush_lsn <= pg_last_wal_replay_lsn()
+      AND (current_setting('server_version_num')::int >= ${DETECTS_CONFLICTS}
+        OR coalesce(pg_read_binary_file('pg_replslot/' || slot_name || '/${MARK_FILE}', 0, 16, true), 'safe') = 'safe') END`;
 
 export interface SlotsAnswer extends ServerSlots {
   /** Changes when the server is restarted. */
@@ -30,7 +43,8 @@ function slotsSql(mark: string, fork = 'NULL'): string {
       'failover', ${slotFlag('failover')}, 'synced', ${slotFlag('synced')},
       'temporary', temporary, 'forkLsn', ${fork},
       'catalogXmin', catalog_xmin::text::bigint, 'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn,
-      'mark', ${mark})), '[]') FROM pg_replication_slots s))::text AS answer`;
+      'mark', ${mark})), '[]') FROM pg_replication_slots s),
+    'endLsn', ${WAL_END} - '0/0'::pg_lsn)::text AS answer`;
 }
 
 function parseSlots(answer: string | null | undefined): SlotsAnswer {

@@ -235,6 +235,12 @@ export class LogicalSlotsWorker {
         break;
       case 'report':
         return { level: action.level, text: `logical slot ${name} ${action.why}` };
+      case 'flag':
+        await writeFork(this.#parts.places.dataDir, name, 0);
+        return {
+          level: 'error',
+          text: `logical slot ${name} is beyond the end of the WAL and skips changes; see tenurectl doctor`,
+        };
       case 'check':
         return await this.#checkConsumer(name, action.forkLsn);
       case 'synchronize':

@@ -7,7 +7,7 @@ import type { SlotMark } from '../../core/model/server.ts';
 import { slotFlags } from './slot-state.ts';
 
 /** It lives in the slot's directory, so that it disappears with the slot and no backup contains it. */
-const MARK_FILE = 'tenure';
+export const MARK_FILE = 'tenure';
 
 /** The mark, for a row of `pg_replication_slots`. */
 export const MARK_SQL = `CASE WHEN slot_type = 'logical'

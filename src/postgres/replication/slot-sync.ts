@@ -1,5 +1,6 @@
 /** Supports PostgreSQL's slot synchronization worker, and checks its results. */
 
+import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
 import { identify, signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
@@ -7,9 +8,9 @@ import { tryLogin } from '../diagnostics/logins.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
 import { withOwnSession } from '../sql/local-session.ts';
-import { ACTIVITY, SLOTS } from '../sql/lock-free-views.ts';
+import { ACTIVITY, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
-import { QUERY_MS } from './logical-queries.ts';
+import { IS_USABLE, QUERY_MS } from './logical-queries.ts';
 
 /** Covers two restarts of the worker, which the postmaster delays by up to 10 s each. */
 const COPIES_MS = 25_000;
@@ -19,8 +20,18 @@ const ASKING = { waitForLogin: true, keepMs: 30_000 };
 const SYNC_WORKER = `${ACTIVITY} a WHERE backend_type = 'slotsync worker'`;
 /** A slot's catalog_xmin advances only at such a record, and a temporary copy waits for that. */
 export const LOG_SNAPSHOT = 'SELECT pg_log_standby_snapshot()';
-const USABLE = `SELECT string_agg(slot_name, ',') AS answer FROM ${SLOTS}
-  WHERE failover AND NOT temporary AND invalidation_reason IS NULL AND confirmed_flush_lsn IS NOT NULL`;
+
+/** @param copied the slots to consider besides failover slots */
+function usableSql(copied: readonly string[], withFailover = true): string {
+  // A query of failover slots alone needs no privilege to read files.
+  const isCopied =
+    copied.length === 0
+      ? 'false'
+      : `slot_name IN (${copied.map(escapeLiteral).join(', ')}) AND ${IS_USABLE}`;
+  return `SELECT string_agg(slot_name, ',') AS answer FROM ${SLOTS} s WHERE CASE WHEN ${slotFlag('failover')}
+    THEN ${withFailover} AND NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND confirmed_flush_lsn IS NOT NULL
+    ELSE ${isCopied} END`;
+}
 
 /**
  * A worker that waits for a lost primary notices neither a reload nor, in some minor versions, a promotion, which then
@@ -72,12 +83,13 @@ export async function syncObstacle(
   return refusals.find((why) => why !== null) ?? null;
 }
 
-/** The failover slots that would survive a promotion of that member. Null: it does not answer. */
+/** The failover slots and `copied` slots that would survive a promotion of that member. Null: it does not answer. */
 export async function usableSlots(
   { upstreams }: Parts,
   member: Upstream,
+  copied: readonly string[] = [],
 ): Promise<readonly string[] | null> {
-  return await upstreams.select(member, USABLE, QUERY_MS, ASKING).then(
+  return await upstreams.select(member, usableSql(copied), QUERY_MS, ASKING).then(
     (answer) => answer?.split(',') ?? [],
     () => null,
   );
@@ -90,28 +102,38 @@ export async function awaitSlotCopies(
   onWait: () => void,
 ): Promise<readonly Upstream[]> {
   const { clock, configuration, log } = parts;
-  if (!configuration.failover || candidates.length === 0) return candidates;
-  if ((await configuration.userSyncsSlots()) === false) return candidates;
+  const configured = (configuration.settings.copiedSlots ?? []).map(({ name }) => name);
+  const synchronizes =
+    Boolean(configuration.failover) && (await configuration.userSyncsSlots()) !== false;
+  if (candidates.length === 0 || (!synchronizes && configured.length === 0)) return candidates;
   const deadline = clock.now() + COPIES_MS;
   return await withOwnSession(parts, '-c search_path=pg_catalog', async (session) => {
-    for (let first = true; ; first = false) {
+    const ownSlots = async (withFailover: boolean): Promise<string[]> => {
       // A primary that cannot answer must still be able to step down.
-      const [row] = await session.query(USABLE, QUERY_MS).catch(() => []);
-      const slots = row?.answer?.split(',') ?? [];
-      const found = await Promise.all(candidates.map((member) => usableSlots(parts, member)));
+      const [row] = await session
+        .query(usableSql(configured, withFailover), QUERY_MS)
+        .catch(() => []);
+      return row?.answer?.split(',') ?? [];
+    };
+    const copied = configured.length > 0 ? await ownSlots(false) : [];
+    for (let first = true; ; first = false) {
+      const slots = await ownSlots(synchronizes);
+      const found = await Promise.all(
+        candidates.map((member) => usableSlots(parts, member, copied)),
+      );
       const missing = found.map((copies) =>
         slots.filter((slot) => copies?.includes(slot) === false),
       );
       const ready = candidates.filter((_member, index) => missing[index]?.length === 0);
       if (ready.length > 0) return ready;
-      const what = `${candidates[0]?.name} has no usable copy of failover slot ${missing[0]?.join(', ')}`;
+      const what = `${candidates[0]?.name} has no usable copy of logical slot ${missing[0]?.join(', ')}`;
       if (clock.now() >= deadline)
         throw new NotBegun(
           `${what}; nothing was stopped: let the consumer catch up or restart that standby (see tenurectl doctor), or give up the slot with tenurectl failover`,
         );
       if (first) log('info', `the switchover waits: ${what}`);
       onWait();
-      await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
+      if (synchronizes) await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
       await clock.wait(POLL_MS);
     }
   });

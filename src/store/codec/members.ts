@@ -59,6 +59,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     fast_forward: tenure.fastForward,
     maintenance: tenure.maintenance,
     failover_slots: tenure.failoverSlots,
+    slot_copy: tenure.slotCopy,
     replay: tenure.replay,
     stream_obstacle: tenure.streamObstacle,
     promotion_obstacle: tenure.promotionObstacle,
@@ -145,6 +146,9 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.fast_forward === true && { fastForward: true }),
     ...(value.maintenance === true && { maintenance: true }),
     ...(value.failover_slots === true && { failoverSlots: true }),
+    ...((value.slot_copy === 'waiting' || value.slot_copy === 'restarting') && {
+      slotCopy: value.slot_copy,
+    }),
     ...(replay && { replay }),
     ...(streamObstacle && { streamObstacle }),
     ...(promotionObstacle && { promotionObstacle }),

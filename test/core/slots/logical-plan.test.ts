@@ -125,3 +125,24 @@ it.each([
   const task: LogicalSlotsTask = { ...TASK, role: 'copies', published: { cdc: 200 }, ...change };
   expect(planSlot('cdc', task, server({ mark: 'unverified' }, true), null).do).toBe(action);
 });
+
+it('flags a slot beyond the WAL, and replaces its copy once the slot is replaced', () => {
+  const primary = (row: Row): ServerSlots => ({
+    ...server({ mark: 'original', ...row }, false),
+    endLsn: 100,
+  });
+  const ahead = { confirmedLsn: 101 };
+  const onPrimary = (row: Row) => planSlot('cdc', TASK, primary(row), null).do;
+  expect([{}, ahead, { ...ahead, forkLsn: 0 }].map(onPrimary)).toEqual([
+    'nothing',
+    'flag',
+    'check',
+  ]);
+  const onStandby = (own: Row, source: Row) =>
+    planSlot('cdc', { ...TASK, role: 'copies' }, server(own, true), primary(source)).do;
+  expect([onStandby(null, ahead), onStandby(ahead, ahead), onStandby(ahead, {})]).toEqual([
+    'nothing',
+    'report',
+    'drop',
+  ]);
+});

@@ -33,19 +33,31 @@ const published = (cdc: number): Partial<ClusterView> => ({
   status: { optime: 100, slots: { cdc }, retainSlots: [] },
 });
 
+const copying = (slotCopy: 'waiting' | 'restarting') => ({
+  tenure: { version: '1', incarnation: null, slotCopy },
+});
+
 interface Scene {
   readonly settings?: Partial<Settings>;
   readonly sql?: Partial<SqlFacts>;
   readonly cluster?: Partial<ClusterView>;
   readonly n3?: Parameters<typeof given.member>[1];
+  readonly n2?: Parameters<typeof given.member>[1];
   readonly waitedMs?: number;
 }
 
 /** As n2 sees it. */
-function standby({ settings, sql, cluster, n3, waitedMs = 0 }: Scene): Situation {
+function standby({
+  settings,
+  sql,
+  cluster,
+  n2 = copying('waiting'),
+  n3,
+  waitedMs = 0,
+}: Scene): Situation {
   const members = [
     given.member('n1', { role: 'primary' }),
-    given.member('n2'),
+    given.member('n2', n2),
     given.member('n3', { replicationState: 'streaming', ...n3 }),
   ];
   const value = given.cluster({ members, ...cluster });
@@ -81,6 +93,19 @@ it.each<[string, Scene, string | undefined]>([
     undefined,
   ],
   ['while another restarts', { n3: { state: 'restarting' } }, undefined],
+  ['before its member key says so', { n2: {} }, undefined],
+  ['while a later one has begun, and still streams', { n3: copying('restarting') }, undefined],
+  ['while a later one waits', { n3: copying('waiting') }, 'startJob'],
+  [
+    'while an earlier one waits',
+    { ...SYNCHRONOUS, n3: copying('waiting'), waitedMs: 9000 },
+    undefined,
+  ],
+  [
+    'until another is back in the quorum',
+    { ...SYNCHRONOUS, settings: { synchronousMode: 'quorum' }, waitedMs: 9000 },
+    undefined,
+  ],
   ['when another stays down', { n3: { state: 'stopped' }, waitedMs: 60_000 }, 'startJob'],
   ['a synchronous standby before its turn', SYNCHRONOUS, undefined],
   ['a synchronous standby in its turn', { ...SYNCHRONOUS, waitedMs: 2000 }, 'withdraw'],

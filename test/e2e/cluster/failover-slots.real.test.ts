@@ -195,7 +195,7 @@ describe(
       const post = { method: 'POST', deadlineMs: WAIT_MS };
       const body = { leader: primary.name, candidate: cascading.name };
       const refusal = await primary.rest('/switchover', { ...post, body });
-      expect(refusal.text).toContain(`${cascading.name} has no usable copy of failover slot late`);
+      expect(refusal.text).toContain(`${cascading.name} has no usable copy of logical slot late`);
       const finding = { id: 'slots.not-synchronized', member: cascading.name };
       expect(await slotFindings(primary)).toContainEqual(expect.objectContaining(finding));
       await cascading.rest('/restart', { ...post, body: {} });

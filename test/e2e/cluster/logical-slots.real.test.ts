@@ -189,10 +189,8 @@ it(
     await switchOver(primary, standby);
     await standby.kill();
     await standby.start();
-    const finding = await waitFor(
-      'the error',
-      WAIT_MS,
-      async () => (await slotFindings(standby))[0],
+    const finding = await waitFor('the error', WAIT_MS, async () =>
+      (await slotFindings(standby)).find(({ severity }) => severity === 'error'),
     );
     expect(finding).toMatchObject({
       id: 'slots.consumer-ahead',
@@ -200,7 +198,7 @@ it(
       problem: expect.stringContaining('slot cdc'),
     });
     await execa('sh', ['-c', finding.remedy.at(-1)?.command ?? 'false']);
-    expect(await slotFindings(standby)).toEqual([]);
+    await expect.poll(() => slotFindings(standby), POLL).toEqual([]);
   },
   TEST_MS,
 );
@@ -220,7 +218,14 @@ it(
       await expect.poll(() => markOn(primary, 'late'), POLL).toBe('original');
     });
     expect(states).not.toContain('crashed');
-    await switchOver(primary, standby);
+    const body = { leader: primary.name, candidate: standby.name };
+    const refusal = await primary.rest('/switchover', {
+      method: 'POST',
+      body,
+      deadlineMs: WAIT_MS,
+    });
+    expect(refusal.text).toMatch(/no usable copy of logical slot .*late/);
+    await send(primary, 'POST', '/failover', { candidate: standby.name });
     await expect.poll(() => saidBy(standby), POLL).toMatch(/ERROR: logical slot late is missing/);
     expect(await markOn(standby, 'late')).toBeUndefined();
     const [server] = await standby.query('SHOW server_version_num');

@@ -11,7 +11,8 @@ import {
   type UpgradeRecord,
   upgradeLine,
 } from '../../../core/model/upgrade.ts';
-import type { UpgradeCheck } from '../../../protocol/upgrade.ts';
+import type { Replication, UpgradeCheck } from '../../../protocol/upgrade.ts';
+import { configuredLogicalSlots } from '../../sites/logical-slots.ts';
 import { byText } from '../member-checks.ts';
 import { whyUnready } from '../members.ts';
 import type { Checks, Facts } from './facts.ts';
@@ -142,12 +143,12 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   };
 }
 
+const lostSlot = (name: string): string =>
+  `the logical slot ${name} cannot be kept, so you have to create it again and resynchronize its consumer`;
+
 function lostReplication({ logicalSlots, subscriptions }: Server): string[] {
   return [
-    ...logicalSlots.map(
-      (name) =>
-        `the logical slot ${name} cannot be kept, so its consumer has to copy the data again`,
-    ),
+    ...logicalSlots.map(lostSlot),
     ...subscriptions.map(
       (name) =>
         `the subscription ${name} may lose its position, and has to be checked and enabled afterwards`,
@@ -300,8 +301,26 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
     `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data that it has kept.`,
     `Then ${standbys.join(', ')} will be cloned from it.${isStrict(facts) ? ' In strict mode, commits wait for the first clone.' : ''}`,
     `${keeper} keeps the data of PostgreSQL ${target.version} until --finish.`,
+    ...(upgrade.rollback
+      ? []
+      : [...rollbackRemarks(facts, checks)].map((text) => `Note: ${text}.`)),
   ];
   return { record, lines, problems: [] };
+}
+
+function* rollbackRemarks({ view, members }: Facts, checks: Checks): Generator<string> {
+  const reports = [...checks.values()].flatMap(({ replication }) => replication ?? []);
+  const names = (kind: keyof Replication): Set<string> =>
+    new Set(reports.flatMap((one) => one[kind]));
+  for (const name of new Set([...configuredLogicalSlots(view), ...names('logicalSlots')]))
+    yield lostSlot(name);
+  for (const name of names('subscriptions'))
+    yield `the subscription ${name} will lack what it has received since the upgrade`;
+  for (const reader of names('readers'))
+    if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
+      yield `the replication client "${reader}" is not a member, and cannot follow the rollback`;
+  if (checks.get(view.leader?.name ?? '')?.replication === undefined)
+    yield 'no primary has listed its slots, subscriptions and replication clients; all of them lose their positions';
 }
 
 export function whyNoRollback(upgrade: Upgrade | undefined): string | null {

@@ -114,6 +114,19 @@ describe('after the switch', () => {
     expect(writes(scene)).toEqual([]);
   });
 
+  it('names the replication that a rollback breaks', async () => {
+    const replication = {
+      logicalSlots: ['feed'],
+      subscriptions: ['orders'],
+      readers: ['n2', 'site'],
+    };
+    const scene = await switched({}, { n1: { replication }, n3: { kept: '15' } });
+    expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(
+      /logical slot feed.*\n.*subscription orders.*\n.*client "site"/,
+    );
+  });
+
   it('refuses a rollback to a drained member', async () => {
     const scene = await switched({}, { n3: { kept: '15' } });
     await scene.put('tenure/drained/n3', '{}');

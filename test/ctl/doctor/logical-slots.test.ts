@@ -1,0 +1,49 @@
+/** The findings about a copied logical slot, and the order of their remedies. */
+import { expect, it } from 'vitest';
+import { examine } from '../../../src/health/examine.ts';
+import type { LogicalSlotFacts } from '../../../src/protocol/diagnostics.ts';
+import { factsWith, known } from './facts.ts';
+
+type Slot = Partial<LogicalSlotFacts['slots'][number]>;
+
+const ENTRY = { name: 'cdc', database: 'app', plugin: 'pgoutput' };
+const SLOT = {
+  ...ENTRY,
+  failover: false,
+  synced: false,
+  usable: true,
+  managed: true,
+  forkFile: null,
+};
+
+function findingsWith(original: Slot, copies: Slot[]) {
+  const server = (inRecovery: boolean, slots: Slot[]) => ({
+    policy: { logicalSlots: [ENTRY] },
+    logicalSlots: known({
+      inRecovery,
+      slots: slots.map((one) => ({ ...SLOT, ...one })),
+      awaited: [],
+      refusedLogins: [],
+    }),
+  });
+  return examine(factsWith({ n1: server(false, [original]), n2: server(true, copies) })).findings;
+}
+
+it.each<Slot>([{ beyondWal: true }, { forkFile: '/fork' }])(
+  'replaces a slot with %j while its consumer is stopped',
+  (slot) => {
+    const [finding] = findingsWith(slot, [{}]);
+    expect(finding?.id).toBe('slots.consumer-ahead');
+    expect(JSON.stringify(finding?.remedy)).toMatch(
+      /Stop the consumer.*-d app.*pg_drop_.*pg_create_.*Resynchronize the consumer/,
+    );
+  },
+);
+
+it('reports a copy that is missing or unusable', () => {
+  expect(findingsWith({}, [{}])).toEqual([]);
+  for (const copies of [[], [{ usable: false }]])
+    expect(findingsWith({}, copies)).toMatchObject([
+      { id: 'slots.not-synchronized', member: 'n2' },
+    ]);
+});
