@@ -3,20 +3,20 @@ import { eventually, psql } from '../../../test/e2e/containers/cluster-checks.ts
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
 import { checkCluster, checkRestore, markMoment } from './checks.ts';
 import type { Operator } from './operator.ts';
-import { NEW_VERSION, OLD_VERSION, type Scene } from './scene.ts';
+import {
+  COMMANDS,
+  NEW_VERSION,
+  OLD_VERSION,
+  RESTORE,
+  ROTATION,
+  type Scene,
+  UPGRADE,
+} from './scene.ts';
 import type { Operation, OperationKind } from './schedule.ts';
 import { install, join } from './setup.ts';
 
 export type Perform = (scene: Scene, operator: Operator, machine: Machine) => Promise<void>;
 
-const UPGRADE = 'failover.upgrade-open';
-const RESTORE = 'failover.restore-open';
-const ROTATION = 'certificates.two-authorities';
-const COMMANDS = {
-  [UPGRADE]: 'upgrade',
-  [RESTORE]: 'backup restore --in-place',
-  [ROTATION]: 'rotate',
-} as const;
 type Open = keyof typeof COMMANDS;
 
 const NOTHING_OPEN = /\bno (major )?(upgrade|restore|rotation)/i;

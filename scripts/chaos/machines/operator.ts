@@ -3,7 +3,7 @@ import type { Finding } from '../../../src/protocol/health.ts';
 import type { Machine, Outcome } from '../../../test/e2e/containers/machines.ts';
 import { pause, waitFor, within } from '../../../test/support/lab/wait.ts';
 import { announcedLoss } from './ledger.ts';
-import { PATIENCE_MS, type Scene } from './scene.ts';
+import { COMMANDS, PATIENCE_MS, type Scene } from './scene.ts';
 import { resubscribe, SLOT, unsubscribe } from './subscriber.ts';
 
 /** Holds the process id of the shell that runs the operator's command. */
@@ -12,7 +12,10 @@ export const COMMAND_PID = '/run/lock/operator.pid';
 const GRACE_MS = 30_000;
 const LOOK_MS = 8000;
 /** Remedies that give something up, or need a terminal. */
-const NOT_TYPED = /^Only if|will not return| -W$|edit-config shop$|journalctl/;
+const NOT_TYPED = /^Only if| -W$|edit-config shop$|journalctl/;
+/** An error's remedy that gives nothing up but a rollback. */
+const ADVICE =
+  /(?:run|with) (?:sudo )?tenurectl ((?:upgrade|backup restore --in-place) --finish|restart --rolling(?: --pending)?)/;
 const CONSUMER_WARNING = new RegExp(`[Ll]ogical (consumer|slot)|\\b${SLOT}\\b`);
 
 export interface Attempt {
@@ -63,6 +66,8 @@ export class Operator {
     if (loss !== undefined) clients.ledger.allowLossFrom(loss - Date.now() + performance.now());
     if (/ (upgrade|restore|recover) /.test(line) && CONSUMER_WARNING.test(output))
       this.#scene.subscriberWarned = true;
+    for (const [id, command] of Object.entries(COMMANDS))
+      if (code === 0 && line.includes(`${command} --finish`)) this.#scene.intended.delete(id);
     return outcome;
   }
 
@@ -75,12 +80,18 @@ export class Operator {
       const { code, output } = await this.type(machine, `sudo tenurectl --strict ${args}`);
       if (code === 0 || refusal?.test(output) || (end !== undefined && done?.test(output)))
         return output;
-      if (end === undefined && !scene.fault && !early?.test(output))
+      const advice = ADVICE.exec(lastLines(output))?.[1];
+      const isAdvised = advice !== undefined && !args.startsWith(advice);
+      if (end === undefined && !scene.fault && !isAdvised && !early?.test(output))
         scene.report.violation(`tenurectl ${args} failed without a fault: ${lastLines(output)}`);
       await scene.fault?.over;
       end ??= performance.now() + PATIENCE_MS;
       if (performance.now() > end)
         throw new Error(`tenurectl ${args} keeps failing: ${lastLines(output)}`);
+      if (isAdvised) {
+        const other = scene.members.find((one) => one !== on) ?? machine;
+        if ((await this.type(other, `sudo tenurectl ${advice} --force`)).code === 0) continue;
+      }
       await pause(LOOK_MS);
       await this.#treat(['failover.unfinished-maintenance', 'certificates.rotation-unfinished']);
       if (cleanup) await this.type(machine, `sudo tenurectl ${cleanup}`);

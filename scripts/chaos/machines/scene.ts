@@ -13,6 +13,16 @@ export const NEW_VERSION = 17;
 /** The longest wait for a command, and for a healthy cluster. */
 export const PATIENCE_MS = 300_000;
 
+/** The findings of work that stays open until its command's `--finish`. */
+export const UPGRADE = 'failover.upgrade-open';
+export const RESTORE = 'failover.restore-open';
+export const ROTATION = 'certificates.two-authorities';
+export const COMMANDS = {
+  [UPGRADE]: 'upgrade',
+  [RESTORE]: 'backup restore --in-place',
+  [ROTATION]: 'rotate',
+} as const;
+
 export class Scene {
   readonly machines = new Machines(`198.19.${process.pid % 256}.`, { ownDisks: true });
   readonly clients = new Clients();
