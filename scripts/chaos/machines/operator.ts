@@ -136,7 +136,10 @@ export class Operator {
         !scene.intended.has(id) && !ignored.includes(id) && !scene.away.has(member ?? ''),
     );
     const now = performance.now();
-    const since = (finding: Finding): number => this.#waiting.get(nameOf(finding)) ?? now;
+    const isAnnounced = ({ id }: Finding): boolean =>
+      scene.subscriberWarned && id === 'slots.logical-unusable';
+    const since = (finding: Finding): number =>
+      this.#waiting.get(nameOf(finding)) ?? (isAnnounced(finding) ? 0 : now);
     this.#waiting = new Map(findings.map((one) => [nameOf(one), since(one)]));
     const problems = [
       ...findings.map((one) => `${nameOf(one)}: ${one.problem}`),
