@@ -55,5 +55,5 @@ export function isPrepared(entry: Entry, { certificate }: Authority): boolean {
 /** The removed machines that have credentials of the open rotation. */
 export function removedHolders({ rotation, removed }: Registry): string[] {
   const holders = rotation?.authority?.phase === 'open' ? rotation.authority.holders : [];
-  return removed.filter(({ id }) => holders.includes(id)).map(({ name }) => name);
+  return [...new Set(removed.filter(({ id }) => holders.includes(id)).map(({ name }) => name))];
 }
