@@ -22,7 +22,7 @@ export class Clients {
     this.#writers = machines.flatMap(({ name, address: host }, index) =>
       [5432, index === 0 ? 5000 : 6432].map((port) => {
         const pace = {
-          everyMs: port === 5432 ? 200 : 500,
+          everyMs: port === 5432 ? 250 : 1000,
           retryMs: 400,
           statementMs: STATEMENT_MS,
         };

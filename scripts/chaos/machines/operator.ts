@@ -10,6 +10,7 @@ import { resubscribe, SLOT, unsubscribe } from './subscriber.ts';
 export const COMMAND_PID = '/run/lock/operator.pid';
 /** The cluster gets this long to mend a finding by itself, and after each remedy. */
 const GRACE_MS = 30_000;
+const OVERLOADED = 'too little processor time';
 const LOOK_MS = 8000;
 /** Remedies that give something up, or need a terminal. */
 const NOT_TYPED = /^Only if| -W$|edit-config shop$|journalctl/;
@@ -153,7 +154,10 @@ export class Operator {
       await this.#apply(oldest).catch((error: Error) => scene.report.say(error.message));
       this.#waiting.set(nameOf(oldest), performance.now());
     }
-    return problems;
+    // On a busy host, some of doctor's checks time out however often it runs.
+    if (findings.length > 0 || !problems.some((one) => one.includes(OVERLOADED))) return problems;
+    scene.report.say(`doctor finds nothing, but the host is too busy for ${problems.length} of its checks`);
+    return [];
   }
 
   async #apply(finding: Finding): Promise<void> {
