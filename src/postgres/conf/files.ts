@@ -226,6 +226,8 @@ async function copyOriginal(path: string, { dataDir, baseConf }: Places): Promis
 /** Durably writes standby.signal, so that even a manual start gives a standby (S8). */
 export async function writeStandbySignal(places: Places): Promise<void> {
   if (await exists(places.standbySignal)) return;
+  // No server starts without this file, and a directory that is not empty would get no clone.
+  if (!(await exists(join(places.dataDir, 'PG_VERSION')))) return;
   await createEmpty(places.standbySignal, await fileMode(places.dataDir));
 }
 

@@ -1,6 +1,4 @@
 /** The crash recovery that pg_rewind needs before it can read a data directory. */
-import { join } from 'node:path';
-import { exists } from '../../base/files.ts';
 import { processArguments, signalProcess } from '../../base/proc.ts';
 import { removeSignals, writeStandbySignal } from '../conf/files.ts';
 import { commandEnvironment, runOrThrow } from '../exec/run.ts';
@@ -39,7 +37,7 @@ export async function abandonRecovery(parts: Parts): Promise<void> {
     if (!(await waitUntilGone(clock, [found], ctlTimeout(options))))
       throw new PostgresError(`crash recovery (pid ${found.pid}) has not exited after SIGKILL`);
   }
-  if (await exists(join(places.dataDir, 'PG_VERSION'))) await writeStandbySignal(places);
+  await writeStandbySignal(places);
   await markers.end();
   log('warning', 'a rewind was interrupted before pg_rewind ran; the data directory is intact');
 }

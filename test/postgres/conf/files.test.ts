@@ -19,6 +19,7 @@ import {
   makeServerFolders,
   withFilePlaces,
   writeFiles,
+  writeStandbySignal,
 } from '../../../src/postgres/conf/files.ts';
 import { placesOf } from '../../../src/postgres/options.ts';
 
@@ -137,4 +138,15 @@ it('a recovery target is pending only if both recovery.signal and a target exist
   expect(await awaitedTarget(places)).toBe("recovery_target_time = '2026-07-01'");
   writeFileSync(auto, "restore_command = 'cp /archive/%f %p'\n");
   expect(await awaitedTarget(places), 'all of the archive is wanted').toBeNull();
+});
+
+it('writes standby.signal only beside data, so that fencing leaves an empty directory ready for a clone', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'tenure-files-'));
+  folders.push(dataDir);
+  const places = placesOf({ dataDir } as Parameters<typeof placesOf>[0]);
+  await writeStandbySignal(places);
+  expect(readdirSync(dataDir)).toEqual([]);
+  writeFileSync(join(dataDir, 'PG_VERSION'), '17\n');
+  await writeStandbySignal(places);
+  expect(readdirSync(dataDir)).toContain('standby.signal');
 });
