@@ -6,10 +6,11 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Config } from '../config/config.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { historyName } from '../postgres/wal/history.ts';
 import type { BackupStatus, RecoveryFault, RecoveryStatus } from '../protocol/backup-status.ts';
 import type { Snapshot } from '../status/status.ts';
 import { directoryOf, listSegments, type Segments } from './archive-listing.ts';
-import { type Catalog, readCatalog } from './catalog.ts';
+import { type Catalog, readCatalog, timelineOf } from './catalog.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import {
   type Archiver,
@@ -17,6 +18,7 @@ import {
   missingFromRepository,
   readArchiver,
 } from './primary-archiver.ts';
+import { gapText } from './restore-window.ts';
 import { isFormerSystem } from './stanza.ts';
 import { shortened } from './state.ts';
 import type { StateKey } from './state-key.ts';
@@ -28,6 +30,11 @@ const CYCLE_MS = 1000;
 const ARCHIVING_MS = 15_000;
 /** Between two listings of the whole archive. A fault may be repaired by hand, or by a former primary. */
 const LISTING_MS = { sound: 10 * 60_000, faulty: 60_000 };
+/**
+ * How long late files may stay missing, without any progress, before they count as a fault. A former primary archives
+ * its last files after the promotion, the other members step in within 30 s, and a first backup adds the history file.
+ */
+const LATE_MS = 45_000;
 /** Of windows and of each kind of fault. Every HA cycle reads the key. */
 const KEPT = 3;
 
@@ -41,7 +48,10 @@ export interface WatchOptions {
   readonly status: () => BackupStatus | undefined;
 }
 
-type Findings = Omit<RecoveryStatus, 'checkedAt'>;
+interface Findings extends Omit<RecoveryStatus, 'checkedAt'> {
+  /** Names the missing files, if the only new faults are files that a member may still archive. */
+  readonly late?: string;
+}
 
 const NOTHING_YET: Findings = { windows: [], restorable: false, faults: [] };
 
@@ -51,12 +61,18 @@ const only = (fault: RecoveryFault): Findings => ({
   faults: [{ ...fault, text: shortened(fault.text) }],
 });
 
+function unreadable(text: string, { timeline }: Archiver): Findings {
+  const history = historyName(timeline);
+  return { ...only({ kind: 'unreadable', text }), late: text.includes(history) ? history : '' };
+}
+
 export class RecoveryWatch {
   readonly #options: WatchOptions;
   readonly #task: Task;
   #last = { at: Number.NEGATIVE_INFINITY, jobs: '', archiverMs: 0 };
   #listedAt = Number.NEGATIVE_INFINITY;
   #listing: { readonly directory: string; readonly segments: Segments } | null = null;
+  #late = { files: '', since: 0 };
 
   constructor(options: WatchOptions, signal: AbortSignal) {
     this.#options = options;
@@ -99,10 +115,17 @@ export class RecoveryWatch {
       this.#listedAt = at;
     } else if (archiverMs === this.#last.archiverMs || at - this.#last.at < ARCHIVING_MS) return;
     this.#last = { at, jobs, archiverMs };
-    const findings = await this.#examine(await readArchiver(this.#task, config())).catch(
-      (error: unknown) => only({ kind: 'unreadable', text: messageOf(error) }),
+    const archiver = await readArchiver(this.#task, config());
+    const { late = '', ...findings } = await this.#examine(archiver).catch((error: unknown) =>
+      unreadable(messageOf(error), archiver),
     );
     if (this.#task.signal.aborted) return;
+    if (late !== this.#late.files) this.#late = { files: late, since: at };
+    if (late !== '' && at - this.#late.since < LATE_MS) {
+      // The published windows still hold. Late files do not wake this watch, so the next listing is brought forward.
+      this.#listedAt = clock.now() - listingMs + ARCHIVING_MS;
+      return;
+    }
     const checkedAt = clock.wall().toISOString();
     await key.update((before) => ({ ...before, recovery: { ...findings, checkedAt } }));
     for (const { kind, text } of findings.faults)
@@ -149,7 +172,15 @@ export class RecoveryWatch {
       ...gapFaults(survey).slice(-KEPT),
       ...(await damageFaults(task, tool, catalog.backups, KEPT)),
     ];
+    const published = this.#options.status()?.recovery?.faults ?? [];
+    const added = faults
+      .map(({ text }) => shortened(text))
+      .filter((text) => !published.some((old) => old.text === text));
+    const inherited = survey.gaps
+      .filter(({ last, isDamaged }) => !isDamaged && timelineOf(last) < archiver.timeline)
+      .map(gapText);
     return {
+      late: added.every((text) => inherited.includes(text)) ? added.join() : '',
       windows: windowsOf(survey).slice(-KEPT),
       restorable: survey.isComplete && mismatch === null,
       faults: faults.map((fault) => ({ ...fault, text: shortened(fault.text) })),

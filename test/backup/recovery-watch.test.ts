@@ -1,0 +1,91 @@
+/** When the primary publishes a fault of the archive. It is on timeline 4, and its own archiver is idle. */
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { readCatalog } from '../../src/backup/catalog.ts';
+import { readArchiver } from '../../src/backup/primary-archiver.ts';
+import { RecoveryWatch, type WatchOptions } from '../../src/backup/recovery-watch.ts';
+import type { Gap } from '../../src/backup/restore-window.ts';
+import { surveyArchive } from '../../src/backup/survey.ts';
+import { readControlHeader } from '../../src/postgres/wal/controlfile.ts';
+import { segmentName } from '../../src/postgres/wal/wal-math.ts';
+
+vi.mock('../../src/backup/catalog.ts', { spy: true });
+vi.mock('../../src/backup/primary-archiver.ts', { spy: true });
+vi.mock('../../src/backup/survey.ts', { spy: true });
+vi.mock('../../src/postgres/wal/controlfile.ts', { spy: true });
+
+const SIZE = 2 ** 24;
+const NO_HISTORY = new Error("unable to open missing file '00000004.history' for read");
+
+const gap = (timeline: number, from = 1, isDamaged = false): Gap[] => [
+  {
+    first: segmentName(timeline, from * SIZE, SIZE),
+    last: segmentName(timeline, 200 * SIZE, SIZE),
+    isDamaged,
+  },
+];
+
+type Repository = (seconds: number) => Gap[] | Error;
+
+async function firstReport(repository: Repository): Promise<string> {
+  const dataDir = mkdtempSync(join(tmpdir(), 'tenure-watch-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  mkdirSync(join(dataDir, 'pg_wal/archive_status'), { recursive: true });
+  let seconds = 0;
+  vi.mocked(readArchiver).mockResolvedValue({ timeline: 4 } as never);
+  vi.mocked(readControlHeader).mockResolvedValue({ systemIdentifier: '1' } as never);
+  vi.mocked(readCatalog).mockResolvedValue({
+    systemIdentifier: 1,
+    backups: [],
+    archive: null,
+  } as never);
+  vi.mocked(surveyArchive).mockImplementation(async () => {
+    const gaps = repository(seconds);
+    if (gaps instanceof Error) throw gaps;
+    return { gaps, windows: [], reach: new Map(), segments: new Map(), isComplete: false };
+  });
+  const stop = new AbortController();
+  let state = { recovery: { faults: [] as { kind: string }[] } };
+  const options = {
+    clock: {
+      now: () => seconds * 1000,
+      wall: () => new Date(0),
+      wait: async () => {
+        if (!stop.signal.aborted && ++seconds > 700) stop.abort();
+      },
+    },
+    log: () => {},
+    key: {
+      update: async (change: (before: typeof state) => typeof state) => {
+        state = change(state);
+        stop.abort();
+      },
+    },
+    config: () => ({ postgresql: { data_dir: dataDir } }),
+    tool: async () => ({}),
+    snapshot: () => ({
+      name: 'n1',
+      role: 'primary',
+      state: 'running',
+      cluster: { leader: { name: 'n1' } },
+    }),
+    status: () => state,
+  };
+  await new RecoveryWatch(options as unknown as WatchOptions, stop.signal).run();
+  return `${state.recovery.faults[0]?.kind ?? 'no fault'} after ${seconds} s`;
+}
+
+it.each<[string, string, Repository]>([
+  ['a gap that the former primary fills', 'no fault after 15 s', (s) => (s < 2 ? gap(3) : [])],
+  ['a backlog that shrinks', 'no fault after 90 s', (s) => (s < 90 ? gap(3, s) : [])],
+  ['a gap that stays', 'wal-gap after 45 s', () => gap(3)],
+  ['a gap in its own timeline', 'wal-gap after 0 s', () => gap(4)],
+  ['a damaged file', 'wal-gap after 0 s', () => gap(3, 1, true)],
+  ['a late history file', 'no fault after 15 s', (s) => (s < 2 ? NO_HISTORY : [])],
+  ['a lost history file', 'unreadable after 45 s', () => NO_HISTORY],
+  ['another error', 'unreadable after 0 s', () => new Error('permission denied')],
+])('%s: %s', async (_name, expected, repository) => {
+  expect(await firstReport(repository)).toBe(expected);
+});
