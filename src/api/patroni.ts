@@ -106,6 +106,7 @@ function withoutStartTime(fields: Fields): Fields {
 function tenureFields(snapshot: Snapshot): Fields {
   const { now, leaderDeadline, decision, job } = snapshot;
   const timeLeft = leaderDeadline === null ? null : Math.max(0, Math.floor(leaderDeadline - now));
+  const unarchived = snapshot.measures.archive()?.pending ?? 0;
   return {
     version: TENURE_VERSION,
     rule: decision?.rule ?? null,
@@ -131,6 +132,7 @@ function tenureFields(snapshot: Snapshot): Fields {
     ...(snapshot.timedOutAt !== undefined && {
       last_timeout_ms: Math.floor(now - snapshot.timedOutAt),
     }),
+    ...(unarchived > 0 && { unarchived_files: unarchived }),
     ...(snapshot.configRevision && { config_revision: snapshot.configRevision }),
     ...(snapshot.postgres?.binaries && { binaries: snapshot.postgres.binaries }),
   };

@@ -42,6 +42,7 @@ export interface State {
     readonly why?: string | null;
     readonly job?: Job | null;
     readonly last_timeout_ms?: number;
+    readonly unarchived_files?: number;
     readonly config_revision?: number;
     readonly binaries?: Binaries;
   };

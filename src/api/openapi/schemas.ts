@@ -52,6 +52,10 @@ export const nodeStatus = (): z.ZodType =>
         .number()
         .optional()
         .describe('The time since PostgreSQL last failed to answer the daemon in time.'),
+      unarchived_files: z
+        .number()
+        .optional()
+        .describe('WAL files that the daemon still has to archive.'),
       config_revision: z
         .number()
         .optional()

@@ -71,6 +71,8 @@ export class ArchiveKeeper {
   #pending: readonly string[] = [];
   /** Files in pg_wal that the archiver fails on, or that could not be set aside. */
   #unsaved = 0;
+  /** Files that are being copied into the spool. */
+  #saving = 0;
   /** Start time of the last standby that was checked for a backlog. */
   #checkedStandby: number | null = null;
   #archiverFailures = '';
@@ -112,7 +114,7 @@ export class ArchiveKeeper {
   backlog(): ArchiveBacklog | null {
     if (this.#state === null) return null;
     return {
-      pending: this.#pending.length + this.#unsaved,
+      pending: this.#pending.length + this.#saving + this.#unsaved,
       failed: this.#state.sender.failures.size + this.#unsaved,
     };
   }
@@ -337,6 +339,7 @@ export class ArchiveKeeper {
       await this.#learnOwnRange(state);
     if (ready.length === 0 || unless.includes((await archiveSettings(this.#parts)).mode))
       return await this.#keepWal(false);
+    this.#saving = ready.length;
     try {
       const onShortage = (): Promise<void> => this.#keepWal(true);
       await setAside(state, ready, { ...options, onShortage, movableBefore: control.redoLsn });
@@ -350,7 +353,9 @@ export class ArchiveKeeper {
       this.#unsaved = (await marked(places.wal, 'ready')).length;
       throw error;
     } finally {
-      this.#pending = await state.spool.names();
+      this.#pending = await state.spool.names().finally(() => {
+        this.#saving = 0;
+      });
     }
   }
 

@@ -92,7 +92,7 @@ function leaveSync(facts: DrainFacts): DrainStep | null {
 
 function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
   const { name, members, backup } = facts;
-  const { job } = live.tenure ?? {};
+  const { job, unarchived_files: unarchived = 0 } = live.tenure ?? {};
   if (job?.outcome === null) return wait(`Waiting for the job of ${name} to end (${job.kind})`);
   if (live.state === 'running' ? live.role !== 'replica' : !STOPPED.includes(live.state ?? ''))
     return wait(`Waiting for ${name} to run as a standby`);
@@ -113,6 +113,10 @@ function endWork(facts: DrainFacts, { live }: LiveMember): DrainStep | null {
   if (follower) return wait(`Waiting for ${follower.name} to stream from the leader`);
   if (!backup.known) return wait(`Waiting to learn of backup jobs on ${name}: ${backup.why}`);
   if (backup.value) return wait(`Waiting for the backup job to leave ${name}`);
+  if (unarchived > 0)
+    return wait(
+      `Waiting for ${name} to archive its WAL (files left: ${unarchived}); its log shows any failure`,
+    );
   return endReads(facts);
 }
 

@@ -86,6 +86,7 @@ describe('a drain of n1', () => {
       },
       {},
     ],
+    ['n1 to archive its WAL', { ...moved, live: { n1: { tenure: { unarchived_files: 2 } } } }, {}],
     ['backup job to leave n1', { ...moved, facts: { backup: { known: true, value: true } } }, {}],
     ['backup jobs on n1: why', { ...moved, facts: { backup: { known: false, why: 'why' } } }, {}],
     [
