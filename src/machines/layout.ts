@@ -48,6 +48,8 @@ export function layoutOf(root: string) {
     etcdCheck: join(lib, 'etcd-check'),
     /** Written by bin/tenure-etcd. */
     etcdPanic: join(lib, 'etcd-panic'),
+    /** Names the data directory of a member that etcd last listed as never started. */
+    etcdUnstarted: join(lib, 'etcd-unstarted'),
     etcdPosition: join(lib, 'etcd-position.json'),
     haproxySocket: join(lib, 'haproxy.sock'),
     databases: join(root, 'var/lib/postgresql'),

@@ -76,12 +76,17 @@ export async function markFault(file: EtcdFile, fault: Fault | null): Promise<vo
 export const faultText = ({ dataDir }: EtcdFile, { reason }: Fault): string =>
   `etcd's data in ${dataDir} ${reason}`;
 
+/** Whether the data are missing only because the member is new. For messages: only a quorum can permit its start. */
+export async function isUnstarted(layout: Layout, file: EtcdFile, fault: Fault): Promise<boolean> {
+  return fault.kind === 'missing' && (await readIfThere(layout.etcdUnstarted)) === file.dataDir;
+}
+
 /** Null: the machine has no member yet, or no fault is known. */
 export async function describeFault(layout: Layout): Promise<string | null> {
   const file = await readEtcdFile(layout);
   const founding = (await readIfThere(layout.foundEtcd)) !== null;
   const fault = file.hasMember && !founding ? await faultOf(file) : null;
-  return fault && faultText(file, fault);
+  return fault === null || (await isUnstarted(layout, file, fault)) ? null : faultText(file, fault);
 }
 
 export async function readPosition(layout: Layout): Promise<Position | undefined> {

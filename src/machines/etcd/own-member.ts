@@ -1,6 +1,6 @@
 /** Keeps this machine's etcd in line with the member list, and gives up a member whose data cannot be used. */
 import { join } from 'node:path';
-import { removeIfThere } from '../../base/files.ts';
+import { removeIfThere, writeIfChanged } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { killEtcd, processesOf } from '../service/processes.ts';
 import { editYaml, type Machine } from '../settings.ts';
@@ -34,6 +34,7 @@ export async function updateEtcdFile(
   };
   if (own === undefined) return file.hasMember ? await stop() : undefined;
   const isNew = own.name === '';
+  if (!isNew) await removeIfThere(layout.etcdUnstarted);
   if (!isNew && file.hasMember) return;
   const fresh = join(layout.etcdData, BigInt(own.id).toString(16));
   const dataDir = isNew || !file.settings['data-dir'] ? fresh : file.dataDir;
@@ -41,6 +42,8 @@ export async function updateEtcdFile(
     await stop();
     await setAside(file, log);
   }
+  // The record only affects messages, so a failure to write it must not keep the member from starting.
+  if (isNew) await writeIfChanged(layout.etcdUnstarted, dataDir, 0o600).catch(() => undefined);
   const peers = members.map(
     (one) => `${one === own ? file.settings.name : one.name || one.id}=${one.peerUrl}`,
   );

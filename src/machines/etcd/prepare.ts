@@ -21,6 +21,7 @@ import {
   type Fault,
   faultOf,
   faultText,
+  isUnstarted,
   type Log,
   markFault,
   REBUILD_ADVICE,
@@ -170,7 +171,9 @@ async function holdBack(
       return await unchanged();
     if (round === 0)
       log(
-        `${faultText(file, fault)}, so this member does not start. tenure-machine replaces it when the other members have a quorum. ${REBUILD_ADVICE}`,
+        (await isUnstarted(layout, file, fault))
+          ? 'this new etcd member starts when the other members have a quorum'
+          : `${faultText(file, fault)}, so this member does not start. tenure-machine replaces it when the other members have a quorum. ${REBUILD_ADVICE}`,
       );
     await clock.wait(POLL_MS);
   }
