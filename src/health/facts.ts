@@ -1,6 +1,7 @@
 /** What the checks are given, and what they yield. */
 
 import type { Known } from '../core/model/known.ts';
+import type { LogicalSlot } from '../core/model/settings.ts';
 import { parseTags, staysOutOfRace } from '../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../protocol/diagnostics.ts';
@@ -19,6 +20,8 @@ export interface Facts {
   readonly members: readonly MemberFacts[];
   /** As measured by tenurectl itself. */
   readonly etcd: readonly EtcdEndpointFacts[];
+  /** Those of the dynamic configuration, if tenurectl has read it. */
+  readonly logicalSlots?: readonly LogicalSlot[] | undefined;
   /** Absent: `init` did not set up this machine. */
   readonly services?: Known<readonly MachineReport[]> | undefined;
   readonly rotation?: Known<RotationFacts | null> | undefined;
@@ -27,7 +30,8 @@ export interface Facts {
 
 /** The etcd that `init` set up, as one of its machines sees it. */
 export interface OwnEtcdFacts {
-  readonly quorum: boolean;
+  /** Null: the read of the machines failed, but another read from etcd succeeded. */
+  readonly quorum: boolean | null;
   readonly machines: readonly {
     readonly name: string;
     readonly voter: boolean;
@@ -105,6 +109,9 @@ export function ownTimeout(from: Diagnostics | null, failure: string | null): Un
     ? { member: from.name, reason: 'its daemon got too little processor time to measure timeouts' }
     : null;
 }
+
+export const hasOwnEtcd = ({ services, ownEtcd }: Facts): boolean =>
+  ownEtcd?.known ? ownEtcd.value !== null : services !== undefined;
 
 export const leaderOf = ({ leader }: Facts): string | null => (leader.known ? leader.value : null);
 

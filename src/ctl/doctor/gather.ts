@@ -1,7 +1,10 @@
 /** Asks etcd and all members at once. A source that fails becomes an unknown fact. */
 import { messageOf } from '../../base/errors.ts';
 import { TlsError } from '../../base/net/tls.ts';
+import { isObject } from '../../base/objects.ts';
+import { permanentSlots } from '../../config/slots.ts';
 import type { Known } from '../../core/model/known.ts';
+import type { ClusterView } from '../../core/model/model.ts';
 import type { Facts, MemberFacts } from '../../health/facts.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
@@ -23,6 +26,7 @@ const unknown = (why: string): Known<never> => ({ known: false, why });
 
 /** @throws CtlError etcd has no such cluster */
 export async function gather(session: Session, options: readonly string[]): Promise<Facts> {
+  const view = session.store.read().catch(() => null);
   const own = session.inspectOwnEtcd?.().then(
     (value) => ({ known: true, value }) as const,
     (error: unknown) => unknown(messageOf(error)),
@@ -39,7 +43,7 @@ export async function gather(session: Session, options: readonly string[]): Prom
     return { leader: unknown(messageOf(error)), status: unknown(messageOf(error)), members: [] };
   });
   const [cluster, etcd = [], ownEtcd] = await Promise.all([asked, session.inspectEtcd?.(), own]);
-  return {
+  const facts: Facts = {
     scope: session.scope,
     now: session.clock.wall().getTime(),
     options,
@@ -48,7 +52,33 @@ export async function gather(session: Session, options: readonly string[]): Prom
     ownEtcd,
     rotation: await rotation,
     services: await services,
+    // The slots only complete a remedy, which is not worth a wait for etcd.
+    logicalSlots: logicalSlotsIn(await Promise.race([view, null])),
   };
+  return { ...facts, ownEtcd: await confirmQuorumLoss(facts, view) };
+}
+
+/**
+ * The inspection's short timeouts also expire on a busy host. Every read needs a quorum, so any that succeeded in this
+ * run disproves the loss, unless a second etcd cluster may have answered it.
+ */
+async function confirmQuorumLoss(
+  { ownEtcd, etcd, members }: Facts,
+  view: Promise<ClusterView | null>,
+): Promise<Facts['ownEtcd']> {
+  const own = ownEtcd?.known ? ownEtcd.value : null;
+  if (own === null || own.quorum || own.machines.some(({ differs }) => differs)) return ownEtcd;
+  const ofMembers = members.flatMap(({ diagnostics }) =>
+    diagnostics.known ? diagnostics.value.etcd : [],
+  );
+  const wasRead =
+    [...etcd, ...ofMembers].some(({ readMs }) => readMs.known) || (await view) !== null;
+  return wasRead ? { known: true, value: { ...own, quorum: null } } : ownEtcd;
+}
+
+function logicalSlotsIn(view: ClusterView | null): Facts['logicalSlots'] {
+  const slots = view?.config.kind === 'valid' ? view.config.values.slots : undefined;
+  return isObject(slots) ? permanentSlots({ slots }, []).logicalSlots : undefined;
 }
 
 async function askServices(session: Session): Promise<Facts['services']> {

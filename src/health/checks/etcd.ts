@@ -6,6 +6,7 @@ import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.
 import {
   diagnosed,
   type Facts,
+  hasOwnEtcd,
   megabytes,
   need,
   ownTimeout,
@@ -23,9 +24,6 @@ const QUOTA_SHARE = { warning: 0.8, error: 0.95 } as const;
 const REPLACE = step('If etcd is lost for good, see "Recovering" in the manual.');
 const LEASE_IMPACT =
   'A primary that cannot renew its lease is demoted, unless failsafe_mode keeps it running.';
-
-const hasOwnEtcd = ({ services, ownEtcd }: Facts): boolean =>
-  ownEtcd?.known ? ownEtcd.value !== null : services !== undefined;
 
 /** The etcd of `init` admits only the certificates of its machines. */
 function etcdctl(facts: Facts, url: string, ...words: string[]): string {

@@ -2,13 +2,14 @@
 import { EXPIRY_WARNING_MS } from '../../base/net/certificates.ts';
 import type { Validity } from '../../protocol/diagnostics.ts';
 import type { MachineReport } from '../../protocol/machine-services.ts';
-import { type Facts, type Finding, type Results, type Step, step } from '../facts.ts';
+import { type Facts, type Finding, hasOwnEtcd, type Results, type Step, step } from '../facts.ts';
 
 const AUTHORITY = 'ca.crt';
 /** They are valid from this long before they are issued. */
 const BACKDATE_MS = 300_000;
 /** Diagnostics may be this old, and show a certificate that has been renewed since. */
 const DIAGNOSTICS_MS = 3_600_000;
+const AUTHORITY_SETTING = /[._]ca(cert|_?file)$/;
 const IMPACT = 'Outside its validity period, every new connection that verifies it fails.';
 
 export interface Certificate {
@@ -82,6 +83,7 @@ export function* checkMachineCertificates(facts: Facts): Results {
  * @param host the name or address of the service's machine
  */
 export function attributed(facts: Facts, host: string, used: Certificate): Certificate | null {
+  if (facts.services?.known === false) return presumed(facts, host, used);
   const machines = machinesOf(facts);
   const machine = machines.find(({ name, address }) => host === name || host === address);
   if (machine === undefined) return used;
@@ -93,6 +95,13 @@ export function attributed(facts: Facts, host: string, used: Certificate): Certi
   const current = machine.health?.certificates.find(({ file }) => file === subject)?.dates;
   if (current && facts.now - Date.parse(current.notBefore) < DIAGNOSTICS_MS) return null;
   return { ...used, member: machine.name, subject, remedy: renewOn(machine.name), renewed: true };
+}
+
+/** Without the list of machines, a certificate of a kind that `init` issues is taken for one that tenure-machine renews. */
+function presumed(facts: Facts, host: string, used: Certificate): Certificate {
+  const isExternal = used.subject.startsWith('etcd') && !hasOwnEtcd(facts);
+  if (isExternal || AUTHORITY_SETTING.test(used.subject)) return used;
+  return { ...used, remedy: renewOn(host), renewed: true };
 }
 
 export function* checkDates({ now }: Facts, certificate: Certificate): Results {

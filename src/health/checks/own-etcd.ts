@@ -15,6 +15,11 @@ const names = (machines: Machines): string => machines.map(({ name }) => name).j
 export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
   const voters = machines.filter(({ voter }) => voter);
   if (quorum) yield* checkMembership(machines);
+  else if (quorum === null)
+    yield {
+      member: null,
+      reason: 'etcd has a quorum, but tenurectl could not read its list of members',
+    };
   else
     yield {
       id: 'etcd.no-quorum',

@@ -37,9 +37,11 @@ export function* checkSlots(facts: Facts): Results {
 }
 
 function recreateSlot(facts: Facts, member: string, problem: string): Step[] {
-  const slot = diagnosticsOf(facts, member)?.policy.logicalSlots?.find(({ name }) =>
-    problem.includes(`${UNUSABLE_LOGICAL_SLOT} ${name} `),
-  );
+  // Every member has the same entries, from the dynamic configuration.
+  const configured =
+    facts.logicalSlots ??
+    facts.members.flatMap(({ name }) => diagnosticsOf(facts, name)?.policy.logicalSlots ?? []);
+  const slot = configured.find(({ name }) => problem.includes(`${UNUSABLE_LOGICAL_SLOT} ${name} `));
   const server = statusOf(facts, member)?.server;
   const failover = (server?.version ?? 0) >= 170_000;
   return [
