@@ -118,11 +118,14 @@ async function play(scene: Scene, fault: Fault, victims: readonly Machine[]): Pr
 }
 
 async function expectNotice(
-  { receiver, report }: Scene,
+  { receiver, report, away }: Scene,
   kind: FaultKind,
   pattern: RegExp,
 ): Promise<void> {
-  const find = (): string | undefined => receiver.open.find((one) => pattern.test(one));
+  // The message about an earlier outage can stay open for minutes, and tells nothing of a single machine.
+  const earlier = away.size > 0 ? [] : receiver.open.filter((one) => one.match(OUTAGE));
+  const find = (): string | undefined =>
+    receiver.open.find((one) => pattern.test(one) && !earlier.includes(one));
   await waitFor('a notification', NOTIFIED_MS, find, 500).then(
     (found) => report.say(`notified: ${found}`),
     () =>

@@ -156,7 +156,9 @@ export class Operator {
     }
     // On a busy host, some of doctor's checks time out however often it runs.
     if (findings.length > 0 || !problems.some((one) => one.includes(OVERLOADED))) return problems;
-    scene.report.say(`doctor finds nothing, but the host is too busy for ${problems.length} of its checks`);
+    scene.report.say(
+      `doctor finds nothing, but the host is too busy for ${problems.length} of its checks`,
+    );
     return [];
   }
 

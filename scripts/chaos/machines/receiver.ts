@@ -17,10 +17,7 @@ export class Receiver {
       const message = messageSchema.parse(body);
       const { event, state, finding, title, sender } = message;
       report.detail(`notified by ${sender}: ${state ?? event} ${finding?.id ?? ''} ${title}`);
-      this.#latest.set(
-        JSON.stringify(finding ?? [event, sender], ['id', 'member', 'subject']),
-        message,
-      );
+      this.#latest.set(JSON.stringify(finding ?? title, ['id', 'member', 'subject']), message);
     };
     this.#server.on('request', async (request, response) => {
       if (request.method === 'GET') this.heartbeats += 1;

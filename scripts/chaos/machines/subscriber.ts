@@ -29,11 +29,12 @@ export async function resubscribe(scene: Scene): Promise<void> {
       `sudo tenurectl connection -U ${APP.user} --dbname ${APP.database} --driver libpq --ca-file /etc/shop-ca.crt`,
     );
   const url = `${/postgresql:\/\/\S+/.exec(printed)?.[0]}&password=${APP.password}`;
-  const subscribe = (): Promise<string> => scene.sql(
-    `TRUNCATE ${TABLE};
+  const subscribe = (): Promise<string> =>
+    scene.sql(
+      `TRUNCATE ${TABLE};
      CREATE SUBSCRIPTION ${SLOT} CONNECTION '${url}' PUBLICATION ${SLOT} WITH (create_slot = false)`,
-    outside,
-  );
+      outside,
+    );
   await waitFor('the subscription', CATCH_UP_MS, subscribe, 2000);
   const isCopied = async (): Promise<boolean> =>
     (await scene.sql('SELECT srsubstate FROM pg_subscription_rel', outside)) === 'r';

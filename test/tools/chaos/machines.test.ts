@@ -1,7 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { trends } from '../../../scripts/chaos/machines/growth.ts';
 import { announcedLoss, keyOf, Ledger } from '../../../scripts/chaos/machines/ledger.ts';
-import { FAULTS, formatStep, OPERATIONS, parseStep, stepsOf } from '../../../scripts/chaos/machines/schedule.ts';
+import {
+  FAULTS,
+  formatStep,
+  OPERATIONS,
+  parseStep,
+  stepsOf,
+} from '../../../scripts/chaos/machines/schedule.ts';
 import { write } from './histories.ts';
 
 describe('the steps of chaos on machines', () => {
@@ -22,9 +28,12 @@ describe('the steps of chaos on machines', () => {
     expect(steps.map(formatStep).map(parseStep)).toEqual(steps);
   });
 
-  it.each(['', 'reboot', 'drain+upgrade', 'drain@3', 'power-loss:db1', 'power-loss+full-disk'])('refuse "%s"', (text) => {
-    expect(() => parseStep(text)).toThrow(`found "${text}"`);
-  });
+  it.each(['', 'reboot', 'drain+upgrade', 'drain@3', 'power-loss:db1', 'power-loss+full-disk'])(
+    'refuse "%s"',
+    (text) => {
+      expect(() => parseStep(text)).toThrow(`found "${text}"`);
+    },
+  );
 });
 
 describe('the ledger', () => {
@@ -68,12 +77,16 @@ describe('the ledger', () => {
   it('tells a second writer from a rollback to a lower timeline', () => {
     const violations = (...rows: (typeof first)[]) => ledgerOf(rows).check(keys(...rows), 20_000);
     expect(violations(before, first, write('db3', 1, 12_000))).toEqual([]);
-    expect(violations(before, first, write('db1', 1, 12_000))).toEqual([expect.stringMatching(/^two writers/)]);
+    expect(violations(before, first, write('db1', 1, 12_000))).toEqual([
+      expect.stringMatching(/^two writers/),
+    ]);
   });
 
   it('allows no loss to a recovery whose survivor holds every commit', () => {
     const plan = 'Any commit after 2026-03-01 14:05:00.250 UTC (0/5000000).\n  db3';
-    expect(announcedLoss(`${plan} is NOT known to hold every`)).toBe(Date.UTC(2026, 2, 1, 14, 5, 0, 250));
+    expect(announcedLoss(`${plan} is NOT known to hold every`)).toBe(
+      Date.UTC(2026, 2, 1, 14, 5, 0, 250),
+    );
     expect(announcedLoss(`${plan} holds every acknowledged commit, unless`)).toBeUndefined();
   });
 });
@@ -81,7 +94,12 @@ describe('the ledger', () => {
 describe('growth', () => {
   const grows = (by: 'service' | 'process', ...processes: number[][]) => {
     const samples = processes.flatMap((values, index) =>
-      values.map((value) => ({ service: 'daemon', process: `${index}`, unit: 'file descriptors' as const, value })),
+      values.map((value) => ({
+        service: 'daemon',
+        process: `${index}`,
+        unit: 'file descriptors' as const,
+        value,
+      })),
     );
     return trends(samples, by).some((one) => one.grows);
   };
