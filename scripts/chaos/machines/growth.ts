@@ -12,8 +12,10 @@ export interface Sample {
   readonly value: number;
 }
 
-const median = (samples: readonly Sample[]): number =>
-  samples.map(({ value }) => value).sort((one, other) => one - other)[samples.length >> 1] ?? 0;
+const quantile = (samples: readonly Sample[], share: number): number =>
+  samples.map(({ value }) => value).sort((one, other) => one - other)[
+    Math.floor(samples.length * share)
+  ] ?? 0;
 
 interface Trend {
   readonly text: string;
@@ -21,7 +23,7 @@ interface Trend {
 }
 
 /**
- * Compares the medians of the first and last third of each series. A series by process shows a leak, and one by
+ * Compares the first and last third of each series. A series by process shows a leak, and one by
  * service shows what accumulates across restarts.
  * @param samples in the order of time
  */
@@ -30,7 +32,9 @@ export function trends(samples: readonly Sample[], by: 'service' | 'process'): T
     const [first] = series;
     if (first === undefined || series.length < LEAST_SAMPLES) return [];
     const third = Math.floor(series.length / 3);
-    const [early, late] = [median(series.slice(0, third)), median(series.slice(-third))];
+    const early = quantile(series.slice(0, third), 0.5);
+    // A leak also raises the low values, which the connections of a running doctor do not.
+    const late = quantile(series.slice(-third), 0.25);
     return {
       text: `${first[by]}: from ${early} to ${late} ${first.unit}`,
       grows: late > early * 1.2 + SLACK[first.unit],

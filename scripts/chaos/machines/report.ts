@@ -2,6 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
+import type { Sample } from './growth.ts';
 
 const stamped = (text: string): string => `${new Date().toISOString().slice(11, 19)} ${text}`;
 
@@ -40,6 +41,11 @@ export class Report {
       "sudo journalctl --no-pager -q -o short-precise --cursor-file /root/cursor -u 'tenure*'",
     );
     this.#append(machine.name, output);
+  }
+
+  saveSamples(samples: readonly Sample[]): void {
+    for (const { process, value, unit } of samples)
+      this.#append('samples', stamped(`${process}: ${value} ${unit}`));
   }
 
   #append(name: string, text: string): void {

@@ -50,6 +50,7 @@ export function watchGrowth(scene: Scene): () => void {
       sampleEtcd(scene.member('primary')),
     ]);
     samples.push(...taken.flat());
+    scene.report.saveSamples(taken.flat());
   }, EVERY_MS);
   return () => {
     clearInterval(timer);

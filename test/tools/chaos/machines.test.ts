@@ -103,7 +103,7 @@ describe('growth', () => {
     );
     return trends(samples, by).some((one) => one.grows);
   };
-  const leak = [30, 33, 36, 39, 42, 45, 48, 51, 54];
+  const leak = [30, 35, 40, 45, 50, 55, 60, 65, 70];
 
   it('is seen in a process whose restarts hide it', () => {
     expect(grows('process', leak, leak, leak)).toBe(true);
@@ -113,7 +113,7 @@ describe('growth', () => {
     expect(grows('service', ...leak.map((value) => [value]))).toBe(true);
   });
 
-  it('is not one peak', () => {
-    expect(grows('process', [30, 31, 30, 29, 30, 32, 30, 31, 90])).toBe(false);
+  it('is not a few peaks', () => {
+    expect(grows('process', [30, 31, 30, 29, 30, 32, 80, 31, 90])).toBe(false);
   });
 });
