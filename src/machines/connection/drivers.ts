@@ -14,10 +14,16 @@ const hostList = (hosts: readonly string[], port: number): string =>
 const tlsParameters = ({ caFile }: Target): string =>
   `sslmode=verify-full&sslrootcert=${escaped(caFile).replaceAll('%2F', '/')}`;
 
+/**
+ * Otherwise a client that awaits an answer from a machine without power waits for two hours. So does the login of a
+ * subscription, which ignores connect_timeout.
+ */
+const KEEPALIVES = 'keepalives_idle=10&keepalives_interval=2';
+
 /** The timeout is for each address, and before version 17 at least 2 s. */
 function libpqParameters(target: Target): string {
   const role = `&target_session_attrs=${target.replicas ? 'prefer-standby' : 'read-write'}`;
-  return `${tlsParameters(target)}&connect_timeout=2${target.direct ? role : ''}`;
+  return `${tlsParameters(target)}&connect_timeout=2&${KEEPALIVES}${target.direct ? role : ''}`;
 }
 
 export function libpq(target: Target): string {
@@ -60,6 +66,8 @@ export const pool = new pg.Pool({
   port: ${target.port},
 ${nodeLogin(target)}
   connectionTimeoutMillis: 10000,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10000,
 });`;
 }
 
