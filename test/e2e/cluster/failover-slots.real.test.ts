@@ -138,7 +138,8 @@ describe(
       await switchOver(standby, primary).finally(resume);
       expect(saidBy(standby)).not.toMatch(/has stopped reading|read too slowly/);
       await settled();
-      expect(await slotFindings(primary)).toEqual([]);
+      // pg_recvlogical reconnects every 5 s.
+      await expect.poll(() => slotFindings(primary), POLL).toEqual([]);
       await subscriber.query('ALTER SUBSCRIPTION sub ENABLE');
       await consumersCatchUp();
     });
