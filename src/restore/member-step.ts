@@ -25,6 +25,7 @@ export interface MemberFacts {
   readonly data: { readonly system: string; readonly timeline: number } | null;
   /** A standby counts once it streams, unless it has the tag `nostream`. */
   readonly runs: 'primary' | 'standby' | null;
+  readonly isRoomCheckDue?: boolean;
   readonly holdsLeaderKey: boolean;
   readonly folders: readonly string[];
 }
@@ -47,6 +48,8 @@ export type MemberStep =
   | (typeof REQUEST_STEPS)[number]
   /** Makes room if necessary. */
   | 'allow-clone'
+  /** Ends a keeper's wait for the finish, if its disk has room by now. */
+  | 'check-room'
   | 'report-served'
   | 'report-cloned'
   | 'discard'
@@ -114,6 +117,8 @@ function cleanupStep(facts: MemberFacts, last: RestoreSwitch | undefined): Membe
   if (last?.served === false && runs === 'primary') return 'report-served';
   if (step !== null && runs !== null) return 'report-cloned';
   if (step === 'waiting' && mayClone(facts, last)) return 'allow-clone';
+  if (step === 'waiting' && facts.isRoomCheckDue && whyWaiting(view.restore, name) !== null)
+    return 'check-room';
   // Until a member streams again, its abandoned data may be worth more than the space that they take.
   if ((runs !== null || last?.finished) && unneededFolders(facts).length > 0) return 'discard';
   const isListed = last?.finished && last.keepers.includes(name) && servesNewData(view, last);

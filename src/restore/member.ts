@@ -12,7 +12,7 @@ import type { ExclusiveWork } from '../ha/loop.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { recoveryTimeline } from '../postgres/wal/controlfile.ts';
 import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
-import { runningRole } from '../upgrade/member-step.ts';
+import { ROOM_CHECK_MS, runningRole } from '../upgrade/member-step.ts';
 import { allowsClone, checkMember } from './checks.ts';
 import { switchAtOnce, switchPrimary, switchWithoutLeader } from './commit.ts';
 import type { Context } from './context.ts';
@@ -57,6 +57,7 @@ export class RestoreMember {
   #running: Running | null = null;
   /** The restart job could not stop the primary for this request. */
   #switchesAtOnce: string | null = null;
+  #nextRoomCheck = 0;
 
   private constructor(daemon: Work, folders: Folders, journal: Journal | null) {
     this.#context = daemon.context;
@@ -122,6 +123,7 @@ export class RestoreMember {
       runs: runningRole(postgres.sql, settings().tags.nostream),
       holdsLeaderKey: holdsLeaderKey(),
       folders: this.#names,
+      isRoomCheckDue: this.#context.parts.clock.now() >= this.#nextRoomCheck,
     };
   }
 
@@ -197,6 +199,7 @@ export class RestoreMember {
       await this.#failed(step, error, signal);
     } finally {
       this.#names = await this.#folders.names().catch(() => this.#names);
+      this.#nextRoomCheck = this.#context.parts.clock.now() + ROOM_CHECK_MS;
       this.#running = null;
       this.#context.wakeLoop();
     }
@@ -226,7 +229,11 @@ export class RestoreMember {
     const others = (names: readonly string[]): string[] =>
       names.filter((one) => one !== facts.name);
     if (step === 'allow-clone') await this.#allowClone(work, facts);
-    else if (step === 'discard') await this.#discard(work, facts);
+    else if (step === 'check-room') {
+      const kept = keptFolder(facts);
+      if (kept === undefined || (await allowsClone(this.#folders, kept)))
+        await updateSwitch(work, last, ({ waiting }) => ({ waiting: others(waiting) }));
+    } else if (step === 'discard') await this.#discard(work, facts);
     else if (step === 'report-served') await updateSwitch(work, last, () => ({ served: true }));
     else if (step === 'report-discarded')
       await updateSwitch(work, last, ({ keepers }) => ({ keepers: others(keepers) }));

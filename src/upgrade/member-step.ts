@@ -16,6 +16,7 @@
  * | switched   | -          | A standby still has the former data.       | switch                                      |
  * | Any        | switching  | The directories are being renamed.         | switch                                      |
  * | switched   | waiting    | The former data are aside. No clone yet.   | Source: report-ready. In turn: take-turn    |
+ * | switched   | waiting    | The keeper has no room for a clone.        | check-room, from time to time               |
  * | switched   | keeping    | The keeper is cloned beside those data.    | report-ready                                |
  * | switched   | done       | The former data are deleted.               | report-ready. Upgraded primary: analyze     |
  * | finished   | -, waiting | The member was absent, or had no room.     | As in `switched`, but nothing is kept       |
@@ -28,6 +29,9 @@ import type { ClusterView, PostgresFacts } from '../core/model/model.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import type { Journal } from './journal.ts';
 
+/** How often a keeper without room for a clone measures it again. */
+export const ROOM_CHECK_MS = 30_000;
+
 export interface MemberFacts {
   readonly name: string;
   readonly view: ClusterView;
@@ -36,6 +40,7 @@ export interface MemberFacts {
   readonly system: string | null | undefined;
   /** A standby counts once it streams, unless it has the tag `nostream`. */
   readonly runs: 'primary' | 'standby' | null;
+  readonly isRoomCheckDue?: boolean;
 }
 
 export function runningRole(sql: PostgresFacts['sql'], nostream: boolean): MemberFacts['runs'] {
@@ -49,6 +54,7 @@ export type MemberStep =
   | 'switch'
   | 'report-ready'
   | 'take-turn'
+  | 'check-room'
   | 'analyze'
   | 'discard'
   | 'report-discarded'
@@ -89,6 +95,7 @@ function afterSwitch(facts: MemberFacts, upgrade: Upgrade): MemberStep | null {
     return 'report-ready';
   const waitsForFinish = keeper === name && upgrade.keeperWaits === true && phase !== 'finished';
   if (step === 'waiting' && !waitsForFinish && hasTurn(name, view, upgrade)) return 'take-turn';
+  if (step === 'waiting' && waitsForFinish && facts.isRoomCheckDue) return 'check-room';
   if (step === 'keeping' && phase === 'finished') return 'discard';
   if (step === 'done' && phase === 'finished' && keeper === name) return 'report-discarded';
   const needsStatistics = !upgrade.rollback && upgrade.statistics === undefined;

@@ -13,11 +13,13 @@ import {
   type MemberFacts,
   type MemberStep,
   memberStep,
+  ROOM_CHECK_MS,
   runningRole,
 } from './member-step.ts';
 import { Records } from './records.ts';
 import {
   analyze,
+  checkRoom,
   discardFormerData,
   reportDiscarded,
   reportReady,
@@ -39,6 +41,7 @@ export class UpgradeMember {
   #deleting: Promise<void> = Promise.resolve();
   /** Handed from the restart job to the HA loop. */
   #pending: ExclusiveWork | null = null;
+  #nextRoomCheck = 0;
 
   /** @param closed undoes a conversion that is running */
   constructor(context: Context, closed: AbortSignal) {
@@ -68,13 +71,14 @@ export class UpgradeMember {
     const pending = this.#pending;
     this.#pending = null;
     if (pending !== null || !cluster.known || this.#running.has('convert')) return pending;
-    const { name, holdClone, settings, records } = this.#context;
+    const { name, holdClone, settings, records, parts } = this.#context;
     const { upgrade } = cluster.value;
     holdClone(cloneHold(name, records.journal, upgrade));
     const step = memberStep({
       name,
       view: cluster.value,
       journal: records.journal,
+      isRoomCheckDue: parts.clock.now() >= this.#nextRoomCheck,
       ...dataFacts(postgres, settings().tags.nostream),
     });
     if (step === null) return null;
@@ -137,6 +141,7 @@ export class UpgradeMember {
       if (step === 'convert') await upgradePrimary(context, upgrade);
       else if (step === 'report-ready') await reportReady(context, upgrade);
       else if (step === 'take-turn') await takeTurn(context, upgrade);
+      else if (step === 'check-room') await checkRoom(context, upgrade);
       else if (step === 'analyze') await analyze(context, upgrade);
       else if (step === 'discard') await discardFormerData(context);
       else if (step === 'report-discarded') await reportDiscarded(context, upgrade);
@@ -146,6 +151,7 @@ export class UpgradeMember {
         context.failures.warn(`a step of the major upgrade failed (${step}): ${messageOf(error)}`);
       await parts.clock.wait(RETRY_MS, context.signal);
     } finally {
+      this.#nextRoomCheck = parts.clock.now() + ROOM_CHECK_MS;
       this.#running.delete(step);
       wakeLoop();
     }

@@ -136,6 +136,14 @@ export async function takeTurn(context: StepContext, upgrade: Upgrade): Promise<
   else await records.update(upgrade, () => ({ keeperWaits: true }));
 }
 
+/** A keeper gets its turn again once its disk has room. */
+export async function checkRoom({ records }: StepContext, upgrade: Upgrade): Promise<void> {
+  if (records.journal === null) return;
+  const kept = versionFolder(records.journal.dataDir, records.journal.former.version);
+  if ((await obstacleToKeeping(kept, await sizeOf(kept))) === null)
+    await records.update(upgrade, () => ({ keeperWaits: false }));
+}
+
 /** 6. The primary rebuilds the statistics, and the indexes whose collation has changed. */
 export async function analyze(context: StepContext, upgrade: Upgrade): Promise<void> {
   const { name, store, records, signal } = context;

@@ -117,6 +117,12 @@ describe("a member's step in a restore in place", () => {
     ],
     ['a keeper without room waits', 'n1', { ...EMPTY, last: { waiting: ['n1'] } }, null],
     [
+      'and checks its room from time to time',
+      'n1',
+      { ...EMPTY, last: { waiting: ['n1'] }, isRoomCheckDue: true },
+      'check-room',
+    ],
+    [
       'until the finish',
       'n1',
       { ...EMPTY, last: { waiting: ['n1'], finished: true } },

@@ -140,6 +140,12 @@ describe("a member's step in an upgrade", () => {
       null,
     ],
     [
+      'and checks its room from time to time',
+      'k',
+      { upgrade: { ready: ['p', 's'], keeperWaits: true }, journal: waiting, isRoomCheckDue: true },
+      'check-room',
+    ],
+    [
       'until the finish',
       'k',
       { upgrade: { ready: ['p', 's'], keeperWaits: true, phase: 'finished' }, journal: waiting },
