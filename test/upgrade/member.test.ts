@@ -53,7 +53,7 @@ async function convert(faults: readonly string[]) {
     name,
     stopPrimary,
     store: { read: async () => view(), upgrade: { replace, switchAsLeader } },
-    parts: { places: {}, log: () => undefined, clock: { wall: () => new Date() } },
+    parts: { places: {}, log: () => undefined, clock: { now: () => 0, wall: () => new Date() } },
     settings: () => ({ tags: {} }),
     holdClone: () => undefined,
     wakeLoop: () => answered && ended.resolve(),
