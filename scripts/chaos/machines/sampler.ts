@@ -6,6 +6,8 @@ import { type Sample, trends } from './growth.ts';
 import type { Scene } from './scene.ts';
 
 const EVERY_MS = 20_000;
+/** A new cluster gains keys and memory as each feature is first used. */
+const SHORTEST_MS = 600_000;
 /** A process is left out for its first minute. HAProxy's main process only supervises its worker. */
 const PROCESSES = asRoot(`for unit in tenure@main tenure-{machine,etcd,haproxy,pgbouncer}; do
   pid=$(systemctl show -P MainPID $unit)
@@ -44,6 +46,7 @@ async function sampleEtcd(machine: Machine): Promise<Sample[]> {
 /** @returns a function that ends the measurement and reports on it */
 export function watchGrowth(scene: Scene): () => void {
   const samples: Sample[] = [];
+  const start = performance.now();
   const timer = setInterval(async () => {
     const taken = await Promise.all([
       ...scene.members.map(sampleProcesses),
@@ -54,10 +57,10 @@ export function watchGrowth(scene: Scene): () => void {
   }, EVERY_MS);
   return () => {
     clearInterval(timer);
+    if (performance.now() - start < SHORTEST_MS)
+      return scene.report.say('the run is too short to show growth');
     const services = trends(samples, 'service');
-    scene.report.say(
-      services.map(({ text }) => text).join('\n  ') || 'the run is too short to show growth',
-    );
+    scene.report.say(services.map(({ text }) => text).join('\n  '));
     const growing = [...services, ...trends(samples, 'process')].filter(({ grows }) => grows);
     for (const text of new Set(growing.map((one) => one.text)))
       scene.report.violation(`growth of ${text}`);
