@@ -1,5 +1,5 @@
 /** Two machines of three are lost, and the survivor had been off for a while. Each test builds on the previous one. */
-import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { recoveryFiles } from '../../src/machines/recovery/files.ts';
@@ -21,6 +21,13 @@ let lab: Lab;
 let repository: string;
 let [db1, db2, db3] = [] as unknown as [TestMachine, TestMachine, TestMachine];
 const ARCHIVED = ['replicated', 'on timeline 1', 'on timeline 2'];
+
+function missingSegments(): number {
+  const numbers = globSync('archive/**', { cwd: repository })
+    .flatMap((path) => /\/\w{16}(\w{8})-/.exec(path)?.[1] ?? [])
+    .map((hex) => Number.parseInt(hex, 16));
+  return Math.max(...numbers) - Math.min(...numbers) + 1 - new Set(numbers).size;
+}
 
 beforeAll(async () => {
   lab = Lab.open();
@@ -62,6 +69,8 @@ it(
     const [segment] = await db2.values('SELECT pg_walfile_name(pg_switch_wal())');
     const done = join(db2.layout.databases, `shop/pg_wal/archive_status/${segment}.done`);
     await expect.poll(() => existsSync(done), PATIENTLY).toBe(true);
+    // The former primary archives its last segment in the background.
+    await expect.poll(missingSegments, PATIENTLY).toBe(0);
     await db2.values(insert('never archived'));
     await Promise.all([db1.powerOff(), db2.powerOff()]);
     await db3.powerOn();
