@@ -1,6 +1,6 @@
 /** The command line of `npm run bench:tutorial`. Run by itself, this file only checks it, before any image is built. */
 import { parseArgs } from 'node:util';
-import { messageOf } from '../../../src/base/errors.ts';
+import { readOrExit } from '../../lib/usage.ts';
 import { numberIn } from '../options.ts';
 
 export const MEASUREMENTS = [
@@ -55,13 +55,4 @@ function read(): Options {
   };
 }
 
-function readOrExit(): Options {
-  try {
-    return read();
-  } catch (error) {
-    console.error(`${messageOf(error)}\n${USAGE}`);
-    return process.exit(2);
-  }
-}
-
-export const options: Options = readOrExit();
+export const options: Options = readOrExit(read, USAGE);

@@ -1,8 +1,8 @@
 /** The command line of `npm run chaos -- --machines`. Run by itself, this file only checks it, before any image is built. */
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { messageOf } from '../../../src/base/errors.ts';
 import { numberIn } from '../../bench/options.ts';
+import { readOrExit } from '../../lib/usage.ts';
 import { FAULTS, OPERATIONS, PLANTS, parseStep, type Step } from './schedule.ts';
 
 const USAGE = `usage: npm run chaos -- --machines [OPTIONS]
@@ -48,13 +48,4 @@ function read(): Options {
   };
 }
 
-function readOrExit(): Options {
-  try {
-    return read();
-  } catch (error) {
-    console.error(`${messageOf(error)}\n${USAGE}`);
-    return process.exit(2);
-  }
-}
-
-export const options: Options = readOrExit();
+export const options: Options = readOrExit(read, USAGE);
