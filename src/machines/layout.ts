@@ -46,6 +46,7 @@ export function layoutOf(root: string) {
     rotation: join(etc, 'rotation.json'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),
+    etcdCheckConfig: join(lib, 'etcd-check/etcd.json'),
     /** Written by bin/tenure-etcd. */
     etcdPanic: join(lib, 'etcd-panic'),
     /** Names the data directory of a member that etcd last listed as never started. */

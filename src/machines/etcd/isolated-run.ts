@@ -4,7 +4,6 @@
  */
 import { randomUUID } from 'node:crypto';
 import { open, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import * as z from 'zod';
 import { makePrivateFolder } from '../../base/files.ts';
 import { bodyOf, sendRequest } from '../../base/net/http.ts';
@@ -64,8 +63,7 @@ async function runIsolated(
   settings: object,
   leastApplied: number,
 ): Promise<Sample> {
-  const folder = layout.etcdCheck;
-  const configFile = join(folder, 'etcd.json');
+  const { etcdCheck: folder, etcdCheckConfig: configFile } = layout;
   const peer = httpsUrl(address, ports.etcdPeer);
   const config = {
     ...Object.fromEntries(Object.entries(file.settings).filter(([key]) => INHERITED.test(key))),

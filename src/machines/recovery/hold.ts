@@ -8,7 +8,7 @@ import { removeIfThere, syncFolder } from '../../base/files.ts';
 import type { Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import { MAX_MACHINES, Refusal } from '../registry.ts';
-import { killEtcd } from '../service/processes.ts';
+import { killEtcdService } from '../service/processes.ts';
 import { addressSchema, type Machine, NAME } from '../settings.ts';
 import { readJson, recoveryFiles, writeJson } from './files.ts';
 import { stopServer } from './local-server.ts';
@@ -52,7 +52,7 @@ export async function takeHold({ layout, witness, cluster }: Machine, hold: Hold
   } finally {
     await rm(draft, { force: true });
   }
-  if (cluster.own_etcd) await killEtcd(layout.etcd);
+  if (cluster.own_etcd) await killEtcdService(layout);
   if (!witness) await stopServer(layout, 'fast');
 }
 

@@ -2,10 +2,10 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { resolve } from 'node:path';
-import { allProcesses, processArguments, signalProcess } from '../../base/proc.ts';
+import { signalProcess } from '../../base/proc.ts';
 import type { Host } from '../commands/install.ts';
 import { sha256 } from '../registry.ts';
+import { commandProcesses } from '../service/processes.ts';
 import type { Machine } from '../settings.ts';
 import { type Hold, takeHold } from './hold.ts';
 
@@ -22,13 +22,8 @@ export async function lockMachine({ layout, name }: Machine): Promise<void> {
 /** Also restarts tenure-machine, which may be of a release that knows no hold. */
 export async function holdOwnMachine(machine: Machine, hold: Hold): Promise<void> {
   await takeHold(machine, hold);
-  for (const found of allProcesses()) {
-    const words = processArguments(found.pid).flatMap((word) => word.split('='));
-    const root = words.includes('--root') ? words[words.indexOf('--root') + 1] : '/';
-    const isService =
-      words.includes('serve-machine') && words.some((word) => /\/(cli|machine)\.[jt]s$/.test(word));
-    if (isService && resolve(root ?? '') === machine.layout.root) signalProcess(found, 'SIGKILL');
-  }
+  for (const found of commandProcesses(machine.layout, 'serve-machine'))
+    signalProcess(found, 'SIGKILL');
 }
 
 /** The operator may have stopped some. */

@@ -1,6 +1,6 @@
 /** Finds and signals this machine's services by the files that they run with, with or without systemd. */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { readIfThere } from '../../base/files.ts';
 import { isObject } from '../../base/objects.ts';
 import {
@@ -42,9 +42,33 @@ export function etcdProcesses(configFile: string): ProcessEntry[] {
   );
 }
 
+/** The runs of this `tenurectl` command for this machine. */
+export function commandProcesses(layout: Layout, command: string): ProcessEntry[] {
+  return allProcesses().filter(({ pid }) => {
+    const words = processArguments(pid).flatMap((word) => word.split('='));
+    const root = words.includes('--root') ? words[words.indexOf('--root') + 1] : '/';
+    return (
+      words.includes(command) &&
+      words.some((word) => /\/(cli|machine)\.[jt]s$/.test(word)) &&
+      resolve(root ?? '') === layout.root
+    );
+  });
+}
+
 /** With SIGTERM, etcd would go on serving for a while. */
 export async function killEtcd(configFile: string): Promise<void> {
-  const found = etcdProcesses(configFile);
+  await killAndWait(etcdProcesses(configFile));
+}
+
+/** Also ends the check before etcd's start, which writes to the data. Parents go first, so that they start nothing. */
+export async function killEtcdService(layout: Layout): Promise<void> {
+  await killAndWait(processesOf(layout, 'etcd'));
+  await killAndWait(commandProcesses(layout, '__prepare-etcd'));
+  await killEtcd(layout.etcdCheckConfig);
+  await killEtcd(layout.etcd);
+}
+
+async function killAndWait(found: readonly ProcessEntry[]): Promise<void> {
   for (const one of found) signalProcess(one, 'SIGKILL');
   for (const end = clock.now() + KILL_MS; found.some(isAlive); await clock.wait(POLL_MS))
     if (clock.now() > end) throw new Error('etcd does not exit after SIGKILL; its disk may hang');
