@@ -189,8 +189,11 @@ it(
     await switchOver(primary, standby);
     await standby.kill();
     await standby.start();
+    // Until it can check the new primary, doctor shows the error of the former one.
     const finding = await waitFor('the error', WAIT_MS, async () =>
-      (await slotFindings(standby)).find(({ severity }) => severity === 'error'),
+      (await slotFindings(standby)).find(
+        ({ severity, member }) => severity === 'error' && member === standby.name,
+      ),
     );
     expect(finding).toMatchObject({
       id: 'slots.consumer-ahead',
