@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { CommanderError } from 'commander';
 import { RealClock } from './base/clock.ts';
 import { messageOf } from './base/errors.ts';
-import { become, isRoot, withAccountHint } from './base/users/account.ts';
+import { become, isRoot, withAccountHint, withSudoHint } from './base/users/account.ts';
 import { keptListing, readable } from './base/users/kept-files.ts';
 import { run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
@@ -65,9 +65,11 @@ const wiring: Wiring = {
       import('./config/unit-conversion.ts'),
     ]);
     const { edit, keep } = await import('./ctl/editor.ts');
+    const { parseRules } = await import('./postgres/diagnostics/hba-rules.ts');
     const { EDITOR: editor } = env;
     return {
       parse: parseYaml,
+      parseRules,
       warnings: async (before, after, checked) => {
         if (checked) return dynamicWarnings(before, after);
         const { parametersOf } = await import('./config/unusable-parameters.ts');
@@ -191,7 +193,7 @@ function configFile({ configFile: option, dcsUrl, otherSite }: Globals): string 
 
 /** Formats any error as one line. */
 function lineOf(error: unknown): string {
-  const message = withAccountHint(messageOf(error));
+  const message = withSudoHint(withAccountHint(messageOf(error)));
   return `Error: ${message.replace(/:\n\s*/, ': ').replace(/\n\s*/g, '; ')}`;
 }
 

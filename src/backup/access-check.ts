@@ -6,7 +6,8 @@ import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { readIfThere } from '../base/files.ts';
 import { installAdvice } from '../base/packages.ts';
-import { repositoryPath } from '../config/backup.ts';
+import { currentUserName } from '../base/users/account.ts';
+import { repositoryPath, shellLine } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { readCatalog } from './catalog.ts';
@@ -80,12 +81,24 @@ export function isDirectoryRepository(config: Config): boolean {
   return ['posix', 'cifs'].includes(optionOf(sectionOf(config), 'repo1-type') ?? 'posix');
 }
 
-/** A child process asks, because a dead mount would block a thread of the daemon for ever. */
 export async function directoryProblem(task: Task, config: Config): Promise<string | null> {
   if (!isDirectoryRepository(config)) return null;
-  const path = repositoryPath(sectionOf(config));
-  const { exitCode } = await runChild(task, { file: 'test', args: ['-d', path, '-a', '-w', path] });
-  return exitCode === 0 ? null : `${path} is not a directory that PostgreSQL's user can write to`;
+  return await whyUnwritable(task, repositoryPath(sectionOf(config)));
+}
+
+/** A child process asks, because a dead mount would block a thread of the daemon for ever. */
+export async function whyUnwritable(task: Task, path: string): Promise<string | null> {
+  const test = async (...args: string[]): Promise<boolean> =>
+    (await runChild(task, { file: 'test', args })).exitCode === 0;
+  if (await test('-d', path, '-a', '-w', path)) return null;
+  const user = currentUserName();
+  if (!(await test('-e', path)))
+    return `${path} does not exist, or ${user} cannot reach it; check the path and the mount`;
+  if (!(await test('-d', path))) return `${path} is not a directory`;
+  const remedy = (await test('-O', path))
+    ? 'check its mode, and that it is not mounted read-only'
+    : `run: ${shellLine(['sudo', 'chown', user, path])}`;
+  return `${user} cannot write to ${path}; ${remedy}`;
 }
 
 export function withIoTimeout(config: Config, seconds: number): Config {

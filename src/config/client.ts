@@ -118,7 +118,8 @@ function sourceOf(
     if (path !== undefined || !(error instanceof ConfigError)) throw error;
     if (storeUrl !== undefined) return { name: 'environment', tree: {} };
     if (!error.message.startsWith('configuration:')) throw error;
-    const allowed = 'use -c FILE, or -d etcd3://host:port for the address of etcd';
+    const allowed =
+      'use -c FILE, or -d etcd3://host:port for the address of etcd, or run this on a machine of the cluster';
     throw new ConfigError('configuration', [`no file found; ${allowed}`], { cause: error });
   }
 }

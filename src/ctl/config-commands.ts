@@ -12,6 +12,7 @@ import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { merge } from '../protocol/merge-patch.ts';
+import { type ParseRules, shadowWarnings, withParameterHint } from './config/change-warnings.ts';
 import { editedList, LIST_EDITS } from './config/list-edits.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
@@ -31,6 +32,7 @@ export interface EditTools {
   ) => Promise<readonly string[]>;
   /** One line for each new value that Tenure could not use. `patroni`: members that run Patroni. */
   readonly faults: (before: Fields, after: Fields, patroni: readonly string[]) => readonly string[];
+  readonly parseRules: ParseRules;
   /** Converts values with units to plain numbers, which every version of Patroni reads. */
   readonly plain: (values: Fields) => Fields;
   /** Opens the text in an editor. @throws CtlError there is no editor, or it failed */
@@ -135,7 +137,11 @@ async function replaceConfig(
   const checked = [...(checks?.values() ?? [])].some((check) => typeof check !== 'string');
   // Patroni knows keys that Tenure does not.
   const knowsKeys = ours.length > 0 || patroni.length === 0;
-  const warnings = (knowsKeys && (await tools.warnings?.(before, after, checked))) || [];
+  const ineffective = (knowsKeys && (await tools.warnings?.(before, after, checked))) || [];
+  const warnings = [
+    ...ineffective.map(withParameterHint),
+    ...shadowWarnings(change, tools.parseRules),
+  ];
   warn(warnings);
   if ((options.apply === '-' || options.replace === '-') && !options.force) {
     terminal.say('Use --force option to apply changes');

@@ -73,7 +73,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     setAddress: (address, options) => setAddress(address, options, terminal),
     leave: (options) => leave(options, terminal),
     updateServices: async () => {
-      if (!isRoot()) throw new Error('run this as root');
+      if (!isRoot()) throw new Error('run this with sudo');
       terminal.say(
         (await updateServices(layoutFrom({})))
           ? 'The units are up to date. Once all machines have this release, run: sudo tenurectl restart --rolling --pending'

@@ -175,7 +175,7 @@ const parsed = new Map<string, { readonly text: string; readonly document: Docum
 export async function readDocument(path: string): Promise<Document | null> {
   const text = await readIfThere(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EACCES') throw error;
-    throw new Error(`${path} cannot be read; run this as root or as the file's owner`);
+    throw new Error(`${path} cannot be read; run this with sudo, or as the file's owner`);
   });
   if (text === null) return null;
   const known = parsed.get(path);

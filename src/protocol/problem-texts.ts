@@ -4,3 +4,6 @@ export const UNUSABLE_LOGICAL_SLOT = 'permanent logical slot';
 export const NO_REPORT_YET = 'its daemon has not answered yet';
 export const ARCHIVE_COMMAND = 'WAL archive';
 export const COMMITS_WAIT = 'commits wait for this standby to replay them (remote_apply)';
+
+/** Ends a problem of tenure-machine that passes by itself, so `edit-config` keeps waiting. */
+export const NOT_APPLIED_YET = 'has not applied the change yet';

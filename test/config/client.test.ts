@@ -77,7 +77,7 @@ ctl: {insecure: on, authentication: {username: x, password: y}}`;
   });
 
   it.each([
-    [null, undefined, /no file found; use -c FILE, or -d etcd3:/],
+    [null, undefined, /no file found; use -c FILE, or -d etcd3:.*on a machine of the cluster/],
     ['scope: x', undefined, /etcd3 is required, but it is not set/],
     ['etcd: {host: a}', undefined, /etcd3 is required, but only etcd is configured/],
     ['etcd3: {hosts: http}\nscope: [1]', undefined, /scope: found a list, allowed: text/],

@@ -66,6 +66,13 @@ it.each<[Partial<Rollout>, RegExp]>([
   [member({ ...running(7), state: 'stopped' }), /^db1: PostgreSQL is not running/],
   [machine({ configRevision: 6, problems: [] }), /^db1: has not applied/],
   [machine({ configRevision: 7, problems: ['install pgbouncer'] }), /^db1: install pgbouncer$/],
+  [
+    machine({
+      configRevision: 7,
+      problems: ['cannot apply pg_hba: db2 has not applied the change yet'],
+    }),
+    /^db1: has not applied/,
+  ],
   [machine({ problems: [] }), /^db1: tenure-machine is of an older release/],
   [machine(null), /^db1: tenure-machine does not answer/],
   [{ checks: new Map([['db1', OLDER_DAEMON]]) }, /^db1: .*ignores tenure.backup/],

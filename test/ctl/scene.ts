@@ -7,6 +7,7 @@ import { plainly } from '../../src/config/unit-conversion.ts';
 import { run } from '../../src/ctl/program.ts';
 import type { RunSql } from '../../src/ctl/query.ts';
 import { type Answer, CtlError, type Session, type Terminal } from '../../src/ctl/session.ts';
+import { parseRules } from '../../src/postgres/diagnostics/hba-rules.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 import { MemoryStore } from '../store/memory.ts';
@@ -136,6 +137,7 @@ export class Scene {
         clusters.map(() => this.session).concat(clusters.length === 0 ? this.session : []),
       editTools: async () => ({
         parse: parseYaml,
+        parseRules,
         faults: dynamicFaults,
         plain: plainly,
         edit: async (text) => this.edited(text),

@@ -113,7 +113,7 @@ it('names all problems at once, and changes nothing', () =>
     expect(code).toBe(1);
     expect(text).toContain(`${db1.address}:${PORTS.backup} is in use`);
     expect(text).toContain(`${data} already exists`);
-    expect(text).toContain(`${missing} is not a directory`);
+    expect(text).toContain(`${missing} does not exist`);
     expect(text).toContain('3 problems found; nothing was changed');
     expect(readdirSync(db1.layout.root)).toEqual(['var']);
   }));

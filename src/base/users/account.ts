@@ -121,3 +121,18 @@ export function withAccountHint(message: string): string {
   if (became === null || !denied.test(message)) return message;
   return `${message} (when root starts this command, it runs as ${became.name}, who needs access)`;
 }
+
+/** For tenurectl, whose configuration only root and its owner can read. */
+export function withSudoHint(message: string): string {
+  const unreadable = /cannot be read: EACCES|EACCES.*\/etc\/tenure\//.test(message);
+  return unreadable && became === null && !isRoot() ? `${message}; run this with sudo` : message;
+}
+
+/** A container may run under a uid without a name. */
+export function currentUserName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    return String(process.geteuid?.());
+  }
+}

@@ -1,6 +1,7 @@
 /** Reports where a stored change of `/config` applies, and what is left to do. Pure. */
 import { slotName } from '../../core/model/names.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
+import { NOT_APPLIED_YET } from '../../protocol/problem-texts.ts';
 import type { State } from '../member-status.ts';
 import type { MachineProgress } from './machine-progress.ts';
 import {
@@ -48,7 +49,10 @@ export function awaited(rollout: Rollout): string[] {
       confirms && typeof state !== 'string' && (state?.tenure?.config_revision ?? 0) < revision,
   );
   const services = concernedMachines(rollout).filter(
-    ({ status }) => status?.configRevision !== undefined && status.configRevision < revision,
+    ({ status }) =>
+      status?.configRevision !== undefined &&
+      (status.configRevision < revision ||
+        status.problems.some((one) => one.endsWith(NOT_APPLIED_YET))),
   );
   return [...daemons, ...services].map(({ name }) => name);
 }

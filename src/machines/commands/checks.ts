@@ -2,11 +2,13 @@
 import { readdir, realpath } from 'node:fs/promises';
 import type { Server } from 'node:net';
 import { dirname } from 'node:path';
+import { whyUnwritable } from '../../backup/access-check.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, isMissing } from '../../base/files.ts';
 import { installAdvice } from '../../base/packages.ts';
 import { NEWEST_VERSION, OLDEST_VERSION, parseVersion, Tools } from '../../postgres/exec/tools.ts';
 import { serverAdvice } from '../../postgres/requirements/packages.ts';
+import { QUIET } from '../backups/repository.ts';
 import { joinProblem, versionWarnings } from '../etcd/versions.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
 import { hostPort, localAddress } from '../layout.ts';
@@ -124,10 +126,8 @@ export async function fileProblems(
     else if (found) problems.push(`${path} already exists; move it away`);
   }
   const repository = witness || !withRepository ? undefined : cluster.backup_repository;
-  const isWritable = (path: string): Promise<unknown> =>
-    output('test', '-d', path, '-a', '-w', path).catch(() => false);
-  if (repository !== undefined && (await isWritable(repository)) === false)
-    problems.push(`${repository} is not a directory that ${owner.name} can write to`);
+  const unwritable = repository === undefined ? null : await whyUnwritable(QUIET, repository);
+  if (unwritable !== null) problems.push(unwritable);
   if (systemd && !witness)
     await asRoot('findDaemonUnit').catch(() =>
       problems.push('the unit tenure@.service is missing; install the .deb, or copy the unit'),

@@ -50,7 +50,7 @@ export async function becomeOwner(
 ): Promise<Host> {
   const layout = layoutFrom(options);
   if (layout.root === '/' && !isRoot())
-    throw new Error('run this as root, or name a directory of your own with --root');
+    throw new Error('run this with sudo, or name a directory of your own with --root');
   const owner = findOwner();
   const hasRoot = isRoot();
   const asRoot: AsRoot = hasRoot ? startRootWorker(layout) : async () => undefined;

@@ -121,7 +121,9 @@ export const ownEtcdRuns: Condition = async (cluster, { members, voters, registr
   if (!members.some((one) => one.address === address))
     return voters.length >= 3 ? null : 'this machine has no etcd member yet';
   const status = await cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null);
-  return status?.leaderId ? null : `the etcd member of this machine does not answer yet; ${hint}`;
+  return status?.leaderId
+    ? null
+    : { why: 'the etcd member of this machine does not answer yet', advice: hint };
 };
 
 /** A machine that is down catches up when it returns. */

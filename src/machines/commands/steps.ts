@@ -9,6 +9,7 @@ import type { Terminal } from '../../ctl/session.ts';
 import { clock } from '../programs.ts';
 
 const REPORT_MS = 10_000;
+const ADVICE_MS = 60_000;
 
 export interface Step {
   readonly title: string;
@@ -33,11 +34,18 @@ export async function runSteps(
   return !dryRun;
 }
 
+/** A wait that is normal at first. The advice is shown once it lasts long, or fails. */
+interface Advised {
+  readonly why: string;
+  readonly advice: string;
+}
+
 /** Null: done. Otherwise what is awaited; `busy` marks work that has no time limit, such as a clone. */
-export type Awaited = string | { readonly busy: string } | JobFailure | null;
+export type Awaited = string | { readonly busy: string } | Advised | JobFailure | null;
 
 export function stepFor(awaited: Exclude<Awaited, null>): LoopStep<never, never> {
   if (typeof awaited === 'string') return { kind: 'wait', why: awaited };
+  if ('advice' in awaited) return { kind: 'wait', why: `${awaited.why}; ${awaited.advice}` };
   return 'busy' in awaited
     ? { kind: 'wait', why: awaited.busy, unlimited: true }
     : { kind: 'wait', why: awaited.why, failure: awaited };
@@ -50,12 +58,14 @@ export async function waitFor(
   timeout = SETUP_TIMEOUT_SECONDS,
 ): Promise<void> {
   let [reason, reportedAt] = ['', clock.now()];
+  const adviseAt = clock.now() + ADVICE_MS;
   const next = (awaited: Awaited): LoopStep<never, never> => {
     if (awaited === null) return { kind: 'done', why: '' };
     const step = stepFor(awaited);
     reason = step.why;
     if (clock.now() - reportedAt >= REPORT_MS) {
-      terminal.say(`      waiting: ${reason}`);
+      const isEarly = typeof awaited !== 'string' && 'advice' in awaited && clock.now() < adviseAt;
+      terminal.say(`      waiting: ${isEarly ? awaited.why : reason}`);
       reportedAt = clock.now();
     }
     // Numbers are left out, so that a duration in a message does not count as progress.

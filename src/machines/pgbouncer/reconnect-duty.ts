@@ -4,6 +4,7 @@ import { loadClient } from '../../config/client.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { stateOf } from '../../ctl/member-status.ts';
 import { HttpMemberApi } from '../../ctl/rest.ts';
+import { NOT_APPLIED_YET } from '../../protocol/problem-texts.ts';
 import type { Layout } from '../layout.ts';
 import { clock } from '../programs.ts';
 import { tellPgBouncer } from '../restarts/pgbouncer.ts';
@@ -42,5 +43,5 @@ async function awaitLeader(layout: Layout, view: ClusterView, revision: number):
     const state = await stateOf({ members }, leader);
     if (typeof state !== 'string' && (state.tenure?.config_revision ?? 0) >= revision) return;
   }
-  throw new Error(`${leader.name} has not applied the change yet`);
+  throw new Error(`${leader.name} ${NOT_APPLIED_YET}`);
 }

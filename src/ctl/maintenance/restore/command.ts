@@ -144,7 +144,8 @@ async function startPreview(call: Call, id: string, point: RestorePoint | null):
       const { member, dryRun } = options;
       return planPreview(facts, checks, { id, point, member, dryRun });
     },
-    next: (facts, planned, found) => previewStep(facts, planned, found.restore?.request?.id),
+    next: (facts, planned, found) =>
+      previewStep(facts, planned, found.restore?.request?.id, options),
   });
 }
 
@@ -206,7 +207,7 @@ function follow(call: Call, change: RestoreRequest | RestoreSwitch): Promise<voi
       if (!('phase' in change)) return followSwitch(facts, change);
       return isConfirmed(change)
         ? switchStep(facts, change, call.view.restore)
-        : previewStep(facts, change, change.id);
+        : previewStep(facts, change, change.id, call.options);
     },
   });
 }

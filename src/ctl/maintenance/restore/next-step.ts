@@ -13,6 +13,7 @@ import { liveMember, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import type { Facts } from '../upgrade/facts.ts';
 import { waitForBackup, waitForClone, waitForJob } from '../upgrade/waits.ts';
+import type { InPlaceOptions } from './arguments.ts';
 
 export interface Write {
   readonly record: RestoreRecord;
@@ -46,6 +47,7 @@ export function previewStep(
   facts: Facts,
   planned: RestoreRequest,
   replaces: string | undefined,
+  { force, preview }: Pick<InPlaceOptions, 'force' | 'preview'>,
 ): RestoreStep {
   const { restore } = facts.view;
   const request = restore?.request;
@@ -65,12 +67,15 @@ export function previewStep(
   const lines = [
     `${source} has the data of ${point?.text}.`,
     ...(lastTransaction ? [`The last restored transaction ended at ${lastTransaction}.`] : []),
+  ];
+  const hints = [
     `To query them, run this on ${source}:`,
     `  ${psql}`,
     `To switch to them later, run: ${RESTORE_COMMAND}`,
     'Add another target to restore again, or --cancel to delete the preview.',
   ];
-  return { kind: 'done', why: lines.join('\n') };
+  const switchesAtOnce = force && !preview;
+  return { kind: 'done', why: [...lines, ...(switchesAtOnce ? [] : hints)].join('\n') };
 }
 
 /**

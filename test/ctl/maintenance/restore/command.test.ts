@@ -123,6 +123,17 @@ describe('the plan of a restore in place', () => {
 });
 
 describe('the command', () => {
+  it.each([
+    [['--force'], false],
+    [['--force', '--preview'], true],
+    [[], true],
+  ])('with %j, says how to switch later: %s', async (args, hinted) => {
+    const scene = await sceneWith({ daemons: toPreview() });
+    await restore(scene, '--end', ...args);
+    expect(scene.person.output).toContain('has the data of');
+    expect(scene.person.output.includes('To switch to them later')).toBe(hinted);
+  });
+
   it("keeps a relative time when it is run again, and switches only on the cluster's name", async () => {
     const scene = await sceneWith({ daemons: toPreview() });
     for (const answer of ['y', 'other']) {

@@ -1,0 +1,55 @@
+/** `edit-config` warns of a change that another option would have made effective. */
+import { expect, it } from 'vitest';
+import { dynamicWarnings } from '../../src/config/dynamic-validation.ts';
+import { withParameterHint } from '../../src/ctl/config/change-warnings.ts';
+import { Scene } from './scene.ts';
+
+const TLS = 'hostssl all all all scram-sha-256';
+const BOB = 'host all bob all reject';
+const DEFAULTS = [
+  'local all all peer',
+  'local replication replicator scram-sha-256',
+  'hostssl replication replicator all scram-sha-256',
+  TLS,
+];
+
+async function warningsOf(pg_hba: string[], option: string, value: string): Promise<string[]> {
+  const scene = await Scene.of();
+  await scene.change('config', { postgresql: { pg_hba } });
+  const said = await scene.said('edit-config', '--force', option, `postgresql.pg_hba=${value}`);
+  expect(said).toContain('Configuration changed');
+  return scene.person.warnings;
+}
+
+it.each([
+  [BOB, DEFAULTS, `for all TLS clients by the earlier rule "${TLS}"`],
+  [BOB, [BOB, ...DEFAULTS], TLS],
+  [BOB, ['host all all 0.0.0.0/0 md5'], 'shadowed by'],
+  ['host all,replication bob all reject', DEFAULTS, TLS],
+  ['hostssl shop app 10.1.0.0/16 scram-sha-256 clientcert=verify-full', DEFAULTS, TLS],
+  ['local all app md5', DEFAULTS, 'local all all peer'],
+])('warns that an appended "%s" is shadowed', async (rule, rules, text) => {
+  expect(await warningsOf(rules, '--append', rule)).toEqual([
+    expect.stringMatching(`${text}.*--add`),
+  ]);
+});
+
+it.each<[string, string, string[]]>([
+  ['--set', JSON.stringify(DEFAULTS), []],
+  ['--add', BOB, ['host all bob all md5', ...DEFAULTS]],
+  ['--append', 'host all all all reject', DEFAULTS],
+  ['--append', 'host all app all scram-sha-256', DEFAULTS],
+  ['--append', 'hostssl replication barman all md5', [...DEFAULTS, BOB]],
+  ['--append', BOB, ['host all bob 10.1.0.7/32 md5']],
+])('does not warn of %s %s', async (option, value, rules) => {
+  expect(await warningsOf(rules, option, value)).toEqual([]);
+});
+
+it.each([
+  [{ max_connections: 150 }, true],
+  [{ postgresql: { max_connections: 150 } }, true],
+  [{ tenure: { bogus: 1 } }, false],
+])('suggests -p for %j: %s', (after, hinted) => {
+  const warnings = dynamicWarnings({}, after).map(withParameterHint);
+  expect(warnings.map((line) => line.includes('takes -p'))).toEqual([hinted]);
+});
