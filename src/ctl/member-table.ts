@@ -83,6 +83,9 @@ export function printMembers(
   const below = rows.map((row) => row.slice(1));
   printRows(terminal, 'pretty', shown, below, title);
   printService(terminal, body);
+  for (const { name } of view.expected?.members ?? [])
+    if (!view.members.some((one) => one.name === name) && !view.removedMembers?.includes(name))
+      terminal.say(` Missing: ${name} (down, or cut off from etcd)`);
   for (const { name, since } of view.drained ?? [])
     terminal.say(` Drained: ${name}${since === null ? '' : ` (since ${since})`}`);
   if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);

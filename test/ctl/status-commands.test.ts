@@ -84,6 +84,19 @@ describe('a list', () => {
     );
   });
 
+  it('names a missing member below the table, unless it was removed', async () => {
+    const scene = await Scene.of();
+    const members = ['n1', 'n4', 'n5'].map((name) => ({
+      name,
+      host: null,
+      port: null,
+      apiUrl: null,
+    }));
+    await scene.put('tenure/expected', JSON.stringify({ members, removed: ['n5'] }));
+    expect((await scene.said('list')).match(/Missing: n./g)).toEqual(['Missing: n4']);
+    expect(await scene.said('list', '-f', 'tsv')).not.toContain('n4');
+  });
+
   it('says that the cluster is paused, and what is scheduled', async () => {
     const scene = await Scene.of();
     await scene.change('config', { pause: true });
