@@ -41,3 +41,13 @@ it.each([
   expect(findings).toMatchObject([{ id }]);
   expect(GUIDE).toContain(`\`${id}\``);
 });
+
+it('asks for no change to what tenure-machine maintains', () => {
+  const found = (...unidentified: string[]) => {
+    const poolers = pooler({ databases: { ...databases, unidentified } });
+    const { findings } = examine(factsWith({ both: { poolers }, facts: { services: known([]) } }));
+    return findings.filter(({ id }) => id === 'poolers.unidentified');
+  };
+  expect(found('tenure_pgbouncer')).toEqual([]);
+  expect(found('app')[0]?.remedy[0]?.text).toContain('HAProxy');
+});

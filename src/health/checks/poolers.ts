@@ -14,6 +14,8 @@ import { editLocalFile } from '../remedies.ts';
 const MAX_LOGIN_RETRY_SECONDS = 1;
 /** Such a failure says nothing about the URL or the password. */
 const NO_ANSWER = /no answer|ETIMEDOUT|EHOSTUNREACH/;
+/** PgBouncer looks up passwords in it. It has no clients to pause. */
+const LOOKUP_DATABASE = 'tenure_pgbouncer';
 
 export function hasPoolers({ members }: Facts): boolean {
   return members.some(({ diagnostics }) => diagnostics.known && diagnostics.value.poolers?.length);
@@ -60,6 +62,7 @@ export function* checkPoolers(facts: Facts): Results {
           "put a user from PgBouncer's admin_users into tenure.poolers",
         );
       yield* checkPooler(address, result.value);
+      yield* checkUnidentified(facts, address, result.value);
       yield* checkLookup(address, result.value);
     }
   }
@@ -78,12 +81,7 @@ const warningsOn =
   });
 
 function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
-  const {
-    sessionMode = [],
-    uncheckedRoute = [],
-    ownMinPoolSize = [],
-    unidentified = [],
-  } = pooler.databases ?? {};
+  const { sessionMode = [], uncheckedRoute = [], ownMinPoolSize = [] } = pooler.databases ?? {};
   const warning = warningsOn(address);
   if (pooler.paused.length > 0)
     yield warning(
@@ -141,12 +139,20 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'After a pause, PgBouncer rejects new queries until it has a server connection.',
       'Move min_pool_size to the [pgbouncer] section, or remove it',
     );
-  if (unidentified.length > 0)
+}
+
+function* checkUnidentified(facts: Facts, address: string, pooler: PoolerDiagnostics): Results {
+  const { unidentified = [] } = pooler.databases ?? {};
+  const warning = warningsOn(address);
+  const unpaused = unidentified.filter((name) => name !== LOOKUP_DATABASE);
+  if (unpaused.length > 0)
     yield warning(
       'poolers.unidentified',
-      `no server connection shows which cluster these databases belong to: ${unidentified.join(', ')}`,
+      `no server connection shows which cluster these databases belong to: ${unpaused.join(', ')}`,
       'They are not paused, so a client that becomes active during a switchover gets an error.',
-      "Name this cluster's databases with ?database= in tenure.poolers",
+      facts.services
+        ? "If this lasts, check that the HAProxy on the pooler's machine leads to the primary"
+        : "Name this cluster's databases with ?database= in tenure.poolers",
     );
 }
 
