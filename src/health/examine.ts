@@ -22,6 +22,7 @@ import { checkTiming } from './checks/timing.ts';
 import { checkWraparound } from './checks/wraparound.ts';
 import { contradictionOf } from './contradictions.ts';
 import { type Facts, type Finding, type Results, type Unchecked, whySilent } from './facts.ts';
+import { isLockedOut, withPossibleSteps } from './quorum-loss.ts';
 import { withSudo } from './remedies.ts';
 
 const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
@@ -96,7 +97,7 @@ export function examine(facts: Facts): Report {
       partlyPassed.push(name);
     for (const result of results) {
       const key = JSON.stringify(result);
-      if ('id' in result) findings.set(key, withSudo(facts, result));
+      if ('id' in result) findings.set(key, withSudo(facts, withPossibleSteps(facts, result)));
       else
         unchecked.set(key, {
           ...result,
@@ -106,13 +107,15 @@ export function examine(facts: Facts): Report {
   }
   const errors = [...findings.values()].filter(({ severity }) => severity === 'error');
   const warnings = [...findings.values()].filter(({ severity }) => severity === 'warning');
+  const cause = isLockedOut(facts) ? 'certificates.locked-out' : 'etcd.no-quorum';
+  const causes = errors.filter(({ id }) => id === cause);
   const outages = errors.filter(isEtcdOutage);
   const holds = (check: string): boolean => check !== 'failover' || outages.length === 0;
   return {
     cluster: facts.scope,
     errors: errors.length,
     warnings: warnings.length,
-    findings: [...outages, ...errors.filter((error) => !isEtcdOutage(error)), ...warnings],
+    findings: [...new Set([...causes, ...outages, ...errors]), ...warnings],
     unchecked: [...unchecked.values()],
     passed: passed.filter(holds),
     partlyPassed: partlyPassed.filter(holds),

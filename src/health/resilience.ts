@@ -4,6 +4,7 @@ import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/clust
 import type { HealthSummary } from '../protocol/health.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { diagnosticsOf, type Facts, settingOf } from './facts.ts';
+import { isLockedOut, lacksQuorum } from './quorum-loss.ts';
 
 type Resilience = Pick<HealthSummary, 'survivesMachineLoss' | 'resilience'>;
 
@@ -17,7 +18,16 @@ const unknown = (why: string): Resilience => ({
   resilience: `Whether the cluster would survive the loss of a machine is unknown: ${why}.`,
 });
 
+/** The other machines may have a quorum behind a broken network. */
+const NO_QUORUM: Resilience = {
+  survivesMachineLoss: null,
+  resilience:
+    "etcd has lost its quorum, or this machine is cut off from it. Start or reconnect the voters' machines; if they are lost for good, run sudo tenurectl recover.",
+};
+
 export function resilienceOf(facts: Facts): Resilience {
+  if (isLockedOut(facts)) return unknown('the CA was replaced without this machine');
+  if (lacksQuorum(facts)) return NO_QUORUM;
   if (!facts.status.known) return unknown(facts.status.why);
   const status = facts.status.value;
   if (!status.etcd.reachable) return unknown(`${status.source} cannot read etcd`);

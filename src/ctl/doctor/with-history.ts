@@ -3,6 +3,7 @@ import { examine, type Report } from '../../health/examine.ts';
 import { diagnosticsOf, type Facts, leaderOf } from '../../health/facts.ts';
 import { checkOf, findingKey } from '../../health/identity.ts';
 import { explain, maintenanceIn } from '../../health/maintenance.ts';
+import { withPossibleSteps } from '../../health/quorum-loss.ts';
 import { silenceOf } from '../../health/silences.ts';
 import { summarize } from '../../health/summary.ts';
 import type { Finding, HealthSummary, TrackedFinding } from '../../protocol/health.ts';
@@ -31,7 +32,9 @@ export function examineWithHistory(facts: Facts): DoctorReport {
     };
   });
   for (const finding of own) tracked.delete(findingKey(finding));
-  const added = [...tracked.values()].filter((finding) => couldMiss(facts, report, finding));
+  const added = [...tracked.values()]
+    .filter((finding) => couldMiss(facts, report, finding))
+    .map((finding) => withPossibleSteps(facts, finding));
   const { error = [], warning = [] } = Object.groupBy(
     [...own, ...added],
     ({ severity }) => severity,
