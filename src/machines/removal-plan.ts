@@ -1,5 +1,7 @@
 /** Decides whether a machine may be removed, and what etcd must still do afterwards. */
-import type { EtcdState } from './etcd-plan.ts';
+import { describeChange, type EtcdChange, type EtcdState } from './etcd-plan.ts';
+import type { Registry } from './registry.ts';
+import { isPrepared } from './rotation/registry-changes.ts';
 
 export interface Removal {
   readonly name: string;
@@ -64,4 +66,34 @@ export function awaitedLearners(
   return machines
     .filter((one) => !one.etcdFailed && !members.some(({ address }) => address === one.address))
     .map(({ address }) => address);
+}
+
+/** What the plan says about the voters that remain. */
+export function demotionNotes(
+  { machines }: Registry,
+  voters: readonly string[],
+  name: string,
+): string[] {
+  const others = machines.filter((one) => one.name !== name);
+  if (others.length !== 2 || !others.every(({ address }) => voters.includes(address))) return [];
+  return [
+    `With two machines etcd has one voter: the etcd member on ${others.map((one) => one.name).join(' or ')} becomes a learner until a third machine joins.`,
+  ];
+}
+
+/** etcd cannot demote a voter, so the member of a machine that stays is removed and added again. */
+export function describeAwaited(change: EtcdChange, removed: readonly string[]): string {
+  return change.action === 'remove' && !removed.includes(change.address)
+    ? `turn the etcd voter on ${change.address} into a learner until a third machine joins`
+    : describeChange(change);
+}
+
+/** Takes the registry from before the command. It does not record whether a removal preceded the last rotation. */
+export function credentialsNote({ machines, rotation }: Registry, name: string): string {
+  const entry = machines.find((one) => one.name === name);
+  const authority = rotation?.authority;
+  return authority === undefined ||
+    (entry !== undefined && (authority.phase !== 'done' || isPrepared(entry, authority)))
+    ? `${name} still has valid credentials. To lock it out, run: tenurectl rotate`
+    : `If tenurectl rotate and rotate --finish both ran without ${name}, it is locked out. Otherwise run them.`;
 }

@@ -2,7 +2,7 @@
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type Change, ChangeTimer, differences, withChange } from './changes.ts';
 import type { Context } from './context.ts';
-import { failover, failoverKey, findingCondition, isolation } from './events.ts';
+import { failover, failoverKey, findingCondition, isolation, lockout } from './events.ts';
 import { pendingFor, topicOf, withMessage } from './journal.ts';
 import { isAuthor, type PeerState } from './peers.ts';
 import type { SharedJournal } from './shared-journal.ts';
@@ -78,12 +78,16 @@ export class Announcer {
     );
   }
 
-  #isIsolated({ etcd }: ClusterStatus): boolean {
-    return !etcd.reachable && this.#shared.reachesNobody;
+  #isIsolated(status: ClusterStatus): boolean {
+    const isLockedOut = lockout(status, this.#context.name) !== null;
+    return !status.etcd.reachable && this.#shared.reachesNobody && !isLockedOut;
   }
 
   #differences(status: ClusterStatus): Change[] {
     const { journal, unreachable } = this.#shared;
+    // To a locked-out member, a healthy cluster seems to be down.
+    const cause = lockout(status, this.#context.name);
+    if (cause) return differences(journal, [cause]).filter(({ key }) => key === cause.key);
     // After a start without etcd, the status lacks the other members.
     const knowsMembers = status.etcd.lastReadAt !== null;
     const conditions = (status.health?.findings ?? []).map(findingCondition);

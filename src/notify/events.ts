@@ -1,4 +1,5 @@
 /** What is worth a message, and its words. Pure. */
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
 import type { TrackedFinding } from '../protocol/health.ts';
 import type { Announcement } from './journal.ts';
@@ -50,6 +51,17 @@ export function isolation(member: string): Condition {
       details: ['Either its network has failed, or the other machines are down.'],
     },
   };
+}
+
+/** Null unless the member is known to be outside the cluster now, and a message would say so. */
+export function lockout({ etcd, health }: ClusterStatus, member: string): Condition | null {
+  const finding = health?.findings.find(
+    (one) => one.id === 'certificates.locked-out' && one.member === member,
+  );
+  if (etcd.reachable || !finding || finding.unverified || mutedBy(finding)) return null;
+  const { key, content } = findingCondition(finding);
+  const note = `Note: ${member} cannot see the cluster, and reports nothing else. It cannot clear this alert after it leaves.`;
+  return { key, content: { ...content, details: [...content.details, note] } };
 }
 
 export const failoverKey = ({ timeline, at }: FailoverRecord): string =>

@@ -3,7 +3,14 @@ import { trustProblems } from '../../src/machines/commands/adopt.ts';
 import { clockProblems } from '../../src/machines/commands/join.ts';
 import { type EtcdState, nextEtcdChange, type Peer } from '../../src/machines/etcd-plan.ts';
 import { hbaRules, memorySettings } from '../../src/machines/files/tenure-config.ts';
-import { awaitedLearners, type Removal, removalProblems } from '../../src/machines/removal-plan.ts';
+import { EMPTY_REGISTRY } from '../../src/machines/registry.ts';
+import {
+  awaitedLearners,
+  demotionNotes,
+  describeAwaited,
+  type Removal,
+  removalProblems,
+} from '../../src/machines/removal-plan.ts';
 
 /** `a b? c!`: a is a voter, b a learner, and c does not answer. */
 function peers(text: string): Peer[] {
@@ -153,4 +160,22 @@ it("opens an adopted server's superuser to the network only with a password that
   expect(remote()).toEqual(['hostssl postgres rewinder all scram-sha-256']);
   expect(remote('random')).toEqual(['hostssl postgres rewinder,postgres all scram-sha-256']);
   expect(hbaRules(cluster, {})).toContain('hostssl postgres replicator all scram-sha-256');
+});
+
+it('says that a voter becomes a learner when two machines remain', () => {
+  const notes = (names: string) => {
+    const machines = [...names].map((name, slot) => ({
+      name,
+      address: name,
+      witness: false,
+      request: name,
+      slot,
+    }));
+    return demotionNotes({ ...EMPTY_REGISTRY, machines }, [...'abc'], 'a');
+  };
+  expect(notes('abc').join()).toContain('b or c becomes a learner');
+  expect(notes('abcd')).toEqual([]);
+  const change = { action: 'remove', address: 'b', afterMs: 0 } as const;
+  expect(describeAwaited(change, ['a'])).toContain('on b into a learner');
+  expect(describeAwaited(change, ['b'])).toBe('remove the etcd member on b');
 });

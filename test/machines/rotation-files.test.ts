@@ -7,6 +7,7 @@ import { restAccess } from '../../src/config/component-options.ts';
 import { createAuthority, fingerprintOf } from '../../src/machines/certificates.ts';
 import { layoutOf } from '../../src/machines/layout.ts';
 import { EMPTY_REGISTRY, type Entry, withoutMachine } from '../../src/machines/registry.ts';
+import { credentialsNote } from '../../src/machines/removal-plan.ts';
 import { newAuthority, withTrust } from '../../src/machines/rotation/authority-files.ts';
 import { newKeyPair, unseal } from '../../src/machines/rotation/envelope.ts';
 import { LocalState } from '../../src/machines/rotation/local-state.ts';
@@ -16,6 +17,7 @@ import type { Authority } from '../../src/machines/rotation/record.ts';
 import {
   removedHolders,
   withEnvelopes,
+  withIssued,
   withProgress,
 } from '../../src/machines/rotation/registry-changes.ts';
 import { endReplacement, replaceTogether } from '../../src/machines/rotation/replace-together.ts';
@@ -191,4 +193,29 @@ it('names the edits that a rotation would break', async () => {
     /copy.pem, which depends.*lacks restapi.authentication.password.*is not rewinder/s,
   );
   expect(text).not.toContain(layout.caCert);
+});
+
+async function newCertificate(): Promise<string> {
+  const { layout } = newMachine();
+  await createAuthority(layout, 'shop');
+  return read(layout.caCert);
+}
+
+it('records the CA of a joining machine only if it is the present one', async () => {
+  const [former, present] = [await newCertificate(), await newCertificate()];
+  const recorded = (issued: string) =>
+    withIssued(registryAt('done', present, [ENTRY]), ENTRY.request, issued).machines[0]?.rotation;
+  expect(recorded(present)).toEqual({ authority: fingerprintOf(present) });
+  expect(recorded(former)).toBeUndefined();
+});
+
+it('calls the credentials of a removed machine valid only if it missed no rotation', async () => {
+  const present = await newCertificate();
+  const current = { ...ENTRY, rotation: { authority: fingerprintOf(present) } };
+  const rotated = [[current], [ENTRY], []].map((all) => registryAt('done', present, all));
+  expect(
+    [EMPTY_REGISTRY, ...rotated].map((one) =>
+      credentialsNote(one, 'db2').includes('still has valid'),
+    ),
+  ).toEqual([true, true, false, false]);
 });

@@ -223,3 +223,17 @@ it('sends a heartbeat from each member every minute, and asks the peers no more 
   expect(site.delivered.map(({ receiver }) => receiver)).toEqual(Array(15).fill('heartbeat'));
   expect(site.peerRequests).toBeLessThanOrEqual(30);
 });
+
+it.each<[Partial<TrackedFinding>, boolean]>([
+  [{}, true],
+  [{ member: 'db2' }, false],
+  [{ unverified: true }, false],
+  [{ maintenance: 'a rotation' }, false],
+])('with a lockout %j, a member announces nothing else: %s', async (more, isAlone) => {
+  const lockout = finding('locked out', { id: 'certificates.locked-out', member: 'db3', ...more });
+  site.cutOff = 'db3';
+  site.ownFindings = { db3: [finding('no primary'), lockout] };
+  await site.pass(120);
+  if (isAlone) expect(site.told).toEqual(['open locked out']);
+  else expect(site.told).toContain('open no primary');
+});

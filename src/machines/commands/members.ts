@@ -13,7 +13,12 @@ import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { statusOf } from '../protocol.ts';
 import { type Entry, vacated, withoutMachine } from '../registry.ts';
-import { awaitedLearners, removalProblems } from '../removal-plan.ts';
+import {
+  awaitedLearners,
+  credentialsNote,
+  demotionNotes,
+  removalProblems,
+} from '../removal-plan.ts';
 import { withSession } from '../session.ts';
 import type { Machine } from '../settings.ts';
 import { isStandby, literal, remoteSql } from '../sql.ts';
@@ -106,7 +111,7 @@ export async function removeMachine(
   const after = await ready.withCluster(layout, (current) => current.read());
   terminal.say(`\n${ready.etcdSummary(after)}`);
   if (after.view.members.length === 1) terminal.say('The primary now has no standby.');
-  terminal.say(`${name} still has valid credentials. To lock it out, run: tenurectl rotate`);
+  terminal.say(credentialsNote(snapshot.registry, name));
   terminal.say(`Removed ${name} from cluster ${scope}.`);
 }
 
@@ -151,6 +156,7 @@ function removal(
         const warning = keeperWarning(snapshot.view, name);
         const lines = [
           `${name} leaves etcd, /sync, the replication slots and every HAProxy. If it runs, it stops its services. It keeps its data.`,
+          ...demotionNotes(snapshot.registry, snapshot.voters, name),
           ...(warning === null ? [] : [`Warning: ${warning}.`]),
         ];
         const problems = entry ? await problemsOf(cluster, snapshot, entry) : [];

@@ -11,6 +11,11 @@ import { isPrepared } from './registry-changes.ts';
 
 const lockedOut = (name: string) => ({ name, remedy: rejoinAdvice(name) });
 
+/** All that a machine knows of a rotation that it has missed. */
+export function ownLockout({ name }: Machine): RotationFacts {
+  return { open: false, unfinished: null, lockedOut: [lockedOut(name)] };
+}
+
 export function rotationIn(registry: Registry, machine: Machine): RotationFacts {
   const authority = registry.rotation?.authority;
   const mode = unfinished(registry.rotation);
@@ -38,6 +43,6 @@ export async function inspectRotation(
     return rotationIn(registry, machine);
   } catch (error) {
     if ((await whyLockedOut(machine)) === null) throw error;
-    return { open: false, unfinished: null, lockedOut: [lockedOut(machine.name)] };
+    return ownLockout(machine);
   }
 }

@@ -26,7 +26,7 @@ export function rejoinAdvice(name: string): string {
   return `run tenurectl member remove ${name} on another machine, then tenurectl leave on ${name}, and join it again`;
 }
 
-/** Null: no other machine shows a newer CA than this one knows. Only a message may depend on it. */
+/** Null: no other machine shows a newer CA than this one knows. Only messages may depend on it. */
 export async function whyLockedOut(machine: Machine): Promise<string | null> {
   const { layout, scope, name } = machine;
   const newest = (certificates: readonly string[]): number =>
@@ -37,8 +37,10 @@ export async function whyLockedOut(machine: Machine): Promise<string | null> {
     : null;
 }
 
+export class LockedOut extends Error {}
+
 /** Rethrows a failure to use the cluster, with the lockout as its message if there is one. */
 export async function explainLockout(machine: Machine, cause: unknown): Promise<never> {
   const why = await whyLockedOut(machine).catch(() => null);
-  throw why === null ? cause : new Error(why, { cause });
+  throw why === null ? cause : new LockedOut(why, { cause });
 }

@@ -1,6 +1,7 @@
 /** How a rotation reads and changes the machines' entries. */
 import { fingerprintOf } from '../certificates.ts';
 import { type Entry, type Registry, sha256 } from '../registry.ts';
+import { isIssuedBy } from './authority-files.ts';
 import { type Secrets, seal } from './envelope.ts';
 import type { Authority, Progress } from './record.ts';
 
@@ -37,6 +38,14 @@ export function withProgress(registry: Registry, request: string, change: Progre
   );
   // The new CA signs a published request, also that of a witness.
   return withHolders({ ...registry, machines }, change.request === undefined ? [] : [request]);
+}
+
+/** Without this record, a machine that joins after a rotation counts as locked out until its services run. */
+export function withIssued(registry: Registry, request: string, certificate: string): Registry {
+  const authority = registry.rotation?.authority;
+  return authority?.phase === 'done' && isIssuedBy(certificate, authority.certificate)
+    ? withProgress(registry, request, { authority: fingerprintOf(authority.certificate) })
+    : registry;
 }
 
 /** Identifies a machine by its new key. */

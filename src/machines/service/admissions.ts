@@ -16,7 +16,7 @@ import { clock } from '../programs.ts';
 import type { Admission, Application, EtcdFiles, Offer, RenewalRequest } from '../protocol.ts';
 import { admit, Refusal, type Registry, vacated } from '../registry.ts';
 import { COMMANDS, unfinished } from '../rotation/record.ts';
-import { withHolders } from '../rotation/registry-changes.ts';
+import { withHolders, withIssued } from '../rotation/registry-changes.ts';
 import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
@@ -126,7 +126,9 @@ export async function admitMachine(cluster: Cluster, application: Application): 
   };
   const { cacert, cert, key, ...login } = etcd3;
   const etcdFiles = settings.own_etcd ? {} : await readEtcdFiles({ cacert, cert, key });
-  const snapshot = await cluster.update((now) => admitted(cluster, now, application));
+  const snapshot = await cluster.update((now) =>
+    withIssued(admitted(cluster, now, application), applicant.request, certificate),
+  );
   const addresses = snapshot.registry.machines.map(({ address }) => address);
   return {
     certificate,

@@ -29,9 +29,9 @@ import { serveWhileHeld } from '../recovery/held-service.ts';
 import { RecoveryWatch } from '../recovery/watch.ts';
 import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
 import { RotationFollower } from '../rotation/follower.ts';
-import { rotationIn } from '../rotation/inspect.ts';
+import { ownLockout, rotationIn } from '../rotation/inspect.ts';
 import { deleteNextKeys } from '../rotation/local-state.ts';
-import { explainLockout } from '../rotation/missed.ts';
+import { explainLockout, LockedOut } from '../rotation/missed.ts';
 import { daemonUse } from '../secrets/daemon-use.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
@@ -88,6 +88,8 @@ class MachineService implements Backend {
   readonly healthReport: HealthReport;
   #lastRead: Snapshot | null = null;
   #quorum = false;
+  /** Holds until etcd is read again, so that one unanswered handshake does not end it. */
+  #lockedOut = false;
   #etcdFault: string | null = null;
   #offered = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
@@ -151,6 +153,7 @@ class MachineService implements Backend {
 
   async overview(): Promise<Overview> {
     const { registry, voters = [], members = [] } = this.#lastRead ?? {};
+    const rotation = registry ? rotationIn(registry, this.#machine) : null;
     return {
       quorum: this.#quorum,
       machines: (registry?.machines ?? []).map(({ name, address }) => ({
@@ -160,7 +163,7 @@ class MachineService implements Backend {
         learner: members.some((one) => one.address === address && one.learner),
       })),
       compared: this.#monitor.compared,
-      rotation: registry ? rotationIn(registry, this.#machine) : null,
+      rotation: this.#lockedOut ? ownLockout(this.#machine) : rotation,
       problems: [...this.#problems.values()],
       etcdFault: this.#etcdFault,
     };
@@ -242,6 +245,7 @@ class MachineService implements Backend {
     try {
       this.#lastRead = await this.cluster.read();
       this.#quorum = true;
+      this.#lockedOut = false;
       const { members, voters } = this.#lastRead;
       const { etcd } = this.cluster;
       const urls = voters.map((address) => this.cluster.etcdUrl(address));
@@ -254,7 +258,11 @@ class MachineService implements Backend {
       if (cluster.own_etcd)
         this.cluster.useAddresses([address, ...peers, ...this.#monitor.introduced]);
       await this.#attempt('follow the rotation', () => this.rotation.catchUp());
-      return await explainLockout({ ...this.#machine, peers }, error);
+      return await explainLockout({ ...this.#machine, peers }, error).catch((cause: unknown) => {
+        // An external etcd still admits the machine, which then catches up.
+        this.#lockedOut ||= cluster.own_etcd && cause instanceof LockedOut;
+        throw cause;
+      });
     }
   }
 
