@@ -9,10 +9,11 @@ import { HttpMemberApi } from '../../ctl/rest.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { Cluster, type Snapshot } from '../cluster.ts';
 import { connectionSummary } from '../connection/command.ts';
-import { describeChange, nextEtcdChange } from '../etcd-plan.ts';
+import { nextEtcdChange } from '../etcd-plan.ts';
 import { httpsUrl, type Layout, localAddress } from '../layout.ts';
 import { findProgram, output } from '../programs.ts';
 import { statusOf } from '../protocol.ts';
+import { describeAwaited } from '../removal-plan.ts';
 import { readMachine } from '../settings.ts';
 import { isStandby, remoteSql, type Sql } from '../sql.ts';
 import { type Awaited, type Step, waitFor } from './steps.ts';
@@ -109,7 +110,7 @@ export const etcdRests: Condition = async (cluster, snapshot) => {
   const leader = state.members.find(({ id }) => id === state.leaderId)?.address ?? '';
   const problems = (await statusOf(cluster.machine, leader))?.problems ?? ['it does not answer'];
   const why = problems.length > 0 ? ` (${problems.join('; ')})` : '';
-  return `tenure-machine on ${leader} has yet to ${describeChange(change)}${why}`;
+  return `tenure-machine on ${leader} has yet to ${describeAwaited(change, state.removed)}${why}`;
 };
 
 export const ownEtcdRuns: Condition = async (cluster, { members, voters, registry }) => {
