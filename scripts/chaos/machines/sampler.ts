@@ -8,11 +8,12 @@ import type { Scene } from './scene.ts';
 const EVERY_MS = 20_000;
 /** A new cluster gains keys and memory as each feature is first used. */
 const SHORTEST_MS = 600_000;
-/** A process is left out for its first minute. HAProxy's main process only supervises its worker. */
+/** A process is left out for its first minute, and so is etcd's launcher. HAProxy's main process only supervises its worker. */
 const PROCESSES = asRoot(`for unit in tenure@main tenure-{machine,etcd,haproxy,pgbouncer}; do
   pid=$(systemctl show -P MainPID $unit)
   [ $unit != tenure-haproxy ] || pid=$(pgrep -nx -P $pid haproxy) || continue
   ((pid > 0)) && (($(ps -o etimes= $pid) > 60)) || continue
+  [ $(ps -o comm= $pid) != tenure-etcd ] || continue
   echo $unit $(cut -d ' ' -f 22 /proc/$pid/stat) $(awk '/^RssAnon/ { print int($2 / 1024) }' /proc/$pid/status) $(ls /proc/$pid/fd | wc -l)
 done`);
 
