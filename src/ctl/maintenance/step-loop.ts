@@ -11,6 +11,7 @@ const POLL_MS = 250;
 const UNLIMITED_POLL_MS = 1000;
 /** How many recent steps are remembered, so that a return to one of them is not taken for progress. */
 const REMEMBERED_STEPS = 8;
+const UNANSWERED = 'Waiting for the cluster to answer';
 
 export interface StepSource<Facts, State, Action> {
   /** A failure counts as a wait. */
@@ -53,7 +54,10 @@ export async function followSteps<Facts, State, Action>(
       await clock.wait(UNLIMITED_POLL_MS);
       continue;
     }
-    const position = JSON.stringify([step.why, step.kind === 'wait' && step.advance]);
+    // The text of a failure varies with its timing, which is no progress.
+    const position = step.why.startsWith(UNANSWERED)
+      ? UNANSWERED
+      : JSON.stringify([step.why, step.kind === 'wait' && step.advance]);
     const repeated = position === recent.at(-1);
     // A wait begins anew after each new action.
     if (step.kind === 'act' && !repeated) recent = [];
@@ -74,7 +78,7 @@ async function nextStep<Facts, State, Action>(
 ): Promise<Step<State, Action>> {
   const unanswered = (error: unknown): Step<State, Action> => {
     if (error instanceof Superseded) throw error;
-    return { kind: 'wait', why: `Waiting for the cluster to answer: ${messageOf(error)}` };
+    return { kind: 'wait', why: `${UNANSWERED}: ${messageOf(error)}` };
   };
   let facts: Facts;
   try {
