@@ -75,9 +75,10 @@ function* checkMembership(machines: Machines): Results {
   const voters = machines.filter(({ voter }) => voter);
   const wanted = machines.length >= VOTERS ? VOTERS : 1;
   if (voters.length < wanted || voters.length === 2) {
-    const causes = machines.flatMap(({ name, problems }) =>
-      problems.map((problem) => ` tenure-machine on ${name}: ${problem}.`),
-    );
+    const causes = machines.flatMap(({ name, learner, compared, problems }) => [
+      ...(learner && !compared ? [` The learner on ${name} does not answer.`] : []),
+      ...problems.map((problem) => ` tenure-machine on ${name}: ${problem}.`),
+    ]);
     yield {
       id: 'etcd.voters',
       severity: 'error',

@@ -119,8 +119,14 @@ export const ownEtcdRuns: Condition = async (cluster, { members, voters, registr
   const hint = `check that the machines reach each other on port ${ports.etcdPeer}`;
   if (registry.machines.some((one) => one.address === address && one.etcdFailed))
     return `the etcd member of this machine did not start; ${hint}`;
-  if (!members.some((one) => one.address === address))
-    return voters.length >= 3 ? null : 'this machine has no etcd member yet';
+  if (!members.some((one) => one.address === address)) {
+    if (voters.length >= 3) return null;
+    const why = 'this machine has no etcd member yet';
+    const learner = members.find((one) => one.learner)?.address;
+    return learner === undefined
+      ? why
+      : { why, advice: `check tenure-etcd on ${learner}, whose learner must become a voter first` };
+  }
   const status = await cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null);
   return status?.leaderId
     ? null

@@ -143,7 +143,8 @@ async function awaitReplay(progress: Progress, sockets: string, least: number): 
 
 async function readSample(socket: string, id: bigint, index: number): Promise<Sample> {
   const { text, clusterId } = await get(socket, '/members');
-  const members = membersSchema.parse(JSON.parse(text));
+  // A new member answers null until it has received its first entry.
+  const members = membersSchema.parse(JSON.parse(text) ?? []);
   const own = members.find((one) => one.id === Number(id));
   // The first releases of etcd 3.4 lack this route.
   const { data } = hashSchema.safeParse(parseJson((await get(socket, '/members/hashkv')).text));
