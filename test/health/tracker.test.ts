@@ -209,6 +209,14 @@ it("shows the cluster's finding in doctor unless doctor has seen it gone", () =>
   expect(examineWithHistory(factsWith({ status })).errors).toBe(0);
 });
 
+it("shows the cluster's finding in doctor if only its part of the diagnostics is missing", () => {
+  const daemon = new Daemon();
+  const ids = daemon.sees(15, NO_REWIND);
+  expect(ids).not.toEqual([]);
+  const facts = factsWith({ status: { health: daemon.health }, both: { settings: UNKNOWN } });
+  expect(examineWithHistory(facts).findings.map(({ id }) => id)).toEqual(ids);
+});
+
 it('takes no timeout of an overloaded daemon for a fault, and blames no password for one', () => {
   const n1 = {
     etcd: [endpoint({ readMs: UNKNOWN }), endpoint({ url: 'http://e2:2379', readMs: known(900) })],

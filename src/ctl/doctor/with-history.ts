@@ -1,4 +1,6 @@
 /** Adds to the report of `doctor` what only the cluster knows: since when, silences, and findings that tenurectl could not check. Pure. */
+
+import { contradictionOf } from '../../health/contradictions.ts';
 import { examine, type Report } from '../../health/examine.ts';
 import { diagnosticsOf, type Facts, leaderOf } from '../../health/facts.ts';
 import { checkOf, findingKey } from '../../health/identity.ts';
@@ -53,8 +55,11 @@ export function examineWithHistory(facts: Facts): DoctorReport {
 
 /** Otherwise tenurectl has newer facts than the cluster, and the finding is gone. */
 function couldMiss(facts: Facts, { unchecked }: Report, finding: TrackedFinding): boolean {
-  if (finding.unverified) return unchecked.some(({ checks }) => checks.includes(checkOf(finding)));
-  if (finding.costly)
-    return diagnosticsOf(facts, finding.member ?? leaderOf(facts) ?? '') === undefined;
-  return facts.services?.known !== true && checkOf(finding) !== 'failover';
+  const gaps = unchecked.filter(({ checks }) => checks.includes(checkOf(finding)));
+  if (finding.unverified) return gaps.length > 0;
+  if (!finding.costly) return facts.services?.known !== true && checkOf(finding) !== 'failover';
+  const about = finding.member ?? leaderOf(facts) ?? '';
+  if (diagnosticsOf(facts, about) === undefined) return true;
+  const isIncomplete = gaps.some(({ member, permanent }) => member === about && !permanent);
+  return isIncomplete && contradictionOf(facts, finding) === null;
 }
