@@ -318,6 +318,7 @@ export class ArchiveKeeper {
   ): Promise<void> {
     if (state.knowledge.collectedOn === server.timeline) return;
     await collectAncestors(state, server, onOpen);
+    this.#pending = await state.spool.names();
     state.knowledge.collectedOn = server.timeline;
   }
 
