@@ -40,8 +40,12 @@ it('compares the members, remembers since when, and clears after the remedy', {
     expect((await n1.rest('/api/db/node/diagnostics', { headers })).status).toBe(404);
 
   const since = await differsSince(n1);
-  const saved = (node: Node) => readFileSync(`${node.dataDir}.tenure/findings.json`, 'utf8');
-  for (const node of [n1, n2]) await expect.poll(() => saved(node), SOON).toContain('work_mem');
+  const saved = (node: Node) =>
+    JSON.parse(readFileSync(`${node.dataDir}.tenure/findings.json`, 'utf8'));
+  const entry = expect.objectContaining({
+    finding: expect.objectContaining({ subject: 'work_mem', since }),
+  });
+  for (const node of [n1, n2]) await expect.poll(() => saved(node), SOON).toContainEqual(entry);
   for (const node of [n2, n1]) await node.stop();
   for (const node of [n1, n2]) await node.start();
   await cluster.healthy(SOON.timeout);

@@ -55,6 +55,11 @@ describe('early warnings', needs(!mounts.failed, 'mount namespaces', { timeout: 
     await cluster.waitForPrimary({ deadlineMs: DEADLINE_MS });
     await n2.start();
     await cluster.healthy(DEADLINE_MS);
+    // A reserve that came later would take most of what fill() leaves.
+    await waitFor('the reserve', DEADLINE_MS, async () => {
+      const { members } = (await n1.rest('/api/db/status')).json as ClusterStatus;
+      return members[0]?.resources?.reserve?.disks[0]?.heldBytes === 128 * MB;
+    });
   }, 240_000);
   afterEach(async () => {
     await Promise.all(clients.splice(0).map((client) => client.end()));
