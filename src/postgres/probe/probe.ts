@@ -253,14 +253,12 @@ export class ServerProbe {
   async #isGateClosed({ postmasterStartTime }: SqlFacts): Promise<boolean> {
     if (this.#gateOpenFor === postmasterStartTime) return false;
     const { clock, places } = this.#parts;
-    const gateClosed = await within(
-      clock,
-      DISK_MS,
-      'checking the client gate',
-      isGateClosed(places.conf),
-    ).catch(() => true);
-    if (!gateClosed) this.#gateOpenFor = postmasterStartTime;
-    return gateClosed;
+    // A late answer counts for the next observation, or a slow disk would keep clients waiting for good.
+    const check = isGateClosed(places.conf).then((closed) => {
+      if (!closed) this.#gateOpenFor = postmasterStartTime;
+      return closed;
+    });
+    return await within(clock, DISK_MS, 'checking the client gate', check).catch(() => true);
   }
 
   /** Returns the start of the oldest pending disk request. */
