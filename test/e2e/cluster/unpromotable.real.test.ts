@@ -51,12 +51,16 @@ async function twoMembers(standbyPlace: Place = LOOPBACK) {
   return { cluster, primary, standby };
 }
 
-async function crashUnderWriter(cluster: Cluster, primary: Node): Promise<SteadyWriter> {
+async function crashUnderWriter(
+  cluster: Cluster,
+  primary: Node,
+  deadlineMs = DEADLINE_MS,
+): Promise<SteadyWriter> {
   const writer = await SteadyWriter.start({ port: cluster.haproxy.ports.primary });
   onTestFinished(() => writer.stop());
   await writer.acknowledges(20, DEADLINE_MS);
   await primary.killPostgres();
-  await writer.acknowledges(20, DEADLINE_MS);
+  await writer.acknowledges(20, deadlineMs);
   await writer.stop();
   return writer;
 }
@@ -127,7 +131,7 @@ it('a stall of all disks leaves the primary and its unlogged tables', async () =
   expect(await primary.query('TABLE cache')).toEqual([{ id: 1 }]);
 });
 
-it('starved machines end with a primary', async () => {
+it('starved machines end with a primary', { timeout: 5 * DEADLINE_MS }, async () => {
   const flag = join(lab.path('starved'), 'now');
   const env = {
     NODE_OPTIONS: `--import=${join(import.meta.dirname, 'slow-files.mjs')}`,
@@ -137,7 +141,7 @@ it('starved machines end with a primary', async () => {
   const primary = await cluster.waitForPrimary();
   await allInSync(cluster, primary);
   writeFileSync(flag, '');
-  const writer = await crashUnderWriter(cluster, primary);
+  const writer = await crashUnderWriter(cluster, primary, 3 * DEADLINE_MS);
   rmSync(flag);
   expect(cluster.nodes.map(logOf).join('')).toContain('step setSynchronousNames failed');
   await everyRow(writer, await cluster.waitForPrimary(), DEADLINE_MS);
