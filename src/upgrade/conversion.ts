@@ -105,16 +105,19 @@ export async function verifyShutdown(
   if (keeper === null) return control;
   const member = (await store.read()).members.find(({ name }) => name === keeper);
   const watch = new ProgressWatch(parts.clock, { stallMs: KEEPER_STALL_MS });
+  let position: number | null = null;
   while (member !== undefined && watch.expired() === null) {
     const answer = (await context.askPeer(member))?.answer;
-    const position =
+    position =
       answer?.known && answer.value.timeline === control.timeline ? answer.value.position : null;
     if (position !== null && position > control.checkpointLsn) return control;
     watch.note(position);
     await parts.clock.wait(POLL_MS);
   }
   throw new Error(
-    `${keeper} has not received the shutdown checkpoint, so a rollback would lose commits`,
+    position === null
+      ? `${keeper} did not report a WAL position on timeline ${control.timeline}, so a rollback could lose commits`
+      : `${keeper} has not received the shutdown checkpoint, so a rollback would lose commits`,
   );
 }
 

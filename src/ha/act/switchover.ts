@@ -402,7 +402,7 @@ async function waitUntilFlushed(
     if (watch.note(lsn) && !over.aborted) onProgress?.();
     await clock.wait(ASK_EVERY_MS, over);
   }
-  throw new PostgresError(`${candidate.name} did not receive the shutdown checkpoint in time`);
+  throw new PostgresError(`${candidate.name} did not confirm the shutdown checkpoint in time`);
 }
 
 /** The candidate's LSN, or null if it is not a standby of this server. @throws PostgresError the query failed */
