@@ -7,6 +7,7 @@ import { CtlError, type Session } from '../session.ts';
 import { Claim, readWhenIdle, Superseded } from './claim.ts';
 import { causesOf, observeMembers } from './members.ts';
 import type { ProcedureDefinition, ProcedureOptions, Step } from './procedure.ts';
+import { awaitRoleChange } from './role-change.ts';
 import { type Ending, followSteps } from './step-loop.ts';
 
 type Content = Parameters<Claim['record']>[0];
@@ -86,11 +87,17 @@ function recordedRun<Facts, State, Action>(
 async function approve<Facts, State, Action>(
   session: Session,
   definition: ProcedureDefinition<Facts, State, Action>,
-  { dryRun, force }: ProcedureOptions,
+  { dryRun, force, timeout }: ProcedureOptions,
   view: ClusterView,
 ): Promise<State> {
   const { terminal } = session;
-  const { state, lines, problems } = await definition.plan(await definition.observe(view));
+  const facts = await definition.observe(view);
+  let plan = await definition.plan(facts);
+  if (plan.problems.length > 0 && definition.isChangingRoles?.(facts)) {
+    await awaitRoleChange(session, timeout * 1000);
+    plan = await definition.plan(await definition.observe(await session.store.read()));
+  }
+  const { state, lines, problems } = plan;
   if (problems.length > 1) for (const problem of problems) terminal.warn(`  - ${problem}`);
   if (problems.length > 0) {
     const cause = problems.length > 1 ? `${problems.length} problems found` : problems[0];
