@@ -26,7 +26,7 @@ async function runDuring(kind: string, jobMs: number, command = drainWithin(300)
     return { text: JSON.stringify({ state: 'running', patroni: { scope: 'bench' }, ...own }) };
   };
   const outcome = await drive(scene, command(scene.session));
-  return { outcome, output: scene.person.output, warnings: scene.person.warnings, ms: elapsed() };
+  return { outcome, output: scene.person.output, ms: elapsed() };
 }
 
 describe('a procedure right after a switchover', () => {
@@ -38,11 +38,11 @@ describe('a procedure right after a switchover', () => {
   });
 
   it('leaves a promotion that ends out of the problems of an upgrade', async () => {
-    const { warnings } = await runDuring('promote', 8000, (session) =>
+    const { outcome } = await runDuring('promote', 8000, (session) =>
       upgrade(session, { ...OPTIONS, to: 17 }),
     );
-    expect(warnings).not.toEqual([]);
-    expect(warnings.join()).not.toContain('busy');
+    // These members have no checks, which is the one problem that remains.
+    expect(outcome).toMatch(/^n1, n2, n3: it answered 404/);
   });
 
   it.each([
