@@ -12,7 +12,7 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { issue } from '../../src/machines/certificates.ts';
 import { isReachable, occupy } from '../../src/machines/network.ts';
@@ -62,6 +62,31 @@ it.each<[string, (member: string) => void]>([
     await replicates(reason);
     expect(dataDirOf(witness)).not.toBe(former);
     expect(witness.logs()).toContain(`${former} ${reason}`);
+  },
+  LIMIT_MS,
+);
+
+it(
+  "does not start a new member on the former member's database",
+  async () => {
+    const former = dataDirOf(witness);
+    await witness.stop('serve-machine');
+    await witness.stop('tenure-etcd');
+    await db1.stop('serve-machine');
+    rmSync(join(former, 'member/wal'), { recursive: true });
+    // The member is replaced before its tenure-machine has changed etcd.yml.
+    await etcdctl(db1, 'member', 'remove', basename(former));
+    const peer = `--peer-urls=https://${witness.address}:${PORTS.etcdPeer}`;
+    await etcdctl(db1, 'member', 'add', 'witness', '--learner', peer);
+    await witness.start('tenure-etcd');
+    const hasStarted = () => existsSync(join(former, 'member/wal'));
+    const isHeld = () => witness.logs().includes(`${former} lack the WAL, so this member does not`);
+    await expect.poll(() => hasStarted() || isHeld(), PATIENTLY).toBe(true);
+    expect(hasStarted()).toBe(false);
+    await db1.start('serve-machine');
+    await witness.start('serve-machine');
+    await replicates('in a new directory');
+    expect(dataDirOf(witness)).not.toBe(former);
   },
   LIMIT_MS,
 );

@@ -49,6 +49,9 @@ export async function readEtcdFile(layout: Layout): Promise<EtcdFile> {
   return { settings, hasMember: 'initial-cluster' in settings, dataDir, walDir };
 }
 
+export const newDataDir = ({ etcdData }: Layout, memberId: string): string =>
+  resolve(etcdData, BigInt(memberId).toString(16));
+
 /** The mark lies among the data, so that it moves with them and does not apply to their replacement. */
 const markOf = ({ dataDir }: EtcdFile): string => join(dataDir, 'member/tenure-fault.json');
 

@@ -1,5 +1,4 @@
 /** Keeps this machine's etcd in line with the member list, and gives up a member whose data cannot be used. */
-import { join } from 'node:path';
 import { removeIfThere, writeIfChanged } from '../../base/files.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { killEtcd, processesOf } from '../service/processes.ts';
@@ -8,6 +7,7 @@ import {
   faultOf,
   faultText,
   type Log,
+  newDataDir,
   REBUILD_ADVICE,
   readEtcdFile,
   setAside,
@@ -36,8 +36,7 @@ export async function updateEtcdFile(
   const isNew = own.name === '';
   if (!isNew) await removeIfThere(layout.etcdUnstarted);
   if (!isNew && file.hasMember) return;
-  const fresh = join(layout.etcdData, BigInt(own.id).toString(16));
-  const dataDir = isNew || !file.settings['data-dir'] ? fresh : file.dataDir;
+  const dataDir = isNew || !file.settings['data-dir'] ? newDataDir(layout, own.id) : file.dataDir;
   if (dataDir !== file.dataDir) {
     await stop();
     await setAside(file, log);

@@ -24,6 +24,7 @@ import {
   isUnstarted,
   type Log,
   markFault,
+  newDataDir,
   REBUILD_ADVICE,
   readEtcdFile,
   readPosition,
@@ -152,6 +153,12 @@ async function listedMember(machine: Machine): Promise<EtcdMember | undefined> {
   return snapshot?.members.find(({ address }) => address === machine.address);
 }
 
+/** Until tenure-machine has seen the new member, etcd.yml names what is left of the former member's data. */
+async function isForNewMember(machine: Machine, { dataDir }: EtcdFile): Promise<boolean> {
+  const member = await listedMember(machine);
+  return member?.name === '' && dataDir === newDataDir(machine.layout, member.id);
+}
+
 async function holdBack(
   machine: Machine,
   file: EtcdFile,
@@ -167,8 +174,7 @@ async function holdBack(
     (await faultOf(file))?.reason === fault.reason;
   for (let round = 0; await unchanged(); round++) {
     // Only a member that has never run may start without data. Any other has votes and entries to remember.
-    if (fault.kind === 'missing' && (await listedMember(machine))?.name === '')
-      return await unchanged();
+    if (fault.kind === 'missing' && (await isForNewMember(machine, file))) return await unchanged();
     if (round === 0)
       log(
         (await isUnstarted(layout, file, fault))
