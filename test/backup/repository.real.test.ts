@@ -132,7 +132,10 @@ it("joins a team's repository, and keeps their backups and WAL", async () => {
   const command = `pgbackrest --config=${theirFile} --stanza=shop archive-push %p`;
   await ctl('edit-config', '--force', '-p', `archive_command=${command}`);
   await until('their archive_command', async () => (await archiveCommand()) === command);
-  await n1.query('CREATE TABLE orders AS SELECT generate_series(1, 1000) AS id');
+  // An automatic ANALYZE would set hint bits, and so overwrite the pages that later tests damage.
+  await n1.query(
+    'CREATE TABLE orders WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 1000) AS id',
+  );
   for (const type of ['full', 'full', 'diff', 'full'])
     await run(
       ['pgbackrest', `--config=${theirFile}`, '--stanza=shop', `--type=${type}`, 'backup'],
