@@ -126,6 +126,8 @@ export class HealthViews {
       const agrees = async (seen: (text: string) => void) => {
         findings = await read();
         seen(findings.map(nameOf).join());
+        // `doctor` has no `since` until the leader, whose status it reads, has confirmed the finding.
+        if (present && view === 'doctor') findings = findings.filter(({ since }) => since);
         return names.every((name) => findings.map(nameOf).includes(name) === present);
       };
       await waitFor(`${present ? '' : 'no '}${names} in the ${view}`, 180_000, agrees, 1000);
