@@ -1,4 +1,5 @@
 /** Follows findings over time: when one has lasted long enough to count, and when it is known to be gone. No I/O. */
+import { isRoutineJob } from '../core/model/job-kind.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, TrackedFinding } from '../protocol/health.ts';
 import type { PeerChecks } from '../protocol/health-schemas.ts';
@@ -25,7 +26,6 @@ const PASSING_UNDER_LOAD: readonly string[] = [
   'failover.no-takeover',
   'failover.no-synchronous-standby',
 ];
-const PASSING_JOBS: readonly string[] = ['start', 'restart', 'rewind', 'handover', 'promote'];
 /** How long a costly finding waits for a member that does not collect again. */
 const SECOND_COLLECTION_MS = 120_000;
 /** After a start, parts of the status are missing without being reported as unknown. */
@@ -185,7 +185,7 @@ function mayPass(
   // The voters are surveyed rarely, so a rolling restart may have gone on to the next machine.
   if (id === 'etcd.voter-down') return procedure?.running === true;
   const isBusy = ({ job, state }: (typeof members)[number]): boolean =>
-    PASSING_JOBS.includes(job?.kind ?? '') ||
+    isRoutineJob(job?.kind) ||
     state === 'starting' ||
     state === 'restarting' ||
     // A former primary stays stopped until its successor is promoted.

@@ -8,3 +8,9 @@ export type JobKind =
   | 'handover'
   | 'restart'
   | 'reinitialize';
+
+const ROUTINE_JOBS: readonly JobKind[] = ['start', 'restart', 'rewind', 'handover', 'promote'];
+
+/** Whether the job is part of an ordinary restart or switchover, after which the member serves again. */
+export const isRoutineJob = (kind: string | undefined): boolean =>
+  ROUTINE_JOBS.some((one) => one === kind);

@@ -64,8 +64,8 @@ export interface ProcedureDefinition<Facts, State, Action> {
   observe(view: ClusterView): Promise<Facts>;
   /** Checks a new run. It must leave nothing changed, because a dry run calls it too. */
   plan(facts: Facts): Plan<State> | Promise<Plan<State>>;
-  /** True: a plan with problems is made once more when the members have taken up their roles. */
-  isChangingRoles?(facts: Facts): boolean;
+  /** What remains of a restart or switchover. A plan with problems is made once more after it. */
+  roleChanges?(facts: Facts): readonly string[];
   /** For a run that continues, which shows no plan although the cluster may have changed. */
   warnings?(facts: Facts): readonly string[];
   /** Pure. An exception stops the procedure. */

@@ -93,7 +93,9 @@ async function approve<Facts, State, Action>(
   const { terminal } = session;
   const facts = await definition.observe(view);
   let plan = await definition.plan(facts);
-  if (plan.problems.length > 0 && definition.isChangingRoles?.(facts)) {
+  const changes = definition.roleChanges?.(facts) ?? [];
+  if (plan.problems.length > 0 && changes.length > 0) {
+    terminal.say(`Waiting: ${changes.join('; ')}`);
     await awaitRoleChange(session, timeout * 1000);
     plan = await definition.plan(await definition.observe(await session.store.read()));
   }

@@ -6,7 +6,7 @@ import { refusalOf } from '../../refusals.ts';
 import { CtlError, type Session } from '../../session.ts';
 import { type LiveCluster, liveMember, observeMembers } from '../members.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
-import { isChangingRoles } from '../role-change.ts';
+import { roleChanges } from '../role-change.ts';
 import { interruptProcedure, runProcedure } from '../runner.ts';
 import { switchOverOnce } from '../switchover.ts';
 import { drainPlan, drainProblems, drainWarnings, noSuchMember } from './checks.ts';
@@ -38,7 +38,7 @@ export async function drain(session: Session, name: string, options: DrainOption
       timeoutMs: options.timeout * 1000,
     }),
     plan: (facts) => ({ state: null, problems: drainProblems(facts), lines: drainPlan(facts) }),
-    isChangingRoles,
+    roleChanges,
     next: nextDrainStep,
     warnings: (facts) => (drainProblems(facts).length === 0 ? drainWarnings(facts) : []),
     act: (action) =>

@@ -23,7 +23,7 @@ import {
 import { CtlError, type Session } from '../../session.ts';
 import { readWhenIdle } from '../claim.ts';
 import { askMembers, writeRecord } from '../member-checks.ts';
-import { isChangingRoles } from '../role-change.ts';
+import { roleChanges } from '../role-change.ts';
 import { cancelProcedure, runProcedure } from '../runner.ts';
 import { type Facts, observe } from '../upgrade/facts.ts';
 import type { InPlaceOptions } from './arguments.ts';
@@ -264,7 +264,7 @@ function run({ session, options }: Call, { command, question, plan, next }: Stag
       stateSchema: null,
       observe: (view) => observe(session, view),
       plan: async (facts) => ({ ...(await plan(facts)), state: null }),
-      isChangingRoles,
+      roleChanges,
       next,
       act: (write) => writeRecord(session, 'restore', write),
     },

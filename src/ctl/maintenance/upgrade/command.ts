@@ -5,7 +5,7 @@ import type { Session } from '../../session.ts';
 import { readWhenIdle } from '../claim.ts';
 import { writeRecord } from '../member-checks.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../procedure.ts';
-import { isChangingRoles } from '../role-change.ts';
+import { roleChanges } from '../role-change.ts';
 import { runProcedure } from '../runner.ts';
 import { checkMembers, type Facts, observe } from './facts.ts';
 import { type Goal, isRequested, nextStep, type State, type Write } from './next-step.ts';
@@ -72,7 +72,7 @@ export async function upgrade(session: Session, options: UpgradeOptions): Promis
       planned = record;
       return { ...plan, state: { id: record?.id ?? '', backups } };
     },
-    isChangingRoles,
+    roleChanges,
     next: (facts, state) => nextStep(facts, goal, state, planned),
     act: (write) => writeRecord(session, 'upgrade', write),
   };

@@ -1,4 +1,6 @@
 /** `drain` and `undrain` on three nodes that share one machine with etcd. power-off.real.test.ts covers etcd. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { ClusterStatus } from '../../../../src/protocol/cluster-status.ts';
 import { type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
@@ -49,6 +51,26 @@ describe('a drain', { timeout: 600_000 }, () => {
       undefined,
       undefined,
     ]);
+  });
+
+  it('is planned once a promotion has ended', async () => {
+    const [primary, standby] = await roles();
+    const released = join(lab.folder, 'released');
+    const pre_promote = `sh -c 'until [ -e "${released}" ]; do sleep 0.1; done'`;
+    await standby.stop(DEADLINE_MS);
+    standby.configure({ postgresql: { pre_promote } });
+    await standby.start();
+    await roles();
+    const args = ['switchover', '--force', '--candidate', standby.name];
+    const switchover = await Ctl.start(lab, primary, args);
+    await until('the new leader', async () => (await cluster.leader()) === standby.name);
+    const drain = await Ctl.start(lab, primary, [...DRAIN, standby.name, '--dry-run']);
+    await drain.prints(/^Waiting: /m).finally(() => writeFileSync(released, ''));
+    expect(await drain.ended()).toEqual({
+      code: 0,
+      output: expect.stringContaining('The leader role moves'),
+    });
+    expect((await switchover.ended()).code).toBe(0);
   });
 
   it('continues after its command is killed at each step, and no statement fails', async () => {
