@@ -16,7 +16,7 @@ import {
   waitFor,
 } from '../../support/lab/index.ts';
 import { logged, logMark } from '../daemon/watching.ts';
-import { allGone, guardIs, guardOf, LeaderWatch, LONG_TTL, leaseOf } from './guarded.ts';
+import { allKilled, guardIs, guardOf, LeaderWatch, LONG_TTL, leaseOf } from './guarded.ts';
 
 const DEADLINE_MS = 60_000;
 /** Several failovers, each as long as a lease and a rejoin. */
@@ -56,7 +56,7 @@ async function fenced(
   const processes = primary.postgresProcesses();
   await disable(primary);
   const lease = await watch.changed();
-  await allGone(primary, processes);
+  await allKilled(primary, processes);
   await writer.stop();
   watch.end();
   await guarantee('two writers', () =>
@@ -208,10 +208,10 @@ describe('the guard', { timeout: TEST_MS }, () => {
     await waitFor('the candidate to have won', DEADLINE_MS, hasWon, 5);
     const won = changes.length;
     signalProcess(recovery, 'SIGCONT');
-    const gone = await allGone(candidate, processes);
+    const killed = await allKilled(candidate, processes);
     const lease = await waitFor('the end of its lease', DEADLINE_MS, () => changes[won]?.at, 5);
     watch.end();
-    expect(gone).toBeLessThan(lease);
+    await guarantee('two writers', () => expect(killed).toBeLessThan(lease));
     await cluster.waitForPrimary({ not: candidate.name, deadlineMs: DEADLINE_MS });
     candidate.resume();
     await asked;

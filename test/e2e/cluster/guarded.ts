@@ -1,11 +1,13 @@
 /** What the tests of the guard on a real cluster share: the guard of a node, and when a leader key went. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import type { ProcessIdentity } from '../../../src/base/proc.ts';
 import { findGuards } from '../../../src/fence/guard-start.ts';
 import type { Cluster, Etcd, Node, ProcessId } from '../../support/lab/index.ts';
-import { waitFor } from '../../support/lab/index.ts';
+import { isAlive, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 45_000;
+const SIGKILL_BIT = 1n << 8n;
 
 /** Seconds in which a daemon comes back also on a busy machine: after that its PostgreSQL is fenced. */
 export const LONG_TTL = 40;
@@ -50,13 +52,16 @@ export async function guardIs(node: Node, state: string): Promise<void> {
   });
 }
 
-/** When all processes of this PostgreSQL were gone, ms of performance.now(). */
-export async function allGone(node: Node, processes: readonly ProcessId[]): Promise<number> {
+/**
+ * When all these processes had been sent SIGKILL, as S1 requires; ms of performance.now(). On a busy machine their
+ * exit can take much longer, but they run no more code.
+ */
+export function allKilled(node: Node, processes: readonly ProcessId[]): Promise<number> {
   return waitFor(
     `the end of PostgreSQL of ${node.name}`,
     DEADLINE_MS,
     (seen) => {
-      const left = node.postgresProcesses().filter(({ pid }) => isOneOf(pid, processes));
+      const left = processes.filter((one) => !hasPendingKill(one) && isAlive(one));
       seen(`${left.length} processes`);
       return left.length === 0 ? performance.now() : undefined;
     },
@@ -64,8 +69,13 @@ export async function allGone(node: Node, processes: readonly ProcessId[]): Prom
   );
 }
 
-function isOneOf(pid: number, processes: readonly ProcessId[]): boolean {
-  return processes.some((process) => process.pid === pid);
+function hasPendingKill({ pid }: ProcessId): boolean {
+  try {
+    const mask = /^ShdPnd:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+    return (BigInt(`0x${mask}`) & SIGKILL_BIT) !== 0n;
+  } catch {
+    return false;
+  }
 }
 
 /** Changes of the leader key as etcd tells them, with the time of each. */

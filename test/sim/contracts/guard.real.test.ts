@@ -22,8 +22,11 @@ function realGuard(): GuardSubject {
     signal: async (signal) => {
       const guards = findGuards(ward);
       for (const guard of guards) signalProcess(guard, signal);
-      const took = signal === 'SIGSTOP' ? 'T' : undefined;
-      await until(signal, () => guards.every(({ pid }) => readProcess(pid)?.state === took));
+      // The supervisor may kill a stopped guard before this test has seen it stopped.
+      const states = signal === 'SIGSTOP' ? ['T', undefined] : [undefined];
+      await until(signal, () =>
+        guards.every(({ pid }) => states.includes(readProcess(pid)?.state)),
+      );
     },
     close: async () => scene.close(),
   };
