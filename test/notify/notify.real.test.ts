@@ -22,6 +22,9 @@ const arrival = (matches: (message: Receiver['messages'][number]) => boolean) =>
     return receiver.messages.find(matches);
   });
 
+const journalOf = ({ layout }: TestMachine) =>
+  readFileSync(join(layout.databases, 'shop.tenure/notifications.json'), 'utf8');
+
 beforeAll(async () => {
   lab = Lab.open();
   receiver = await startReceiver();
@@ -69,13 +72,16 @@ it('is set with one command, and tested through every daemon', async () => {
 }, 400_000);
 
 it('reports a failover, also when its sender and etcd die, and then that there is no primary', async () => {
+  // A member that has not heard of a delivery would repeat it, ahead of the failover.
+  const knowsDeliveries = (journal: string) =>
+    journal.includes('backup.not-configured') && JSON.parse(journal).journal.pending.length === 0;
+  await waitFor('the copies', 60_000, () => [db2, db3].map(journalOf).every(knowsDeliveries));
   receiver.answer = 'never';
   await db1.powerOff();
   const first = await arrival(({ event }) => event === 'failover');
   expect(first.failover).toMatchObject({ from: 'db1', cause: expect.stringContaining('db1') });
   const [sender, survivor] = first.sender === 'db2' ? [db2, db3] : [db3, db2];
-  const journal = join(survivor.layout.databases, 'shop.tenure/notifications.json');
-  await waitFor('the copy', 60_000, () => readFileSync(journal, 'utf8').includes(first.id));
+  await waitFor('the copy', 60_000, () => journalOf(survivor).includes(first.id));
   await sender.powerOff();
   await survivor.powerOff();
   receiver.answer = 200;
