@@ -147,7 +147,8 @@ function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Resul
     };
   const reports = [...all.values()];
   const archived = mergeRanges(reports.flatMap((report) => report.archived));
-  const [[oldest] = [Number.POSITIVE_INFINITY]] = archived;
+  // A timeline's record begins at position 0. Once archiving is on, leftover segments of older timelines are archived too.
+  const oldest = archived.find(([, from]) => from === 0)?.[0] ?? Number.POSITIVE_INFINITY;
   // Archiving may have been turned on during the oldest timeline.
   const begin = archived.find(([timeline, from, to]) => timeline === oldest && from < to)?.[1] ?? 0;
   for (const [timeline, from, to] of primary.needed) {

@@ -396,6 +396,19 @@ const TABLE: Record<string, readonly Row[]> = {
       },
       '',
     ],
+    [
+      'one old segment from before the records',
+      {
+        n1: archive({
+          needed: [[1, 0, 9]],
+          archived: [
+            [1, 2, 3],
+            [4, 0, 20],
+          ],
+        }),
+      },
+      '',
+    ],
     ['before the records', { n1: archive({ needed: [[1, 0, 9]], archived: [[2, 0, 20]] }) }, ''],
   ],
   etcd: [
