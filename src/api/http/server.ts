@@ -26,6 +26,7 @@ import {
   refusalOf,
   send,
 } from '../write/dispatch.ts';
+import { dropAbandoned } from './abandoned.ts';
 import { callerOf } from './access.ts';
 import { AuditLog } from './audit.ts';
 import { type ChecksOptions, HealthChecks } from './checks.ts';
@@ -168,6 +169,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
           ...limits,
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
+  if (tls !== null) dropAbandoned(app.server);
   const { onChange } = options.operator ?? {};
   const { onProbe, loginHold } = options;
   bypassForChecks(

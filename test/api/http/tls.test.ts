@@ -1,10 +1,11 @@
 /** The REST API over TLS: certificates of both sides, and new ones while it runs (C-3.1, C-3.8). */
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { connect, type TLSSocket } from 'node:tls';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect, Server, type TLSSocket } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type ApiServer, startApi } from '../../../src/api/http/server.ts';
 import type { ApiTls } from '../../../src/api/http/tls.ts';
 import { Authority, type Certificate } from '../../support/lab/certificates.ts';
@@ -241,3 +242,26 @@ test('a client that closes its side after the question gets an answer that takes
   const answer = await socket.end('GET /patroni HTTP/1.1\r\n\r\n').toArray();
   expect(answer.join('')).toMatch(/^HTTP\/1.1 200/);
 });
+
+test.each(['destroy', 'resetAndDestroy'])(
+  'skips the handshakes of clients that left the listen queue by %s',
+  async (leave) => {
+    const api = await listen(tlsOf('required'));
+    const events = vi.spyOn(Server.prototype, 'emit');
+    onTestFinished(() => events.mockRestore());
+    // The API accepts nothing while this process is blocked.
+    const clients = `
+      tls.connect({ socket: new stream.Duplex({ read() {}, write(hello) {
+        for (let n = 0; n < 100; n++) {
+          const socket = net.connect(${api.port}, '127.0.0.1');
+          socket.write(hello, () => socket.${leave}());
+        }
+      } }) });`;
+    execFileSync(process.execPath, ['-e', clients]);
+
+    expect(await ask(api, '/liveness', { as: client })).toMatchObject({ status: 200 });
+    const failed = events.mock.calls.filter(([event]) => String(event) === 'tlsClientError');
+    expect(failed.length).toBeGreaterThan(0);
+    expect(failed.length).toBeLessThan(10);
+  },
+);
