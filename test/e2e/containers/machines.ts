@@ -162,6 +162,7 @@ export class Machines {
       `--network-alias=${name}`,
       '--cap-add=SYS_ADMIN',
       '--cap-add=NET_ADMIN',
+      '--cap-add=SYS_NICE',
       // needrestart reads the memory maps of other users' processes.
       '--cap-add=SYS_PTRACE',
       '--security-opt=seccomp=unconfined',

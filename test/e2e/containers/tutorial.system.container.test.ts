@@ -51,6 +51,12 @@ beforeAll(async () => {
 }, 900_000);
 afterAll(() => machines.remove());
 
+it('gives the daemon priority over PostgreSQL', async () => {
+  const nice = (pid: string) => root(`cut -d' ' -f19 /proc/$(${pid})/stat`);
+  expect(await nice('systemctl show --value -p MainPID tenure@main')).toBe('-10');
+  expect(await nice('head -1 /var/lib/postgresql/shop/postmaster.pid')).toBe('0');
+});
+
 describe('under sudo', () => {
   it.each([
     ['its file', '', '/etc/tenure/changed.yml'],
