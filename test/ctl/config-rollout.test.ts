@@ -62,6 +62,7 @@ it.each<[Partial<Rollout>, RegExp]>([
   ],
   [member(running(6)), /^db1: has not applied/],
   [member('timeout'), /^db1: does not answer/],
+  [member({ ...running(7), state: 'unknown' }), /^db1: PostgreSQL is slow or does not answer/],
   [member(null), /^db1: runs Patroni/],
   [member({ ...running(7), state: 'stopped' }), /^db1: PostgreSQL is not running/],
   [machine({ configRevision: 6, problems: [] }), /^db1: has not applied/],

@@ -111,6 +111,10 @@ function daemonRemarks(state: State | string | null): string[] {
   if (state === null) return ['runs Patroni, which applies the change unchecked within loop_wait'];
   if (typeof state === 'string')
     return [`does not answer (${state}); the change applies when the member returns`];
+  if (state.state === 'unknown')
+    return [
+      'PostgreSQL is slow or does not answer, so the change is not confirmed; see tenurectl why',
+    ];
   if (state.state !== 'running')
     return ['PostgreSQL is not running; the change applies when it starts'];
   if (state.tenure?.config_revision === undefined)
