@@ -5,10 +5,14 @@ import { COPIED_ROLES_QUERY } from '../postgres/sql/pooler-lookup.ts';
 import type { PoolerDiagnostics } from '../protocol/diagnostics.ts';
 import type { Context } from './context.ts';
 import type { PgBouncer } from './pgbouncer.ts';
+import { noLoginInProgress } from './server-logins.ts';
 
 /** No login begins after this time, so that the other diagnostics arrive. */
 const BUDGET_MS = 1500;
 const PARALLEL_LOGINS = 4;
+const POLL_MS = 50;
+/** PgBouncer refuses a client for an earlier failure, and only then tries another server login. */
+const CACHED_FAILURE = /^server login has been failing/;
 /** The lookup has worked, or the pooler does not serve this database of the cluster. */
 const HARMLESS = /^no such (user|database)|^database ".*" does not exist/i;
 
@@ -34,15 +38,29 @@ export async function checkLookup(
   const deadline = clock.now() + BUDGET_MS;
   const failed: { database: string; why: string }[] = [];
   const unchecked: string[] = [];
+  const loginsEnd = async (database: string): Promise<boolean> => {
+    while (!(await noLoginInProgress(pooler, [database]))) {
+      if (clock.now() >= deadline) return false;
+      await clock.wait(POLL_MS);
+    }
+    return true;
+  };
+  const lookUp = (database: string): Promise<void> =>
+    pooler.lookUpUnknownUser(database).catch(async (error: unknown) => {
+      if (!CACHED_FAILURE.test(messageOf(error)) || !(await loginsEnd(database))) throw error;
+      await pooler.lookUpUnknownUser(database);
+    });
   const check = async (database: string): Promise<void> => {
-    await pooler.lookUpUnknownUser(database).catch((error: unknown) => {
+    await lookUp(database).catch((error: unknown) => {
       const why = messageOf(error);
       const isHarmless = config.auth_dbname ? /^no such user/i.test(why) : HARMLESS.test(why);
       if (error instanceof TimeoutError) unchecked.push(database);
       else if (!isHarmless) failed.push({ database, why });
     });
     // The lookup's server connection would keep an unused database from being dropped or copied.
-    if (!connected.has(database)) await pooler.reconnect(database).catch(() => undefined);
+    // RECONNECT makes a login in progress fail, after which PgBouncer would refuse the next client.
+    if (!connected.has(database) && (await loginsEnd(database)))
+      await pooler.reconnect(database).catch(() => undefined);
   };
   const worker = async (): Promise<void> => {
     for (const database of queue)

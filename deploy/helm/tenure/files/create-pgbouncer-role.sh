@@ -18,3 +18,12 @@ REVOKE ALL ON FUNCTION pgbouncer.credentials FROM PUBLIC;
 GRANT USAGE ON SCHEMA pgbouncer TO pgbouncer_admin;
 GRANT EXECUTE ON FUNCTION pgbouncer.credentials TO pgbouncer_admin;
 SQL
+
+# A PgBouncer that tried the role before it existed refuses the next client, and only then logs in again.
+PGPASSWORD=$(cat /etc/passwords/pgbouncer)
+for proxy in $PROXIES; do
+  for _ in 1 2 3 4 5; do
+    psql -X "host=$proxy port=6432 user=pgbouncer_admin dbname=postgres connect_timeout=5" -c SELECT && break
+    sleep 1
+  done
+done

@@ -25,6 +25,8 @@ spec:
             - {name: PGHOST, value: {{ .Release.Name }}-rw}
             - {name: PGPORT, value: "5432"}
             - {name: PGUSER, value: postgres}
+            - name: PROXIES
+              value: "{{ range until (int .Values.haproxy.replicas) }}{{ $.Release.Name }}-proxy-{{ . }} {{ end }}"
           volumeMounts:
             - {name: passwords, mountPath: /etc/passwords}
       volumes:
