@@ -94,8 +94,9 @@ export class Replication {
     );
     // Since PostgreSQL 16 changes are applied as the table's owner, whom row-level security may bind.
     const owner = (await this.#copy.majorVersion()) >= 16 ? ', run_as_owner = true' : '';
+    // With the default, off, the source would discard changes that no standby has yet.
     return `CREATE SUBSCRIPTION ${this.#name} CONNECTION ${escapeLiteral(conninfo)}
-      PUBLICATION ${this.#name} WITH (create_slot = false, copy_data = false${owner})`;
+      PUBLICATION ${this.#name} WITH (create_slot = false, copy_data = false, synchronous_commit = on${owner})`;
   }
 
   /** Waits until the target has flushed everything that the source has committed so far. */

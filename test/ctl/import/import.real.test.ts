@@ -71,6 +71,9 @@ function start(args: readonly string[], env = {}) {
 async function replicating(database: string, ...args: string[]) {
   const running = start([url(database), '--method', 'logical', ...args]);
   await running.prints(PROMPT);
+  expect(await leader.query('SELECT DISTINCT subsynccommit FROM pg_subscription')).toEqual([
+    { subsynccommit: 'on' },
+  ]);
   return running;
 }
 
