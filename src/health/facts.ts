@@ -148,4 +148,7 @@ export function mayBePrimary(facts: Facts, name: string): boolean {
   return name === leaderOf(facts) || !staysOutOfRace(parseTags(statusOf(facts, name)?.tags ?? {}));
 }
 
+/** The host of a URL or of host:port. */
+export const hostIn = (address = ''): string => address.replace(/^\w+:\/\/|:\d+$|[[\]]/g, '');
+
 export const megabytes = (bytes: number): string => `${Math.round(bytes / 1024 ** 2)} MB`;

@@ -41,7 +41,7 @@ export function healthOf(
   return {
     level: findings.find(isRaised)?.severity ?? (maintenance.length > 0 ? 'maintenance' : quiet),
     checkedAt: status.collectedAt,
-    summary: summarize(facts),
+    summary: summarize(facts, [...open, ...report.findings]),
     findings,
     maintenance,
     unchecked: report.unchecked,

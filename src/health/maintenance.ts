@@ -2,6 +2,7 @@
 import { slotName } from '../core/model/names.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import type { Finding } from '../protocol/health.ts';
+import { hostIn } from './facts.ts';
 
 /** Maintenance that lasts longer has been forgotten. */
 const LONGEST_MS = 24 * 3_600_000;
@@ -149,7 +150,6 @@ function explainByAbsence(
 /** Some findings are reported on the member that sees the fault, and have the absent one as their subject. */
 function concerns({ id, member, subject = '' }: Finding, { name, host }: Absence): boolean {
   if (id === 'slots.idle') return subject === slotName(name);
-  if (id === 'etcd.unreachable' || id === 'poolers.unreachable')
-    return subject.replace(/^\w+:\/\/|:\d+$|[[\]]/g, '') === host;
+  if (id === 'etcd.unreachable' || id === 'poolers.unreachable') return hostIn(subject) === host;
   return (member ?? subject) === name;
 }

@@ -1,12 +1,23 @@
 /** Whether writes would continue after the loss of any one machine. Machines are told apart by their addresses. Pure. */
 import { parseTags } from '../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/cluster-status.ts';
-import type { HealthSummary } from '../protocol/health.ts';
+import type { Finding, HealthSummary } from '../protocol/health.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
-import { diagnosticsOf, type Facts, settingOf } from './facts.ts';
+import { knowsCommitSettings, WEAK_COMMIT_IDS } from './checks/commits.ts';
+import { type Facts, hostIn, statusOf } from './facts.ts';
 import { isLockedOut, lacksQuorum } from './quorum-loss.ts';
 
 type Resilience = Pick<HealthSummary, 'survivesMachineLoss' | 'resilience'>;
+
+/** An error with such an id can keep a standby from being elected, or from serving afterwards. */
+const FAILOVER_NEEDS =
+  /^(failover\.|etcd\.|timing\.|settings\.differ|hba\.(replication-rejected|login-failed)|certificates\.(expired|not-yet-valid|rejected))/;
+/** These concern one standby, which the forecast leaves out, or more than one machine. */
+const IN_FORECAST: readonly string[] = [
+  'failover.not-promotable',
+  'failover.zone-missing',
+  'failover.zone-unprotected',
+];
 
 const no = (machine: string, why: string): Resilience => ({
   survivesMachineLoss: false,
@@ -25,7 +36,7 @@ const NO_QUORUM: Resilience = {
     "etcd has lost its quorum, or this machine is cut off from it. Start or reconnect the voters' machines; if they are lost for good, run sudo tenurectl recover.",
 };
 
-export function resilienceOf(facts: Facts): Resilience {
+export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resilience {
   if (isLockedOut(facts)) return unknown('the CA was replaced without this machine');
   if (lacksQuorum(facts)) return NO_QUORUM;
   if (!facts.status.known) return unknown(facts.status.why);
@@ -40,9 +51,10 @@ export function resilienceOf(facts: Facts): Resilience {
   );
   return (
     obstacles.find(({ survivesMachineLoss }) => survivesMachineLoss === false) ??
-    obstacles[0] ?? {
+    obstacles[0] ??
+    doubt(facts, status, findings) ?? {
       survivesMachineLoss: true,
-      resilience: `The cluster would survive the loss of any one machine${lostCommits(facts, status, leader)}.`,
+      resilience: `The cluster would survive the loss of any one machine${lostCommits(facts, status, leader, findings)}.`,
     }
   );
 }
@@ -122,13 +134,42 @@ function whyNoQuorum(voters: readonly VoterStatus[], left: number): string {
   return `etcd would have no quorum, with ${left} of ${voters.length} voters${because}`;
 }
 
-function lostCommits(facts: Facts, status: ClusterStatus, leader: MemberStatus): string {
+/** The status is a few seconds older than what `doctor` finds, and knows nothing of the diagnostics. */
+function doubt(
+  facts: Facts,
+  status: ClusterStatus,
+  findings: readonly Finding[],
+): Resilience | null {
+  const found = findings.find((one) => endangersFailover(status, one));
+  if (found) return unknown(`see ${found.id}${found.member === null ? '' : ` on ${found.member}`}`);
+  const gone = facts.members.find(
+    ({ name, unreachable }) => unreachable && statusOf(facts, name)?.server,
+  );
+  return gone ? unknown(`the daemon of ${gone.name} has not answered`) : null;
+}
+
+function endangersFailover({ etcd }: ClusterStatus, { id, severity, subject }: Finding): boolean {
+  // The count of the voters already lacks one that is known to be away.
+  if (id === 'etcd.unreachable' && severity === 'warning')
+    return !etcd.voters?.some(
+      ({ host, healthy, drained }) => (healthy === false || drained) && host === hostIn(subject),
+    );
+  return severity === 'error' && FAILOVER_NEEDS.test(id) && !IN_FORECAST.includes(id);
+}
+
+function lostCommits(
+  facts: Facts,
+  status: ClusterStatus,
+  leader: MemberStatus,
+  findings: readonly Finding[],
+): string {
   if (leader.role === 'standby_leader') return ', as a standby cluster';
   const loses = (why: string): string => `, but could lose the latest commits: ${why}`;
   if (status.synchronousMode === 'off') return loses('replication is asynchronous');
   if (!status.members.some(isSynchronous)) return loses('no standby is synchronous');
-  const commit = settingOf(diagnosticsOf(facts, leader.name), 'synchronous_commit');
-  if (commit === 'off' || commit === 'local') return loses(`synchronous_commit is ${commit}`);
-  // A session or role may still turn synchronous_commit off.
+  const weak = findings.find(({ id }) => WEAK_COMMIT_IDS.includes(id));
+  if (weak) return loses(weak.problem.replace(/\.$/, ''));
+  if (!knowsCommitSettings(facts)) return ', but synchronous_commit has not been checked yet';
+  // A session may still turn synchronous_commit off.
   return ', and lose no synchronous commit';
 }

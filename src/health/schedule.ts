@@ -76,6 +76,9 @@ export class Schedule {
     const { settings, hba, rewind, collations, archive, logins, logicalSlots } = diagnostics;
     const complete =
       !diagnostics.overloaded &&
+      [diagnostics.namedCollations, diagnostics.commitSettings].every(
+        (one) => one?.known !== false,
+      ) &&
       [settings, hba, rewind, collations, archive].every(({ known }) => known);
     this.#collectedAt = at;
     this.#incomplete = complete ? 0 : this.#incomplete + 1;

@@ -1,15 +1,16 @@
 /** The top line: whether the cluster would survive the loss of a machine, and what a restore could bring back. Pure. */
 import type { BackupStatus } from '../protocol/backup-status.ts';
 import type { ArchiveStatus } from '../protocol/cluster-status.ts';
-import type { HealthSummary } from '../protocol/health.ts';
+import type { Finding, HealthSummary } from '../protocol/health.ts';
 import { STALE_WINDOW_MS } from './checks/backup.ts';
 import { type Facts, leaderOf, statusOf } from './facts.ts';
 import { resilienceOf } from './resilience.ts';
 
 type Restore = Pick<HealthSummary, 'restorableUntil' | 'restore'>;
 
-export function summarize(facts: Facts): HealthSummary {
-  return { ...resilienceOf(facts), ...restoreOf(facts) };
+/** @param findings those that are shown with it, silenced or not */
+export function summarize(facts: Facts, findings: readonly Finding[]): HealthSummary {
+  return { ...resilienceOf(facts, findings), ...restoreOf(facts) };
 }
 
 const unknown = (why: string): Restore => ({

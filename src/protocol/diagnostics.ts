@@ -192,6 +192,14 @@ const logicalSlots = () =>
     refusedLogins: z.array(z.object({ target: z.string(), error: z.string() })),
   });
 
+/** Values of synchronous_commit, by PostgreSQL's names for them. */
+const commitSettings = () =>
+  z.object({
+    subscriptions: z.array(z.object({ name: z.string(), database: z.string(), value: z.string() })),
+    /** Those of `ALTER ROLE` and `ALTER DATABASE` that are below `on`. Null: all roles, or all databases. */
+    defaults: z.array(z.object({ role: text(), database: text(), value: z.string() })),
+  });
+
 export function diagnosticsSchema() {
   const certificates = z.array(
     z.object({
@@ -217,6 +225,8 @@ export function diagnosticsSchema() {
     certificates,
     postgresCertificates: known(certificates),
     settings: known(z.record(z.string(), setting())),
+    /** Older daemons omit it. */
+    commitSettings: known(commitSettings()).optional(),
     hba: known(hba()),
     /** Older daemons omit it, and so does one that has not read `/config`. */
     access: access().optional(),
@@ -277,6 +287,7 @@ export type MemberPolicy = Diagnostics['policy'];
 export type CertificateDates = Diagnostics['certificates'][number];
 export type Validity = Omit<CertificateDates, 'setting'>;
 export type ServerSetting = ValueOf<Diagnostics['settings']>[string];
+export type CommitSettingFacts = Parsed<typeof commitSettings>;
 export type HbaFacts = Parsed<typeof hba>;
 export type HbaRule = HbaFacts['rules'][number];
 export type LoginAttempt = Parsed<typeof login>;

@@ -1,10 +1,12 @@
 import { expect, it } from 'vitest';
+import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import type { Facts } from '../../src/health/facts.ts';
-import { summarize } from '../../src/health/summary.ts';
 import type { BackupStatus, RecoveryStatus } from '../../src/protocol/backup-status.ts';
 import type { VoterStatus } from '../../src/protocol/cluster-status.ts';
 import { NO_REPORT_YET } from '../../src/protocol/problem-texts.ts';
-import { type Changes, factsWith, known, setting, UNKNOWN } from '../ctl/doctor/facts.ts';
+import { type Changes, endpoint, factsWith, known, setting, UNKNOWN } from '../ctl/doctor/facts.ts';
+
+const summarize = (facts: Facts) => examineWithHistory(facts).summary ?? expect.unreachable();
 
 const voter = (number: number): VoterStatus => ({
   name: `e${number}`,
@@ -31,6 +33,54 @@ it.each<[text: string, survives: boolean | null, Changes]>([
     'synchronous_commit is off',
     true,
     { ...QUORUM, n1: { settings: { value: { synchronous_commit: setting('off') } } } },
+  ],
+  [
+    'could lose the latest commits: synchronous_commit is off for subscription s in database d',
+    true,
+    {
+      ...QUORUM,
+      n1: {
+        commitSettings: { value: { subscriptions: [{ name: 's', database: 'd', value: 'off' }] } },
+      },
+    },
+  ],
+  [
+    'synchronous_commit has not been checked',
+    true,
+    { ...QUORUM, both: { commitSettings: UNKNOWN } },
+  ],
+  [
+    'see failover.no-daemon',
+    null,
+    {
+      facts: {
+        members: [{ name: 'n1', diagnostics: { known: false, why: 'refused' }, unreachable: true }],
+      },
+    },
+  ],
+  ['see failover.no-leader', null, { facts: { leader: known(null) } }],
+  [
+    'see etcd.alarm',
+    null,
+    { n1: { etcd: [endpoint({ status: { value: { alarms: ['CORRUPT'] } } })] } },
+  ],
+  [
+    'see etcd.unreachable on n2',
+    null,
+    { n2: { etcd: [endpoint(), endpoint({ url: 'http://10.0.0.3:2379', readMs: UNKNOWN })] } },
+  ],
+  [
+    'the daemon of n2 has not answered',
+    null,
+    {
+      facts: {
+        members: factsWith().members.with(1, {
+          name: 'n2',
+          diagnostics: UNKNOWN,
+          unreachable: true,
+        }),
+      },
+    },
   ],
   ['as a standby cluster', true, { primary: { role: 'standby_leader' } }],
   ['no working primary', false, { primary: { server: null } }],

@@ -18,8 +18,9 @@ export interface DoctorReport extends Report {
 }
 
 export function examineWithHistory(facts: Facts): DoctorReport {
-  const report = { ...examine(facts), summary: summarize(facts), maintenance: [] };
-  if (!facts.status.known) return report;
+  const report = examine(facts);
+  if (!facts.status.known)
+    return { ...report, summary: summarize(facts, report.findings), maintenance: [] };
   const [status, { now }] = [facts.status.value, facts];
   const tracked = new Map(status.health?.findings.map((one) => [findingKey(one), one]));
   const own = report.findings.map((finding) => {
@@ -49,6 +50,7 @@ export function examineWithHistory(facts: Facts): DoctorReport {
     findings: [...error, ...warning],
     passed: report.passed.filter(passes),
     partlyPassed: report.partlyPassed.filter(passes),
+    summary: summarize(facts, [...error, ...warning]),
     maintenance: maintenanceIn(status, now),
   };
 }

@@ -16,6 +16,7 @@ import {
   step,
 } from '../facts.ts';
 import { literal, removeOverrides, restartPending, setParameter, tenurectl } from '../remedies.ts';
+import { checkCommits, hasWeakCommits } from './commits.ts';
 
 /** A standby stops replaying when one of these is lower than on its primary. */
 export const STANDBY_LIMITS: readonly string[] = [
@@ -45,7 +46,9 @@ export function* checkSettings(facts: Facts): Results {
       };
   yield* checkShared(facts);
   let reference: Diagnostics | undefined;
-  for (const member of yield* diagnosed(facts)) {
+  const diagnostics = yield* diagnosed(facts);
+  yield* checkCommits(facts, diagnostics);
+  for (const member of diagnostics) {
     const settings = yield* need(member.name, member.settings);
     if (settings === null) continue;
     reference ??= member;
@@ -121,7 +124,9 @@ function* compare(
     other.value === own.value ||
     own.byRole ||
     other.byRole ||
-    NOT_COMPARED.includes(parameter)
+    NOT_COMPARED.includes(parameter) ||
+    (parameter === 'synchronous_commit' &&
+      [member, reference].some((one) => hasWeakCommits(facts, one)))
   )
     return;
   const tooLow =

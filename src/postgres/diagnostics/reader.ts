@@ -7,10 +7,11 @@ import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Parts } from '../parts.ts';
 import type { Row } from '../sql/session.ts';
+import { readCommitSettings } from './commit-settings.ts';
 import { readHba } from './hba-rules.ts';
 import { readLogicalSlots } from './logical-slots.ts';
 import { tryLogin } from './logins.ts';
-import { readNamedCollations } from './named-collations.ts';
+import { NamedCollations, readMismatches } from './named-collations.ts';
 import { diagnosticsSession } from './query.ts';
 import {
   readArchive,
@@ -37,6 +38,7 @@ export type Logins = Readonly<Record<'databases' | 'roles', readonly string[]>>;
 type ServerDiagnostics = Pick<
   Diagnostics,
   | 'settings'
+  | 'commitSettings'
   | 'hba'
   | 'rewind'
   | 'collations'
@@ -51,12 +53,16 @@ export class DiagnosticsReader {
   readonly #parts: Parts;
   readonly #archive: ArchiveKeeper;
   readonly #inTurn: ReturnType<typeof staggered>;
+  readonly #namedCollations: NamedCollations;
   readonly #running = new Set<string>();
 
   constructor(parts: Parts, archive: ArchiveKeeper) {
     this.#parts = parts;
     this.#archive = archive;
     this.#inTurn = staggered(parts.clock, PREVIOUS_MS);
+    this.#namedCollations = new NamedCollations(parts.clock, (database, version) =>
+      readMismatches(parts, database, version),
+    );
   }
 
   /** Waits for a read in progress. Never rejects. */
@@ -70,6 +76,7 @@ export class DiagnosticsReader {
     const { select, close } = diagnosticsSession(parts);
     const [
       settings,
+      commitSettings,
       hba,
       rewind,
       collations,
@@ -80,10 +87,11 @@ export class DiagnosticsReader {
       logicalSlots,
     ] = await Promise.all([
       this.#part('settings', () => readSettings(parts, select)),
+      this.#part('commit settings', () => readCommitSettings(select)),
       this.#part('pg_hba', () => readHba(parts, select)),
       this.#part('rewind privileges', () => readRewind(parts, select)),
       this.#part('collations', () => readCollations(select)),
-      this.#part('named collations', () => readNamedCollations(parts, select)),
+      this.#part('named collations', () => this.#namedCollations.read(select)),
       this.#part('archive', () => readArchive(parts, select, this.#archive)),
       this.#part('certificates', () => readCertificates(parts, select)),
       this.#part('logins', () =>
@@ -99,6 +107,7 @@ export class DiagnosticsReader {
     close();
     return {
       settings,
+      commitSettings,
       hba,
       rewind,
       collations,

@@ -17,6 +17,7 @@ import type { Parts } from '../parts.ts';
 import { pgpassProblem } from '../sql/pgpass-place.ts';
 import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import { readHistory } from '../wal/history.ts';
+import { readHiddenCommitSetting } from './commit-settings.ts';
 import type { Select } from './query.ts';
 
 /** Listed by name, because other settings hold passwords or differ between machines by nature. */
@@ -50,7 +51,12 @@ export async function readSettings(
       'alterSystem', coalesce(sourcefile LIKE '%/postgresql.auto.conf', false),
       'needsRestart', context = 'postmaster', 'byRole', lower(name) = ANY (${array(perRole)}))) AS settings
     FROM pg_settings WHERE name = ANY (${array(names)})`);
-  return settings;
+  const commit = settings.synchronous_commit;
+  if (commit === undefined) return settings;
+  return {
+    ...settings,
+    synchronous_commit: { ...commit, ...(await readHiddenCommitSetting(select)) },
+  };
 }
 
 export async function readRewind({ options, tools }: Parts, select: Select): Promise<RewindFacts> {

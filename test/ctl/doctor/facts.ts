@@ -79,6 +79,7 @@ export function diagnostics(name: string): Diagnostics {
       max_connections: setting('100'),
       server_version_num: setting('170002'),
     }),
+    commitSettings: known({ subscriptions: [], defaults: [] }),
     hba: known({
       file: '/data/pg_hba.conf',
       key: null,
