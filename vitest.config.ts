@@ -5,20 +5,17 @@ import { MAIN_PATHS } from './test/support/main-paths.ts';
 import { LongestFirst } from './test/support/order.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 import { Retries } from './test/support/retries.ts';
-import { filesLeftOut, SERIAL_FILES } from './test/support/rotation.ts';
+import { ROTATED_FILES, SERIAL_FILES } from './test/support/rotation.ts';
 import { Skips } from './test/support/skips.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
 
 /** A file for the results as JSON. */
 const report = process.env.TENURE_TEST_REPORT;
-/** `quick`: what `npm test` runs. `rest`: what it leaves out. Not set: both. */
+/** `quick`: what `npm test` runs. `rest`: the remainder of CI's common part. Otherwise: everything. */
 const part = process.env.TENURE_TEST_PART;
 
-const leftOut =
-  part === 'rest'
-    ? [...MAIN_PATHS, ...filesLeftOut(process.env.TENURE_MUTANT_SHARE, process.env.TENURE_CI_PART)]
-    : [];
+const leftOut = part === 'rest' ? [...MAIN_PATHS, ...ROTATED_FILES] : [];
 
 const unit: Project = {
   name: 'unit',

@@ -13,9 +13,12 @@ suite() {
   again=$(node .ci/results.mjs again "$report")
   [ -n "$again" ] || { status=1; return; }
   title once more: $again
-  TENURE_TEST_REPORT=$report.again \
-    sh scripts/env/unprivileged.sh vitest run --configLoader native --project 'integration*' $again || status=1
+  TENURE_TEST_REPORT=$report.again files $again || status=1
 }
+
+# files FILE...
+# Runs test files with the programs that test.sh provides, on the build that exists.
+files() { TENURE_TEST_PART=files sh scripts/env/test.sh "$@"; }
 
 # The exit code of a run that failed but broke no guarantee (test/support/lab/failures.ts).
 HARMLESS=75

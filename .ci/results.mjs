@@ -125,7 +125,8 @@ function sum(status, containers, ...reports) {
     }
     return report;
   };
-  for (const line of reports.flatMap((name) => linesOf(`${name}.checks`))) {
+  const checked = [...reports, join(dirname(containers), 'run')];
+  for (const line of checked.flatMap((name) => linesOf(`${name}.checks`))) {
     if (line.startsWith('SKIPPED ')) console.log(line);
     else if (!line.endsWith(' passed')) failures.push(line);
     else passed += 1;
@@ -137,6 +138,8 @@ function sum(status, containers, ...reports) {
   if (unavailable !== undefined)
     console.log(`container tests: NOT RUN, Docker cannot run here: ${unavailable.trim()}`);
   failures.push(...reportSkips(skips));
+  // Written by scripts/ci/plan.ts.
+  for (const line of linesOf(join(dirname(containers), 'notes'))) console.log(line);
   if (status !== '0' && failures.length === 0) failures.push(`a part ended with status ${status}`);
   // Named below everything else: the end of a long output is what is read first, or kept at all.
   for (const failure of failures) console.log(`FAILED ${failure}`);

@@ -1,11 +1,12 @@
-/** absent.ts FOLDER SHARE [PART]: prints, as a list of `Skip`, the test files that none of the reports in FOLDER has. */
+/** absent.ts FOLDER: prints, as a list of `Skip`, the test files that none of the reports in FOLDER has. */
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { filesLeftOut } from '../../test/support/rotation.ts';
+import { type Job, ROTATED_FILES } from '../../test/support/rotation.ts';
 import type { Skip } from '../../test/support/skips.ts';
+import { hasCommonPart, readPlan, whyLeftOut } from './state.ts';
 
-const [folder = '', share = '', part] = process.argv.slice(2);
-const leftOut = filesLeftOut(share, part);
+const [folder = ''] = process.argv.slice(2);
+const plan = readPlan(folder);
 
 function read(name: string): string {
   try {
@@ -29,8 +30,9 @@ function reasonFor(file: string): string | null {
   const obstacle = read('containers.unavailable').trim();
   if (file.endsWith('.kubernetes.test.ts')) return 'only npm run test:kubernetes runs it';
   if (file.endsWith('.container.test.ts') && obstacle) return `Docker cannot run here: ${obstacle}`;
-  if (!leftOut.includes(file)) return null;
-  return part ? `not in the ${part} part of share ${share}` : `not in share ${share}`;
+  const has = ({ files }: Job): boolean => files.includes(file);
+  const isDue = ROTATED_FILES.includes(file) ? plan.started.some(has) : hasCommonPart(plan);
+  return isDue ? null : whyLeftOut(plan, plan.waiting.find(has));
 }
 
 const ran = new Set(readdirSync(folder).flatMap(filesIn));

@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { filesLeftOut } from '../support/rotation.ts';
+import { writePlan } from '../../scripts/ci/state.ts';
+import { JOBS, type Job } from '../support/rotation.ts';
 
 const CHECKOUT = resolve(import.meta.dirname, '../..');
 const HEADER = `import { beforeAll, describe, it } from 'vitest';
@@ -41,9 +42,15 @@ it.concurrent.each<number>([
   'b',
   () => {},
 );`;
-const [ROTATED = ''] = filesLeftOut('1/6');
+const entryOf = (file: string) => ({
+  ...(JOBS.find(({ files }) => files.includes(file)) as Job),
+  stage: 'share' as const,
+});
+const STARTED = 'test/machines/recover.real.test.ts';
+const LATE = 'test/machines/rotation.real.test.ts';
 const ABSENT = [
-  [ROTATED, 'not in share 1/6'],
+  [LATE, 'the time did not allow it (share 1/6)'],
+  ['test/machines/lifecycle.real.test.ts', 'not selected by a change, and not in share 1/6'],
   ['test/a.container.test.ts', 'Docker cannot run here: no cgroups'],
   ['test/a.kubernetes.test.ts', 'only npm run test:kubernetes runs it'],
 ] as const;
@@ -66,8 +73,17 @@ beforeAll(() => {
   symlinkSync(join(CHECKOUT, 'node_modules'), join(folder, 'node_modules'));
   for (const [name, body] of [...UNDECLARED, ...DECLARED, ['complete', COMPLETE]])
     write(`test/run/${name}.test.ts`, HEADER + body);
-  for (const [path] of [...ABSENT, ['test/forgotten.test.ts']]) write(path, HEADER);
+  for (const [path] of [...ABSENT, ['test/forgotten.test.ts'], [STARTED]]) write(path, HEADER);
   write('reports/containers.unavailable', 'no cgroups\n');
+  writePlan(join(folder, 'reports'), {
+    share: '1/6',
+    part: '',
+    minutes: 35,
+    base: null,
+    areas: [],
+    waiting: [entryOf(LATE)],
+    started: [entryOf(STARTED)],
+  });
   write('reports/rest.checks', 'SKIPPED chaos quorum: not in share 1/6\n');
   write(
     'vitest.config.mjs',
@@ -77,7 +93,7 @@ beforeAll(() => {
     export default { cacheDir: 'cache', test: { ...shared, projects: [{ extends: true, test: unit }] } };`,
   );
   node('node_modules/vitest/vitest.mjs', 'run', '--configLoader', 'native');
-  write('reports/absent.skips', node(join(CHECKOUT, 'scripts/ci/absent.ts'), 'reports', '1/6'));
+  write('reports/absent.skips', node(join(CHECKOUT, 'scripts/ci/absent.ts'), 'reports'));
   summary = node(
     join(CHECKOUT, '.ci/results.mjs'),
     'sum',
@@ -100,8 +116,8 @@ it.each(ABSENT)('%s is named: %s', (path, reason) => {
   expect(summary).toContain(`SKIPPED ${path} (the whole file): ${reason}\n`);
 });
 
-it('a file that no suite runs fails', () => {
-  expect(summary).toContain('FAILED test/forgotten.test.ts: skipped without a declared reason');
+it.each(['test/forgotten.test.ts', STARTED])('%s fails, which was due and did not run', (path) => {
+  expect(summary).toContain(`FAILED ${path}: skipped without a declared reason`);
 });
 
 it('a skipped check is named', () => {
@@ -110,5 +126,5 @@ it('a skipped check is named', () => {
 
 it('nothing else fails', () => {
   expect(summary).not.toContain('complete.test.ts');
-  expect(summary).toMatch(new RegExp(` passed, ${UNDECLARED.length + 1} failed\n$`));
+  expect(summary).toMatch(new RegExp(` passed, ${UNDECLARED.length + 2} failed\n$`));
 });

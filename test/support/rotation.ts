@@ -1,38 +1,25 @@
-/** The whole suite takes hours, so CI runs a common part for every commit, and one share of the rest. */
-import { globSync } from 'node:fs';
+/** The whole suite takes hours, so CI runs a common part for every commit, and chooses among these jobs (scripts/ci). */
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { shareOf } from '../mutants/share.ts';
 import { MAIN_PATHS } from './main-paths.ts';
 
-/** Each of these keeps two cores busy, so they run one at a time, after the others. */
+const ROOT = join(import.meta.dirname, '../..');
+
+const find = (pattern: string): string[] =>
+  globSync(pattern, { cwd: ROOT, exclude: ['**/node_modules'] }).sort();
+
+const ALL_FILES = find('test/**/*.test.ts');
+const REAL_FILES = ALL_FILES.filter((file) => file.endsWith('.real.test.ts'));
+
+/** Each of these keeps two cores busy, as every cluster of `init` does, so they run one at a time. */
 export const SERIAL_FILES: readonly string[] = [
-  'test/machines/access.real.test.ts',
-  'test/ctl/maintenance/restore/interrupted.real.test.ts',
-  'test/machines/rotation.real.test.ts',
-  'test/machines/services.real.test.ts',
-  'test/ctl/maintenance/restore/restore.real.test.ts',
-  'test/machines/rotation-absent.real.test.ts',
-  'test/machines/migrate-config.real.test.ts',
-  'test/machines/edit-config.real.test.ts',
-  'test/machines/backups.real.test.ts',
-  'test/machines/recover.real.test.ts',
-  'test/machines/addresses.real.test.ts',
-  'test/machines/restore-from.real.test.ts',
-  'test/machines/options.real.test.ts',
-  'test/machines/lifecycle.real.test.ts',
-  'test/machines/pgbouncer.real.test.ts',
-  'test/machines/etcd-replacement.real.test.ts',
-  'test/machines/etcd-recovery.real.test.ts',
-  'test/machines/full-disk.real.test.ts',
-  'test/health/machines.real.test.ts',
-  'test/machines/expected-members.real.test.ts',
-  'test/notify/notify.real.test.ts',
-  'test/health/unattended.real.test.ts',
-  'test/machines/idle.real.test.ts',
+  ...REAL_FILES.filter((file) => /\bsiteIn\(/.test(readFileSync(join(ROOT, file), 'utf8'))),
+  ...find('test/ctl/maintenance/restore/*.real.test.ts'),
   'test/e2e/cluster/held-logins.real.test.ts',
 ];
 
-/** Listed so that they spread evenly over the shares. */
+/** These take about two minutes, and spread evenly over the shares. */
 const SLOW_FILES: readonly string[] = [
   'test/postgres/rewind/rewind-standby.real.test.ts',
   'test/postgres/rewind/rejoin.real.test.ts',
@@ -74,14 +61,13 @@ const SLOW_FILES: readonly string[] = [
   'test/ctl/maintenance/upgrade/upgrade.real.test.ts',
   'test/ctl/maintenance/upgrade/layout.real.test.ts',
   'test/ctl/maintenance/drain/backups.real.test.ts',
-  'test/machines/obstacles.real.test.ts',
   'test/e2e/cluster/failover-slots.real.test.ts',
   'test/e2e/cluster/unpromotable.real.test.ts',
   'test/e2e/cluster/broken-archive.real.test.ts',
   'test/e2e/cluster/causes.real.test.ts',
 ];
 
-/** These check elections and fencing, so they run for every commit, like the main paths. */
+/** These check elections, fencing, `init` and `join`, so they run for every commit, like the main paths. */
 export const CONSTANT_FILES: readonly string[] = [
   ...MAIN_PATHS,
   'test/e2e/cluster/candidates.real.test.ts',
@@ -91,57 +77,61 @@ export const CONSTANT_FILES: readonly string[] = [
   'test/e2e/cluster/shutdown-lsn.real.test.ts',
   'test/e2e/cluster/store.real.test.ts',
   'test/e2e/cluster/takeover.real.test.ts',
+  'test/machines/power-loss.real.test.ts',
 ];
-
-const find = (pattern: string): string[] =>
-  globSync(pattern, {
-    cwd: join(import.meta.dirname, '../..'),
-    exclude: ['**/node_modules'],
-  }).sort();
-
-const ALL_FILES = find('test/**/*.test.ts');
-
-/** The real-server files that run side by side. A new file is among them without being listed. */
-const PARALLEL_FILES = [
-  ...new Set([...SLOW_FILES, ...ALL_FILES.filter((file) => file.endsWith('.real.test.ts'))]),
-].filter((file) => !SERIAL_FILES.includes(file) && !CONSTANT_FILES.includes(file));
 
 /** Runs in every share, with that share's mutants. */
 export const MUTANTS_FILE = 'test/sim/tests/mutants.sim.test.ts';
 
-/** Work that has the machine to itself. */
 export interface Job {
-  /** Its name in .ci/run. */
+  /** Its name in .ci/run. `files` are run by vitest, and need no images or packages. */
   readonly suite: string;
   /** An estimate for two cores, with the building of images and packages. */
   readonly minutes: number;
   readonly files: readonly string[];
+  /** It has the machine to itself. */
+  readonly alone: boolean;
 }
-
-const job = (suite: string, minutes: number, ...files: string[]): Job => ({
-  suite,
-  minutes,
-  files,
-});
 
 const tutorial = (part: string): string =>
   `test/e2e/containers/tutorial.${part && `${part}.`}container.test.ts`;
+
+/** The files that take clearly longer than the estimate of their kind, which is given below. */
+export const MINUTES: Readonly<Record<string, number>> = {
+  'test/machines/recover.real.test.ts': 3,
+  [tutorial('health')]: 11,
+  [tutorial('manual')]: 13,
+  [tutorial('system')]: 10,
+};
+
+const job = (suite: string, minutes: number, ...files: string[]): Job => ({
+  suite,
+  minutes: MINUTES[files[0] ?? ''] ?? minutes,
+  files,
+  alone: true,
+});
+
+const beside = (minutes: number, file: string): Job => ({
+  ...job('files', minutes, file),
+  alone: false,
+});
+
+const isRotated = (file: string): boolean => !CONSTANT_FILES.includes(file);
 
 const MACHINE_FILES = find('test/e2e/containers/tutorial.*container.test.ts');
 const IMAGE_FILES = ALL_FILES.filter(
   (file) => file.endsWith('.container.test.ts') && !MACHINE_FILES.includes(file),
 );
 
-const MACHINE_MINUTES: Readonly<Record<string, number>> = {
-  [tutorial('disk')]: 8,
-  [tutorial('health')]: 11,
-  [tutorial('manual')]: 13,
-  [tutorial('system')]: 10,
-};
+const MUTANT_JOBS = [job('mutants', 2), beside(2, MUTANTS_FILE)];
 
-const JOBS: readonly Job[] = [
-  ...SERIAL_FILES.map((file) => job('rest', 2, file)),
-  job('rest', 7, 'test/model/takeover.sim.test.ts'),
+const PARALLEL_JOBS = [...new Set([...SLOW_FILES, ...REAL_FILES])]
+  .filter((file) => isRotated(file) && !SERIAL_FILES.includes(file))
+  .map((file) => beside(SLOW_FILES.includes(file) ? 2 : 1, file));
+
+const LONE_JOBS: readonly Job[] = [
+  ...SERIAL_FILES.filter(isRotated).map((file) => job('files', 2, file)),
+  job('files', 7, 'test/model/takeover.sim.test.ts'),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) => job(`chaos-${mode}`, 1.5)),
   job('takeovers', 3),
   job('upgrade', 6, ...find('test/e2e/upgrade/*.install.test.ts')),
@@ -149,38 +139,29 @@ const JOBS: readonly Job[] = [
   job('site', 1),
   job('images', 10, ...IMAGE_FILES),
   job('postgres17', 10),
+  ...MACHINE_FILES.filter((file) => file !== tutorial('release')).map((file) =>
+    job('debian13', 9, file),
+  ),
   job('debian12', 9, tutorial('')),
   job('debian12', 10, tutorial('release')),
-  ...MACHINE_FILES.filter((file) => file !== tutorial('release')).map((file) =>
-    job('debian13', MACHINE_MINUTES[file] ?? 9, file),
-  ),
   job('chaos-machines', 9),
 ];
+
+/** Everything outside the common part. A new real-server or `tutorial.*` file is among them without being listed. */
+export const JOBS: readonly Job[] = [...MUTANT_JOBS, ...PARALLEL_JOBS, ...LONE_JOBS];
+
+export const ROTATED_FILES: readonly string[] = JOBS.flatMap(({ files }) => files);
 
 export const minutesOf = (jobs: readonly Job[]): number =>
   jobs.reduce((sum, { minutes }) => sum + minutes, 0);
 
 /**
- * Gives each job, longest first, to the share with the least work.
+ * Gives each job that runs alone, longest first, to the share with the least work.
  * @param share `K/N`, as for the mutants
  */
 export function jobsOf(share: string): readonly Job[] {
   const shares = Array.from({ length: Number(share.split('/')[1]) }, (): Job[] => []);
-  for (const next of JOBS.toSorted((one, other) => other.minutes - one.minutes))
+  for (const next of LONE_JOBS.toSorted((one, other) => other.minutes - one.minutes))
     shares.toSorted((one, other) => minutesOf(one) - minutesOf(other))[0]?.push(next);
-  return shareOf(shares, share).flat();
-}
-
-export function rotatedFilesOf(share: string): readonly string[] {
-  const alone = jobsOf(share).flatMap(({ files }) => files);
-  return [MUTANTS_FILE, ...shareOf(PARALLEL_FILES, share), ...alone];
-}
-
-/** @param part `common` or `rotated` limits the run to that part */
-export function filesLeftOut(share = '1/1', part?: string): readonly string[] {
-  const rotated = rotatedFilesOf('1/1');
-  const taken = part === 'common' ? [] : rotatedFilesOf(share);
-  return ALL_FILES.filter((file) =>
-    rotated.includes(file) ? !taken.includes(file) : part === 'rotated',
-  );
+  return [...MUTANT_JOBS, ...shareOf(PARALLEL_JOBS, share), ...shareOf(shares, share).flat()];
 }
