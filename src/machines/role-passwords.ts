@@ -1,14 +1,20 @@
 /** Gives Tenure's own roles their passwords. */
 import { PGBOUNCER_ROLE } from './files/pgbouncer-config.ts';
-import { type Machine, readPasswords } from './settings.ts';
+import { type Machine, type Passwords, readPasswords } from './settings.ts';
 import { identifier, literal, type Sql } from './sql.ts';
 
 /** A setting of the rewind role. It is part of the data, so it goes back with the passwords in a restore or rollback. */
 const ROTATION = 'tenure.rotation';
 
 /** The password of each role. An adopted server's superuser is left out, unless Tenure made its password. */
-export async function rolePasswords({ cluster, layout }: Machine): Promise<Map<string, string>> {
-  const { superuser, replication, rewind, pgbouncer } = await readPasswords(layout);
+export async function rolePasswords(machine: Machine): Promise<Map<string, string>> {
+  return passwordsByRole(machine, await readPasswords(machine.layout));
+}
+
+export function passwordsByRole(
+  { cluster }: Machine,
+  { superuser, replication, rewind, pgbouncer }: Passwords,
+): Map<string, string> {
   return new Map([
     ...(superuser === undefined ? [] : [[cluster.roles.superuser, superuser] as const]),
     [cluster.roles.replication, replication],

@@ -51,7 +51,7 @@ it.each([
   ['all', 'prepare', 'done', { kind: 'create' }],
   ['all', 'accept', 'open', { kind: 'passwords', phase: 'use' }],
   ['all', 'use', 'open', { kind: 'passwords', phase: 'retire' }],
-  ['all', 'retire', 'open', { kind: 'passwords', phase: 'done' }],
+  ['all', 'retire', 'open', { kind: 'check-logins' }],
   ['finish', 'done', 'open', { kind: 'authority', phase: 'switch' }],
   ['finish', 'done', 'switch', { kind: 'authority', phase: 'retire' }],
   ['finish', 'done', 'retire', { kind: 'authority', phase: 'done' }],
@@ -82,10 +82,46 @@ it.each<[Mode, Facts, RegExp]>([
   expect(`${kind} ${why}`).toMatch(expected);
 });
 
-it('keeps the CA that applications are getting, unless a removed machine has its key', () => {
-  const idWith = (removedHolders: string[]) =>
-    planOf('all', at('done', 'open', {}, { removedHolders }), SETTING).state.id;
-  expect([idWith([]), idWith(['db4'])]).toEqual([7, 8]);
+it('begins another rotation before --finish, and says what becomes of the new CA', () => {
+  const { state, lines } = planOf('all', at('done', 'open'), SETTING);
+  expect(nextStep('all', at('done', 'open'), state)).toMatchObject({
+    action: { kind: 'begin', id: 8 },
+  });
+  expect(lines).toContainEqual(expect.stringContaining('Discards the new CA'));
+});
+
+it('does not claim a replacement in a second --finish', () => {
+  const facts = at('done', 'done');
+  const { why } = nextStep('finish', facts, planOf('finish', facts, SETTING).state);
+  expect(why).toContain('this one replaced nothing');
+});
+
+const CLEAN = { failures: [], warnings: [], exceptions: [] };
+
+it('ends the rotation of the passwords after the logins', () => {
+  expect(nextStep('all', at('retire', 'open', {}, { logins: CLEAN }), STATE)).toMatchObject({
+    action: { kind: 'passwords', phase: 'done' },
+  });
+});
+
+it.each<[Partial<Facts>, RegExp]>([
+  [{}, /^act Trying the previous and the new passwords/],
+  [{ logins: CLEAN }, /^done the passwords are replaced$/],
+  [{ logins: CLEAN, continued: true }, /^done .* by those of the interrupted run$/],
+  [{ logins: { ...CLEAN, exceptions: ['db3'] } }, /^done .*, except on db3$/],
+  [{ logins: { ...CLEAN, failures: ['db3 accepts it'] } }, /^stop .* but db3 accepts it/],
+])('reports only what the logins have shown, in case %#', (more, expected) => {
+  const { kind, why } = nextStep('passwords', at('done', 'open', {}, more), STATE);
+  expect(`${kind} ${why}`).toMatch(expected);
+});
+
+it.each<[Facts, RegExp]>([
+  [at('done', 'done', {}, { stoppedServers: ['db3'] }), /does not run on db3.*with a clone/],
+  [at('done', 'done', { report: 'off', prepared: false }), /db3 .* cannot return/],
+  [at('done', 'open', { report: 'off', prepared: false }), /db3 is off. It catches up/],
+])('says when a machine gets the new passwords, in case %#', (facts, expected) => {
+  const lines = planOf('passwords', facts, SETTING).lines.filter((one) => one.includes('db3'));
+  expect(lines).toEqual([expect.stringMatching(expected)]);
 });
 
 it('exceeds the ids of the machines after etcd has lost the record', () => {

@@ -21,7 +21,7 @@ import { PORTS, siteIn, succeeded, type TestMachine } from './site.ts';
 
 const APP = { user: 'app', password: 'app' };
 const ACTION =
-  /^(Preparing|Sending|Restarting|Changing (the|to new)|Ending|Removing|The new \w+ work)/;
+  /^(Preparing|Sending|Restarting|Changing (the|to new)|Ending|Trying|Removing|The new \w+ work)/;
 const WALSENDERS = 'SELECT pid FROM pg_stat_replication ORDER BY 1';
 
 let lab: Lab;

@@ -15,7 +15,10 @@ import { type Action, basisOf, type Change } from './next-step.ts';
 import type { Rotation } from './record.ts';
 import { awaitsSecrets, withEnvelopes } from './registry-changes.ts';
 
-export async function act(cluster: Cluster, action: Action): Promise<void> {
+export async function act(
+  cluster: Cluster,
+  action: Exclude<Action, { kind: 'check-logins' }>,
+): Promise<void> {
   const { machine } = cluster;
   if (action.kind === 'restart-etcd')
     return await restartAndWait(machine, action.address, 'etcd', action.off);

@@ -1,6 +1,7 @@
 /** `tenurectl rotate`. */
 
 import * as z from 'zod';
+import { messageOf } from '../../base/errors.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { RotateOptions } from '../../ctl/machine-commands.ts';
 import { runProcedure } from '../../ctl/maintenance/runner.ts';
@@ -14,12 +15,13 @@ import { rolePasswords } from '../role-passwords.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { secretNames } from '../secrets/secrets.ts';
 import { withSession } from '../session.ts';
-import type { Machine } from '../settings.ts';
+import { type Machine, readPasswords } from '../settings.ts';
 import { act } from './actions.ts';
-import { type Facts, observe } from './facts.ts';
+import { type Facts, type LoginCheck, observe } from './facts.ts';
+import { checkLogins } from './login-check.ts';
 import { type Action, nextStep, type State, stateSchema } from './next-step.ts';
-import { offLines, planOf } from './plan.ts';
-import { COMMANDS, type Mode } from './record.ts';
+import { lockedOutBy, offLines, planOf } from './plan.ts';
+import { COMMANDS, type Mode, unfinished } from './record.ts';
 
 const tokenNamesSchema = z.object({ tokens: z.array(z.object({ name: z.string() })) });
 
@@ -42,7 +44,14 @@ export async function rotate(
     (role) => settings.pgbouncer || role !== PGBOUNCER_ROLE,
   );
   const setting = { layout, roles, superuser: settings.roles.superuser };
+  const previous = await readPasswords(layout);
+  const { rotation } = (await withCluster(layout, (cluster) => cluster.read())).registry;
+  const isInterrupted = unfinished(rotation) === mode;
+  const continued = mode !== 'finish' && isInterrupted && rotation?.passwords !== 'prepare';
   let off: readonly string[] = [];
+  let [last, logins]: [Facts | undefined, LoginCheck | undefined] = [undefined, undefined];
+  // Once there is another new CA, the registry no longer shows who missed the one before.
+  let lockedOut: readonly string[] | undefined;
   await withSession(machine, terminal, (session) =>
     runProcedure<Facts, State, Action>(
       session,
@@ -51,23 +60,38 @@ export async function rotate(
         title: TITLES[mode],
         command: COMMANDS[mode],
         question: `Continue in cluster ${scope}?`,
-        stateSchema,
+        // The record of a run that was killed after its last step must not pass for a new rotation.
+        stateSchema: isInterrupted ? stateSchema : null,
         // Each step connects anew, because this machine's certificates change.
         observe: async () => {
-          const facts = await withCluster(layout, observe);
-          off = offLines(mode, facts);
-          return facts;
+          last = await withCluster(layout, observe);
+          lockedOut ??= mode === 'all' ? lockedOutBy(mode, last) : undefined;
+          off = offLines(mode, last, lockedOut);
+          return { ...last, logins, continued };
         },
         plan: (facts) => planOf(mode, facts, { ...setting, now: clock.wall().getTime() }),
         next: (facts, state) => nextStep(mode, facts, state),
-        act: (action) => withCluster(layout, (cluster) => act(cluster, action)),
+        act: async (action) => {
+          if (action.kind !== 'check-logins')
+            return await withCluster(layout, (cluster) => act(cluster, action));
+          logins = last && (await checkLogins(machine, last, previous));
+          for (const line of logins?.warnings ?? []) terminal.warn(`Warning: ${line}`);
+        },
       },
       options,
     ),
   );
   if (options.dryRun) return;
-  const kept = mode === 'all' ? [] : await withCluster(layout, keptCredentials);
-  terminal.say(['', ...whatRemains(mode, machine), ...off, ...kept].join('\n'));
+  const again = continued
+    ? [`If a password has leaked since the interrupted run, run ${COMMANDS[mode]} again.`]
+    : [];
+  const kept =
+    mode === 'all'
+      ? []
+      : await withCluster(layout, keptCredentials).catch((error: unknown) => [
+          `The API tokens and secrets are unchanged, and could not be listed: ${messageOf(error)}`,
+        ]);
+  terminal.say(['', ...whatRemains(mode, machine), ...again, ...off, ...kept].join('\n'));
 }
 
 function whatRemains(mode: Mode, { layout }: Machine): string[] {

@@ -1,6 +1,7 @@
 /** What `tenurectl rotate` observes. */
 import { messageOf } from '../../base/errors.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
+import { isHeldBack } from '../../core/model/replay-obstacle.ts';
 import { asksForStandbyCluster } from '../../core/model/settings.ts';
 import { upgradeProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
@@ -17,13 +18,15 @@ import { isStandby, remoteSql } from '../sql.ts';
 import { etcdFollows } from './handshakes.ts';
 import { positionOf, type Report, type Rotation, reportSchema } from './record.ts';
 import { isPrepared, removedHolders } from './registry-changes.ts';
-import { replaysLate } from './roles.ts';
 
 const REPORT_MS = 5000;
 
 export interface MachineFacts {
   readonly name: string;
   readonly address: string;
+  /** Its other addresses from which it connects. */
+  readonly sources?: readonly string[] | undefined;
+  readonly witness?: boolean;
   readonly voter: boolean;
   /** It has what it needs for the recorded CA. */
   readonly prepared: boolean;
@@ -31,6 +34,13 @@ export interface MachineFacts {
   readonly report: Report | 'off' | { readonly error: string };
   /** Absent: it has no etcd member, or the question has not come up. */
   readonly etcd?: 'current' | 'outdated' | 'unanswered';
+}
+
+export interface LoginCheck {
+  readonly failures: readonly string[];
+  readonly warnings: readonly string[];
+  /** The machines whose PostgreSQL does not run, or has yet to replay the change as the plan said. */
+  readonly exceptions: readonly string[];
 }
 
 export interface Facts {
@@ -41,9 +51,18 @@ export interface Facts {
   /** The leader's lease could run out while etcd restarts without a quorum. */
   readonly shortTtl?: boolean;
   readonly removedHolders: readonly string[];
+  /** Running standbys whose replay is paused or delayed. */
   readonly lateStandbys: readonly string[];
+  /** Running standbys with the tag `nostream`. */
+  readonly archiveStandbys?: readonly string[];
+  /** Database machines that run without their PostgreSQL, as one that waits for a clone does. */
+  readonly stoppedServers?: readonly string[];
   /** Why a login with this machine's passwords and ca.crt fails. Tested once all machines have followed. */
   readonly loginFailure: string | null;
+  /** Absent until this command has tried the logins. */
+  readonly logins?: LoginCheck | undefined;
+  /** This command did not make the new passwords, but an interrupted one did. */
+  readonly continued?: boolean;
 }
 
 export function hasFollowed({ report }: MachineFacts, rotation: Rotation): boolean {
@@ -58,13 +77,18 @@ export async function observe(cluster: Cluster): Promise<Facts> {
   const machines = await Promise.all(
     registry.machines.map((one) => observeMachine(machine, snapshot, one)),
   );
+  const standbys = view.members.filter(({ name }) => name !== view.leader?.name);
+  const running = standbys.filter(({ state }) => state === 'running');
+  const namesOf = (all: readonly { name: string }[]): string[] => all.map(({ name }) => name);
   const facts = {
     rotation,
     machines,
     obstacles: obstaclesOf(snapshot, machines),
     shortTtl: view.config.kind === 'valid' && Number(view.config.values.ttl) < LEAST_TTL_SECONDS,
     removedHolders: removedHolders(registry),
-    lateStandbys: view.members.filter(replaysLate).map(({ name }) => name),
+    lateStandbys: namesOf(running.filter(({ tenure }) => isHeldBack(tenure?.replay))),
+    archiveStandbys: namesOf(running.filter(({ tags }) => tags.nostream)),
+    stoppedServers: namesOf(standbys.filter((one) => !running.includes(one))),
     loginFailure: null,
   };
   if (!rotation || !machines.every((one) => hasFollowed(one, rotation))) return facts;
@@ -86,12 +110,12 @@ async function observeMachine(
   { registry, voters }: Snapshot,
   entry: Entry,
 ): Promise<MachineFacts> {
-  const { name, address } = entry;
+  const { name, address, sources, witness } = entry;
   const authority = registry.rotation?.authority;
   // An external etcd still admits a machine that has missed everything.
   const prepared =
     !machine.cluster.own_etcd || (authority !== undefined && isPrepared(entry, authority));
-  const facts = { name, address, voter: voters.includes(address), prepared };
+  const facts = { name, address, sources, witness, voter: voters.includes(address), prepared };
   try {
     const answer = await requestPeer(machine, address, '/rotation', {}, REPORT_MS);
     const report = reportSchema.parse(answer);

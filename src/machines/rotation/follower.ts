@@ -17,7 +17,7 @@ import { findObstacles } from './obstacles.ts';
 import { followPasswords } from './password-files.ts';
 import { type Authority, positionOf, type Report, type Rotation } from './record.ts';
 import { withNewRequest, withProgress } from './registry-changes.ts';
-import { endSessions, roleKeeper } from './roles.ts';
+import { endRemainingSessions, endSessions, roleKeeper } from './roles.ts';
 
 /** The daemon keeps its previous certificates if etcd does not answer during a reload. */
 const RELOAD_AGAIN_MS = 5000;
@@ -85,6 +85,7 @@ export class RotationFollower {
         ? await this.#reach(snapshot, registry.rotation, entry)
         : null;
       await this.#keepRoles(snapshot);
+      await endRemainingSessions(this.#context, snapshot);
     } catch (error) {
       this.#waiting = messageOf(error);
       throw error;

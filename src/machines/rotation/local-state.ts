@@ -17,6 +17,8 @@ const stateSchema = z.object({
   passwords: passwordsSchema.optional(),
   /** Until it is retired. Absent on a machine that joined with the new passwords. */
   formerApiPassword: z.string().optional(),
+  /** Its PostgreSQL was stopped or behind when the sessions ended, and may have admitted a previous password since. */
+  sessionsRemain: z.boolean().optional(),
   /** The registry may still know this machine by its previous key. */
   formerRequest: z.string().optional(),
 });

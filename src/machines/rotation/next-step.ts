@@ -8,6 +8,8 @@ export const stateSchema = z.object({
   id: z.int(),
   /** The machines that the confirmed plan of `--finish` locks out. */
   lockedOut: z.array(z.string()),
+  /** An earlier `--finish` has left nothing to do. */
+  finished: z.boolean().optional(),
 });
 
 export type State = z.infer<typeof stateSchema>;
@@ -21,7 +23,8 @@ export type Change =
 export type Action =
   /** It has no effect unless the registry still has this `basis`. */
   | (Change & { readonly basis: string })
-  | { readonly kind: 'restart-etcd'; readonly address: string; readonly off: string[] };
+  | { readonly kind: 'restart-etcd'; readonly address: string; readonly off: string[] }
+  | { readonly kind: 'check-logins' };
 
 type Next = Step<State, Action>;
 type Advance = readonly [why: string, change: Change];
@@ -33,7 +36,13 @@ const AFTER_PASSWORDS: Readonly<Record<Exclude<Rotation['passwords'], 'done'>, A
     "Ending the previous API password and the sessions of Tenure's roles",
     { kind: 'passwords', phase: 'retire' },
   ],
-  retire: ['The new passwords work', { kind: 'passwords', phase: 'done' }],
+  retire: ['The new passwords are in force', { kind: 'passwords', phase: 'done' }],
+};
+
+const CHECK_LOGINS: Next = {
+  kind: 'act',
+  why: 'Trying the previous and the new passwords on every machine',
+  action: { kind: 'check-logins' },
 };
 
 const AFTER_AUTHORITY: Readonly<Record<Exclude<Authority['phase'], 'done'>, Advance>> = {
@@ -75,18 +84,46 @@ export function nextStep(mode: Mode, facts: Facts, state: State): Next {
       abandoned: true,
       why: `etcd no longer has this rotation; run ${COMMANDS.all}`,
     };
-  if (mode !== 'finish')
-    return rotation.passwords === 'done'
-      ? {
-          kind: 'done',
-          why: `the passwords are replaced${mode === 'all' ? ', and both CAs are valid' : ''}`,
-        }
-      : (awaited(mode, facts, rotation) ?? act(AFTER_PASSWORDS[rotation.passwords]));
+  if (mode !== 'finish') {
+    const { passwords } = rotation;
+    if (passwords === 'done') return conclusion(mode, facts);
+    const isUnchecked = passwords === 'retire' && facts.logins === undefined;
+    return (
+      awaited(mode, facts, rotation) ??
+      (isUnchecked ? CHECK_LOGINS : act(AFTER_PASSWORDS[passwords]))
+    );
+  }
   const phase = rotation.authority?.phase ?? 'done';
-  if (phase === 'done') return { kind: 'done', why: "the machines' keys and the CA are replaced" };
+  if (phase === 'done')
+    return {
+      kind: 'done',
+      why: state.finished
+        ? `an earlier run has changed to the new CA, and this one replaced nothing; to replace it again, run ${COMMANDS.all}`
+        : `the machines' keys and the CA are replaced${exceptOn(machines.flatMap(({ name, report }) => (report === 'off' ? name : [])))}`,
+    };
   const refusal = phase === 'open' ? whyNotSwitch(facts, state) : null;
   if (refusal !== null) return { kind: 'stop', abandoned: true, why: refusal };
   return awaited(mode, facts, rotation) ?? act(AFTER_AUTHORITY[phase]);
+}
+
+function exceptOn(names: readonly string[]): string {
+  return names.length === 0 ? '' : `, except on ${names.join(', ')}`;
+}
+
+function conclusion(mode: Mode, { logins, continued }: Facts): Next {
+  if (logins === undefined) return CHECK_LOGINS;
+  if (logins.failures.length > 0)
+    return {
+      kind: 'stop',
+      abandoned: true,
+      why: `the files have new passwords, but ${logins.failures.join('; ')}. Look for a pg_hba rule or a line of pgbouncer-users.txt that overrides the password, then run ${COMMANDS[mode]} again`,
+    };
+  const which = continued ? ' by those of the interrupted run' : '';
+  const authorities = mode === 'all' ? ', and both CAs are valid' : '';
+  return {
+    kind: 'done',
+    why: `the passwords are replaced${which}${exceptOn(logins.exceptions)}${authorities}`,
+  };
 }
 
 function whyNotSwitch(facts: Facts, { lockedOut }: State): string | null {

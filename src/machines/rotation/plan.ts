@@ -19,9 +19,7 @@ export interface Setting {
 export function planOf(mode: Mode, facts: Facts, setting: Setting): Plan<State> {
   const { rotation, machines } = facts;
   const phase = rotation?.authority?.phase;
-  // Applications may already have the new CA, so only a removed machine that has its key is a reason for another.
-  const isOpen = mode === 'all' && phase === 'open' && facts.removedHolders.length === 0;
-  const continues = mode === 'finish' || unfinished(rotation) === mode || isOpen;
+  const continues = mode === 'finish' || unfinished(rotation) === mode;
   const ids = machines.map(({ report }) => (report !== 'off' && 'id' in report ? report.id : 0));
   const last = rotation?.id ?? 0;
   const state = {
@@ -29,9 +27,9 @@ export function planOf(mode: Mode, facts: Facts, setting: Setting): Plan<State> 
     lockedOut: machines.filter(isLockedOut).map(({ name }) => name),
   };
   const problems = problemsOf(mode, facts);
-  if (continues && unfinished(rotation) === null && (isOpen || phase === 'done'))
+  if (mode === 'finish' && phase === 'done')
     return {
-      state,
+      state: { ...state, finished: true },
       problems,
       lines: ['An earlier run has completed this step; nothing is replaced again.'],
     };
@@ -81,14 +79,32 @@ function startLines(mode: Mode, facts: Facts, { layout, roles, superuser }: Sett
       ? `Applications that log in as ${superuser} need the new password at once. It will be in ${layout.passwords}.`
       : `The password of ${superuser} stays, because Tenure did not make it.`,
     'A standby cluster or another client that uses these roles needs their new passwords.',
-    ...facts.lateStandbys.map(
-      (name) =>
-        `${name} replays WAL late, and accepts the previous passwords until it replays the change.`,
-    ),
+    ...standbyLines(facts),
     ...(mode === 'all'
       ? [`Creates a new CA. The present one stays valid until ${COMMANDS.finish}.`]
       : []),
+    ...(mode === 'all' && facts.rotation?.authority?.phase === 'open'
+      ? [
+          `Discards the new CA of the last rotation, so applications that have it need ${layout.caCert} again. ${COMMANDS.passwords} keeps that CA.`,
+        ]
+      : []),
     'Revokes all join tokens.',
+  ];
+}
+
+function standbyLines({
+  lateStandbys,
+  archiveStandbys = [],
+  stoppedServers = [],
+}: Facts): string[] {
+  const until = 'accepts the previous passwords until it replays the change';
+  return [
+    ...lateStandbys.map((name) => `${name} replays WAL late, and ${until}.`),
+    ...archiveStandbys.map((name) => `${name} has the tag nostream, and ${until}.`),
+    ...stoppedServers.map(
+      (name) =>
+        `PostgreSQL does not run on ${name}. It gets the new passwords with a clone, or when it replays the change.`,
+    ),
   ];
 }
 
@@ -128,14 +144,28 @@ function haproxyLines(mode: Mode, { machines }: Facts): string[] {
   ];
 }
 
-export function offLines(mode: Mode, { machines }: Facts): string[] {
-  return machines
+/** The machines that have missed a change of the CA, or will miss this one. */
+export function lockedOutBy(mode: Mode, { machines, rotation }: Facts): string[] {
+  const hasChanged = (rotation?.authority?.phase ?? 'open') !== 'open';
+  return mode === 'finish' || hasChanged
+    ? machines.filter(isLockedOut).map(({ name }) => name)
+    : [];
+}
+
+export function offLines(
+  mode: Mode,
+  facts: Facts,
+  lockedOut: readonly string[] = lockedOutBy(mode, facts),
+): string[] {
+  return facts.machines
     .filter(({ report }) => report === 'off')
-    .map(({ name, prepared }) => {
-      if (mode === 'finish' && !prepared)
+    .map(({ name, witness }) => {
+      if (lockedOut.includes(name))
         return `${name} is off and lacks the new CA, so it cannot return: ${rejoinAdvice(name)}.`;
       const limit =
         mode === 'all' ? ` before ${COMMANDS.finish}, and must otherwise join again` : '';
-      return `${name} is off. It catches up if it returns${limit}.`;
+      const meanwhile =
+        mode === 'finish' || witness ? '' : ' Until it has, it accepts the previous passwords.';
+      return `${name} is off. It catches up if it returns${limit}.${meanwhile}`;
     });
 }

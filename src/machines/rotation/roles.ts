@@ -10,7 +10,7 @@ import { isStandby, literal, localSql } from '../sql.ts';
 import type { Context } from './context.ts';
 
 /** Such a standby learns of new passwords much later. */
-export function replaysLate(member: Member): boolean {
+function replaysLate(member: Member): boolean {
   return isHeldBack(member.tenure?.replay) || member.tags.nostream;
 }
 
@@ -49,15 +49,38 @@ export function roleKeeper({
  * replication, clones and rewinds continue.
  * @returns what must happen first, or null
  */
-export async function endSessions(
-  { machine, state, log }: Context,
-  { view, registry }: Snapshot,
-): Promise<string | null> {
-  if (!(await isReachable(machine.address, machine.ports.postgres))) return null;
+export async function endSessions(context: Context, snapshot: Snapshot): Promise<string | null> {
+  const { machine, state } = context;
+  const found = await passwordsInData(context);
+  const late =
+    snapshot.view.leader?.name !== machine.name &&
+    snapshot.view.members.some((one) => one.name === machine.name && replaysLate(one));
+  if (found === 'previous' && !late) return 'its PostgreSQL has not received the new passwords';
+  if (found !== 'stopped') await terminate(context, snapshot);
+  await state.update({ sessionsRemain: found !== 'new' || undefined });
+  return null;
+}
+
+/** Ends the sessions once more when a server that was stopped or behind has the new passwords. */
+export async function endRemainingSessions(context: Context, snapshot: Snapshot): Promise<void> {
+  if (!(await context.state.read()).sessionsRemain) return;
+  // A server that is starting refuses the query.
+  if ((await passwordsInData(context).catch(() => 'stopped')) !== 'new') return;
+  await terminate(context, snapshot);
+  await context.state.update({ sessionsRemain: undefined });
+}
+
+async function passwordsInData({
+  machine,
+  state,
+}: Context): Promise<'new' | 'previous' | 'stopped'> {
+  if (!(await isReachable(machine.address, machine.ports.postgres))) return 'stopped';
+  const found = await rotationOfRoles(machine, await localSql(machine));
+  return found < (await state.read()).used ? 'previous' : 'new';
+}
+
+async function terminate({ machine, log }: Context, { registry }: Snapshot): Promise<void> {
   const sql = await localSql(machine);
-  const late = view.members.some((one) => one.name === machine.name && replaysLate(one));
-  if (!late && (await rotationOfRoles(machine, sql)) < (await state.read()).used)
-    return 'its PostgreSQL has not received the new passwords';
   const list = (values: Iterable<string>): string => [...values].map(literal).join(', ');
   const names = registry.machines.map(({ name }) => name);
   const addresses = registry.machines.map(({ address }) => address);
@@ -71,5 +94,4 @@ export async function endSessions(
       AND (application_name IN (${list([...names, 'pg_basebackup', 'pg_rewind'])})
         OR application_name LIKE '%slotsync worker'))`);
   log(`ended ${ended.length} sessions of Tenure's roles`);
-  return null;
 }
