@@ -11,6 +11,7 @@ import { describeFound, mayHoldSecret, pathText } from './errors.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
 import { type Tree, withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
+import { inspect, jsonSchema } from './schema/inspect.ts';
 import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { parseDuration } from './schema/values.ts';
 import { secretFaults } from './secret-faults.ts';
@@ -26,7 +27,7 @@ const TIMES = [
 ] as const;
 
 /**
- * One line for each changed value that is invalid. Unknown keys and existing faults are accepted.
+ * One line for each changed value that is invalid. Existing faults, and unknown keys outside `tenure`, are accepted.
  * @param patroni the members that run Patroni, whose higher minimums then apply to all
  */
 export function dynamicFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
@@ -63,6 +64,9 @@ function warningsOf(tree: Tree): string[] {
 function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
   const { postgresql, ...shape } = dynamicSchema.shape;
   const faults = faultsOf(shape, before, after, []);
+  // No script keeps its own keys there, so an unknown one is misspelt or misplaced.
+  const own = changedPart(before.tenure, after.tenure);
+  faults.push(...inspect(jsonSchema(shape.tenure), own, ['tenure']).warnings);
   const section = after.postgresql;
   if (section !== undefined && section !== null && !isObject(section))
     faults.push(fault(['postgresql'], section, 'a map'));
@@ -93,6 +97,18 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
     faults.push(fault(['standby_cluster'], asked, NEEDS_SOURCE));
   if (faults.length > 0) return faults;
   return [...unitFaults(before, after, patroni), ...floorFaults(before, after, patroni)];
+}
+
+function changedPart(before: unknown, after: unknown): Tree {
+  const old = isObject(before) ? before : {};
+  return Object.fromEntries(
+    Object.entries(isObject(after) ? after : {}).flatMap(([key, value]) => {
+      if (same(value, old[key])) return [];
+      if (!isObject(value) || !isObject(old[key])) return [[key, value]];
+      const below = changedPart(old[key], value);
+      return Object.keys(below).length === 0 ? [] : [[key, below]];
+    }),
+  );
 }
 
 /** Refuses units that {@link plainly} has not converted, because Patroni would ignore all of `/config` for one. */

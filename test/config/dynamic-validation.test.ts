@@ -52,3 +52,16 @@ describe('a new /config', () => {
     expect(dynamicFaults(low, { ...low, pause: true }, ['n2']), 'was there before').toEqual([]);
   });
 });
+
+it('refuses a changed key under tenure that is unknown, and no other unknown key', () => {
+  const before = { tenure: { stored: 1, backup: { repository: '/b', stored: 1 } } };
+  const faultsOf = (tenure: object) =>
+    dynamicFaults(before, { ofScript: 1, tenure: { ...before.tenure, ...tenure } }, []);
+  expect(faultsOf({ pgbouncer: true })).toEqual([]);
+  expect(faultsOf({ backup: { ...before.tenure.backup, retention: 3 } })).toEqual([]);
+  expect(faultsOf({ pgbouncr: true })).toEqual([expect.stringContaining('mean pgbouncer?')]);
+  expect(faultsOf({ stored: 2 })).toEqual([expect.stringContaining('tenure.stored is unknown')]);
+  expect(faultsOf({ backup: { repository: '/b', retension: 3 } })).toEqual([
+    expect.stringContaining('tenure.backup.retension'),
+  ]);
+});

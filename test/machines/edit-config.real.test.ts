@@ -72,6 +72,46 @@ it('refuses what a member could not run with, and changes nothing', async () => 
   expect(await shown()).toBe(before);
 });
 
+it('refuses a misspelt key under tenure', async () => {
+  expect(await db1.ctl('edit-config', '--force', '-s', 'tenure.pgbouncr=true')).toEqual({
+    code: 1,
+    text: expect.stringMatching(/Error: tenure.pgbouncr .*did you mean pgbouncer/),
+  });
+});
+
+it('refuses a limit below what the server holds', async () => {
+  await edit('-p', 'wal_level=logical', '-p', 'max_prepared_transactions=5');
+  // The standby comes first, because the primary's limits may not exceed its own.
+  for (const name of ['db2', 'db1']) succeeded(await db1.ctl('restart', 'shop', name, '--force'));
+  await expect.poll(() => db1.values('SHOW wal_level'), WAIT).toEqual(['logical']);
+  await db1.values("SELECT pg_create_logical_replication_slot('feed', 'pgoutput')");
+  await db1.values(
+    "SELECT pg_create_physical_replication_slot('s' || n) FROM generate_series(1, 3) n",
+  );
+  await db1.values(
+    "SELECT pg_replication_origin_create('o' || n), pg_replication_origin_advance('o' || n, '0/1') FROM generate_series(1, 7) n",
+  );
+  const client = await db1.connect(PORTS.postgres);
+  for (const name of ['a', 'b']) await client.query(`BEGIN; PREPARE TRANSACTION '${name}'`);
+  await client.end();
+  for (const [value, cause] of [
+    ['wal_level=replica', /db1: .*wal_level = replica.*1 logical replication slot \(feed\)/],
+    ['wal_level=null', /db1: .*wal_level = replica/],
+    ['max_replication_slots=4', /db1: .*max_replication_slots = 4.* 5 replication slots/],
+    ['max_replication_slots=6', /db1: .*max_replication_slots = 6.* 7 replication origins/],
+    ['max_prepared_transactions=1', /db1: .* 2 prepared transactions \(a, b\)/],
+  ] as const)
+    expect
+      .soft(await db1.ctl('edit-config', '--force', '-p', value))
+      .toEqual({ code: 1, text: expect.stringMatching(cause) });
+  await edit('-p', 'max_replication_slots=7', '-p', 'max_prepared_transactions=2');
+  await edit('-p', 'max_replication_slots=20', '-p', 'max_prepared_transactions=5');
+  for (const name of ['a', 'b']) await db1.values(`ROLLBACK PREPARED '${name}'`);
+  await db1.values(
+    "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name <> 'db2'",
+  );
+}, 180_000);
+
 it('names overrides and pending restarts, also in a pause', async () => {
   await editYaml(db2.layout.tenure, { 'postgresql.parameters.work_mem': '5MB' });
   succeeded(await db1.ctl('reload', 'shop', 'db2', '--force'));

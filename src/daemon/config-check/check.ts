@@ -22,6 +22,7 @@ import { type TrialSettings, trialStart } from '../../postgres/conf/trial-start.
 import { databaseOf, type Parts } from '../../postgres/parts.ts';
 import { presentTarget } from '../../postgres/sql/local-session.ts';
 import type { ConfigChange, ConfigCheck } from '../../protocol/config-check.ts';
+import { exceededLimits } from './in-use.ts';
 import { fileOf, overridesOf } from './overrides.ts';
 import { type Access, lockouts, type OwnLogin } from './own-logins.ts';
 
@@ -38,6 +39,7 @@ type Check = (subject: Subject, change: ConfigChange) => Findings | Promise<Find
 const CHECKS: readonly Check[] = [
   checkValues,
   checkStart,
+  checkLimits,
   checkLogins,
   checkCron,
   checkOverrides,
@@ -117,6 +119,11 @@ async function checkStart({ config, parts }: Subject, change: ConfigChange): Pro
       else found.problems.push(`PostgreSQL cannot run with the change: ${why}`);
   }
   return found;
+}
+
+async function checkLimits({ config, parts }: Subject, change: ConfigChange): Promise<Findings> {
+  const [before, after] = settingsAround(config, change, 'primary');
+  return { problems: await exceededLimits(parts, before.parameters, after.parameters) };
 }
 
 async function checkLogins(subject: Subject, change: ConfigChange): Promise<Findings> {
