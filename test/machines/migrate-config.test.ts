@@ -178,6 +178,15 @@ it.each<[string, Edits]>([
   });
 });
 
+it('shows as staying only the values that stay', async () => {
+  const edits = (value: string): Edits => ({ parameters: [`timezone: ${value}`] });
+  const text = await new Files(edits('Asia/Tokyo'), edits('Asia/Tokyo'), edits('UTC')).text();
+  const [moves, stays] = text.split('Stays in main.yml as an override');
+  expect(moves).toContain('timezone: Asia/Tokyo');
+  expect(stays).toContain('db3: UTC');
+  expect(stays).not.toContain('Asia/Tokyo');
+});
+
 it('does not put in force a value of /config that the files have overridden', async () => {
   const files = new Files({}, {});
   files.config = { postgresql: { parameters: { work_mem: '64MB' } } };

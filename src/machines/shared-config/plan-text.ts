@@ -52,13 +52,17 @@ function comparison(
 }
 
 /** The keys that stay in some machine's file. */
-export function remainingKeys({ machines }: Sources, { edits }: Migration): string[] {
-  return keysIn(machines.map(({ values }) => values)).filter((key) =>
-    machines.some(({ name, values }) => {
-      const edit = edits.get(name);
-      return key in values && !(edit && editedKeys(edit).includes(key));
-    }),
+export function remainingKeys(sources: Sources, migration: Migration): string[] {
+  return keysIn(sources.machines.map(({ values }) => values)).filter(
+    (key) => keepersOf(key, sources, migration).length > 0,
   );
+}
+
+function keepersOf(key: string, { machines }: Sources, { edits }: Migration): MachineSettings[] {
+  return machines.filter(({ name, values }) => {
+    const edit = edits.get(name);
+    return key in values && !(edit && editedKeys(edit).includes(key));
+  });
 }
 
 export function migrationLines(
@@ -110,7 +114,7 @@ export function migrationLines(
         return section(titleOf(key), comparison(key, changed, valueOn));
       }),
     ),
-    ...overrideLines(sources, migration),
+    ...overrideLines(sources, migration, moved),
     ...section(
       'Stays in main.yml, because the cluster cannot take it over:',
       keysIn(machines.map(({ others }) => others)).flatMap((key) =>
@@ -123,7 +127,11 @@ export function migrationLines(
   ];
 }
 
-function overrideLines(sources: Sources, migration: Migration): string[] {
+function overrideLines(
+  sources: Sources,
+  migration: Migration,
+  moved: ReadonlySet<string>,
+): string[] {
   const { machines } = sources;
   const { values } = migration;
   const keys = remainingKeys(sources, migration);
@@ -138,11 +146,8 @@ function overrideLines(sources: Sources, migration: Migration): string[] {
       'Stays in main.yml as an override, because it differs or holds a secret:',
       keys.flatMap((key) =>
         section(titleOf(key), [
-          ...comparison(key, machines, (one) => valueInForce(one, values, key)),
-          ...(key in values &&
-          machines.every((one) => !isDeepStrictEqual(valueInForce(one, values, key), values[key]))
-            ? valueLines('the cluster', key, values[key])
-            : []),
+          ...comparison(key, keepersOf(key, sources, migration), (one) => one.values[key]),
+          ...(moved.has(key) ? [] : valueLines('the cluster', key, values[key])),
         ]),
       ),
     ),
