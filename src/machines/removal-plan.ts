@@ -11,8 +11,10 @@ export interface Removal {
   readonly leader: string | null;
   /** The leader's PostgreSQL was just seen running as a primary. */
   readonly primaryRuns: boolean;
-  /** The standbys that stream. */
+  /** The standbys that stream, and have just answered. */
   readonly standbys: readonly string[];
+  /** Those of them with the tag `nosync` or `nofailover`, which confirm no commit. */
+  readonly asynchronous?: readonly string[];
   readonly paused: boolean;
   /** How many standbys commits wait for even when they are gone: 1 in strict mode, otherwise 0. */
   readonly requiredStandbys: number;
@@ -26,7 +28,7 @@ export function removalProblems(removal: Removal): string[] {
 }
 
 function dataProblems(removal: Removal): string[] {
-  const { name, leader, standbys } = removal;
+  const { name, leader, standbys, asynchronous = [] } = removal;
   const others = standbys.filter((one) => one !== name);
   const problems: string[] = [];
   if (leader === name && others.length === 0)
@@ -35,7 +37,7 @@ function dataProblems(removal: Removal): string[] {
     problems.push(`${name} is the leader; run tenurectl switchover, or wait for the failover`);
   else if (leader === null || !removal.primaryRuns)
     problems.push(`no other member runs as the primary, so ${name} may have the only current copy`);
-  else if (others.length < removal.requiredStandbys)
+  else if (others.filter((one) => !asynchronous.includes(one)).length < removal.requiredStandbys)
     problems.push(`with synchronous_mode_strict, commits would wait for ever without ${name}`);
   if (removal.paused)
     problems.push('the cluster is paused, and would keep the slots; run tenurectl resume');
@@ -89,9 +91,15 @@ export function describeAwaited(change: EtcdChange, removed: readonly string[]):
 }
 
 /** Takes the registry from before the command. It does not record whether a removal preceded the last rotation. */
-export function credentialsNote({ machines, rotation }: Registry, name: string): string {
+export function credentialsNote(
+  { machines, rotation }: Registry,
+  name: string,
+  ownEtcd = true,
+): string {
   const entry = machines.find((one) => one.name === name);
   const authority = rotation?.authority;
+  if (!ownEtcd)
+    return `${name} may still have valid credentials. To lock it out, run tenurectl rotate, and replace its login for the external etcd.`;
   return authority === undefined ||
     (entry !== undefined && (authority.phase !== 'done' || isPrepared(entry, authority)))
     ? `${name} still has valid credentials. To lock it out, run: tenurectl rotate`

@@ -104,6 +104,7 @@ describe('removing c', () => {
     [{ primaryRuns: false }, 'may have the only current copy'],
     [{ standbys: ['c'], requiredStandbys: 1 }, 'synchronous_mode_strict'],
     [{ paused: true }, 'tenurectl resume'],
+    [{ requiredStandbys: 1, standbys: ['x'], asynchronous: ['x'] }, 'synchronous_mode_strict'],
   ])('with %j gives %s', (change, problem) => {
     const expected = problem === null ? [] : [expect.stringContaining(problem)];
     expect(removalProblems({ ...usual, ...change })).toEqual(expected);

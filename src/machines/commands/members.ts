@@ -11,6 +11,7 @@ import { runProcedure } from '../../ctl/maintenance/runner.ts';
 import { keeperWarning, switchProblem } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
+import { isReachable } from '../network.ts';
 import { statusOf } from '../protocol.ts';
 import { type Entry, vacated, withoutMachine } from '../registry.ts';
 import {
@@ -54,6 +55,34 @@ export async function listMachines(
   );
 }
 
+/** A member key says "streaming" for up to ttl after its machine has died, so each standby is asked. */
+async function liveStandbys(machine: Machine, { view, registry }: Snapshot): Promise<string[]> {
+  const asked = view.members.map(async ({ name, replicationState }) => {
+    if (replicationState !== 'streaming') return [];
+    const address = registry.machines.find((one) => one.name === name)?.address;
+    if (address === undefined) return [name];
+    const sql = await remoteSql(machine, address, machine.ports.postgres);
+    return (await isStandby(sql).catch(() => false)) ? [name] : [];
+  });
+  return (await Promise.all(asked)).flat();
+}
+
+/** What the cluster lacks without this machine, although it may be removed. */
+export async function removalWarnings(
+  machine: Machine,
+  snapshot: Snapshot,
+  { name, witness }: Entry,
+): Promise<string[]> {
+  const isAlone = !witness && (await liveStandbys(machine, snapshot)).every((one) => one === name);
+  const warnings = [
+    keeperWarning(snapshot.view, name),
+    isAlone
+      ? 'no other standby streams, so the primary has the only current copy afterwards'
+      : null,
+  ];
+  return warnings.flatMap((one) => (one === null ? [] : `Warning: ${one}.`));
+}
+
 export async function problemsOf(
   cluster: Cluster,
   snapshot: Snapshot,
@@ -69,11 +98,15 @@ export async function problemsOf(
     primary === null || entry.witness
       ? null
       : await remoteSql(machine, primary, machine.ports.postgres);
+  const standbys = entry.witness ? [] : await liveStandbys(machine, snapshot);
   return removalProblems({
     ...entry,
     leader: view.leader?.name ?? null,
     primaryRuns: sql !== null && !(await isStandby(sql).catch(() => true)),
-    standbys: view.members.flatMap((one) => (one.replicationState === 'streaming' ? one.name : [])),
+    standbys,
+    asynchronous: view.members.flatMap(({ name, tags }) =>
+      tags.nosync || tags.nofailover ? name : [],
+    ),
     paused: parseBoolean(values.pause) === true,
     requiredStandbys: Number(parseBoolean(values.synchronous_mode_strict) === true),
     etcd: members,
@@ -108,16 +141,49 @@ export async function removeMachine(
     runProcedure(session, removal(terminal, cluster.machine, name, entry), options),
   );
   if (options.dryRun) return;
-  const after = await ready.withCluster(layout, (current) => current.read());
-  terminal.say(`\n${ready.etcdSummary(after)}`);
-  if (after.view.members.length === 1) terminal.say('The primary now has no standby.');
-  terminal.say(credentialsNote(snapshot.registry, name));
+  const summary = await ready
+    .withCluster(layout, (current) => summaryAfter(current, entry))
+    .catch((error: unknown) => [
+      `Warning: the remaining machines were not checked: ${messageOf(error)}`,
+    ]);
+  terminal.say(['', ...summary].join('\n'));
+  terminal.say(credentialsNote(snapshot.registry, name, cluster.machine.cluster.own_etcd));
   terminal.say(`Removed ${name} from cluster ${scope}.`);
+}
+
+async function summaryAfter(cluster: Cluster, removed: Entry | undefined): Promise<string[]> {
+  const { machine } = cluster;
+  const after = await cluster.read();
+  const runsOn =
+    removed !== undefined &&
+    !removed.witness &&
+    vacated(after.registry, 'address').includes(removed.address) &&
+    (await isReachable(removed.address, machine.ports.postgres));
+  const lines = [
+    ready.etcdSummary(after),
+    runsOn &&
+      `Warning: PostgreSQL still runs on ${removed.name}, and may serve old data. Run there: sudo tenurectl leave`,
+    (await liveStandbys(machine, after)).length === 0 && 'The primary now has no standby.',
+  ];
+  return lines.filter((one) => one !== false);
+}
+
+/** The machines whose HAProxy runs while their tenure-machine, which would change it, does not answer. */
+async function unattendedProxies(machine: Machine, { registry }: Snapshot): Promise<string[]> {
+  const asked = registry.machines.map(async ({ name, address, witness }) =>
+    !witness &&
+    (await isReachable(address, machine.ports.primary)) &&
+    (await statusOf(machine, address)) === null
+      ? [name]
+      : [],
+  );
+  return (await Promise.all(asked)).flat();
 }
 
 interface RemovalFacts {
   readonly marked: boolean;
   readonly awaited: Awaited;
+  readonly unattended?: readonly string[];
 }
 
 /** @param entry undefined: an earlier run has marked the machine as removed */
@@ -148,23 +214,29 @@ function removal(
         const isListed = snapshot.registry.machines.some((one) => one.name === name);
         if (isListed) return { marked, awaited: null };
         const awaited = await ready.firstAwaited(cluster, snapshot, conditions).catch(messageOf);
-        return { marked, awaited };
+        if (awaited !== null) return { marked, awaited };
+        return { marked, awaited, unattended: await unattendedProxies(cluster.machine, snapshot) };
       }),
     plan: () =>
       ready.withCluster(layout, async (cluster) => {
         const snapshot = await cluster.read();
-        const warning = keeperWarning(snapshot.view, name);
         const lines = [
           `${name} leaves etcd, /sync, the replication slots and every HAProxy. If it runs, it stops its services. It keeps its data.`,
           ...demotionNotes(snapshot.registry, snapshot.voters, name),
-          ...(warning === null ? [] : [`Warning: ${warning}.`]),
+          ...(entry ? await removalWarnings(cluster.machine, snapshot, entry) : []),
         ];
         const problems = entry ? await problemsOf(cluster, snapshot, entry) : [];
         return { state: null, lines, problems };
       }),
     next: (facts) => {
       if (!facts.marked) return { kind: 'act', action: 'mark', why: `Marking ${name} as removed` };
-      if (facts.awaited === null) return { kind: 'done', why: `no running machine uses ${name}` };
+      const { unattended = [] } = facts;
+      const but =
+        unattended.length === 0
+          ? ''
+          : `, except that HAProxy on ${unattended.join(', ')} keeps it until tenure-machine runs there again`;
+      if (facts.awaited === null)
+        return { kind: 'done', why: `no running machine uses ${name}${but}` };
       const step = stepFor(facts.awaited);
       return { ...step, why: `Waiting: ${step.why}` };
     },

@@ -7,12 +7,11 @@ import { postgresqlInForce } from '../../config/bin-dir.ts';
 import { valueAt } from '../../config/errors.ts';
 import type { LeaveOptions } from '../../ctl/machine-commands.ts';
 import { confirmName } from '../../ctl/maintenance/runner.ts';
-import { keeperWarning } from '../../ctl/maintenance/upgrade/in-progress.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import { shell } from '../../health/remedies.ts';
 import { marked } from '../../postgres/archive/wal-files.ts';
 import { becomeOwner, type Host } from '../commands/install.ts';
-import { markRemoved, problemsOf } from '../commands/members.ts';
+import { markRemoved, problemsOf, removalWarnings } from '../commands/members.ts';
 import * as ready from '../commands/readiness.ts';
 import { refuseProblems, runSteps, type Step, waitFor } from '../commands/steps.ts';
 import { dataDirOf } from '../files/tenure-config.ts';
@@ -112,13 +111,28 @@ async function departureOf(host: Host, machine: Machine): Promise<Departure> {
   const entry = registry.machines.find((one) => one.name === name && one.address === address);
   // A replacement may have the same name and address.
   const replaced = isRemoved(registry, (await readIfThere(layout.request)) ?? '');
-  if (entry === undefined || replaced || (await exists(layout.removed))) {
+  const wasRemoved =
+    replaced || vacated(registry, 'name').includes(name) || (await exists(layout.removed));
+  // An etcd that was wiped or restored lacks a machine that may be the primary.
+  if (entry === undefined && !wasRemoved)
+    return await unannounced(machine, `etcd neither lists ${name} nor records its removal.`);
+  if (entry === undefined || wasRemoved) {
     const lines = [`${name} is no longer a machine of cluster ${scope}.`];
     const lingers = snapshot.members.some((one) => one.address === address);
     const waits = lingers && vacated(registry, 'address').includes(address);
     return { standing: 'removed', lines, steps: waits ? [released] : [] };
   }
   if (!registry.machines.some((one) => one !== entry && !one.witness)) {
+    const others = view.members.filter(
+      (one) => one.name !== name && !vacated(registry, 'name').includes(one.name),
+    );
+    refuseProblems(
+      host.terminal,
+      others.map(
+        (one) =>
+          `the member ${one.name}, which join did not set up, still runs in cluster ${scope}; stop it first, or add --local`,
+      ),
+    );
     const lines = [
       `${name} is the last database machine. Cluster ${scope} ends, and serves no client afterwards.`,
     ];
@@ -130,7 +144,6 @@ async function departureOf(host: Host, machine: Machine): Promise<Departure> {
   if (problems.length > 0)
     host.terminal.warn(`Cluster ${scope} needs ${name}. To stop it regardless, add --local.`);
   refuseProblems(host.terminal, problems);
-  const warning = keeperWarning(view, name);
   const mark: Step = {
     title: `Remove ${name} from cluster ${scope}`,
     run: async () => {
@@ -140,7 +153,7 @@ async function departureOf(host: Host, machine: Machine): Promise<Departure> {
   };
   const lines = [
     `Cluster ${scope} continues without ${name}.`,
-    ...(warning ? [`Warning: ${warning}.`] : []),
+    ...(await removalWarnings(machine, snapshot, entry)),
   ];
   return { standing: 'removed', lines, steps: [mark, released] };
 }
@@ -186,7 +199,7 @@ async function report({ layout, owner }: Host, record: LeaveRecord): Promise<str
     lines.push(`If cluster ${scope} still lists it, run there: tenurectl member remove ${name}`);
   if (standing !== 'last')
     lines.push(
-      'Those files include credentials. To end them, run tenurectl rotate in the cluster.',
+      'Those files include credentials. To end them, run tenurectl rotate and rotate --finish in the cluster.',
     );
   if (standing === 'last' && !ownEtcd)
     lines.push(
