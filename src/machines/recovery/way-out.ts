@@ -1,14 +1,16 @@
 /** What to tell the operator of a machine on which a command finds no etcd or no primary. */
 import { messageOf } from '../../base/errors.ts';
 import { exists, readIfThere } from '../../base/files.ts';
-import { isOwnAddress } from '../network.ts';
+import { isOwnAddress, isReachable } from '../network.ts';
 import { whyLockedOut } from '../rotation/missed.ts';
-import type { Machine } from '../settings.ts';
+import { knownVoters, type Machine } from '../settings.ts';
 import { recoveryFiles } from './files.ts';
 import { holdText, readHold } from './hold.ts';
 
 const RESTORE =
   'If no database machine is left with its data, run tenurectl init --restore-from on a new one.';
+
+const TRY_AGAIN = 'etcd may only be slow, so run this command again.';
 
 async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<string> {
   const { layout, address, cluster, name } = machine;
@@ -21,18 +23,26 @@ async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<st
   if (!(await isOwnAddress(address)))
     return `This machine no longer has the address ${address}. Run tenurectl member set-address or, if etcd has no quorum, tenurectl recover --address.`;
   if (missing === 'primary')
-    return `If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;
+    return `Start the members that are down, and an election follows. If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;
   if ((await whyLockedOut(machine)) !== null) return 'Run this on another machine.';
   if (!cluster.own_etcd)
-    return 'If etcd is lost for good, follow "Replacing your own etcd" in docs/guide/restoring.md.';
-  return `If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine. ${RESTORE}`;
+    return `${TRY_AGAIN} Only if it is lost for good, follow "Replacing your own etcd" in docs/guide/restoring.md.`;
+  const voters = knownVoters(machine);
+  const listening = await Promise.all(
+    voters.map((one) => isReachable(one, machine.ports.etcdClient)),
+  );
+  const down = voters.filter((_voter, index) => !listening[index]);
+  if (2 * down.length < voters.length)
+    return `${TRY_AGAIN} Enough of its members run, so if this lasts, check the machines' load, disks and network, and journalctl -u tenure-etcd.`;
+  return `etcd is down or unreachable on ${down.join(', ')}: start the machines, or check systemctl status tenure-etcd there. If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine. ${RESTORE}`;
 }
 
 /** Adds the way out to an error message that is about etcd or the leader. Commands wrap these errors as text. */
 export async function withWayOut(machine: Machine, message: string): Promise<string> {
   const noEtcd = /etcd does not answer|\betcd: (read|no answer)/.test(message);
   const isDeadEnd = noEtcd || message.includes('has no leader');
-  if (!isDeadEnd || /tenurectl recover|this command again/.test(message)) return message;
+  if (!isDeadEnd || /tenurectl recover|this command again|may still take effect/.test(message))
+    return message;
   return `${message.replace(/\.$/, '')}. ${await wayOut(machine, noEtcd ? 'etcd' : 'primary')}`;
 }
 
