@@ -5,8 +5,8 @@ import { keysOf } from '../store/codec/keys.ts';
 import { decodeView } from '../store/codec/view.ts';
 import { leaderFirst } from './member-selection.ts';
 import { ANSWER_MS, fieldsOf, stateOf } from './member-status.ts';
-import { refusalOf, sendToAny } from './refusals.ts';
-import { CtlError, type MemberApi, type Session } from './session.ts';
+import { isUnconfirmed, refusalOf, type Sent, sendToAny } from './refusals.ts';
+import { CtlError, type MemberApi, type Session, Unconfirmed } from './session.ts';
 
 type Store = Session['store'];
 type Reads = Pick<Store, 'read' | 'leaseRemaining' | 'failovers'>;
@@ -79,15 +79,17 @@ function readsThroughApi(members: MemberApi, urls: readonly string[], scope: str
 }
 
 export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
-  const replace = async (key: string, body: Record<string, unknown>): Promise<boolean> => {
+  const put = async (key: string, body: Record<string, unknown>): Promise<Sent> => {
     const candidates = leaderFirst(await reads.read());
-    const { name, answer } = await sendToAny(
-      members,
-      candidates,
-      'PUT',
-      `api/db/keys/${key}`,
-      body,
-    );
+    const sent = await sendToAny(members, candidates, 'PUT', `api/db/keys/${key}`, body);
+    const { name, answer, repeated } = sent;
+    // The conflict may be with this very write.
+    if (isUnconfirmed(answer) || (repeated && answer.status === 409))
+      throw new Unconfirmed(refusalOf(name, answer));
+    return sent;
+  };
+  const replace = async (key: string, body: Record<string, unknown>): Promise<boolean> => {
+    const { name, answer } = await put(key, body);
     if (answer.status !== 200 && answer.status !== 409) throw new CtlError(refusalOf(name, answer));
     return answer.status === 200;
   };
@@ -99,18 +101,14 @@ export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
     deleteFailover: () => needsEtcd('cancelling a request without a daemon'),
     removeCluster: () => needsEtcd('removing a cluster'),
     writeProcedure: async (write) => {
-      const candidates = leaderFirst(await reads.read());
-      const path = 'api/db/keys/procedure';
-      const { name, answer } = await sendToAny(members, candidates, 'PUT', path, { ...write });
+      const { name, answer } = await put('procedure', { ...write });
       if (answer.status === 409) return null;
       const { modRevision } = fieldsOf<{ modRevision: number }>(answer.text);
       if (answer.status === 200 && modRevision !== undefined) return modRevision;
       throw new CtlError(refusalOf(name, answer));
     },
     writeDrained: async (member, drain) => {
-      const candidates = leaderFirst(await reads.read());
-      const [path, body] = ['api/db/keys/drained', { name: member, drain }];
-      const { name, answer } = await sendToAny(members, candidates, 'PUT', path, body);
+      const { name, answer } = await put('drained', { name: member, drain });
       if (answer.status !== 200) throw new CtlError(refusalOf(name, answer));
     },
     replaceConfig: (config, modRevision) => replace('config', { config, modRevision }),

@@ -92,7 +92,8 @@ export async function editConfig(
   } catch (error) {
     if (typed.trim() === '') throw error;
     const file = tools.keep(typed, session.scope);
-    throw new CtlError(`${messageOf(error)}\nyour edits are saved in ${file}`, { cause: error });
+    const why = messageOf(error).replace(/\.$/, '');
+    throw new CtlError(`${why}\nyour edits are saved in ${file}`, { cause: error });
   }
 }
 

@@ -1,8 +1,10 @@
 /** `pause` and `resume`. They use the REST API so that the daemon's checks apply. */
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
+import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { leaderFirst } from './member-selection.ts';
 import { pollUntil } from './poll.ts';
+import { isUnconfirmed } from './refusals.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 
 const DEFAULT_LOOP_WAIT_S = 10;
@@ -25,7 +27,11 @@ export async function setPause(session: Session, paused: boolean, wait: boolean)
       continue;
     }
     const { status, text } = answer;
-    if (status !== 200) {
+    if (isUnconfirmed(answer)) {
+      const look = async (): Promise<true | undefined> =>
+        isPaused(await store.read()) === paused || undefined;
+      await outcomeOfWrite(session.clock, answer.why, look, 'tenurectl list');
+    } else if (status !== 200) {
       const what = paused ? 'pause' : 'resume';
       terminal.say(`Failed: ${what} cluster management status code=${status}, (${text})`);
       return false;

@@ -1,10 +1,12 @@
 /** Commands, arguments and options of `tenurectl`, as patronictl has them (C-7). */
+
 import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
 import { addBackup, type BackupCommands } from './backup/arguments.ts';
 import { addCompletion } from './completion/arguments.ts';
 import { type EditTools, editConfig, showConfig } from './config-commands.ts';
+import { withConfirmedWrites } from './confirmed-writes.ts';
 import { FORMATS, type Format } from './formats.ts';
 import { groupCommands } from './help-groups.ts';
 import { addImport } from './import/arguments.ts';
@@ -154,11 +156,12 @@ class Commands {
     if (nameless !== undefined) throw new CtlError(`"${nameless}" is not a valid cluster name`);
     const { dcs, ...globals } = this.#program.opts<Globals & { readonly dcs?: string }>();
     const dcsUrl = globals.dcsUrl ?? dcs;
-    return await this.wiring.open(
+    const sessions = await this.wiring.open(
       { ...globals, ...(dcsUrl !== undefined && { dcsUrl }), ...overrides },
       clusters,
       inputs,
     );
+    return sessions.map(withConfirmedWrites);
   }
 
   /** Runs `work` on the cluster. Any result but false counts as success. */

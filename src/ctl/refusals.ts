@@ -1,15 +1,28 @@
 /** Sends a request that any member can serve, and explains a refusal. */
 import { messageOf } from '../base/errors.ts';
+import { WRITE_UNCONFIRMED } from '../protocol/problem-texts.ts';
 import { fieldsOf, type MemberAddress } from './member-status.ts';
-import { type Answer, CtlError, type MemberApi } from './session.ts';
+import { type Answer, CtlError, type MemberApi, Unconfirmed } from './session.ts';
 
 /** A member asks etcd for up to its retry_timeout before it answers. */
 const ANSWER_MS = 15_000;
+const NOT_SENT = /ECONNREFUSED|EHOSTUNREACH|ENOTFOUND|certificate|no valid api_url/;
 
 export function refusalOf(member: string, { status, text }: Answer): string {
   const { message = text } = fieldsOf<{ message: string }>(text);
   const hint = status === 401 ? '; set TENURE_CTL_TOKEN, ctl.token or ctl.authentication' : '';
   return `${member} answered ${status}: ${message}${hint}`;
+}
+
+export function isUnconfirmed({ why }: Answer): boolean {
+  return why.includes(WRITE_UNCONFIRMED);
+}
+
+export interface Sent {
+  readonly name: string;
+  readonly answer: Answer;
+  /** A member that was asked before may have carried out the request. */
+  readonly repeated: boolean;
 }
 
 /**
@@ -22,17 +35,21 @@ export async function sendToAny(
   method: Parameters<MemberApi['send']>[1],
   path: string,
   body?: Readonly<Record<string, unknown>>,
-): Promise<{ readonly name: string; readonly answer: Answer }> {
+): Promise<Sent> {
   const failures: string[] = [];
+  let repeated = false;
   for (const member of candidates) {
     const { name } = member;
     const answer = await members.send(member, method, path, ANSWER_MS, body).catch(messageOf);
     if (typeof answer === 'string') failures.push(`${name}: ${answer}`);
     else if (lacksRoute(answer)) failures.push(`${name} runs Patroni or an older Tenure`);
     else if (answer.status === 503) failures.push(refusalOf(name, answer));
-    else return { name, answer };
+    else return { name, answer, repeated };
+    repeated ||=
+      method !== 'GET' &&
+      (typeof answer === 'string' ? !NOT_SENT.test(answer) : answer.status === 503);
   }
-  throw new CtlError(
+  throw new (repeated ? Unconfirmed : CtlError)(
     failures.length === 0
       ? 'the cluster has no running member'
       : `no member completed the request: ${failures.join('; ')}`,

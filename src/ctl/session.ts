@@ -101,6 +101,9 @@ export class CtlError extends Error {
   override readonly name = 'CtlError';
 }
 
+/** A member may have written to etcd, although the request has failed. */
+export class Unconfirmed extends CtlError {}
+
 /** Neither the arguments nor the configuration name a cluster. */
 export class NoClusterName extends CtlError {
   constructor() {

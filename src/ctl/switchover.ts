@@ -8,9 +8,11 @@ import { INVOKING_USER } from '../base/users/account.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { takesWrites } from '../core/operations/switchover-result.ts';
+import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { postAndWait } from './long-request.ts';
 import { ANSWER_MS } from './member-status.ts';
 import { printMembers } from './member-table.ts';
+import { isUnconfirmed } from './refusals.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
 import { isStandby } from './sites/site.ts';
@@ -165,6 +167,15 @@ async function carryOut(session: Session, view: ClusterView, wish: Wish): Promis
     return await throughStore(session, view, wish, messageOf(error));
   }
   const { status, text, why } = answer;
+  if (isUnconfirmed(answer)) {
+    const look = async (): Promise<true | undefined> => {
+      const now = await session.store.read();
+      const leads = now.leader?.name;
+      return hasArrived(wish, view, now) || (leads && leads !== view.leader?.name) || undefined;
+    };
+    await outcomeOfWrite(clock, why, look, 'tenurectl list');
+    return await throughStore(session, view, wish, why);
+  }
   const reason = why === '' ? '' : `: ${why}`;
   // Older daemons answer 200 for a candidate that only has the leader key.
   if (status === 200 && why.includes('takes no writes yet')) {

@@ -1,6 +1,7 @@
 /** A session of `tenurectl` for the commands that find their cluster through machine.yml. */
 import { statSync } from 'node:fs';
 import { loadClient } from '../config/client.ts';
+import { withConfirmedWrites } from '../ctl/confirmed-writes.ts';
 import { HttpMemberApi } from '../ctl/rest.ts';
 import type { Session, Terminal } from '../ctl/session.ts';
 import { ClusterStore } from '../store/cluster.ts';
@@ -58,7 +59,7 @@ export async function withSession<T>(
     send: async (...args) => await current().members.send(...args),
   };
   try {
-    return await work({ clock, scope, terminal, store, members });
+    return await work(withConfirmedWrites({ clock, scope, terminal, store, members }));
   } finally {
     for (const { etcd } of open) etcd.close();
   }

@@ -7,3 +7,6 @@ export const COMMITS_WAIT = 'commits wait for this standby to replay them (remot
 
 /** Ends a problem of tenure-machine that passes by itself, so `edit-config` keeps waiting. */
 export const NOT_APPLIED_YET = 'has not applied the change yet';
+
+/** Ends the reason of a REST request whose write etcd has not answered. */
+export const WRITE_UNCONFIRMED = 'the write may still take effect';

@@ -97,6 +97,13 @@ describe('edit-config', () => {
     expect(await config(scene)).toMatchObject({ ttl: 30, loop_wait: 5 });
   });
 
+  it('joins the place of the saved edits to a message that ends with a sentence', async () => {
+    const scene = await Scene.of();
+    scene.edited = (text) => text.replace('ttl: 30', 'ttl: 40');
+    scene.person.confirm = () => Promise.reject(new Error('Nothing was changed.'));
+    await expect(scene.run('edit-config')).rejects.toThrow('Nothing was changed\nyour edits');
+  });
+
   it('keeps what was typed when it cannot be used', async () => {
     const scene = await Scene.of();
     const before = await scene.value('config');

@@ -1,7 +1,6 @@
 /** `PATCH /config` and `PUT /config` (C-3.6, 6.3). A change is validated, and written by compare-and-set. */
 
 import { z } from 'zod';
-import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { SLOT_KEYS } from '../../core/model/settings.ts';
@@ -9,6 +8,7 @@ import { merge } from '../../protocol/merge-patch.ts';
 import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
 import { type Fields, withSchema } from '../route.ts';
+import { writeFailure } from './write-failure.ts';
 
 const ATTEMPTS = 3;
 
@@ -91,7 +91,7 @@ async function write(
   try {
     written = await operator.store.replaceConfig(after, modRevision);
   } catch (error) {
-    return failed('config_not_written', messageOf(error));
+    return failed('config_not_written', writeFailure(error));
   }
   if (!written) return failed('config_changed');
   operator.hint('/config was changed');

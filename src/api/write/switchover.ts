@@ -4,7 +4,6 @@
  */
 
 import { z } from 'zod';
-import { messageOf } from '../../base/errors.ts';
 import { whyExcludedByFailsafe } from '../../core/election/failsafe-exclusion.ts';
 import { primaryWithoutDaemon } from '../../core/election/live-primary.ts';
 import { isRequestFinished } from '../../core/election/requested-candidate.ts';
@@ -17,6 +16,7 @@ import { type WriteContext, withSchema } from '../route.ts';
 import { type Action, awaitLeader } from './await-leader.ts';
 import { requesterOf } from './requester.ts';
 import { checkSchedule, instantOf, Timestamp } from './schedule.ts';
+import { writeFailure } from './write-failure.ts';
 
 const MemberName = z
   .unknown()
@@ -95,7 +95,7 @@ async function changeLeader(
       requestedBy: requesterOf(operator),
     });
   } catch (error) {
-    return withReason(503, 'failed to write failover key into DCS', messageOf(error));
+    return withReason(503, 'failed to write failover key into DCS', writeFailure(error));
   }
   if (!written) return inProgress(title);
   const { action, candidate, scheduledAt } = wish;

@@ -1,6 +1,7 @@
 /** For the procedures that the daemons carry out: asks the members for their checks, and writes the record. */
 import type { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
+import { confirmed } from '../confirmed-writes.ts';
 import { postAndWait } from '../long-request.ts';
 import { leaderFirst } from '../member-selection.ts';
 import { fieldsOf } from '../member-status.ts';
@@ -52,13 +53,18 @@ export function byText<Check>(
 
 /** Writes through a member even with access to etcd, so that the role is checked and the request is audited. */
 export async function writeRecord(
-  { store, members }: Session,
+  session: Session,
   key: 'upgrade' | 'restore',
   write: { readonly record: object; readonly modRevision: number },
 ): Promise<void> {
-  const candidates = leaderFirst(await store.read());
-  const { name, answer } = await sendToAny(members, candidates, 'PUT', `api/db/keys/${key}`, {
-    ...write,
+  const candidates = leaderFirst(await session.store.read());
+  const sent = sendToAny(session.members, candidates, 'PUT', `api/db/keys/${key}`, { ...write });
+  const written = sent.then(({ name, answer }) => {
+    if (answer.status === 200 || answer.status === 409) return true;
+    throw new CtlError(refusalOf(name, answer));
   });
-  if (answer.status !== 200 && answer.status !== 409) throw new CtlError(refusalOf(name, answer));
+  // The next step follows from the record, whoever has changed it.
+  await confirmed(session, written, 'tenurectl list', (view) =>
+    (view[key]?.modRevision ?? 0) === write.modRevision ? undefined : true,
+  );
 }

@@ -11,7 +11,7 @@ import { listMembers } from '../member-list.ts';
 import { ANSWER_MS, clusterStatusOf, fieldsOf, type MemberAddress } from '../member-status.ts';
 import { pollUntil } from '../poll.ts';
 import { lacksRoute, refusalOf, sendToAny } from '../refusals.ts';
-import { CtlError, type Session } from '../session.ts';
+import { CtlError, type Session, Unconfirmed } from '../session.ts';
 
 const PATH = 'api/db/tokens';
 /** How long a member may take to see a change in etcd. */
@@ -23,7 +23,12 @@ export async function create(session: Session, name: string, role: string): Prom
   const { terminal } = session;
   checkName(name);
   const members = await leaderFirst(session);
-  const sent = await sendToAny(session.members, members, 'POST', PATH, { name, role });
+  const lost = `etcd may have stored the token, which cannot be shown; run tenurectl token revoke ${name}, and create it again`;
+  const sent = await sendToAny(session.members, members, 'POST', PATH, { name, role }).catch(
+    withAdvice(lost),
+  );
+  if (sent.repeated && sent.answer.status === 409)
+    throw new CtlError(`${refusalOf(sent.name, sent.answer)}; ${lost}`);
   const { data } = newTokenSchema().safeParse(fieldsOf(sent.answer.text));
   if (data === undefined) throw new CtlError(refusalOf(sent.name, sent.answer));
   terminal.say(data.token);
@@ -62,12 +67,10 @@ export async function revoke(session: Session, name: string): Promise<void> {
   const statuses = await Promise.all(listed.map((member) => clusterStatusOf(session, member)));
   const known = [...statuses.flatMap((status) => status?.members ?? []), ...listed];
   const members = [...new Map(known.map((member) => [member.name, member])).values()];
-  const { name: asked, answer } = await sendToAny(
-    session.members,
-    listed,
-    'DELETE',
-    `${PATH}/${name}`,
+  const sent = await sendToAny(session.members, listed, 'DELETE', `${PATH}/${name}`).catch(
+    withAdvice('etcd may have removed the token; run this command again'),
   );
+  const { name: asked, answer, repeated } = sent;
   if (answer.status !== 200 && answer.status !== 404) throw new CtlError(refusalOf(asked, answer));
   const { own = false } = fieldsOf<{ own: boolean }>(answer.text);
   const states = await statesOn(session, members, name, 'rejects', own);
@@ -79,8 +82,18 @@ export async function revoke(session: Session, name: string): Promise<void> {
     throw new CtlError(
       `token "${name}" is removed from etcd, but is still accepted by ${stale.join(', ')}; restore the connection to etcd or stop the daemon there`,
     );
-  if (answer.status === 404) throw new CtlError(`there is no token named "${name}"`);
-  terminal.say(`Revoked token "${name}"`);
+  if (answer.status === 404 && !repeated) throw new CtlError(`there is no token named "${name}"`);
+  terminal.say(
+    answer.status === 404 ? `There is no token "${name}" now` : `Revoked token "${name}"`,
+  );
+}
+
+function withAdvice(advice: string): (error: unknown) => never {
+  return (cause) => {
+    throw cause instanceof Unconfirmed
+      ? new CtlError(`${cause.message}; ${advice}`, { cause })
+      : cause;
+  };
 }
 
 function checkName(name: string): void {

@@ -2,6 +2,7 @@
 import { CompareResult, CompareTarget, type Etcd3 } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { KeyValue } from '../keyvalue.ts';
+import { outcomeOfWrite } from '../unconfirmed-write.ts';
 import { readDigests, readLatestDigest } from './contents.ts';
 import { Endpoint } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
@@ -124,10 +125,29 @@ export class EtcdAdmin {
         ? { request_delete_range: { key: Buffer.from(name) } }
         : { request_put: { key: Buffer.from(name), value: Buffer.from(value) } },
     );
-    const answer = await this.#send(this.currentUrl, (client, deadline) =>
-      client.kv.txn({ compare: [compare], success }, deadline),
-    );
-    return answer.succeeded;
+    let isSent = false;
+    try {
+      const answer = await this.#send(this.currentUrl, (client, deadline) => {
+        isSent = true;
+        return client.kv.txn({ compare: [compare], success }, deadline);
+      });
+      return answer.succeeded;
+    } catch (error) {
+      const failure = failureOf((error as Error).cause);
+      if (!isSent || failure.kind !== 'elsewhere' || !failure.mayHaveHappened) throw error;
+      return await outcomeOfWrite(this.#clock, error, async () => {
+        // In this order, a write that lands between the two reads is not taken for another one.
+        const isReplaced = ((await this.#get(key))?.modRevision ?? 0) !== modRevision;
+        const [name = key, value = null] =
+          key in values ? [key, values[key]] : (Object.entries(values)[0] ?? []);
+        if (((await this.#get(name))?.value ?? null) === value) return true;
+        return isReplaced ? false : undefined;
+      });
+    }
+  }
+
+  async #get(key: string): Promise<KeyValue | undefined> {
+    return (await this.read(key, false)).kvs.find((one) => one.key === key);
   }
 
   async status(url: string): Promise<EtcdStatus & EtcdProgress> {
