@@ -6,6 +6,7 @@ import type { PartialObservation } from '../ha/observe/partial-observation.ts';
 import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
 import type { Context } from '../restore/context.ts';
 import type { RestoreMember } from '../restore/member.ts';
+import { OnDemand } from './on-demand.ts';
 import { memberContext, type UpgradesOptions } from './upgrades.ts';
 
 const PEER_MS = 5000;
@@ -15,7 +16,10 @@ type Options = UpgradesOptions & Pick<Context, 'awaitPoolers'>;
 export class Restores {
   readonly #options: Options;
   readonly #closed = new AbortController();
-  #member: Promise<RestoreMember> | null = null;
+  readonly #member = new OnDemand<RestoreMember>(async () => {
+    const { RestoreMember } = await import('../restore/member.ts');
+    return await RestoreMember.load(this.#context(), this.#closed.signal);
+  });
 
   constructor(options: Options) {
     this.#options = options;
@@ -24,16 +28,16 @@ export class Restores {
   /** @throws Error the journal of a restore is damaged */
   async start(): Promise<void> {
     const journal = join(this.#options.config().tenure.state_dir, 'restore.json');
-    if (await exists(journal)) await this.#load();
+    if (await exists(journal)) await this.#member.get();
   }
 
   async see({ cluster, postgres }: PartialObservation): Promise<ExclusiveWork | null> {
-    if (this.#member === null && !(cluster.known && cluster.value.restore)) return null;
-    return (await this.#load()).see(cluster, postgres);
+    if (!this.#member.isInUse && !(cluster.known && cluster.value.restore)) return null;
+    return (await this.#member.get()).see(cluster, postgres);
   }
 
   async check(request: RestoreCheckRequest): Promise<RestoreCheck> {
-    return await (await this.#load()).check(request);
+    return await (await this.#member.get()).check(request);
   }
 
   replace(record: unknown, modRevision: number): Promise<boolean> {
@@ -43,16 +47,6 @@ export class Restores {
   /** Stops a running restore or preview. The next daemon starts it again. */
   close(): void {
     this.#closed.abort();
-  }
-
-  #load(): Promise<RestoreMember> {
-    this.#member ??= import('../restore/member.ts')
-      .then(({ RestoreMember }) => RestoreMember.load(this.#context(), this.#closed.signal))
-      .catch((error: unknown) => {
-        this.#member = null;
-        throw error;
-      });
-    return this.#member;
   }
 
   #context(): Context {

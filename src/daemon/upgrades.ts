@@ -13,6 +13,7 @@ import type { NodeState } from '../state/state.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import type { Context, MemberContext } from '../upgrade/context.ts';
 import type { UpgradeMember } from '../upgrade/member.ts';
+import { OnDemand } from './on-demand.ts';
 import type { Policy } from './policy.ts';
 
 const PEER_MS = 2000;
@@ -60,7 +61,12 @@ export function memberContext(options: UpgradesOptions, procedure: string): Memb
 export class Upgrades {
   readonly #options: UpgradesOptions;
   readonly #closed = new AbortController();
-  #member: Promise<UpgradeMember> | null = null;
+  readonly #member = new OnDemand<UpgradeMember>(async () => {
+    const { UpgradeMember } = await import('../upgrade/member.ts');
+    const member = new UpgradeMember(this.#context(), this.#closed.signal);
+    await member.load();
+    return member;
+  });
 
   constructor(options: UpgradesOptions) {
     this.#options = options;
@@ -69,16 +75,16 @@ export class Upgrades {
   /** @throws Error the journal of an upgrade is damaged */
   async start(): Promise<void> {
     const journal = join(this.#options.config().tenure.state_dir, 'upgrade.json');
-    if (await exists(journal)) await this.#load();
+    if (await exists(journal)) await this.#member.get();
   }
 
   async see({ cluster, postgres }: PartialObservation): Promise<ExclusiveWork | null> {
-    if (this.#member === null && !(cluster.known && cluster.value.upgrade)) return null;
-    return (await this.#load()).see(cluster, postgres);
+    if (!this.#member.isInUse && !(cluster.known && cluster.value.upgrade)) return null;
+    return (await this.#member.get()).see(cluster, postgres);
   }
 
   async check(request: CheckRequest): Promise<UpgradeCheck> {
-    return await (await this.#load()).check(request);
+    return await (await this.#member.get()).check(request);
   }
 
   replace(record: unknown, modRevision: number): Promise<boolean> {
@@ -88,15 +94,6 @@ export class Upgrades {
   /** A conversion that is running is undone. */
   close(): void {
     this.#closed.abort();
-  }
-
-  #load(): Promise<UpgradeMember> {
-    this.#member ??= import('../upgrade/member.ts').then(async ({ UpgradeMember }) => {
-      const member = new UpgradeMember(this.#context(), this.#closed.signal);
-      await member.load();
-      return member;
-    });
-    return this.#member;
   }
 
   #context(): Context {
