@@ -23,10 +23,21 @@ const collation = () =>
     conditions: z.array(z.string()),
   });
 
+/** What the new version's functions would compute differently in a database. */
+const outdated = () =>
+  collation()
+    .pick({ database: true, indexes: true, bytes: true, conditions: true })
+    .extend({
+      /** Columns and materialized views. */
+      values: z.array(z.string()),
+    });
+
 const replication = () =>
   z.object({
     logicalSlots: z.array(z.string()),
     subscriptions: z.array(z.string()),
+    /** Those without a reader at present. Earlier releases do not list them. */
+    idlePhysicalSlots: z.array(z.string()).optional(),
     /** The application names of its WAL readers. */
     readers: z.array(z.string()),
   });
@@ -51,6 +62,8 @@ export const upgradeCheckSchema = () =>
         outdatedExtensions: z.array(z.string()),
         /** On the primary, the collations whose version changes. Earlier releases do not check them. */
         collations: z.array(collation()).optional(),
+        /** On the primary. Earlier releases do not check this. */
+        outdated: z.array(outdated()).optional(),
         backups: z.boolean(),
         poolers: z.boolean(),
       })
@@ -61,3 +74,4 @@ export type CheckRequest = z.infer<ReturnType<typeof checkRequestSchema>>;
 export type UpgradeCheck = z.infer<ReturnType<typeof upgradeCheckSchema>>;
 export type Replication = z.infer<ReturnType<typeof replication>>;
 export type PlannedCollation = z.infer<ReturnType<typeof collation>>;
+export type PlannedOutdated = z.infer<ReturnType<typeof outdated>>;

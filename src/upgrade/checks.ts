@@ -15,7 +15,13 @@ import { ctlTimeout, type Parts } from '../postgres/parts.ts';
 import { isMountPoint, mountBelow } from '../postgres/provision/mounts.ts';
 import { unreadableOwnFile } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
-import type { CheckRequest, PlannedCollation, UpgradeCheck } from '../protocol/upgrade.ts';
+import type {
+  CheckRequest,
+  PlannedCollation,
+  PlannedOutdated,
+  UpgradeCheck,
+} from '../protocol/upgrade.ts';
+import { type Outdated, readOutdated } from './changed-functions.ts';
 import { type CollationChange, findCollationChanges } from './collations.ts';
 import {
   disabledControl,
@@ -49,7 +55,7 @@ import {
 
 /** Free space besides that for the catalogs: the new cluster's templates and first WAL. */
 const RESERVE_BYTES = 256 * 1024 ** 2;
-/** For each collation in the plan. */
+/** For each list in the plan. */
 const MAX_NAMES = 50;
 const CONTAINER_INITS = ['tini', 'docker-init', 'dumb-init', 'catatonit'];
 
@@ -140,43 +146,58 @@ async function checkUpgrade(
       await removeScratch(dataDir, parts.log);
     }
   }
-  const { bytes, logicalSlots, subscriptions, readers } = inventory;
+  const { bytes, logicalSlots, idlePhysicalSlots, subscriptions, readers } = inventory;
   const server = {
     version: inventory.version,
     bytes,
     obstacleToKeeping: await obstacleToKeeping(dataDir, bytes),
     logicalSlots: [...logicalSlots],
+    idlePhysicalSlots: [...idlePhysicalSlots],
     subscriptions: [...subscriptions],
     readers: [...readers],
     outdatedExtensions: installed.outdated,
     collations: collations.map(summaryOf),
+    outdated: inventory.isPrimary ? await findOutdated(parts, inventory, version) : [],
     backups: context.backups,
     poolers: context.poolers,
   };
   return { problems, kept: null, server };
 }
 
-function summaryOf({
-  database,
-  name,
-  recorded,
-  target,
+function shortened(all: readonly string[]): string[] {
+  return all.length > MAX_NAMES
+    ? [...all.slice(0, MAX_NAMES), `${all.length - MAX_NAMES} more`]
+    : [...all];
+}
+
+function dependents({
   indexes,
   conditions,
-}: CollationChange): PlannedCollation {
-  const shortened = (all: readonly string[]): string[] =>
-    all.length > MAX_NAMES
-      ? [...all.slice(0, MAX_NAMES), `${all.length - MAX_NAMES} more`]
-      : [...all];
+}: Omit<Outdated, 'values'>): Pick<PlannedCollation, 'indexes' | 'bytes' | 'conditions'> {
   return {
-    database,
-    name,
-    recorded,
-    target,
     indexes: shortened(indexes.map((index) => index.name)),
     bytes: indexes.reduce((sum, { bytes }) => sum + bytes, 0),
     conditions: shortened(conditions),
   };
+}
+
+function summaryOf(change: CollationChange): PlannedCollation {
+  const { database, name, recorded, target } = change;
+  return { database, name, recorded, target, ...dependents(change) };
+}
+
+async function findOutdated(
+  parts: Parts,
+  { version: from, databases }: ClusterInventory,
+  to: number,
+): Promise<PlannedOutdated[]> {
+  const all: PlannedOutdated[] = [];
+  for (const database of databases) {
+    const found = await readOutdated(parts, database, { from, to });
+    if (found.indexes.length + found.values.length + found.conditions.length > 0)
+      all.push({ database, values: shortened(found.values), ...dependents(found) });
+  }
+  return all;
 }
 
 /** The daemon is a container's main process. A container with systemd is managed like a machine. */

@@ -34,6 +34,7 @@ export interface ClusterInventory {
   readonly preloaded: string;
   readonly tablespaces: readonly string[];
   readonly logicalSlots: readonly string[];
+  readonly idlePhysicalSlots: readonly string[];
   readonly subscriptions: readonly string[];
   readonly readers: readonly string[];
   readonly archives: boolean;
@@ -41,6 +42,7 @@ export interface ClusterInventory {
 }
 
 const REPLICATION = `ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
+  ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active ORDER BY 1) AS "idlePhysicalSlots",
   ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
   ARRAY(SELECT application_name FROM pg_stat_replication) AS readers`;
 

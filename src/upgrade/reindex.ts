@@ -1,8 +1,9 @@
-/** Rebuilds the indexes whose collation has another version after an upgrade. Can be repeated after a crash. */
+/** Rebuilds the indexes whose collation or functions have changed with an upgrade. Can be repeated after a crash. */
 import { messageOf } from '../base/errors.ts';
 import type { Reindexing } from '../core/model/upgrade.ts';
 import type { DependentIndex } from '../postgres/sql/collations.ts';
-import { readCluster, readCollations, select } from './inventory.ts';
+import { readOutdated, type Versions } from './changed-functions.ts';
+import { type ClusterInventory, readCluster, readCollations, select } from './inventory.ts';
 import { runMaintenance } from './maintenance-session.ts';
 import type { Work } from './programs.ts';
 
@@ -10,42 +11,61 @@ import type { Work } from './programs.ts';
 const MAX_LINES = 20;
 
 /** @throws Error the server has stopped, so the step has to be repeated */
-export async function rebuildIndexes(work: Work): Promise<Reindexing> {
-  try {
-    return await rebuildAll(work);
-  } catch (error) {
-    await select(work.parts, 'SELECT 1');
-    const left = [`tenurectl doctor, and its remedies for collations (${messageOf(error)})`];
-    return { rebuilt: 0, left, unverified: [] };
-  }
-}
-
-async function rebuildAll(work: Work): Promise<Reindexing> {
+export async function rebuildIndexes(work: Work, versions: Versions): Promise<Reindexing> {
   const { parts } = work;
   const inventory = await readCluster(parts);
-  const [left, unverified]: [string[], string[]] = [[], []];
+  const [left, unverified, outdated]: [string[], string[], string[]] = [[], [], []];
   let rebuilt = 0;
   for (const database of inventory.databases) {
-    const collations = await readCollations(parts, inventory, database, 'mismatched');
-    const indexes = new Map(collations.flatMap((one) => one.indexes).map((one) => [one.name, one]));
-    const failed = new Set<string>();
-    for (const [name, index] of indexes) {
-      const failure = await rebuildIndex(work, database, index);
-      if (failure === null) continue;
-      failed.add(name);
-      left.push(`in the database ${database}: REINDEX INDEX ${name}; -- ${failure}`);
-    }
-    rebuilt += indexes.size - failed.size;
-    for (const { refresh, indexes: dependent, conditions } of collations) {
-      if (dependent.some((one) => failed.has(one.name)))
-        left.push(`in the database ${database}: ${refresh};`);
-      else await runMaintenance(work, database, refresh);
-      unverified.push(...conditions.map((one) => `${one} in the database ${database}`));
-    }
+    const done = await rebuildIn(work, inventory, database, versions).catch(
+      async (error: unknown): Promise<Reindexing> => {
+        work.signal.throwIfAborted();
+        await select(parts, 'SELECT 1');
+        const statement = `REINDEX DATABASE "${database.replaceAll('"', '""')}"; -- ${messageOf(error)}`;
+        return { rebuilt: 0, left: [statement], unverified: [], outdated: [] };
+      },
+    );
+    const where = `in the database ${database}`;
+    rebuilt += done.rebuilt;
+    left.push(...done.left.map((one) => `${where}: ${one}`));
+    unverified.push(...done.unverified.map((one) => `${one} ${where}`));
+    outdated.push(...(done.outdated ?? []).map((one) => `${one} ${where}`));
   }
   for (const line of left) parts.log('error', `after the major upgrade, run ${line}`);
-  for (const line of unverified) parts.log('warning', `a collation has changed; check ${line}`);
-  return { rebuilt, left: shortened(left), unverified: shortened(unverified) };
+  for (const line of unverified) parts.log('warning', `after the major upgrade, check ${line}`);
+  for (const line of outdated)
+    parts.log('warning', `after the major upgrade, compute ${line} again`);
+  return {
+    rebuilt,
+    left: shortened(left),
+    unverified: shortened(unverified),
+    outdated: shortened(outdated),
+  };
+}
+
+async function rebuildIn(
+  work: Work,
+  inventory: ClusterInventory,
+  database: string,
+  versions: Versions,
+): Promise<Reindexing> {
+  const collations = await readCollations(work.parts, inventory, database, 'mismatched');
+  const computed = await readOutdated(work.parts, database, versions);
+  const causes = [...collations, computed];
+  const indexes = new Map(causes.flatMap((one) => one.indexes).map((one) => [one.name, one]));
+  const left: string[] = [];
+  const failed = new Set<string>();
+  for (const [name, index] of indexes) {
+    const failure = await rebuildIndex(work, database, index);
+    if (failure === null) continue;
+    failed.add(name);
+    left.push(`REINDEX INDEX ${name}; -- ${failure}`);
+  }
+  for (const { refresh, indexes: dependent } of collations)
+    if (dependent.some((one) => failed.has(one.name))) left.push(`${refresh};`);
+    else await runMaintenance(work, database, refresh);
+  const unverified = [...new Set(causes.flatMap((one) => one.conditions))];
+  return { rebuilt: indexes.size - failed.size, left, unverified, outdated: computed.values };
 }
 
 function shortened(lines: readonly string[]): readonly string[] {

@@ -1,5 +1,6 @@
 /** A major upgrade from top to bottom. member-step.ts has the table of its states, and decides which step is due. */
 import { messageOf } from '../base/errors.ts';
+import { exists } from '../base/files.ts';
 import type { WarnOnce } from '../base/warn-once.ts';
 import { STATISTICS_REBUILT, type Upgrade } from '../core/model/upgrade.ts';
 import { discardOwnFiles } from '../postgres/provision/own-files.ts';
@@ -13,7 +14,13 @@ import {
   undoConversion,
   verifyShutdown,
 } from './conversion.ts';
-import { discardAll, obstacleToKeeping, removeScratch, versionFolder } from './directories.ts';
+import {
+  disabledControl,
+  discardAll,
+  obstacleToKeeping,
+  removeScratch,
+  versionFolder,
+} from './directories.ts';
 import type { Journal } from './journal.ts';
 import type { Work } from './programs.ts';
 import type { Records } from './records.ts';
@@ -131,7 +138,9 @@ export async function takeTurn(context: StepContext, upgrade: Upgrade): Promise<
   const { dataDir, former, isSource } = journal;
   await discardAll(dataDir, former.version, parts.log);
   const kept = versionFolder(dataDir, former.version);
-  if (isSource || (await obstacleToKeeping(kept, await sizeOf(kept))) === null)
+  // Its data directory was empty at the switch, so the record must not promise a rollback.
+  if (!(await exists(disabledControl(kept)))) await reportDiscarded(context, upgrade);
+  else if (isSource || (await obstacleToKeeping(kept, await sizeOf(kept))) === null)
     await records.writeJournal({ ...journal, step: 'keeping' });
   else await records.update(upgrade, () => ({ keeperWaits: true }));
 }
@@ -144,11 +153,14 @@ export async function checkRoom({ records }: StepContext, upgrade: Upgrade): Pro
     await records.update(upgrade, () => ({ keeperWaits: false }));
 }
 
-/** 6. The primary rebuilds the statistics, and the indexes whose collation has changed. */
+/** 6. The primary rebuilds the statistics, and the indexes whose collation or functions have changed. */
 export async function analyze(context: StepContext, upgrade: Upgrade): Promise<void> {
   const { name, store, records, signal } = context;
   const statistics = await rebuildStatistics(context).then(() => STATISTICS_REBUILT, messageOf);
-  const reindexing = await rebuildIndexes(context);
+  const reindexing = await rebuildIndexes(context, {
+    from: upgrade.former.version,
+    to: upgrade.target.version,
+  });
   // After a change of the leader, the next one begins again.
   const { leader } = await store.read();
   if (leader?.name === name && !signal.aborted)

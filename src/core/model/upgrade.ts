@@ -17,14 +17,16 @@ export interface Release {
   readonly system: string;
 }
 
-/** What was done for the collations whose version has changed. */
+/** What was done for the collations and functions that have changed. */
 export interface Reindexing {
   /** The number of indexes. */
   readonly rebuilt: number;
   /** What the operator has to run. */
   readonly left: readonly string[];
-  /** The partition bounds and constraints that compare with such a collation. */
+  /** The partition bounds and constraints that use them. */
   readonly unverified: readonly string[];
+  /** The columns and materialized views that hold results of such functions. Earlier releases ignore functions. */
+  readonly outdated?: readonly string[] | undefined;
 }
 
 export interface UpgradeRecord {

@@ -25,7 +25,12 @@ export function parseUpgrade(value: unknown): UpgradeRecord | null {
     switchedAt: z.string().optional(),
     statistics: z.string().optional(),
     reindexing: z
-      .object({ rebuilt: z.int(), left: z.array(z.string()), unverified: z.array(z.string()) })
+      .object({
+        rebuilt: z.int(),
+        left: z.array(z.string()),
+        unverified: z.array(z.string()),
+        outdated: z.array(z.string()).optional(),
+      })
       .optional(),
     error: z.string().optional(),
   });

@@ -14,7 +14,7 @@ import { liveMember, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import type { Facts } from './facts.ts';
 import { isReversible } from './plan.ts';
-import { waitForBackup, waitForClone, waitForJob } from './waits.ts';
+import { backupLine, waitForBackup, waitForClone, waitForJob } from './waits.ts';
 
 export type Goal = 'upgrade' | 'rollback' | 'finish';
 
@@ -148,10 +148,10 @@ function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
 }
 
 function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): UpgradeStep {
-  const { rollback, statistics, switchedAt = '', keeper, former, target, standbys } = upgrade;
+  const { rollback, statistics, switchedAt = '', target, standbys } = upgrade;
   if (!rollback && statistics === undefined)
     return wait(
-      'Rebuilding the statistics, and the indexes of changed collations',
+      'Rebuilding the statistics, and the indexes of changed collations and functions',
       facts.view.revision,
     );
   const backup = facts.status?.backup;
@@ -173,10 +173,8 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
       ? []
       : [`The statistics are incomplete; run ANALYZE in each database (${statistics}).`]),
     ...reindexingLines(upgrade),
-    ...(needsBackup ? [`The full backup is ${backup?.last?.label}.`] : []),
-    ...(goal === 'finish' || keeper === null
-      ? []
-      : [`${keeper} keeps the data of PostgreSQL ${former.version}.`]),
+    ...(needsBackup ? [backupLine(facts)] : []),
+    ...keeperLines(facts, goal, upgrade),
     ...(goal === 'finish' ? [] : [`When you are satisfied, run: tenurectl upgrade --finish`]),
   ];
   if (goal === 'upgrade' && upgrade.reindexing?.left.length)
@@ -186,16 +184,29 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
   return { kind: 'done', why: sentences.join('\n') };
 }
 
+function* keeperLines(facts: Facts, goal: Goal, { keeper, former }: Upgrade): Generator<string> {
+  const data = `the data of PostgreSQL ${former.version}`;
+  if (keeper === null || facts.view.removedMembers?.includes(keeper)) {
+    if (goal !== 'finish') yield `No member keeps ${data}, so only a backup leads back to them.`;
+  } else if (goal === 'finish') yield `${keeper} deletes ${data} when it returns.`;
+  else yield `${keeper} keeps ${data}.`;
+}
+
 function* reindexingLines({ rollback, reindexing }: Upgrade): Generator<string> {
   if (rollback) return;
   if (reindexing === undefined) {
-    yield 'An older Tenure has recorded nothing about collations; check them with tenurectl doctor.';
+    yield 'An older Tenure has recorded nothing about collations and text search; see docs/guide/major-upgrade.md.';
     return;
   }
-  const { rebuilt, left, unverified } = reindexing;
-  if (rebuilt > 0) yield `Indexes rebuilt for changed collations: ${rebuilt}.`;
+  const { rebuilt, left, unverified, outdated } = reindexing;
+  if (rebuilt > 0) yield `Indexes rebuilt for changed collations and functions: ${rebuilt}.`;
   if (left.length > 0)
     yield 'An index that was not rebuilt may miss rows. Unless you have done so, remove the cause and run:';
   for (const line of left) yield `  ${line}`;
   if (unverified.length > 0) yield `Check that the rows still meet ${unverified.join(', ')}.`;
+  if (outdated === undefined)
+    yield 'An older Tenure has recorded nothing about text search; see docs/guide/major-upgrade.md.';
+  if (outdated?.length)
+    yield 'Searches may miss rows until you compute these values again (docs/guide/major-upgrade.md):';
+  for (const line of outdated ?? []) yield `  ${line}`;
 }

@@ -11,10 +11,10 @@ import {
   type UpgradeRecord,
   upgradeLine,
 } from '../../../core/model/upgrade.ts';
-import type { Replication, UpgradeCheck } from '../../../protocol/upgrade.ts';
+import type { PlannedOutdated, Replication, UpgradeCheck } from '../../../protocol/upgrade.ts';
 import { configuredLogicalSlots } from '../../sites/logical-slots.ts';
 import { byText } from '../member-checks.ts';
-import { whyUnready } from '../members.ts';
+import { liveMember, whyUnready } from '../members.ts';
 import type { Checks, Facts } from './facts.ts';
 
 /** For the estimate of a clone's duration: a gigabit network, or an ordinary disk. */
@@ -55,6 +55,8 @@ export function isStrict(facts: Facts): boolean {
 export function* clusterProblems(facts: Facts): Generator<string> {
   const { view, members, leader } = facts;
   if (isOpen(view.upgrade)) yield `the last upgrade has not ended (${upgradeLine(view.upgrade)})`;
+  if (isRebuilding(view))
+    yield 'the indexes of the last upgrade are still being rebuilt; follow that with tenurectl upgrade --finish';
   const restore = restoreLine(view.restore);
   if (restore !== null) yield `a restore in place is open (${restore})`;
   if (isPaused(view)) yield 'the cluster is paused';
@@ -80,6 +82,13 @@ export function* clusterProblems(facts: Facts): Generator<string> {
       yield `the member of the slot ${slot} is absent; start it, remove it, or wait until member_slots_ttl has passed`;
 }
 
+/** The next upgrade would replace the record that says which indexes are outdated. */
+function isRebuilding({ upgrade, initialize }: Facts['view']): boolean {
+  if (upgrade?.phase !== 'finished' || upgrade.rollback || upgrade.statistics !== undefined)
+    return false;
+  return initialize.kind === 'initialized' && initialize.systemIdentifier === upgrade.target.system;
+}
+
 const memberProblems = (checks: Checks): string[] => byText(checks, ({ problems }) => problems);
 
 export function planUpgrade(facts: Facts, checks: Checks, request: Request): UpgradePlan {
@@ -98,7 +107,8 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     ...(keeper === null ? [] : [keeper]),
   ];
   const cloned = obstacle === null ? standbys : standbys.slice(0, -1);
-  const lost = primary === null ? [] : lostReplication(primary);
+  const reports = [...checks.values()].flatMap(({ server }) => server ?? []);
+  const lost = lostReplication(reports);
   const problems = [
     ...clusterProblems(facts),
     ...memberProblems(checks),
@@ -134,11 +144,15 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   const lines = [
     ...steps(record, primary, cloned),
     ...collationLines(primary),
+    ...outdatedLines(primary, request.version),
     ...consequences(facts, record, primary, cloned, obstacle),
   ];
   return {
     record,
-    lines: [...lines, ...[...lost, ...remarks(facts, primary)].map((text) => `Note: ${text}.`)],
+    lines: [
+      ...lines,
+      ...[...lost, ...remarks(facts, primary, reports)].map((text) => `Note: ${text}.`),
+    ],
     problems: [],
   };
 }
@@ -146,10 +160,30 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
 const lostSlot = (name: string): string =>
   `the logical slot ${name} cannot be kept, so you have to create it again and resynchronize its consumer`;
 
-function lostReplication({ logicalSlots, subscriptions }: Server): string[] {
+/** Standbys have slots and readers of their own. */
+function namesIn(reports: readonly Replication[], kind: keyof Replication): string[] {
+  return [...new Set(reports.flatMap((one) => one[kind] ?? []))];
+}
+
+function* lostReaders(
+  { members, view }: Facts,
+  reports: readonly Replication[],
+  what: string,
+): Generator<string> {
+  for (const reader of namesIn(reports, 'readers'))
+    if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
+      yield `the replication client "${reader}" is not a member, and cannot follow the ${what}`;
+  const names = [...members.map(({ name }) => name), ...(view.removedMembers ?? [])];
+  const memberSlots = [...names.map(slotName), ...view.status.retainSlots];
+  for (const slot of namesIn(reports, 'idlePhysicalSlots'))
+    if (!memberSlots.includes(slot) && !namesIn(reports, 'readers').map(slotName).includes(slot))
+      yield `the reader of the physical slot ${slot} cannot follow the ${what}`;
+}
+
+function lostReplication(reports: readonly Replication[]): string[] {
   return [
-    ...logicalSlots.map(lostSlot),
-    ...subscriptions.map(
+    ...namesIn(reports, 'logicalSlots').map(lostSlot),
+    ...namesIn(reports, 'subscriptions').map(
       (name) =>
         `the subscription ${name} may lose its position, and has to be checked and enabled afterwards`,
     ),
@@ -172,7 +206,9 @@ function steps(
         ]
       : []),
     'Rebuild the statistics in stages.',
-    ...(primary.collations?.some(({ indexes }) => indexes.length > 0)
+    ...([...(primary.collations ?? []), ...(primary.outdated ?? [])].some(
+      ({ indexes }) => indexes.length > 0,
+    )
       ? [
           'Rebuild the indexes named below, concurrently. Until then, they may miss rows and admit duplicates.',
         ]
@@ -192,13 +228,28 @@ function* collationLines({ collations }: Server): Generator<string> {
   if (collations === undefined)
     yield 'Warning: the primary runs an older Tenure, which does not check whether collations change.';
   for (const change of collations ?? []) {
-    const { database, name, recorded, target, indexes, conditions } = change;
+    const { database, name, recorded, target } = change;
     const what = name === null ? 'the default collation' : `the collation ${name}`;
     yield `In the database ${database}, ${what} changes from version ${recorded} to ${target}.`;
-    if (indexes.length > 0) yield `  Indexes (${megabytes(change)} MB): ${indexes.join(', ')}`;
-    if (conditions.length > 0)
-      yield `  Check afterwards that the rows still meet ${conditions.join(', ')}`;
+    yield* dependentLines(change);
   }
+}
+
+function* outdatedLines({ outdated }: Server, version: number): Generator<string> {
+  if (outdated === undefined)
+    yield 'Warning: the primary runs an older Tenure, which does not rebuild the indexes of text search and other changed functions.';
+  for (const found of outdated ?? []) {
+    yield `In the database ${found.database}, text search or other text functions can give other results on PostgreSQL ${version}.`;
+    yield* dependentLines(found);
+    if (found.values.length > 0) yield `  Compute again afterwards: ${found.values.join(', ')}`;
+  }
+}
+
+function* dependentLines(change: Omit<PlannedOutdated, 'values'>): Generator<string> {
+  const { indexes, conditions } = change;
+  if (indexes.length > 0) yield `  Indexes (${megabytes(change)} MB): ${indexes.join(', ')}`;
+  if (conditions.length > 0)
+    yield `  Check afterwards that the rows still meet ${conditions.join(', ')}`;
 }
 
 function* consequences(
@@ -227,18 +278,18 @@ function* consequences(
 }
 
 function* remarks(
-  { members, view }: Facts,
-  { readers, outdatedExtensions }: Server,
+  facts: Facts,
+  { outdatedExtensions }: Server,
+  reports: readonly Replication[],
 ): Generator<string> {
+  const { view } = facts;
   if (view.upgrade?.phase === 'failed') yield `the last attempt failed: ${view.upgrade.error}`;
-  for (const reader of readers)
-    if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
-      yield `the replication client "${reader}" is not a member, and cannot follow the upgrade`;
+  yield* lostReaders(facts, reports, 'upgrade');
   for (const extensions of outdatedExtensions)
     yield `run ALTER EXTENSION ... UPDATE afterwards for ${extensions}`;
 }
 
-/** A rollback on whose data nothing has run yet can be reversed in the same way, without a loss. */
+/** A rollback on whose data nothing has run yet can be reversed in the same way. */
 export function isReversible(upgrade: Upgrade | undefined): upgrade is Upgrade {
   return isOpen(upgrade) && upgrade.rollback && upgrade.ready.length === 0;
 }
@@ -266,7 +317,10 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   ];
   if (problems.length > 0) return refusal(...problems);
   const last = view.leader?.name ?? view.elected?.name ?? upgrade.source;
-  const hasData = (name: string): boolean => checks.has(name) && upgrade.ready.includes(name);
+  const hasData = (name: string): boolean =>
+    checks.has(name) &&
+    upgrade.ready.includes(name) &&
+    liveMember(facts, name)?.live.state !== 'creating replica';
   const keeper = upgrade.rollback
     ? upgrade.source
     : ([last, ...upgrade.ready].find(hasData) ?? last);
@@ -293,14 +347,17 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   } as const;
   const lines = [
     upgrade.rollback
-      ? 'This reverses the rollback, which has not completed.'
+      ? `This reverses the rollback, which has not completed. Transactions that ${source} had not received before it will be lost, and so will any that ${keeper} has committed since.`
       : `Every transaction committed since the upgrade (${switchedAt}) will be lost.`,
-    ...(upgrade.rollback
-      ? []
-      : ['Unlogged tables will be empty, because a standby has none of their rows.']),
+    'Unlogged tables will be empty, because a standby has none of their rows.',
     `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data that it has kept.`,
     `Then ${standbys.join(', ')} will be cloned from it.${isStrict(facts) ? ' In strict mode, commits wait for the first clone.' : ''}`,
     `${keeper} keeps the data of PostgreSQL ${target.version} until --finish.`,
+    ...(upgrade.rollback || keeper === last
+      ? []
+      : [
+          `The last primary, ${last}, keeps nothing, so transactions that ${keeper} has not received cannot be rescued.`,
+        ]),
     ...(upgrade.rollback
       ? []
       : [...rollbackRemarks(facts, checks)].map((text) => `Note: ${text}.`)),
@@ -308,17 +365,17 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   return { record, lines, problems: [] };
 }
 
-function* rollbackRemarks({ view, members }: Facts, checks: Checks): Generator<string> {
+function* rollbackRemarks(facts: Facts, checks: Checks): Generator<string> {
+  const { view } = facts;
   const reports = [...checks.values()].flatMap(({ replication }) => replication ?? []);
-  const names = (kind: keyof Replication): Set<string> =>
-    new Set(reports.flatMap((one) => one[kind]));
-  for (const name of new Set([...configuredLogicalSlots(view), ...names('logicalSlots')]))
+  for (const name of new Set([
+    ...configuredLogicalSlots(view),
+    ...namesIn(reports, 'logicalSlots'),
+  ]))
     yield lostSlot(name);
-  for (const name of names('subscriptions'))
+  for (const name of namesIn(reports, 'subscriptions'))
     yield `the subscription ${name} will lack what it has received since the upgrade`;
-  for (const reader of names('readers'))
-    if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
-      yield `the replication client "${reader}" is not a member, and cannot follow the rollback`;
+  yield* lostReaders(facts, reports, 'rollback');
   if (checks.get(view.leader?.name ?? '')?.replication === undefined)
     yield 'no primary has listed its slots, subscriptions and replication clients; all of them lose their positions';
 }
@@ -328,7 +385,7 @@ export function whyNoRollback(upgrade: Upgrade | undefined): string | null {
     return 'there is no upgrade to roll back; after --finish, only a backup leads back';
   if (upgrade.phase !== 'switched' && !isReversible(upgrade))
     return 'the upgrade has not been committed yet; if it fails, it is undone without a rollback';
-  return upgrade.keeper === null ? 'the cluster had no standby that could keep the old data' : null;
+  return upgrade.keeper === null ? 'no standby has kept the old data' : null;
 }
 
 export function planFinish(facts: Facts): UpgradePlan {

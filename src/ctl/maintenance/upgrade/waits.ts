@@ -31,3 +31,8 @@ export function waitForBackup({ status }: Facts, since: string): Wait | null {
   const advance = JSON.stringify(backup?.running ?? null);
   return { kind: 'wait', why: `Waiting for the full backup${cause}`, advance };
 }
+
+/** A command that is run again later may find an incremental backup, whose label begins with that of its full one. */
+export function backupLine({ status }: Facts): string {
+  return `The full backup is ${status?.backup?.last?.label.split('_')[0]}.`;
+}

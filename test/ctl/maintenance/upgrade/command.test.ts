@@ -71,6 +71,23 @@ describe('the plan of an upgrade', () => {
     expect(writes(scene)).toEqual([]);
   });
 
+  it('names the slots and readers of the standbys too', async () => {
+    const server = {
+      ...SERVER,
+      logicalSlots: ['feed'],
+      readers: ['east'],
+      idlePhysicalSlots: ['n1', 'west'],
+    };
+    const scene = await sceneWith({ n2: { server } });
+    expect(await upgrade(scene, '--to', '17', '--dry-run')).toMatch(
+      /^the logical slot feed cannot be kept/,
+    );
+    expect(await upgrade(scene, '--to', '17', '--dry-run', '--abandon-logical-slots')).toBe('ok');
+    expect(scene.person.output.match(/^Note: .*/gm)).toEqual(
+      ['slot feed', '"east"', 'slot west'].map((name) => expect.stringContaining(name)),
+    );
+  });
+
   it('names every obstacle of the cluster', async () => {
     const scene = await sceneWith({ n1: { server: { ...SERVER, subscriptions: ['orders'] } } });
     await scene.change('config', { pause: true });
@@ -124,6 +141,39 @@ describe('after the switch', () => {
     expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
     expect(scene.person.output).toMatch(
       /logical slot feed.*\n.*subscription orders.*\n.*client "site"/,
+    );
+  });
+
+  it('says that no rollback is possible without a keeper', async () => {
+    const scene = await switched({ keeper: null });
+    expect(await upgrade(scene, '--to', '17')).toBe('ok');
+    expect(scene.person.output).toContain('No member keeps the data of PostgreSQL 15');
+  });
+
+  it("says that a standby's data may lack the last primary's transactions", async () => {
+    const scene = await switched({ ready: ['n2', 'n3'] }, { n3: { kept: '15' } });
+    expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(/n2 keeps the data.*\n.*n1, keeps nothing/);
+  });
+
+  it('says what the reversal of a rollback loses', async () => {
+    const back = { rollback: true, former: SWITCHED.target, target: SWITCHED.former };
+    const scene = await switched(
+      { ...back, source: 'n3', keeper: 'n2', ready: [] },
+      { n2: { kept: '17' } },
+    );
+    expect(await upgrade(scene, '--to', '17', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(
+      /that n2 had not received .* will be lost.*\nUnlogged tables/,
+    );
+  });
+
+  it('refuses another upgrade while the indexes of the last are being rebuilt', async () => {
+    const target = { version: 17, system: '7000000000000000017' };
+    const scene = await switched({ phase: 'finished', statistics: undefined, target });
+    await scene.put('initialize', target.system);
+    expect(await upgrade(scene, '--to', '18', '--dry-run')).toMatch(
+      /^the indexes of the last upgrade/,
     );
   });
 

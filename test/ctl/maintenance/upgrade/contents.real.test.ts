@@ -1,9 +1,18 @@
-/** What an upgrade does for collations, statistics and logical slots. */
+/** What an upgrade does for collations, text search, statistics and logical slots. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Lab, type Node, query, withLab } from '../../../support/lab/index.ts';
 import { needs } from '../../../support/needs.ts';
 import { tenurectl } from '../site.ts';
-import { NEW, OLD, startUpgradable, succeeds, UPGRADE } from './site.ts';
+import {
+  NEW,
+  NEW_BIN_DIR,
+  NEWEST,
+  NEWEST_BIN_DIR,
+  OLD,
+  startUpgradable,
+  succeeds,
+  UPGRADE,
+} from './site.ts';
 
 const ICU = `-it's "icu"`;
 const WORDS = `CREATE TYPE pair AS (word text);
@@ -134,4 +143,112 @@ it(
         { null_frac: 0 },
       ]);
     }),
+);
+
+const LOCALES = {
+  icu: "LOCALE 'C' LOCALE_PROVIDER icu ICU_LOCALE 'en'",
+  builtin: "LOCALE 'C' LOCALE_PROVIDER builtin BUILTIN_LOCALE 'C.UTF-8'",
+  libc: "LOCALE 'C.utf8'",
+};
+const TEXTS = `CREATE EXTENSION pg_trgm; CREATE EXTENSION ltree; CREATE EXTENSION unaccent; CREATE EXTENSION citext;
+  CREATE FUNCTION bare(text) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT public.unaccent('public.unaccent', $1) $$;
+  CREATE FUNCTION "Outer key"(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN bare($1);
+  CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN 2 * $1;
+  CREATE DOMAIN document AS tsvector;
+  CREATE TABLE texts (id serial PRIMARY KEY, word text, name citext, paths ltree[], written document,
+    words tsvector GENERATED ALWAYS AS (to_tsvector('german', word)) STORED,
+    key text GENERATED ALWAYS AS (bare(word)) STORED, double int GENERATED ALWAYS AS (twice(id)) STORED,
+    CONSTRAINT is_normal CHECK (normalize(word) <> ''));
+  INSERT INTO texts (word) VALUES ('ΟΔΥΣΣΕΥΣ'), ('ÄPFEL'), ('Lehrerinnen'), ('𝐀'), ('ƛ');
+  CREATE INDEX simple ON texts USING gin (to_tsvector('simple', word));
+  CREATE INDEX stemmed ON texts USING gin (to_tsvector('german', word));
+  CREATE INDEX trigrams ON texts USING gin (word gin_trgm_ops);
+  CREATE INDEX labels ON texts USING gist (paths);
+  CREATE INDEX wrapped ON texts ("Outer key"(word));
+  CREATE INDEX capitals ON texts (upper(word));
+  CREATE INDEX caseless ON texts (name);
+  CREATE INDEX of_column ON texts USING gin (words);
+  CREATE INDEX doubled ON texts (twice(id)) WHERE word <> '';
+  CREATE MATERIALIZED VIEW summary AS SELECT bare(word) FROM texts;`;
+const SEARCHES = [
+  "to_tsvector('simple', word) @@ to_tsquery('simple', 'ΟΔΥΣΣΕΥΣ')",
+  "to_tsvector('simple', word) @@ to_tsquery('simple', 'ÄPFEL')",
+  "to_tsvector('german', word) @@ to_tsquery('german', 'Lehrerinnen')",
+  "word LIKE '%ΟΔΥΣΣΕΥΣ'",
+  "word LIKE 'ÄPFEL%'",
+  `"Outer key"(word) = "Outer key"('𝐀')`,
+  "upper(word) = upper('ƛ')",
+];
+
+describe(
+  'an upgrade from PostgreSQL 17 to 18',
+  needs(NEW === 17 && NEWEST === 18, 'PostgreSQL 18 in TENURE_LAB_NEWEST_BIN_DIR', {
+    timeout: 600_000,
+  }),
+  () => {
+    let lab: Lab;
+    let node: Node;
+    let output: string;
+    const before = new Map<string, string[]>();
+    const run = (database: string, sql: string) =>
+      query({ host: node.address, port: node.postgresPort, database }, sql);
+    const values = async (database: string, sql: string): Promise<string[]> =>
+      (await run(database, sql)).flatMap(Object.values);
+
+    beforeAll(async () => {
+      lab = Lab.open();
+      const config = { postgresql: { bin_dir: NEW_BIN_DIR } };
+      node = (await startUpgradable(lab, { nodes: 1, pgbouncer: false, config })).node('n1');
+      for (const [name, locale] of Object.entries(LOCALES)) {
+        await node.query(`CREATE DATABASE ${name} TEMPLATE template0 ENCODING 'UTF8' ${locale}`);
+        await node.query(`ALTER DATABASE ${name} SET enable_seqscan = off`);
+        await run(name, TEXTS);
+        before.set(name, await values(name, FILES));
+      }
+      output = await succeeds(
+        lab,
+        node,
+        'upgrade',
+        '--to',
+        '18',
+        '--bin-dir',
+        NEWEST_BIN_DIR,
+        '--force',
+      );
+    }, 600_000);
+    afterAll(() => lab?.close());
+
+    it.each(Object.keys(LOCALES))('leaves no index that misses rows with %s', async (database) => {
+      for (const search of SEARCHES)
+        expect
+          .soft(await values(database, `SELECT id FROM texts WHERE ${search}`), search)
+          .toHaveLength(1);
+    });
+
+    it.each([
+      ['builtin', 'capitals caseless labels simple stemmed trigrams wrapped'],
+      ['libc', 'labels simple stemmed wrapped'],
+    ])('rebuilds with %s only %s', async (database, names) => {
+      const changed = (await values(database, FILES)).filter(
+        (file) => !before.get(database)?.includes(file),
+      );
+      expect(changed.map((file) => file.split(' ')[0]).join(' ')).toBe(names);
+    });
+
+    it('names the indexes in its plan, and the stored values also in its result', () => {
+      const [plan, result] = output.split('Success');
+      expect(plan).toContain('public.trigrams');
+      for (const text of [plan, result]) {
+        for (const name of [
+          'texts.words',
+          'texts.written',
+          'texts.key',
+          'view public.summary',
+          'is_normal',
+        ])
+          expect(text).toContain(name);
+        expect(text).not.toContain('texts.double');
+      }
+    });
+  },
 );

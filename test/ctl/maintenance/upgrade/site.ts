@@ -15,11 +15,16 @@ import { sampleSettings } from '../../../support/lab/sample.ts';
 import { DEADLINE_MS, tenurectl } from '../site.ts';
 
 export const NEW_BIN_DIR = process.env.TENURE_LAB_NEWER_BIN_DIR || binDir();
+export const NEWEST_BIN_DIR = process.env.TENURE_LAB_NEWEST_BIN_DIR || NEW_BIN_DIR;
 
 const majorIn = (folder: string): number =>
   Number(/\) (\d+)/.exec(execFileSync(join(folder, 'postgres'), ['--version']).toString())?.[1]);
 
-export const [OLD, NEW] = [majorIn(binDir()), majorIn(NEW_BIN_DIR)];
+export const [OLD, NEW, NEWEST] = [
+  majorIn(binDir()),
+  majorIn(NEW_BIN_DIR),
+  majorIn(NEWEST_BIN_DIR),
+];
 export const UPGRADE = ['upgrade', '--to', String(NEW), '--bin-dir', NEW_BIN_DIR, '--force'];
 
 /** @param prepare changes a node's configuration before its first start */
