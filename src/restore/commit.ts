@@ -3,6 +3,7 @@ import { messageOf } from '../base/errors.ts';
 import { isExcludedByFailsafe } from '../core/election/failsafe-exclusion.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { RestoreRequest } from '../core/model/restore.ts';
+import { keepersWithoutLeader } from '../core/model/restore-keepers.ts';
 import { timeoutsOf } from '../postgres/parts.ts';
 import { flushArchive } from './flush-archive.ts';
 import { abandonedName, RESTORED, whyWithdrawn } from './member-step.ts';
@@ -38,12 +39,13 @@ async function requireSource({ context }: Work, request: RestoreRequest): Promis
 async function commit(
   { context: { store, parts, settings } }: Work,
   view: ClusterView,
-  { id, system, point, source, timeline = 0 }: RestoreRequest,
-  keepers: readonly string[],
+  { id, system, point, source, warnings, timeline = 0, keepers: planned = [] }: RestoreRequest,
+  present: readonly string[],
 ): Promise<boolean> {
+  const keepers = [...new Set([...present, ...planned])];
   const folder = point === null ? abandonedName(view.restore?.last?.timeline ?? 0) : RESTORED;
   const at = parts.clock.wall().toISOString();
-  const change = { id, system, point, source, timeline, folder, at, keepers };
+  const change = { id, system, point, source, warnings, timeline, folder, at, keepers };
   const last = { ...change, waiting: [], served: false, finished: false };
   if (!(await store.restore.commit(last, view, settings().logicalSlots))) return false;
   parts.log('info', `switched the cluster to the data of ${source}, on timeline ${timeline}`, {
@@ -127,7 +129,7 @@ export async function switchAtOnce(
 export async function switchWithoutLeader(work: Work, request: RestoreRequest): Promise<void> {
   const { name, parts, store, settings, hasFailsafePromise } = work.context;
   const first = await store.read();
-  const { elected, restore } = first;
+  const { elected } = first;
   const fencedAt = parts.clock.now() + Math.max(settings().ttlMs, elected?.ttlMs ?? 0);
   for (; !work.signal.aborted; await parts.clock.wait(POLL_MS, work.signal)) {
     const isFenced =
@@ -139,11 +141,6 @@ export async function switchWithoutLeader(work: Work, request: RestoreRequest): 
     if (view.timelines?.modRevision !== first.timelines?.modRevision) return;
     const isExcluded = isExcludedByFailsafe(name, { settings: settings(), cluster: view });
     if (!isFenced || isExcluded || hasFailsafePromise()) continue;
-    // The last leader may never return, so its standbys keep their data too.
-    const holders = view.members
-      .filter(({ timeline }) => (timeline ?? 0) >= (restore?.last?.timeline ?? 0))
-      .map((member) => member.name);
-    const keepers = new Set([...(elected === null ? [] : [elected.name]), ...holders]);
-    if (await commit(work, view, request, [...keepers])) return;
+    if (await commit(work, view, request, keepersWithoutLeader(view))) return;
   }
 }

@@ -3,8 +3,10 @@ import { once } from 'node:events';
 import { mkdir, symlink } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
+import { describeDamage } from '../backup/catalog.ts';
 import { QUERY_MS, replay, restoreFiles } from '../backup/recover.ts';
 import { editHistory, withTrueParent } from '../backup/restored-history.ts';
+import { describePrepared, readLastTransaction } from '../backup/restored-state.ts';
 import { watchRoom } from '../backup/room.ts';
 import type { Task } from '../backup/task.ts';
 import { messageOf } from '../base/errors.ts';
@@ -20,7 +22,7 @@ import { type CopyPlan, planCopy, ROOM_REMEDY, withRepository } from './copy-pla
 import { controlOf, KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
 import { asideOf, enable, type Folders } from './folders.ts';
 import { RESTORED } from './member-step.ts';
-import { giveUp, updateRequest, type Work } from './record.ts';
+import { giveUp, recordedWarnings, updateRequest, type Work } from './record.ts';
 import { chooseTimeline, skipTimelines } from './timelines.ts';
 
 const PROGRESS_MS = 2000;
@@ -28,8 +30,9 @@ const PROGRESS_MS = 2000;
 const SCRATCH = 'tenure-scratch';
 /** A socket's path is limited to 107 bytes, and the setting is a list. */
 const SOCKET_FOLDER = /^[\w./-]{1,90}$/;
-const LAST_TRANSACTION = `SELECT to_char(pg_last_xact_replay_timestamp() AT TIME ZONE 'UTC',
-  'YYYY-MM-DD HH24:MI:SS.US "UTC"') AS at`;
+const SUBSCRIPTIONS = 'SELECT DISTINCT subname FROM pg_subscription WHERE subenabled ORDER BY 1';
+
+type Contents = Pick<RestoreRequest, 'lastTransaction' | 'subscriptions' | 'warnings'>;
 
 /** A server that was killed leaves its socket behind. */
 async function stopPreview({ context }: Work, folders: Folders): Promise<void> {
@@ -53,20 +56,29 @@ export async function restoreCopy(
   const { parts } = work.context;
   const stop = new AbortController();
   const inner = { ...work, signal: AbortSignal.any([work.signal, stop.signal]) };
-  const task = { ...taskOf(inner), progress: publishedProgress(inner, request) };
+  const warnings = new Set<string>();
+  const warn = (text: string): void => void warnings.add(text);
+  const task = { ...taskOf(inner), warn, progress: publishedProgress(inner, request) };
   await discardCopy(work, folders);
   parts.log('info', `restoring to ${point.text} in ${folders.path(RESTORED)}`, {
     event: 'restore.started',
   });
   const result = await withRepository(inner, async (tool) => {
     const plan = await planCopy(inner, tool, point);
+    const damage = await describeDamage(task, tool, plan.recovery.backup);
+    if (damage !== null) warn(damage);
     await makePrivateFolder(folders.root);
     for (const folder of [folders.root, ...Object.values(plan.layout)])
       watchRoom(task, folder, ROOM_REMEDY).catch((error: unknown) => stop.abort(error));
     await copyFiles(work, task, folders, plan);
     return await recover(inner, task, folders.path(RESTORED), plan);
   }).finally(() => stop.abort());
-  await updateRequest(work, request, { ...result, phase: 'preview', progress: undefined });
+  await updateRequest(work, request, {
+    ...result,
+    warnings: recordedWarnings(work, [...(result.warnings ?? []), ...warnings]),
+    phase: 'preview',
+    progress: undefined,
+  });
 }
 
 function publishedProgress(work: Work, request: RestoreRequest): Task['progress'] {
@@ -118,12 +130,12 @@ async function recover(
   task: Task,
   dataDir: string,
   { recovery, archivedTimeline }: CopyPlan,
-): Promise<Pick<RestoreRequest, 'timeline' | 'lastTransaction'>> {
+): Promise<Contents & Pick<RestoreRequest, 'timeline'>> {
   const { parts, store } = work.context;
   const view = await store.read();
   const timeline = chooseTimeline(view, archivedTimeline);
   const folder = join(dataDir, SCRATCH);
-  let lastTransaction: string | undefined;
+  let contents: Contents = {};
   await skipTimelines(dataDir, recovery.lineage.timeline, timeline);
   await mkdir(folder);
   await replay(task, recovery, {
@@ -136,16 +148,21 @@ async function recover(
         `a tablespace was created in ${location} after backup ${recovery.backup.label} began, and replaying that would overwrite the live one; stop before it with --lsn ${formatLsn(lsn)}, or restore into a new cluster on another machine`,
       );
     },
-    work: (connect) =>
-      connect(databaseOf(parts.options), async (session) => {
-        lastTransaction = (await session.query(LAST_TRANSACTION, QUERY_MS))[0]?.at ?? undefined;
-      }),
+    work: async (connect) => {
+      const database = databaseOf(parts.options);
+      const rows = await connect(database, (session) => session.query(SUBSCRIPTIONS, QUERY_MS));
+      contents = {
+        lastTransaction: await readLastTransaction(connect, database),
+        subscriptions: rows.map(({ subname }) => String(subname)),
+        warnings: await describePrepared(connect, database),
+      };
+    },
   });
   await deleteTree(folder, parts.log);
   await editHistory(dataDir, timeline, withTrueParent);
   // A backup has no history files, and standbys ask for those of earlier timelines.
   await writeStubs({ dataDir, wal: join(dataDir, 'pg_wal') }, timeline, 1, timeline + 1);
-  return { timeline, lastTransaction };
+  return { timeline, ...contents };
 }
 
 /** @throws Error the copy is no longer what was restored */

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import type { Connect } from '../backup/isolated-server.ts';
 import { QUERY_MS } from '../backup/recover.ts';
+import { describePrepared } from '../backup/restored-state.ts';
 import type { RestoreRequest, RestoreSwitch } from '../core/model/restore.ts';
 import { isArchivable, timelineOf } from '../postgres/archive/wal-files.ts';
 import { databaseOf } from '../postgres/parts.ts';
@@ -14,7 +15,7 @@ import { requireIntactCopy } from './copy.ts';
 import { clearServer, controlOf, withCopyServer } from './copy-server.ts';
 import { enable, type Folders } from './folders.ts';
 import { abandonedName, RESTORED } from './member-step.ts';
-import { updateRequest, type Work } from './record.ts';
+import { recordedWarnings, updateRequest, type Work } from './record.ts';
 import { chooseTimeline, skipTimelines } from './timelines.ts';
 
 type Verifiers = Readonly<Record<string, string | null>>;
@@ -56,14 +57,21 @@ export async function prepareKept(
   await clearServer(work, folder);
   await enable(folder, work.context.parts.log);
   let timeline = recoveryTimeline(await controlOf(work, folder));
+  let warnings: string[] = [];
   try {
     if (timeline < last.timeline) await promote(work, folder, timeline, last);
-    await withCopyServer(work, { folder }, (connect) => setPasswords(work, connect, verifiers));
+    await withCopyServer(work, { folder }, async (connect) => {
+      await setPasswords(work, connect, verifiers);
+      warnings = recordedWarnings(
+        work,
+        await describePrepared(connect, databaseOf(work.context.parts.options)),
+      );
+    });
     ({ timeline } = await controlOf(work, folder));
   } finally {
     await disable(folder, work.context.parts.log);
   }
-  await updateRequest(work, request, { phase: 'prepared', timeline });
+  await updateRequest(work, request, { phase: 'prepared', timeline, warnings });
 }
 
 async function promote(

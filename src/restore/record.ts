@@ -10,6 +10,7 @@ import type { Context } from './context.ts';
 const RETRY_MS = 1000;
 /** Every HA cycle reads the key. */
 const ERROR_LENGTH = 600;
+const MOST_WARNINGS = 10;
 
 export interface Work {
   readonly context: Context;
@@ -56,6 +57,18 @@ export function updateSwitch(
       ? { request, last: { ...last, ...change(last) } }
       : null,
   );
+}
+
+/** Logs all of them, and returns those that fit into the record. */
+export function recordedWarnings({ context }: Work, all: readonly string[]): string[] {
+  for (const text of all) context.parts.log('warning', text);
+  const more = all.length - MOST_WARNINGS;
+  return [
+    ...all
+      .slice(0, MOST_WARNINGS)
+      .map((text) => text.replace(/\p{Cc}/gu, ' ').slice(0, ERROR_LENGTH)),
+    ...(more > 0 ? [`the log of ${context.name} has ${more} more warnings`] : []),
+  ];
 }
 
 /** A confirmed restore returns to its preview, so that the copy need not be made again. */

@@ -26,7 +26,11 @@ const newMember = (scope: string) =>
     scope,
     name: scope,
     etcdHosts: etcd.hosts,
-    dcs: { ttl: 30, retry_timeout: 10 },
+    dcs: {
+      ttl: 30,
+      retry_timeout: 10,
+      postgresql: { parameters: { max_prepared_transactions: 1 } },
+    },
     config: {
       bootstrap: { initdb: [{ 'wal-segsize': 1 }] },
       tenure: { backup: { repository, schedule: { full: 0, incremental: 0, verify: 0 } } },
@@ -50,6 +54,7 @@ it('restores everything before a gap, and names that target when --end fails', a
   const source = await newMember('main');
   await start(source);
   await source.query('CREATE TABLE t (n int)');
+  await source.query("BEGIN; INSERT INTO t VALUES (0); PREPARE TRANSACTION 'open'");
   await backup(source, 'create');
   const files: string[] = [];
   for (const n of [1, 2, 3]) {
@@ -67,10 +72,11 @@ it('restores everything before a gap, and names that target when --end fails', a
   const copy = await newMember('copy');
   const [, end = ''] = / to (\w+\/\w+)\)/.exec(await backup(copy, 'list', 'main')) ?? [];
   const refusal = await backup(copy, 'restore', '--from', 'main', '--end').catch(String);
-  await backup(copy, 'restore', '--from', 'main', '--lsn', end);
+  const report = await backup(copy, 'restore', '--from', 'main', '--lsn', end);
   await start(copy);
   await guarantee('bad restore', async () => {
     expect(await copy.query('TABLE t')).toEqual([{ n: 1 }]);
   });
   expect(refusal).toContain(`lacks WAL file ${files[1]}; a restore with --lsn ${end} `);
+  expect(report).toMatch(/last restored transaction ended at.*\n.*prepared transaction 'open'/);
 });

@@ -67,6 +67,12 @@ describe('the commit of a restore in place', () => {
     expect(store.failovers.value).toBe('[]');
   });
 
+  it('lets the keepers of the plan keep their data after a change of the leader', async () => {
+    const { store, work } = await prepared();
+    await commitStopped(work, { ...request, keepers: ['n3'] });
+    expect((await store.read()).restore?.last?.keepers).toEqual(['n1', 'n3']);
+  });
+
   it('elects the source alone, and locks out earlier releases', async () => {
     const { raw, store, leaseId, work } = await prepared();
     expect(await commitStopped(work, request)).toBe(true);

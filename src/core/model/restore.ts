@@ -32,6 +32,8 @@ interface Change {
   readonly point: RestorePoint | null;
   /** The member that has the new data first, and becomes the primary. */
   readonly source: string;
+  /** What the source has found wrong with the new data, such as a damaged backup or an open prepared transaction. */
+  readonly warnings?: readonly string[] | undefined;
 }
 
 /** Has no effect on the cluster until it is committed. */
@@ -42,6 +44,10 @@ export interface RestoreRequest extends Change {
   readonly timeline?: number | undefined;
   /** When the last restored transaction ended. */
   readonly lastTransaction?: string | undefined;
+  /** The subscriptions that are enabled in the copy. */
+  readonly subscriptions?: readonly string[] | undefined;
+  /** The keepers that the confirmed plan has named. The leader at the switch is one in any case. */
+  readonly keepers?: readonly string[] | undefined;
   /** A command that connects to the preview, on the source's machine. */
   readonly psql?: string | undefined;
   /** Why the request failed, or why its confirmation was withdrawn. */

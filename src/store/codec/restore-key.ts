@@ -19,12 +19,15 @@ export function parseRestore(value: unknown): RestoreRecord | null {
     system: z.string().regex(/^\d+$/),
     point: z.object({ target, backup: text, given: z.string(), text: z.string() }).nullable(),
     source: z.string(),
+    warnings: names.optional(),
   });
   const request = change.extend({
     phase: z.enum(RESTORE_PHASES),
     progress: text,
     timeline: timeline.optional(),
     lastTransaction: text,
+    subscriptions: names.optional(),
+    keepers: names.optional(),
     psql: text,
     error: text,
   });

@@ -15,6 +15,7 @@ import {
   type RestoreRequest,
   type RestoreSwitch,
 } from '../../../core/model/restore.ts';
+import { parseInstant } from '../../../core/model/schedule.ts';
 import {
   type RestoreCheck,
   type RestoreCheckRequest,
@@ -48,7 +49,7 @@ import {
 } from './plan.ts';
 
 const KIND = 'restore';
-/** How far a relative time may have moved for `--force` to switch to its preview. */
+/** How far a relative time or the end of the archive may have moved for `--force` to switch to its preview. */
 const PREVIEW_DRIFT_MS = 3_600_000;
 
 interface Call {
@@ -94,10 +95,17 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
   // Much later, the same relative time means a new restore.
   const isLater =
     point?.target.kind === 'time' && point.target.epochMs > Date.parse(last?.at ?? '');
-  if (!pending && last && isSame(last) && (!isLater || view.procedure?.kind === KIND))
+  if (!pending && last && isSame(last) && (!isLater || view.procedure?.kind === KIND)) {
+    // An interrupted command leaves its record, or the one that it found.
+    if (point !== null && last.served && view.procedure === undefined)
+      throw new CtlError(
+        `the cluster was already restored to ${last.point?.text} at ${last.at}, and has what was committed since; to restore again, first run ${RESTORE_COMMAND} --finish. Nothing was changed.`,
+      );
     return await follow(call, last);
+  }
   const id = pending && isSame(pending) ? pending.id : randomUUID();
-  if (id === pending?.id && options.force) refuseOldPreview(pending, point);
+  if (id === pending?.id && options.force)
+    refuseOldPreview(pending, point, session.clock.wall().getTime());
   if (id !== pending?.id) await startPreview(call, id, point);
   else if (!options.dryRun) await follow(call, pending);
   if (options.dryRun ? id !== pending?.id : options.preview) return;
@@ -117,15 +125,25 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
 
 /** The preview may be left from an earlier incident, and the operator does not confirm the plan before the switch. */
 function refuseOldPreview(
-  { phase, source, point }: RestoreRequest,
+  { phase, source, point, lastTransaction = '' }: RestoreRequest,
   wanted: RestorePoint | null,
+  now: number,
 ): void {
-  if (phase !== 'preview' || point?.target.kind !== 'time' || wanted?.target.kind !== 'time')
-    return;
-  if (wanted.target.epochMs - point.target.epochMs > PREVIEW_DRIFT_MS)
+  if (phase !== 'preview' || point === null || wanted === null) return;
+  const refuse = (what: string): never => {
     throw new CtlError(
-      `${source} has a preview of ${point.text}, but this --time now means ${wanted.text}; switch to that preview with ${RESTORE_COMMAND}, or delete it with --cancel`,
+      `${source} has a preview of ${what}; switch to that preview with ${RESTORE_COMMAND}, or delete it with --cancel`,
     );
+  };
+  const [old, { target }, end] = [point.target, wanted, parseInstant(lastTransaction)];
+  if (
+    old.kind === 'time' &&
+    target.kind === 'time' &&
+    target.epochMs - old.epochMs > PREVIEW_DRIFT_MS
+  )
+    refuse(`${point.text}, but this --time now means ${wanted.text}`);
+  if (target.kind === 'end' && end.kind === 'instant' && now - end.epochMs > PREVIEW_DRIFT_MS)
+    refuse(`${lastTransaction}, but the archive may have grown since`);
 }
 
 async function startPreview(call: Call, id: string, point: RestorePoint | null): Promise<void> {

@@ -12,8 +12,9 @@ import {
 import { liveMember, whyUnready } from '../members.ts';
 import type { Step } from '../procedure.ts';
 import type { Facts } from '../upgrade/facts.ts';
-import { waitForBackup, waitForClone, waitForJob } from '../upgrade/waits.ts';
+import { backupLine, waitForBackup, waitForClone, waitForJob } from '../upgrade/waits.ts';
 import type { InPlaceOptions } from './arguments.ts';
+import { NO_KEEPER, remainingKeepers, warningLine } from './plan.ts';
 
 export interface Write {
   readonly record: RestoreRecord;
@@ -55,7 +56,7 @@ export function previewStep(
     return request?.id !== replaces || isConfirmed(request) || openSwitch(restore)
       ? SUPERSEDED
       : write(facts, 'Requesting the restore', { request: planned });
-  const { source, phase, point, progress, psql, lastTransaction, error } = request;
+  const { source, phase, point, progress, psql, lastTransaction, warnings = [], error } = request;
   const detail = progress === undefined ? '' : `: ${progress}`;
   if (phase === 'failed')
     return abandon(`the restore on ${source} failed, and the cluster is unchanged: ${error}`);
@@ -67,6 +68,8 @@ export function previewStep(
   const lines = [
     `${source} has the data of ${point?.text}.`,
     ...(lastTransaction ? [`The last restored transaction ended at ${lastTransaction}.`] : []),
+    // Otherwise the plan of the switch follows, and has them.
+    ...(preview ? warnings.map(warningLine) : []),
   ];
   const hints = [
     `To query them, run this on ${source}:`,
@@ -109,7 +112,7 @@ export function switchStep(
 export function followSwitch(facts: Facts, { id }: Pick<RestoreSwitch, 'id'>): RestoreStep {
   const last = facts.view.restore?.last;
   if (last?.id !== id) return SUPERSEDED;
-  const { source, point, keepers, served, at } = last;
+  const { source, point, served, at, warnings = [] } = last;
   if (!served && liveMember(facts, source)?.error === null)
     return waitForJob(facts, source, `Starting ${source} as the primary`);
   // The source's daemon restarts with the new data, and keeps the leader key meanwhile.
@@ -121,11 +124,22 @@ export function followSwitch(facts: Facts, { id }: Pick<RestoreSwitch, 'id'>): R
   const lines = [
     `the cluster has the data ${point ? `of ${point.text}` : 'from before the restore'}.`,
     ...memberLines(facts, last),
-    `The full backup is ${facts.status?.backup?.last?.label}.`,
-    `The abandoned data are on ${keepers.join(', ')}. To delete them, run: ${RESTORE_COMMAND} --finish`,
-    ...(point ? [`To return to them, run: ${RESTORE_COMMAND} --rollback`] : []),
+    backupLine(facts),
+    ...keeperLines(facts, last),
+    ...warnings.map(warningLine),
   ];
   return { kind: 'done', why: lines.join('\n') };
+}
+
+function* keeperLines(facts: Facts, last: RestoreSwitch): Generator<string> {
+  const keepers = remainingKeepers(facts, last);
+  const [first = ''] = last.keepers;
+  yield keepers.length > 0
+    ? `The abandoned data are on ${keepers.join(', ')}. To delete them, run: ${RESTORE_COMMAND} --finish`
+    : `${NO_KEEPER} To end the restore, run: ${RESTORE_COMMAND} --finish`;
+  if (last.point === null || !keepers.includes(first)) return;
+  const start = liveMember(facts, first) === null ? `start ${first} and ` : '';
+  yield `To return to them, ${start}run: ${RESTORE_COMMAND} --rollback`;
 }
 
 function standbysOf({ members, leader }: Facts, last: RestoreSwitch): Facts['members'] {
@@ -160,7 +174,7 @@ function* memberLines(facts: Facts, last: RestoreSwitch): Generator<string> {
 }
 
 export function finishStep(facts: Facts, id: string): RestoreStep {
-  const { restore, removedMembers } = facts.view;
+  const { restore } = facts.view;
   const last = restore?.last;
   if (last?.id !== id || (!last.finished && pendingRequest(restore))) return SUPERSEDED;
   if (!last.finished)
@@ -170,9 +184,9 @@ export function finishStep(facts: Facts, id: string): RestoreStep {
   const lines = [
     'the restore is finished.',
     ...memberLines(facts, last),
-    ...last.keepers
-      .filter((name) => !removedMembers?.includes(name))
-      .map((name) => `${name} is absent, and deletes the abandoned data when it returns.`),
+    ...remainingKeepers(facts, last).map(
+      (name) => `${name} is absent, and deletes the abandoned data when it returns.`,
+    ),
   ];
   return waitForMembers(facts, last) ?? { kind: 'done', why: lines.join('\n') };
 }

@@ -2,6 +2,7 @@
 import { mayLead } from '../../../core/election/candidacy.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { nameKey, slotName } from '../../../core/model/names.ts';
+import { isHeldBack } from '../../../core/model/replay-obstacle.ts';
 import {
   commandFor,
   isConfirmed,
@@ -12,12 +13,14 @@ import {
   type RestoreRequest,
   type RestoreSwitch,
 } from '../../../core/model/restore.ts';
+import { keepersWithoutLeader } from '../../../core/model/restore-keepers.ts';
 import { asksForStandbyCluster } from '../../../core/model/settings.ts';
 import { upgradeLine } from '../../../core/model/upgrade.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import type { RestoreCheck } from '../../../protocol/restore.ts';
+import { configuredLogicalSlots } from '../../sites/logical-slots.ts';
 import { byText } from '../member-checks.ts';
-import { type LiveMember, liveMember, whyUnready } from '../members.ts';
+import { isStreaming, type LiveMember, liveMember, whyUnready } from '../members.ts';
 import type { Facts } from '../upgrade/facts.ts';
 import { configOf, isStrict } from '../upgrade/plan.ts';
 
@@ -120,26 +123,45 @@ function* switchProblems(facts: Facts, checks: Checks, source: string): Generato
 }
 
 export function planSwitch(facts: Facts, checks: Checks, request: RestoreRequest): RestorePlan {
-  const { source, point, lastTransaction } = request;
+  const { source, lastTransaction, warnings = [] } = request;
   // The archive goes on growing after the copy is made.
-  const lastKept =
-    point?.target.kind === 'end' ? (lastTransaction ?? 'the last one in the preview') : point?.text;
+  const isEnd = request.point?.target.kind === 'end';
+  const point =
+    request.point && isEnd && lastTransaction
+      ? { ...request.point, text: lastTransaction }
+      : request.point;
+  const lastKept = isEnd && !lastTransaction ? 'the last one in the preview' : point?.text;
+  const keepers = keepersOf(facts);
   const obstacle = checks.get(source)?.obstacle;
   if (obstacle !== undefined)
     return refusal(`${source} does not have the restored data: ${obstacle}`);
   const lines = [
     `Every transaction committed after ${lastKept} will be lost, up to the moment of the switch.`,
     ...consequences(facts, checks, source, 'for --rollback, until --finish'),
-    ...namesIn(checks, 'subscriptions').map(
-      (name) =>
-        `Note: the subscription ${name} will be disabled, because its publisher does not resend the lost changes.`,
-    ),
+    ...subscriptionLines(checks, request),
+    ...warnings.map(warningLine),
   ];
   return {
-    request: { ...request, phase: 'confirmed', error: undefined },
+    request: { ...request, point, keepers, phase: 'confirmed', error: undefined },
     lines,
     problems: [...clusterProblems(facts), ...switchProblems(facts, checks, source)],
   };
+}
+
+export const warningLine = (text: string): string => `Warning: ${text.replace(/\.$/, '')}.`;
+
+/** Before the copy is made, the present subscriptions stand in for its own. */
+function* subscriptionLines(checks: Checks, { subscriptions }: RestoreRequest): Generator<string> {
+  const present = namesIn(checks, 'subscriptions');
+  const restored = subscriptions ?? present;
+  for (const name of restored)
+    yield `Note: the subscription ${name} will be disabled, because its publisher does not resend the lost changes.`;
+  for (const name of present.filter((one) => !restored.includes(one)))
+    yield `Note: the subscription ${name} is missing or disabled in the restored data, and its slot stays on the publisher.`;
+}
+
+function keepersOf({ leader, view }: Facts): string[] {
+  return leader?.error === null ? [leader.name] : keepersWithoutLeader(view);
 }
 
 export function planRollback(
@@ -165,7 +187,12 @@ export function planRollback(
       (name) => `Note: the subscription ${name} will lack what it has received since the restore.`,
     ),
   ];
-  return { request: { id, system, point: null, source, phase: 'confirmed' }, lines, problems };
+  const keepers = keepersOf(facts);
+  return {
+    request: { id, system, point: null, source, keepers, phase: 'confirmed' },
+    lines,
+    problems,
+  };
 }
 
 function namesIn(
@@ -181,18 +208,31 @@ function* consequences(
   source: string,
   until: string,
 ): Generator<string> {
-  const keeper = facts.leader?.name;
-  const server = checks.get(keeper ?? '')?.server;
+  const keepers = keepersOf(facts);
+  const server = checks.get(facts.leader?.name ?? '')?.server;
   const others = [...checks.keys()].filter((name) => name !== source).sort();
   const clients = server?.poolers ? 'PgBouncer holds its clients' : 'clients are disconnected';
-  yield 'Unlogged tables will be empty. Settings, tokens and the passwords of roles stay as they are now.';
+  yield `Unlogged tables will be empty. ${whatStays(facts, checks, source)}`;
   yield `${source} becomes the primary. Writes stop for a few seconds, and ${clients}.`;
   if (others.length > 0)
     yield `${others.join(', ')} will be cloned from it. Until the first clone streams, ${isStrict(facts) ? 'commits wait, because synchronous_mode_strict is on' : 'new commits have one copy and no failover is possible'}.`;
-  yield `${keeper ?? 'The last primary'} keeps the abandoned data ${until}.`;
-  if (server?.obstacleToKeeping && keeper !== source)
-    yield `${keeper} is cloned only after --finish, because ${server.obstacleToKeeping}.`;
+  yield `${keepers.join(', ') || 'No member'} ${keepers.length > 1 ? 'keep' : 'keeps'} the abandoned data ${until}.`;
+  for (const name of keepers) {
+    const obstacle = checks.get(name)?.server?.obstacleToKeeping;
+    if (obstacle && name !== source)
+      yield `${name} is cloned only after --finish, because ${obstacle}.`;
+  }
   for (const text of remarks(facts, checks)) yield `Note: ${text}.`;
+}
+
+/** The source takes the passwords from its own server. */
+function whatStays(facts: Facts, checks: Checks, source: string): string {
+  const member = liveMember(facts, source);
+  const follows =
+    member !== null && isStreaming(facts, member) && !isHeldBack(member.tenure?.replay);
+  if (checks.get(source)?.server !== undefined && (follows || member === facts.leader))
+    return 'Settings, tokens and the passwords of roles stay as they are now.';
+  return `Settings and tokens stay as they are now. Roles may get former passwords back, because PostgreSQL on ${source} is not up to date.`;
 }
 
 function* remarks({ view, members }: Facts, checks: Checks): Generator<string> {
@@ -201,7 +241,7 @@ function* remarks({ view, members }: Facts, checks: Checks): Generator<string> {
   const absent = view.status.retainSlots.filter((slot) => !memberSlots.includes(slot));
   for (const name of new Set([...names.filter((one) => !checks.has(one)), ...absent]))
     yield `${name} is absent; it cannot be elected with its present data, and is cloned when it returns`;
-  for (const name of namesIn(checks, 'logicalSlots'))
+  for (const name of new Set([...configuredLogicalSlots(view), ...namesIn(checks, 'logicalSlots')]))
     yield `the consumer of the logical slot ${name} must start again with a new copy of the data`;
   for (const name of namesIn(checks, 'physicalSlots'))
     if (!memberSlots.includes(name) && !absent.includes(name))
@@ -209,7 +249,15 @@ function* remarks({ view, members }: Facts, checks: Checks): Generator<string> {
   for (const reader of namesIn(checks, 'readers'))
     if (!names.some((name) => nameKey(name) === nameKey(reader)))
       yield `the standby cluster or other reader "${reader}" must start again with a new clone`;
+  if (checks.get(view.leader?.name ?? '')?.server === undefined)
+    yield 'no primary has listed its slots and readers; every logical consumer and standby cluster must start again';
   if (view.failover !== null) yield 'the pending switchover is cancelled';
+}
+
+export const NO_KEEPER = 'No member has the abandoned data any more.';
+
+export function remainingKeepers({ view }: Facts, { keepers }: RestoreSwitch): string[] {
+  return keepers.filter((name) => !view.removedMembers?.includes(name));
 }
 
 export function planFinish(facts: Facts, last: RestoreSwitch): RestorePlan {
@@ -220,8 +268,11 @@ export function planFinish(facts: Facts, last: RestoreSwitch): RestorePlan {
   // The kept data may be all that is left.
   const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
   if (why !== null) return refusal(why);
+  const keepers = remainingKeepers(facts, last);
   const lines = [
-    `The abandoned data on ${last.keepers.join(', ')} will be deleted.${last.point ? ' A rollback is no longer possible then.' : ''}`,
+    keepers.length > 0
+      ? `The abandoned data on ${keepers.join(', ')} will be deleted.${last.point ? ' A rollback is no longer possible then.' : ''}`
+      : NO_KEEPER,
     'What the repository has of them stays restorable until retention removes it.',
   ];
   return { lines, problems: [] };

@@ -113,6 +113,32 @@ describe('the plan of a restore in place', () => {
     expect(writes(scene)).toEqual([]);
   });
 
+  it("names the copy's subscriptions and warnings, and not those of the present data", async () => {
+    const request = { ...PREVIEW, subscriptions: ['former'], warnings: ['backup F is damaged'] };
+    const checks = { n1: { server: { ...SERVER, subscriptions: ['recent'] } } };
+    const scene = await sceneWith({ record: { request }, checks });
+    expect(await restore(scene, '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(
+      /former will be disabled.*\n.*recent is missing.*\nWarning: backup F is damaged/,
+    );
+  });
+
+  it('promises no passwords, and no list of slots, that it cannot read', async () => {
+    const scene = await sceneWith({
+      record: { last: SWITCHED },
+      checks: { n1: { server: undefined } },
+    });
+    expect(await restore(scene, '--rollback', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(/may get former passwords back.*no primary has listed/s);
+  });
+
+  it('does not say that a removed member has the abandoned data', async () => {
+    const scene = await sceneWith({ record: { last: { ...SWITCHED, keepers: ['n4'] } } });
+    await scene.put('tenure/removed', '["n4"]');
+    expect(await restore(scene, '--finish', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toContain('No member has the abandoned data');
+  });
+
   it('refuses in a pause and during an upgrade', async () => {
     const scene = await sceneWith();
     await scene.change('config', { pause: true });
@@ -162,6 +188,23 @@ describe('the command', () => {
     });
     await restore(scene, '--dry-run');
     expect(scene.person.output).toContain('committed after 11:00 UTC will be lost');
+  });
+
+  it('does not force a switch to an old preview of --end', async () => {
+    const request = { ...PREVIEW, lastTransaction: '1969-12-31 00:00:00.000000 UTC' };
+    const scene = await sceneWith({ record: { request }, daemons: toPreview() });
+    expect(await restore(scene, '--end', '--force')).toMatch(/has a preview of 1969.*--cancel/);
+    expect(writes(scene)).toEqual([]);
+  });
+
+  it('confirms --end with the time of its last transaction, and with the keepers of the plan', async () => {
+    const request = { ...PREVIEW, lastTransaction: '11:00 UTC' };
+    const scene = await sceneWith({ record: { request }, daemons: toPreview() });
+    await restore(scene, '--force');
+    expect(writes(scene)[0].record.request).toMatchObject({
+      point: { text: '11:00 UTC' },
+      keepers: ['n1'],
+    });
   });
 
   it('does not repeat a confirmation that the daemons have withdrawn', async () => {

@@ -190,3 +190,62 @@ describe('a restore in place', { timeout: 600_000 }, () => {
     await expectSoundBackups();
   });
 });
+
+describe('what a restore in place reports', { timeout: 600_000 }, () => {
+  let lab: Lab;
+  let n1: Node;
+  let n2: Node;
+  let target: string[];
+  let output: string;
+
+  beforeAll(async () => {
+    lab = Lab.open();
+    const postgresql = { parameters: { max_prepared_transactions: 2 } };
+    const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5, postgresql };
+    const cluster = await startWithBackups(lab, {
+      nodes: 2,
+      haproxy: false,
+      pgbouncer: false,
+      dcs,
+    });
+    n1 = await primaryOf(cluster);
+    n2 = cluster.node(n1.name === 'n1' ? 'n2' : 'n1');
+    await n1.query("BEGIN; INSERT INTO marks VALUES ('paid'); PREPARE TRANSACTION 'it''s'");
+    await backUp(lab, n1);
+    target = ['--time', await mark(cluster, 'a'), '--force'];
+    await n1.query("COMMIT PREPARED 'it''s'");
+    await n1.query("BEGIN; INSERT INTO marks VALUES ('later'); PREPARE TRANSACTION 'later'");
+    output = await succeeds(lab, n1, ...RESTORE, ...target);
+  }, 600_000);
+  afterAll(() => lab.close());
+
+  it('names a prepared transaction that is open again, before and after the switch', () => {
+    const parts = output.split('Requesting the switch');
+    expect(parts).toEqual(Array(2).fill(expect.stringContaining("prepared transaction 'it''s'")));
+    expect(output).not.toContain("'later'");
+  });
+
+  it('does not report a second success for the same restore', async () => {
+    const again = await tenurectl(lab, n1, ...RESTORE, ...target);
+    expect([again.code, again.output]).toEqual([1, expect.stringContaining('already restored')]);
+  });
+
+  it('has doctor name the prepared transaction until it has ended', async () => {
+    const report = async () => (await tenurectl(lab, n2, 'doctor')).output;
+    const patience = { timeout: 100_000, interval: 5000 };
+    await expect
+      .poll(report, patience)
+      .toMatch(/transactions\.prepared.*ROLLBACK PREPARED 'it''s'/s);
+    await n2.query("ROLLBACK PREPARED 'it''s'");
+    await expect.poll(report, patience).not.toContain('transactions.prepared');
+  });
+
+  it("names the same keepers in a rollback's plan and result while the primary is off", async () => {
+    await n2.killEverything();
+    const text = await succeeds(lab, n1, ...RESTORE, '--rollback', '--force');
+    const namesIn = (sentence: RegExp) => sentence.exec(text)?.[0].match(/\bn\d/g)?.sort();
+    expect(namesIn(/The abandoned data are on [^.]*/)).toEqual(['n1', 'n2']);
+    expect(namesIn(/.* keeps? the abandoned data/)).toEqual(['n1', 'n2']);
+    expect(text.split('Success')[1]).toContain("prepared transaction 'later'");
+  });
+});
