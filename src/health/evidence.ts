@@ -1,8 +1,11 @@
 /** Runs the checks, and tells which facts each finding rests on. Pure. */
+import type { TrackedFinding } from '../protocol/health.ts';
+import { explains } from './causes.ts';
 import { contradictionOf } from './contradictions.ts';
 import { examine, type Report } from './examine.ts';
 import { type Facts, type Finding, leaderOf, statusOf, whySilent } from './facts.ts';
 import { byKey, checkOf, findingKey } from './identity.ts';
+import { isUnjudged } from './unjudged.ts';
 
 /** These cannot be judged while their check lacks any fact about the cluster. */
 const NEED_WHOLE_CHECK: readonly string[] = [
@@ -14,13 +17,23 @@ const NEED_WHOLE_CHECK: readonly string[] = [
 export class Evidence {
   readonly facts: Facts;
   readonly report: Report;
+  /** Without the consequences of others, which only `doctor` lists. */
   readonly findings: ReadonlyMap<string, Finding>;
   #withoutDiagnostics: Report | undefined;
 
   constructor(facts: Facts) {
     this.facts = facts;
     this.report = examine(facts);
-    this.findings = byKey(this.report.findings);
+    const all = this.report.findings;
+    this.findings = byKey(all.filter((one) => !all.some((cause) => explains(facts, cause, one))));
+  }
+
+  /** Whether a finding that was not found may stand all the same. @param gaps those that it had when it was found */
+  mayHide(finding: TrackedFinding, gaps: readonly string[]): boolean {
+    return (
+      isUnjudged(this.facts, this.report.findings, finding) ||
+      this.gaps(finding, finding.costly === true).some((gap) => !gaps.includes(gap))
+    );
   }
 
   /** Whether it takes the members' diagnostics to find it. */

@@ -1,5 +1,6 @@
 /** Runs every check over the facts. Pure. */
 
+import { SLOW, withSlownessJoined } from './causes.ts';
 import { checkApi } from './checks/api.ts';
 import { checkArchive } from './checks/archive.ts';
 import { backupAges, backupOf, checkBackup, lacksBackups } from './checks/backup.ts';
@@ -105,12 +106,15 @@ export function examine(facts: Facts): Report {
         });
     }
   }
-  const errors = [...findings.values()].filter(({ severity }) => severity === 'error');
-  const warnings = [...findings.values()].filter(({ severity }) => severity === 'warning');
+  const all = withSlownessJoined(facts, [...findings.values()]);
+  const errors = all.filter(({ severity }) => severity === 'error');
+  const warnings = all.filter(({ severity }) => severity === 'warning');
   const cause = isLockedOut(facts) ? 'certificates.locked-out' : 'etcd.no-quorum';
   const causes = errors.filter(({ id }) => id === cause);
   const outages = errors.filter(isEtcdOutage);
-  const holds = (check: string): boolean => check !== 'failover' || outages.length === 0;
+  const isSlow = all.some(({ id }) => id === SLOW);
+  const holds = (check: string): boolean =>
+    check !== 'failover' || (outages.length === 0 && !isSlow);
   return {
     cluster: facts.scope,
     errors: errors.length,

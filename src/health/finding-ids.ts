@@ -36,6 +36,7 @@ export const CLUSTER_FINDING_IDS: readonly string[] = [
   'failover.restore-open',
   'failover.several-primaries',
   'failover.short-standby-timeout',
+  'failover.slow',
   'failover.unfinished-maintenance',
   'failover.upgrade-open',
   'failover.zone-asynchronous',

@@ -3,9 +3,11 @@ import { parseTags } from '../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, HealthSummary } from '../protocol/health.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
+import { SLOW } from './causes.ts';
 import { knowsCommitSettings, WEAK_COMMIT_IDS } from './checks/commits.ts';
 import { type Facts, hostIn, statusOf } from './facts.ts';
 import { isLockedOut, lacksQuorum } from './quorum-loss.ts';
+import { mayServe } from './slow-members.ts';
 
 type Resilience = Pick<HealthSummary, 'survivesMachineLoss' | 'resilience'>;
 
@@ -44,8 +46,10 @@ export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resili
   if (!status.etcd.reachable) return unknown(`${status.source} cannot read etcd`);
   const leader = status.members.find(({ name }) => name === status.leader?.name);
   if (leader?.stale === NO_REPORT_YET) return unknown(`${leader.name} has not reported yet`);
-  if (!leader?.server)
+  if (!leader?.server && !mayServe(status))
     return { survivesMachineLoss: false, resilience: 'The cluster has no working primary now.' };
+  if (findings.some(({ id }) => id === SLOW)) return unknown('members answer too slowly');
+  if (!leader?.server) return unknown(`${leader?.name} has its lease, but does not answer`);
   const obstacles = [withoutLeader(status, leader), ...withoutVoters(status)].filter(
     (one) => one !== null,
   );

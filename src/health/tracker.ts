@@ -3,6 +3,7 @@ import { isRoutineJob } from '../core/model/job-kind.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, TrackedFinding } from '../protocol/health.ts';
 import type { PeerChecks } from '../protocol/health-schemas.ts';
+import { explains, isSlowEtcd, SLOW } from './causes.ts';
 import type { Evidence } from './evidence.ts';
 import { findingKey } from './identity.ts';
 import { explain } from './maintenance.ts';
@@ -16,6 +17,7 @@ const PASSING: readonly string[] = [
   'etcd.slow',
   'etcd.voters',
   'failover.lagging',
+  SLOW,
   'hba.unreachable',
   'poolers.unreachable',
   'settings.pending-restart',
@@ -26,10 +28,17 @@ const PASSING_UNDER_LOAD: readonly string[] = [
   'failover.no-takeover',
   'failover.no-synchronous-standby',
 ];
+/** Passing while the members or etcd are slow. */
+const PASSING_WHILE_SLOW =
+  /^(etcd\.(unreachable|voter-down|no-quorum)|failover\.(no-candidate|no-takeover|no-synchronous-standby|not-streaming))$/;
+/** A slow member answers now and then. Its finding continues through a break this long, before and after it counts. */
+const SLOW_BREAK_MS = { suspected: 30_000, raised: 60_000 };
 /** How long a costly finding waits for a member that does not collect again. */
 const SECOND_COLLECTION_MS = 120_000;
 /** After a start, parts of the status are missing without being reported as unknown. */
 const STARTUP_MS = 10_000;
+
+const SLOW_KEY = findingKey({ id: SLOW, member: null });
 
 export interface OpenFinding {
   readonly finding: TrackedFinding;
@@ -65,6 +74,7 @@ export class Tracker {
   readonly #entries = new Map<string, Entry>();
   #startedAt: number | null = null;
   #lastAt = 0;
+  #slowAt = Number.NEGATIVE_INFINITY;
 
   constructor(saved: readonly OpenFinding[] = []) {
     const times = { firstAt: 0, suspectAt: 0, unexplainedMs: 0 };
@@ -92,19 +102,41 @@ export class Tracker {
     const { at, evidence } = seen;
     if (this.#startedAt === null) this.#reconcile(seen);
     this.#startedAt ??= at;
+    if (evidence.findings.has(SLOW_KEY)) this.#slowAt = at;
+    const slowness = this.#continuedSlowness(at);
+    const isExplained = (finding: Finding): boolean =>
+      slowness !== undefined && explains(evidence.facts, slowness, finding);
+    const found = new Map([...evidence.findings].filter(([, one]) => !isExplained(one)));
     for (const [key, entry] of this.#entries) {
-      if (evidence.findings.has(key)) continue;
       const { finding, raised, gaps } = entry;
+      if (found.has(key)) continue;
+      if (finding === slowness) {
+        this.#entries.set(key, { ...entry, ...timesAfter(entry, at, at - this.#lastAt) });
+        continue;
+      }
       const hidden =
         at - this.#startedAt < STARTUP_MS ||
-        evidence.gaps(finding, finding.costly === true).some((gap) => !gaps.includes(gap));
+        isExplained(finding) ||
+        evidence.mayHide(finding, gaps);
       if (raised && hidden)
-        this.#entries.set(key, { ...entry, finding: { ...finding, unverified: true } });
+        this.#entries.set(key, { ...entry, finding: unverified(finding, seen) });
       else this.#entries.delete(key);
     }
-    for (const [key, finding] of evidence.findings)
-      this.#entries.set(key, this.#follow(key, finding, seen));
+    for (const [key, finding] of found) this.#entries.set(key, this.#follow(key, finding, seen));
     this.#lastAt = at;
+  }
+
+  #continuedSlowness(at: number): TrackedFinding | undefined {
+    const entry = this.#entries.get(SLOW_KEY);
+    const breakMs = SLOW_BREAK_MS[entry?.raised ? 'raised' : 'suspected'];
+    return at - this.#slowAt < breakMs ? entry?.finding : undefined;
+  }
+
+  #mayComeFromSlowness({ id }: Finding, { at, evidence }: Observation): boolean {
+    const slow =
+      at - this.#slowAt < SLOW_BREAK_MS.suspected ||
+      (id.startsWith('etcd.') && evidence.report.findings.some(isSlowEtcd));
+    return slow && PASSING_WHILE_SLOW.test(id);
   }
 
   /** What was saved may have cleared, or cleared and returned, while this daemon was down. */
@@ -139,7 +171,9 @@ export class Tracker {
     const times = timesAfter(before, at, explained ? null : at - this.#lastAt);
     // A member needs a moment to catch up after its maintenance.
     const maintenance = explanation ?? before?.finding.maintenance;
-    const passingAt = mayPass({ ...finding, maintenance }, status) ? at : before?.passingAt;
+    const passes =
+      mayPass({ ...finding, maintenance }, status) || this.#mayComeFromSlowness(found, seen);
+    const passingAt = passes ? at : before?.passingAt;
     const raised = !explained && (wasRaised || hasLasted(finding, { ...times, passingAt }, seen));
     const lasts = elsewhere.length > 0 || at - times.firstAt >= BRIEF_MS;
     return {
@@ -151,6 +185,15 @@ export class Tracker {
       gaps: evidence.gaps(found, costly),
     };
   }
+}
+
+/** As it was last found. A drain still explains it. */
+function unverified(
+  { maintenance: _earlier, ...finding }: TrackedFinding,
+  { status, evidence }: Observation,
+): TrackedFinding {
+  const maintenance = explain(finding, status, { now: evidence.facts.now, raised: true });
+  return { ...finding, unverified: true, ...(maintenance && { maintenance }) };
 }
 
 type Times = Pick<Entry, 'firstAt' | 'suspectAt' | 'unexplainedMs' | 'passingAt'>;

@@ -192,6 +192,7 @@ function memberStatus(
     state: report?.state ?? 'unknown',
     timeline: report?.timeline ?? key?.timeline ?? null,
     stale: staleness(collected.snapshot.now, member),
+    ...(member.slow && hasLease(collected.snapshot, member) && { slow: true }),
     observedAt: isoTime(collected, sampledAt(member)),
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
     ...(key?.tenure?.outdated && { outdated: key.tenure.outdated }),
@@ -205,6 +206,14 @@ function memberStatus(
     job: report?.job ?? null,
     decisions: report?.decisions ?? [],
   };
+}
+
+function hasLease(
+  { now, clusterReadAt, settings }: Snapshot,
+  { key, goneSince }: CollectedMember,
+): boolean {
+  const isRecent = clusterReadAt !== null && now - clusterReadAt < settings.ttlMs;
+  return isRecent && goneSince === null && Boolean(key?.leaseId);
 }
 
 /** The last key of a dead primary still says `primary` after another member has taken over. */

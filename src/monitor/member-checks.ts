@@ -15,6 +15,9 @@ const SILENT_MS = 500;
 /** An older report says nothing about the present. */
 const REPORT_EXPIRES_MS = 10_000;
 
+/** The request timed out, but the member's machine is reachable and its daemon listens. */
+export class SlowAnswer extends Error {}
+
 /** Both reject, in bounded time, when the daemon does not answer. */
 export interface Probes {
   report(): Promise<Report>;
@@ -31,6 +34,8 @@ export interface CheckResults {
   readonly health: MemberHealth;
   /** Why the last check failed; null: it did not. */
   readonly failure: string | null;
+  /** That failure is a `SlowAnswer`. */
+  readonly slow?: boolean;
   readonly report: Report | null;
   /** When the member last reported, monotonic ms. */
   readonly reportedAt: number | null;
@@ -101,7 +106,7 @@ export class MemberChecks {
       if (sequence !== this.#sequence || this.#closed) return;
       this.#running = null;
       const health = this.#count(found.failure, this.#clock.now() - startedAt);
-      this.#results = { ...this.#results, ...found, health };
+      this.#results = { ...this.#results, slow: false, ...found, health };
       const failed = found.failure !== null;
       // The cheap check relies on the last HA cycle, so it must not clear a failure that a query found.
       this.#cancel = this.#clock.after(failed && health.healthy ? RETRY_MS : INTERVAL_MS, () =>
@@ -122,7 +127,8 @@ export class MemberChecks {
         report.server === null ? (report.problem ?? 'PostgreSQL does not answer') : null;
       return { failure, report, reportedAt: this.#clock.now() };
     } catch (error) {
-      return { failure: `the request to its daemon failed (${messageOf(error)})`, report: null };
+      const failure = `the request to its daemon failed (${messageOf(error)})`;
+      return { failure, report: null, slow: error instanceof SlowAnswer };
     }
   }
 

@@ -1,8 +1,11 @@
 /** Requests to other members, bounded in time and size. Both functions throw when the daemon gives no valid answer. */
 import type { IncomingMessage } from 'node:http';
+import { messageOf } from '../base/errors.ts';
+import { wasOnlySlow } from '../base/net/accepts.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
 import { keepingAgent, wasReset } from '../base/net/kept-connections.ts';
 import type { Member } from '../core/model/model.ts';
+import { SlowAnswer } from './member-checks.ts';
 import { bodyFrom, type MemberIdentity, notRunning, parseReport, type Report } from './report.ts';
 
 /** Longer than a member waits for its PostgreSQL. */
@@ -42,6 +45,7 @@ async function get(
   try {
     return await exchange({ ...question, agent: keepingAgent(question) }, TIMEOUT_MS, textOf);
   } catch (error) {
+    if (await wasOnlySlow(question.url, error)) throw new SlowAnswer(messageOf(error));
     if (!wasReset(error)) throw error;
     return await exchange(question, Math.max(1, deadline - performance.now()), textOf);
   }

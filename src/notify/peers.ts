@@ -1,11 +1,14 @@
 /** What the members tell each other, and who writes and sends a message by it. */
 import { z } from 'zod';
+import { wasOnlySlow } from '../base/net/accepts.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import { NOTIFICATIONS_PATH } from '../protocol/notifications.ts';
 import { type Entry, journalSchema, pendingFor } from './journal.ts';
 
 const TIMEOUT_MS = 2500;
+/** A slow member still sends its messages. If it counted as gone, this one would send them too. */
+const SLOW_PEER_MS = 20_000;
 
 const peerStateSchema = z.object({
   cluster: z.string(),
@@ -29,7 +32,11 @@ export async function askPeer(
   try {
     const url = new URL(NOTIFICATIONS_PATH, apiUrl);
     const sent = { method: 'GET', body: '', credentials };
-    const text = await exchange({ url, tls, sent }, TIMEOUT_MS, bodyOf);
+    const ask = (ms: number): Promise<string> => exchange({ url, tls, sent }, ms, bodyOf);
+    const text = await ask(TIMEOUT_MS).catch(async (error: unknown) => {
+      if (!(await wasOnlySlow(url, error))) throw error;
+      return await ask(SLOW_PEER_MS);
+    });
     return peerStateSchema.safeParse(parseJson(text)).data ?? 'inactive';
   } catch {
     return 'unreachable';

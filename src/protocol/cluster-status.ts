@@ -144,6 +144,8 @@ export interface MemberStatus {
   readonly timeline: number | null;
   /** Why this member's values are old or incomplete. Null: they are current. */
   readonly stale: string | null;
+  /** Its daemon's answer timed out, although its port accepts connections and its lease has not expired. */
+  readonly slow?: true | undefined;
   /** When the values were observed. */
   readonly observedAt: string | null;
   readonly pendingRestart: boolean;

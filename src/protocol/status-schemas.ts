@@ -166,6 +166,7 @@ const member = (): z.ZodType<MemberStatus> =>
     state: z.string(),
     timeline: number(),
     stale: text(),
+    slow: z.literal(true).optional(),
     observedAt: text(),
     pendingRestart: z.boolean(),
     outdated: z

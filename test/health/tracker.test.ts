@@ -2,14 +2,12 @@
 import { expect, it } from 'vitest';
 import { reportText } from '../../src/ctl/doctor/command.ts';
 import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
-import { Evidence } from '../../src/health/evidence.ts';
-import { findingKey, isRaised } from '../../src/health/identity.ts';
-import { healthOf } from '../../src/health/judge.ts';
-import { type Observation, Tracker } from '../../src/health/tracker.ts';
-import type { ClusterHealth } from '../../src/protocol/health.ts';
+import { findingKey } from '../../src/health/identity.ts';
+import { Tracker } from '../../src/health/tracker.ts';
+import { NO_REPORT_YET } from '../../src/protocol/problem-texts.ts';
 import { type Changes, endpoint, factsWith, known, login, UNKNOWN } from '../ctl/doctor/facts.ts';
+import { Daemon, START } from './daemon.ts';
 
-const START = '2030-06-01T00:00:00.000Z';
 const EARLIER = '2030-05-31T00:00:00.000Z';
 const PAUSED: Changes = { status: { paused: true } };
 const DOWN = {
@@ -18,6 +16,15 @@ const DOWN = {
 } satisfies Changes;
 const DOWN_IDS = ['failover.no-candidate', 'failover.member-down'];
 const NO_REWIND: Changes = { n2: { rewind: { value: { installed: false } } } };
+const obstacle = (text: string, more: Changes['status'] = {}): Changes => ({
+  status: { takeover: { afterMs: 1000, obstacle: text }, ...more },
+});
+const NO_TAKEOVER = obstacle('n2 runs Patroni');
+const fault = (id: string, member: string | null): Changes => ({
+  status: { faults: [{ id, member, text: id }] },
+});
+const UNREPORTED: Changes = { ...DOWN, standby: { ...DOWN.standby, stale: NO_REPORT_YET } };
+const NO_LEADER: Changes = { status: { leader: null }, facts: { leader: known(null) } };
 const during = (kind: string, members: string[], running = true): Changes => ({
   ...DOWN,
   status: { ...DOWN.status, procedure: { kind, title: 'Working', progress: '', members, running } },
@@ -26,34 +33,6 @@ const withJob = (kind: string): Changes => ({
   ...DOWN,
   standby: { ...DOWN.standby, state: 'stopped', job: { kind } },
 });
-
-class Daemon {
-  tracker = new Tracker();
-  at = 0;
-  health!: ClusterHealth;
-
-  /** Judges every 5 s. @returns the ids that are raised in the end */
-  sees(seconds: number, changes: Changes = {}, more: Partial<Observation> = {}): string[] {
-    for (const end = this.at + seconds * 1000; this.at < end; this.at += 5000) {
-      const facts = { ...factsWith(changes), now: Date.parse(START) + this.at };
-      if (!facts.status.known) throw new Error('a daemon always has a status');
-      const [{ at, tracker }, status, evidence] = [this, facts.status.value, new Evidence(facts)];
-      tracker.update({
-        at,
-        evidence,
-        status,
-        peers: [],
-        diagnosedAt: { oldest: at, newest: at },
-        ...more,
-      });
-      const [open = [], suspected = []] = [tracker.open, tracker.suspected].map((all) =>
-        all.map((one) => one.finding),
-      );
-      this.health = healthOf(evidence, status, open, suspected);
-    }
-    return this.health.findings.filter(isRaised).map(({ id }) => id);
-  }
-}
 
 it('counts a fault once it has lasted, is not ok meanwhile, and clears it at once', () => {
   const daemon = new Daemon();
@@ -107,6 +86,28 @@ it.each<[string, Changes, Changes]>([
   ['archive.failing', { standby: { server: { archive: { state: 'failing' } } } }, DOWN],
   ['failover.not-streaming', { standby: { state: 'running' } }, DOWN],
   ['failover.no-candidate', DOWN, { status: { etcd: { reachable: false } } }],
+  ['failover.no-candidate', DOWN, { status: { paused: true, failoverCandidate: null } }],
+  ['failover.no-candidate', DOWN, UNREPORTED],
+  ['failover.member-down', DOWN, UNREPORTED],
+  ['failover.member-down', DOWN, { standby: { ...DOWN.standby, slow: true } }],
+  ['failover.no-takeover', NO_TAKEOVER, obstacle('the cluster is paused', { paused: true })],
+  ['failover.lagging', fault('failover.lagging', 'n2'), { primary: { server: null } }],
+  ['failover.no-synchronous-standby', fault('failover.no-synchronous-standby', null), NO_LEADER],
+  [
+    'failover.not-streaming',
+    { standby: { state: 'running' } },
+    { ...NO_LEADER, standby: { state: 'running' } },
+  ],
+  [
+    'backup.not-configured',
+    { both: { archive: { value: { mode: 'off' } } } },
+    { n1: { archive: UNKNOWN } },
+  ],
+  [
+    'hba.login-failed',
+    { n1: { logins: known([login({ outcome: 'refused', error: 'password' })]) } },
+    { n1: { logins: known([login({ outcome: 'unreachable', error: 'no route' })]) } },
+  ],
   [
     'certificates.rotation-unfinished',
     {
@@ -114,11 +115,22 @@ it.each<[string, Changes, Changes]>([
     },
     { facts: { rotation: UNKNOWN } },
   ],
-])('keeps %s while it cannot be checked', (id, fault, unknown) => {
+])('keeps %s while it cannot be checked', (id, faulty, unknown) => {
   const daemon = new Daemon();
-  daemon.sees(15, fault);
+  expect(daemon.sees(70, faulty)).toContain(id);
   expect(daemon.sees(30, unknown)).toContain(id);
   expect(daemon.sees(5)).toEqual([]);
+});
+
+it('does not clear a member that is down by draining it', () => {
+  const daemon = new Daemon();
+  daemon.sees(15, DOWN);
+  expect(
+    daemon.sees(15, { ...DOWN, standby: { ...DOWN.standby, drained: { since: START } } }),
+  ).toEqual([]);
+  expect(daemon.health.findings).toContainEqual(
+    expect.objectContaining({ id: 'failover.member-down', maintenance: 'n2 is drained' }),
+  );
 });
 
 it('clears a finding although an unrelated member is down', () => {

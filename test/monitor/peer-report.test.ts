@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { patroniBody } from '../../src/api/patroni.ts';
+import { SlowAnswer } from '../../src/monitor/member-checks.ts';
 import { fetchFailure, fetchReport, type Peer } from '../../src/monitor/peer-report.ts';
 import { replica } from '../api/snapshots.ts';
 import { END, reportText } from './reports.ts';
@@ -60,6 +61,20 @@ test.each([
   const body = JSON.stringify(patroniBody(replica({ state })));
   expect(await fetchFailure(await peer(failure ? 503 : 200, body))).toBe(failure);
 });
+
+test.each([true, false])(
+  'calls a timeout slow if the port still accepts connections: %s',
+  async (accepts) => {
+    const server = createServer(() => accepts || server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => server.close().closeAllConnections());
+    const apiUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/patroni`;
+    const error = await fetchFailure({ ...(await peer(200, '')), apiUrl }).catch(
+      (thrown) => thrown,
+    );
+    expect([error.message, error instanceof SlowAnswer]).toEqual(['no answer in 2500 ms', accepts]);
+  },
+);
 
 test('keeps a connection for a minute, and asks again if the peer has closed it', async () => {
   const sockets: Socket[] = [];

@@ -8,6 +8,7 @@ import { explain, maintenanceIn } from '../../health/maintenance.ts';
 import { withPossibleSteps } from '../../health/quorum-loss.ts';
 import { silenceOf } from '../../health/silences.ts';
 import { summarize } from '../../health/summary.ts';
+import { isUnjudged } from '../../health/unjudged.ts';
 import type { Finding, HealthSummary, TrackedFinding } from '../../protocol/health.ts';
 
 export interface DoctorReport extends Report {
@@ -56,7 +57,12 @@ export function examineWithHistory(facts: Facts): DoctorReport {
 }
 
 /** Otherwise tenurectl has newer facts than the cluster, and the finding is gone. */
-function couldMiss(facts: Facts, { unchecked }: Report, finding: TrackedFinding): boolean {
+function couldMiss(
+  facts: Facts,
+  { unchecked, findings }: Report,
+  finding: TrackedFinding,
+): boolean {
+  if (isUnjudged(facts, findings, finding)) return true;
   const gaps = unchecked.filter(({ checks }) => checks.includes(checkOf(finding)));
   if (finding.unverified) return gaps.length > 0;
   if (!finding.costly) return facts.services?.known !== true && checkOf(finding) !== 'failover';

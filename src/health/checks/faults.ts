@@ -3,6 +3,7 @@ import type { ClusterStatus, Fault, FaultId } from '../../protocol/cluster-statu
 import { NO_REPORT_YET } from '../../protocol/problem-texts.ts';
 import { type Facts, type Finding, type Step, step } from '../facts.ts';
 import { askWhy } from '../remedies.ts';
+import { mayServe } from '../slow-members.ts';
 
 interface Description extends Pick<Finding, 'severity' | 'subject' | 'impact'> {
   readonly advice?: string;
@@ -64,7 +65,8 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
 };
 
 /** An outage has one id, whichever faults cause it. */
-function faultsIn({ faults = [], members }: ClusterStatus): readonly Fault[] {
+function faultsIn(status: ClusterStatus): readonly Fault[] {
+  const { faults = [], members } = status;
   const id = 'failover.no-primary';
   const unreported = members.flatMap(({ name, stale }) => (stale === NO_REPORT_YET ? name : []));
   const serves = members.some(({ name, server, role }) =>
@@ -76,7 +78,8 @@ function faultsIn({ faults = [], members }: ClusterStatus): readonly Fault[] {
   const known = faults.filter(
     (one) => one.id !== 'failover.member-down' || !unreported.includes(one.member ?? ''),
   );
-  if (serves || known.length === 0 || known.some((one) => one.id === id)) return known;
+  if (serves || mayServe(status) || known.length === 0 || known.some((one) => one.id === id))
+    return known;
   return [{ id, member: null, text: 'No member answers as the primary' }, ...known];
 }
 

@@ -4,9 +4,18 @@ import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Facts, type Results, step } from '../facts.ts';
 import { editConfig, tenurectl } from '../remedies.ts';
 
+/** These pass within moments, or have a finding of their own. Only the first obstacle is named. */
+const OTHER_CAUSES =
+  /^(etcd is |there is no leader|a switchover|the leader is running in failsafe|the leader .* (is still paused|has no member key)$)/;
+
+/** Whether the state of the cluster keeps its status from showing an obstacle that will remain. */
+export function hidesObstacles({ takeover, paused, state }: ClusterStatus): boolean {
+  if (!takeover?.obstacle) return false;
+  return paused || state === 'failover_in_progress' || OTHER_CAUSES.test(takeover.obstacle);
+}
+
 export function* checkTakeover(facts: Facts, status: ClusterStatus): Results {
-  // A paused cluster has no failover at all, which failover.paused reports.
-  if (!status.paused) yield* checkObstacle(facts, status);
+  if (!hidesObstacles(status)) yield* checkObstacle(facts, status);
   yield* checkTimeouts(facts, status);
   yield* checkTimeoutOrder(facts, status);
 }

@@ -72,12 +72,12 @@ afterAll(() => lab?.close());
 const ctl = (...args: string[]) =>
   execa('tenurectl', ['-c', n2.configFile, ...args], { env, reject: false });
 
-/** A loaded machine really has a slow etcd. */
+/** A loaded machine really is slow. */
 const labels = ({ findings }: Report): string[] =>
   [
     ...new Set(
       findings
-        .filter(({ id }) => !id.startsWith('etcd.slow'))
+        .filter(({ id }) => !/\.slow/.test(id))
         // What the cluster found before a member died stays open.
         .filter((finding) => !('unverified' in finding))
         .map(({ id, member }) => `${id} ${member ?? ''}`.trim()),

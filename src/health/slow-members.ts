@@ -1,0 +1,52 @@
+/** Tells members that are slow from those that are down. Pure. */
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import type { Facts } from './facts.ts';
+
+export const isTimeout = (text: string | null): boolean =>
+  /no answer in|deadline|timeout|timed out/i.test(text ?? '');
+
+const timesOut = ({ server, slow, stale, state }: MemberStatus): boolean =>
+  server === null && (slow === true || (state !== 'unknown' && isTimeout(stale)));
+
+/** The members that gave no answer in time, but are known to run. */
+export function slowMembers(facts: Facts): string[] {
+  if (!facts.status.known) return [];
+  const status = facts.status.value;
+  const members = status.members.filter(
+    ({ name, drained }) => !drained || name === status.leader?.name,
+  );
+  const late = members.filter(timesOut);
+  // One PostgreSQL alone that does not answer is more likely to hang.
+  const slow = late.filter((one) => one.slow || (late.length > 1 && mayStream(status, one)));
+  // It has sent tenurectl the status, but not its diagnostics.
+  const source = facts.members.find(({ name }) => name === status.source);
+  const isLate =
+    source?.unreachable && !source.diagnostics.known && isTimeout(source.diagnostics.why);
+  return [...new Set([...slow.map(({ name }) => name), ...(isLate ? [status.source] : [])])].sort();
+}
+
+/** False once the other end of its WAL stream denies it, which a server that hangs causes in the end. */
+function mayStream(status: ClusterStatus, member: MemberStatus): boolean {
+  const leader = status.members.find(({ name }) => name === status.leader?.name);
+  if (member === leader) return mayServe(status);
+  return Boolean(member.replication?.upstream) || (leader !== undefined && timesOut(leader));
+}
+
+export function streamsFromLeader({ members, leader }: ClusterStatus): boolean {
+  return members.some(
+    ({ server, replication }) => server && leader && replication?.upstream === leader.name,
+  );
+}
+
+/** Whether a leader that gives no answer may well accept writes: it has its lease, and no standby has lost it. */
+export function mayServe(status: ClusterStatus): boolean {
+  const { members, leader, etcd } = status;
+  const holder = members.find(({ name }) => name === leader?.name);
+  if (holder === undefined) return false;
+  if (streamsFromLeader(status)) return etcd.reachable || timesOut(holder);
+  return (
+    timesOut(holder) &&
+    members.every(({ server }) => server === null) &&
+    members.filter(timesOut).length > (holder.slow ? 0 : 1)
+  );
+}
