@@ -34,6 +34,7 @@ import { openGateSteps } from './sync/client-gate.ts';
 import { syncDuringCheckpoint, synchronousRules, withAwaited } from './sync/synchronous.ts';
 import { stopDeposed } from './takeover/deposed.ts';
 import { firstStandbyMs, takeoverRules } from './takeover/rules.ts';
+import { endSuspension, endSuspensionWithoutEtcd } from './takeover/suspended.ts';
 
 /** Restricts `rules` to the situations in which `condition` holds. */
 function only(condition: (current: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {
@@ -45,6 +46,7 @@ const inStandbyCluster = ({ observation }: Situation): boolean =>
 
 /** Every rule, in the order in which they are tried. */
 const rules: readonly Rule[] = [
+  endSuspension,
   ...pendingPromotionRules,
   ...failedDiskRules,
   stopDeposed,
@@ -132,6 +134,8 @@ function decideWithoutEtcd(observation: Observation, why: string): Decision {
       0,
     );
   }
+  const suspension = endSuspensionWithoutEtcd(observation);
+  if (suspension !== null) return suspension;
   const directory = unreadableDirectory(observation) ?? foreignDirectory(observation);
   if (directory !== null) return directory;
   const unreadable = `cannot read from etcd: ${why.replace(/^etcd: read: /, '')}`;

@@ -112,6 +112,7 @@ export interface LoopOptions {
   readonly beforeDecision?: (observation: PartialObservation, settings: Settings) => void;
   readonly unreachable?: () => Observation['unreachable'];
   readonly unreachableStandbys?: () => Observation['unreachableStandbys'];
+  readonly reachesStandbys?: () => boolean;
   readonly observer?: LoopObserver | undefined;
   readonly log: Log;
 }
@@ -327,6 +328,7 @@ export class Loop {
       cascadePositions: this.#options.failsafe.cascadePositions,
       unreachable: this.#options.unreachable?.(),
       unreachableStandbys: this.#options.unreachableStandbys?.(),
+      reachesStandbys: partial.suspended && this.#options.reachesStandbys?.(),
       stopping: this.#stopping,
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,

@@ -181,11 +181,16 @@ export class Runtime {
    * Observes PostgreSQL and sets up fencing, before the daemon acts or answers requests.
    * @throws GuardError no guard runs, and none can be started
    */
-  observeAtStartup(): Promise<void> {
+  async observeAtStartup(): Promise<void> {
+    const { policy, postgres } = this.#options;
     // These include the saved copy of /config: etcd may be unreachable while the cluster is paused.
-    this.status.settings = this.#options.policy.settings;
+    this.status.settings = policy.settings;
     this.failsafe.load();
-    return this.#fencing.start();
+    await this.#fencing.start();
+    // The previous daemon may have died while it had the primary suspended.
+    const { takeover, paused } = policy.settings;
+    if (takeover && !paused && this.status.postgres?.standbySignal === false)
+      postgres.suspension?.adopt();
   }
 
   /** Runs the HA loop until it exits. Rejects only on an unexpected error. */
@@ -314,6 +319,7 @@ export class Runtime {
       ...this.#options,
       name: this.#options.identity.name,
       holdsLeaderKey: () => this.#lease.facts().holdsLeaderKey,
+      needsSuspension: () => this.#fencing.mayTakeWrites() && !this.failsafe.active,
       onChange: (why) => {
         this.hint(why);
         this.status.changed();
@@ -384,6 +390,7 @@ export class Runtime {
       beforeDecision: (observation, settings) => this.#reviewTakeover(observation, settings),
       unreachable: () => this.#watches.unreachable,
       unreachableStandbys: () => this.#watches.standbys.unreachable,
+      reachesStandbys: () => this.#watches.reachesStandbys,
       onSeen: (observation) => this.#onSeen(observation),
       exclusiveWork: this.#options.exclusiveWork,
       log,

@@ -79,16 +79,10 @@ export class SocketProbe implements LeaderProbe {
   }
 
   #connectToDaemon(): Socket {
-    const { protocol, hostname, port } = this.#url;
-    const host = hostname.replace(/^\[|\]$/g, '');
-    if (protocol !== 'https:') return createConnection({ host, port: Number(port || 80), lookup });
+    const { host, port } = addressOf(this.#url);
+    if (this.#url.protocol !== 'https:') return createConnection({ host, port, lookup });
     const { names: _names, insecure: _insecure, ...material } = this.#tls();
-    const address = {
-      host,
-      port: Number(port || 443),
-      lookup,
-      ...(!isIP(host) && { servername: host }),
-    };
+    const address = { host, port, lookup, ...(!isIP(host) && { servername: host }) };
     // A daemon with an expired certificate is alive. Nothing secret is sent, and no content is read.
     return connectTls({ ...address, ...material, rejectUnauthorized: false });
   }
@@ -109,6 +103,28 @@ export class SocketProbe implements LeaderProbe {
       return null;
     }
   }
+}
+
+type Address = Pick<ProbeTarget, 'host' | 'port'>;
+
+function addressOf({ protocol, hostname, port }: URL): Address {
+  const host = hostname.replace(/^\[|\]$/g, '');
+  return { host, port: Number(port || (protocol === 'https:' ? 443 : 80)) };
+}
+
+/** The kernel completes a handshake however starved the programs are, so this tells a slow machine from a lost one. */
+export function acceptsConnections(target: ProbeTarget, timeoutMs: number): Promise<boolean> {
+  const connects = ({ host, port }: Address): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const socket = createConnection({ host, port, lookup, timeout: timeoutMs });
+      socket.on('connect', resolve).on('connect', () => socket.destroy());
+      socket.on('timeout', () => socket.destroy()).on('close', reject);
+      socket.on('error', (error) => reachOf(error) === 'unknown' && resolve());
+    });
+  return Promise.any([target, addressOf(new URL(target.apiUrl))].map(connects)).then(
+    () => true,
+    () => false,
+  );
 }
 
 function ask(socket: Socket, request: string | Buffer, timeoutMs: number): Promise<Reach> {

@@ -24,7 +24,12 @@ import {
   type ReplayObstacle,
 } from '../core/model/replay-obstacle.ts';
 import { parseTags } from '../core/model/tags.ts';
-import { type LeaderProbe, type ProbeTarget, SocketProbe } from './leader-probe.ts';
+import {
+  acceptsConnections,
+  type LeaderProbe,
+  type ProbeTarget,
+  SocketProbe,
+} from './leader-probe.ts';
 
 export type { PeerTls } from '../base/net/http.ts';
 
@@ -50,6 +55,8 @@ export interface Peers {
   liveness(apiUrl: string, timeoutMs: number): Promise<boolean>;
   /** @param onClosed a hint that the leader's daemon may have died */
   probe(target: ProbeTarget, onClosed: () => void): LeaderProbe;
+  /** Whether the member's machine accepts a TCP connection for its daemon or PostgreSQL. True if unknown. Never rejects. */
+  accepts(target: ProbeTarget, timeoutMs: number): Promise<boolean>;
 }
 
 export interface FailsafeAnswer {
@@ -106,6 +113,10 @@ export class HttpPeers implements Peers {
 
   probe(target: ProbeTarget, onClosed: () => void): LeaderProbe {
     return new SocketProbe(target, () => this.#access().tls, onClosed);
+  }
+
+  accepts(target: ProbeTarget, timeoutMs: number): Promise<boolean> {
+    return acceptsConnections(target, timeoutMs);
   }
 
   async liveness(apiUrl: string, timeoutMs: number): Promise<boolean> {

@@ -40,6 +40,7 @@ import { adoptionWarnings } from './process/services.ts';
 import { filesShowStandby } from './process/shutdown.ts';
 import { startServer } from './process/start.ts';
 import { leaveStandby, removeUnusedStubs, type StopRequest, stopServer } from './process/stop.ts';
+import { Suspension } from './process/suspension.ts';
 import { killLeftoverTools, killOrphanedProcesses } from './process/wait-for-exit.ts';
 import { configuredWalDir } from './provision/basebackup.ts';
 import { bootstrapServer, isReplacedCluster } from './provision/bootstrap.ts';
@@ -128,6 +129,7 @@ export class LocalPostgres implements Postgres {
       markers,
       instance,
       postmaster,
+      suspension: new Suspension(instance, postmaster),
       session,
       configuration,
       upstreams: new Upstreams({
@@ -159,6 +161,10 @@ export class LocalPostgres implements Postgres {
   /** For a major upgrade and a restore in place, which work on the data directory outside the HA loop. */
   get parts(): Parts {
     return this.#parts;
+  }
+
+  get suspension(): Suspension {
+    return this.#parts.suspension;
   }
 
   /** The command names that this server's processes may have. */
@@ -404,6 +410,7 @@ export class LocalPostgres implements Postgres {
   }
 
   signalStop(mode: 'fast' | 'immediate'): void {
+    if (this.#parts.suspension.kill()) return;
     const running = this.#parts.postmaster.findSync();
     if (running !== null) signalProcess(running, mode === 'fast' ? 'SIGINT' : 'SIGQUIT');
   }

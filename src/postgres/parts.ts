@@ -16,6 +16,7 @@ import type { Listen, LocalPostgresOptions, Places } from './options.ts';
 import { PostgresError, type Timeouts } from './postgres.ts';
 import type { Instance } from './process/instance.ts';
 import type { Postmaster } from './process/postmaster.ts';
+import type { Suspension } from './process/suspension.ts';
 import type { Markers } from './provision/markers.ts';
 import { dataVersion } from './sql/connect.ts';
 import type { Session } from './sql/session.ts';
@@ -33,6 +34,7 @@ export interface Parts {
   readonly markers: Markers;
   readonly instance: Instance;
   readonly postmaster: Postmaster;
+  readonly suspension: Suspension;
   readonly session: Session;
   readonly configuration: Configuration;
   readonly upstreams: Upstreams;

@@ -142,7 +142,20 @@ export interface BootstrapOutcome {
   readonly systemIdentifier: string;
 }
 
+/** Stops all processes of a primary with SIGSTOP. Any request to shut a suspended server down kills it. */
+export interface ServerSuspension {
+  readonly active: boolean;
+  /** Does nothing without a postmaster. @throws Error the processes cannot be listed */
+  begin(): void;
+  /** Continues the suspension that an earlier daemon began, if the postmaster is stopped. @throws as {@link begin} */
+  adopt(): void;
+  /** @throws as {@link begin} */
+  end(): void;
+}
+
 export interface Postgres {
+  readonly suspension?: ServerSuspension;
+
   /**
    * Collects the server's state in about 2.5 s at most, and never rejects. A fact that cannot be read is reported as
    * unknown, never as absent. `searchWalEnd` also finds the end of a stopped server's WAL, which means reading it from

@@ -54,3 +54,13 @@ it('takes a failed TLS handshake for a sign of life', async () => {
   const { probe } = await probed(createTlsServer(), 'https');
   expect(await probe.daemon(PATIENT_MS)).toBe('answered');
 });
+
+it('finds a machine by a port that accepts connections, although nothing answers there', async () => {
+  const server = createServer((socket) => socket.on('error', () => undefined));
+  const { kill } = await probed(server);
+  const { port } = server.address() as AddressInfo;
+  const target = { apiUrl: `https://127.0.0.1:${port}/patroni`, host: '127.0.0.1', port };
+  expect(await new HttpPeers().accepts(target, PATIENT_MS)).toBe(true);
+  kill();
+  expect(await new HttpPeers().accepts(target, PATIENT_MS)).toBe(false);
+});

@@ -126,6 +126,13 @@ export class SimPeers implements Peers {
     };
   }
 
+  async accepts({ host }: ProbeTarget, timeoutMs: number): Promise<boolean> {
+    const reach = await this.#reach(host, timeoutMs, ({ server }, reply) =>
+      reply(server.alive || this.#api(host) !== null ? 'answered' : 'refused'),
+    );
+    return reach === 'answered';
+  }
+
   #reach(
     host: string,
     timeoutMs: number,

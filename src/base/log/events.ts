@@ -35,6 +35,7 @@ export type LogEvent =
   | 'failsafe.refused'
   | 'etcd.writes_rejected'
   | 'etcd.writes_resumed'
+  | 'fence.suspended'
   | 'fence.stopping'
   | 'fence.killed'
   | 'fence.failed'

@@ -22,6 +22,7 @@ export interface CycleObservation {
   readonly remoteServers?: readonly Upstream[] | undefined;
   readonly cluster: Known<ClusterView>;
   readonly postgres: PostgresFacts;
+  readonly suspended?: true;
   readonly lease: LeaseFacts;
   /** The running job, or else the last one, as it was before the observation. */
   readonly job: JobState | null;

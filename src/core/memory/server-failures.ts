@@ -98,7 +98,7 @@ function unplannedStop(
 
 export function primaryDownSince(before: Memory, cycle: CycleObservation): number | null {
   const { now, postgres, lease, job, ended } = cycle;
-  if (!lease.holdsLeaderKey) return null;
+  if (!lease.holdsLeaderKey || cycle.suspended) return null;
   const { sql, ready, dataDirectory, control } = postgres;
   if (sql.known && !sql.value.inRecovery) return null;
   if (cycle.remoteServers !== undefined && (sql.known || ready === 'accepting')) return null;

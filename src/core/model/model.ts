@@ -196,6 +196,10 @@ export interface Observation {
   readonly unreachable?: Unreachable | undefined;
   /** On the leader, by name: standbys whose daemon and PostgreSQL are both unreachable. */
   readonly unreachableStandbys?: Readonly<Record<string, UnreachableTimes>> | undefined;
+  /** This primary was cut off, so the daemon has stopped its processes with SIGSTOP. */
+  readonly suspended?: true;
+  /** During a suspension: too many synchronous standbys answer for a takeover, and know of no successor. */
+  readonly reachesStandbys?: boolean | undefined;
   /** The daemon is shutting down. */
   readonly stopping: boolean;
   /** Why a required watchdog cannot be used; null if it is usable or not required. */
@@ -273,6 +277,8 @@ export type Step =
   | { readonly do: 'killOrphans' }
   /** SIGKILL to every process of the instance, without waiting. */
   | { readonly do: 'killEverything' }
+  /** SIGCONT to every process of a suspended primary. */
+  | { readonly do: 'resumeServer' }
   /** Writes `standby.signal`, if the disk allows, so that a killed server can only restart as a standby (rule S8). */
   | { readonly do: 'markStandby' }
   /** Replies to an operator's request. */

@@ -95,6 +95,14 @@ export const RULES_BY_SUBJECT = {
       level: 'warning',
       text: 'The leader is unreachable, but a condition of a takeover does not hold, so failover waits for the lease.',
     },
+    'takeover.suspended': {
+      level: 'warning',
+      text: 'A primary that was cut off from etcd and its synchronous standbys stays suspended while it may have been replaced.',
+    },
+    'takeover.resume': {
+      level: 'warning',
+      text: 'A suspended primary continues with its sessions, because etcd or its standbys show that it was not replaced.',
+    },
     'takeover.deposed': {
       level: 'warning',
       text: 'The old primary is stopped immediately after a takeover.',

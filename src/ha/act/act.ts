@@ -96,6 +96,8 @@ export class Act {
         return this.#openClientGate();
       case 'killEverything':
         return this.#killEverything();
+      case 'resumeServer':
+        return postgres.suspension?.end();
       case 'markStandby':
         return postgres.markStandby();
       case 'killOrphans':

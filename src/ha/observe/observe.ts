@@ -81,6 +81,8 @@ export async function beginObservation(
   settings: Settings,
 ): Promise<PartialObservation> {
   const since = sources.clock.now();
+  const { suspension } = sources.postgres;
+  const wasSuspended = suspension?.active;
   const [view, server] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
   // The daemon may have been frozen. An old view of etcd must not be combined with newer facts about PostgreSQL.
   const outdated = view.known && sources.clock.now() - since >= OUTDATED_MS;
@@ -89,7 +91,10 @@ export async function beginObservation(
   const waited = !cluster.known && sources.clock.now() - since >= STALE_POSITIONS_MS;
   const again = waited && settings.failsafeMode && server.silentAt === undefined;
   const current = again ? await askServer(sources) : server;
-  return { since, now: sources.clock.now(), cluster, ...current };
+  const suspended = suspension?.active;
+  // A view of etcd from before the suspension must not end it.
+  if (suspended && !wasSuspended && cluster.known) return await beginObservation(sources, settings);
+  return { since, now: sources.clock.now(), cluster, ...current, ...(suspended && { suspended }) };
 }
 
 async function askServer(
@@ -128,6 +133,7 @@ export interface ObservationContext {
   readonly promise: FailsafePromise | null;
   readonly unreachable?: Observation['unreachable'];
   readonly unreachableStandbys?: Observation['unreachableStandbys'];
+  readonly reachesStandbys?: Observation['reachesStandbys'];
   readonly stopping: boolean;
   readonly watchdogFailure: string | null;
   readonly memory: Memory;
@@ -179,6 +185,7 @@ export async function completeObservation(
     wallNow: sources.clock.wall().getTime(),
     cluster: observation.cluster,
     postgres,
+    ...(observation.suspended && { suspended: true as const }),
     peers,
     upstream,
     ...(remote && { remote }),

@@ -9,4 +9,6 @@ export interface PartialObservation {
   readonly postgres: PostgresFacts;
   /** When the server or its disk was found unresponsive. Absent if both answered. */
   readonly silentAt?: number;
+  /** The daemon has suspended PostgreSQL, and did so before `cluster` was read. */
+  readonly suspended?: true;
 }

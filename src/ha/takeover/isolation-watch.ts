@@ -1,7 +1,8 @@
 /**
  * A leader without etcd cannot see a takeover. If it has also lost the standbys that one needs, it
- * fails its health checks, so that load balancers leave it before its lease ends. It asks etcd
- * only while the probes of those standbys are missing.
+ * fails its health checks, so that load balancers leave it before its lease ends. If their machines
+ * are not merely slow, its PostgreSQL is suspended too. It asks etcd only while the probes of those
+ * standbys are missing.
  */
 import { type Clock, within } from '../../base/clock.ts';
 import type { ClusterView, Member, PeerFacts } from '../../core/model/model.ts';
@@ -15,14 +16,23 @@ export interface IsolationWatchOptions {
   readonly clock: Clock;
   readonly afterMs: number;
   readonly peers: Pick<Peers, 'ask'>;
+  /** See `Peers.accepts`. */
+  readonly accepts: (standby: Member, timeoutMs: number) => Promise<boolean>;
   readonly readEtcd: () => Promise<ClusterView>;
   /** The HA loop's last successful read. */
   readonly lastRead: () => { readonly cluster: ClusterView; readonly at: number };
   readonly onChange: (isolated: boolean) => void;
+  /** Called in every check that finds this leader cut off or replaced. */
+  readonly onCutOff: () => void;
 }
+
+/** `unconfirmed`: etcd and the standbys do not answer, but may only be slow. `cut off` includes a known successor. */
+type Verdict = 'connected' | 'unconfirmed' | 'cut off';
 
 /** The shortest time without a read from etcd or a probe that starts a check. */
 const OVERDUE_MS = 400;
+/** The wait for the standbys' machines has this many parts, so that a stall of this daemon uses up only one. */
+const PARTS = 6;
 
 export class IsolationWatch {
   readonly #options: IsolationWatchOptions;
@@ -53,12 +63,14 @@ export class IsolationWatch {
   }
 
   async #run(): Promise<void> {
-    const { clock, lastRead, onChange } = this.#options;
+    const { clock, lastRead, onChange, onCutOff } = this.#options;
     const { signal } = this.#stop;
-    const unread = (): boolean => clock.now() - lastRead().at >= OVERDUE_MS;
     while (!signal.aborted) {
-      const isolated = this.#dueInMs() <= 0 && (await this.#check()) && unread();
-      if (isolated !== this.#isolated && !signal.aborted) {
+      const verdict = this.#dueInMs() <= 0 ? await this.#check() : 'connected';
+      if (signal.aborted) return;
+      const isolated = verdict !== 'connected' && clock.now() - lastRead().at >= OVERDUE_MS;
+      if (isolated && verdict === 'cut off') onCutOff();
+      if (isolated !== this.#isolated) {
         this.#isolated = isolated;
         onChange(isolated);
       }
@@ -80,7 +92,7 @@ export class IsolationWatch {
     return Math.max(at + OVERDUE_MS, reachedAt + this.#overdueMs) - clock.now();
   }
 
-  async #check(): Promise<boolean> {
+  async #check(): Promise<Verdict> {
     const { clock, peers, readEtcd, lastRead } = this.#options;
     // A longer wait for rare probes counts toward takeover_after.
     const afterMs = this.#options.afterMs - (this.#overdueMs - OVERDUE_MS);
@@ -88,11 +100,43 @@ export class IsolationWatch {
     const askedAt = clock.now();
     const answers = peers.ask(votersOf(cluster), afterMs);
     // The HA loop may only be busy with PostgreSQL.
-    const view = await within(clock, afterMs, 'etcd', readEtcd()).catch(() => null);
-    if (view !== null) return view.leader !== null && view.leader.name !== cluster.leader?.name;
-    const gone = (await answers).filter((peer) => hasLeft(peer, cluster));
+    const read = within(clock, afterMs, 'etcd', readEtcd()).catch(() => null);
+    if (await this.#isCutOff(cluster, read)) return 'cut off';
+    const view = await read;
+    if (view !== null)
+      return view.leader !== null && view.leader.name !== cluster.leader?.name
+        ? 'cut off'
+        : 'connected';
+    const told = await answers;
+    if (told.some((peer) => knowsSuccessor(peer, cluster))) return 'cut off';
+    const silent = told.filter((peer) => peer.told === undefined && !peer.answer.known);
     const stalled = clock.now() - askedAt > 1.25 * afterMs;
-    return stalled ? this.#isolated : gone.length > (cluster.sync?.quorum ?? 0);
+    const unconfirmed = stalled ? this.#isolated : silent.length > (cluster.sync?.quorum ?? 0);
+    return unconfirmed ? 'unconfirmed' : 'connected';
+  }
+
+  /**
+   * Whether etcd is silent and the machines of enough standbys for a takeover accept no connection. The wait ends
+   * `takeover_after` after their last probe, which is one probe interval before they can vote.
+   */
+  async #isCutOff(cluster: ClusterView, read: Promise<ClusterView | null>): Promise<boolean> {
+    const { clock, accepts, afterMs } = this.#options;
+    const waitMs = Math.max(OVERDUE_MS, afterMs - this.#overdueMs);
+    const unreached = new Set(votersOf(cluster));
+    let etcdAnswered = false;
+    void read.then((view) => {
+      etcdAnswered = view !== null;
+    });
+    for (let part = 0; part < PARTS; part += 1) {
+      await clock.wait(waitMs / PARTS, this.#stop.signal);
+      if (etcdAnswered || this.#dueInMs() > 0 || unreached.size <= (cluster.sync?.quorum ?? 0))
+        return false;
+      // The second attempt makes up for a lost packet.
+      if (part % (PARTS / 2) === 0)
+        for (const standby of unreached)
+          void accepts(standby, waitMs).then((reached) => reached && unreached.delete(standby));
+    }
+    return true;
   }
 }
 
@@ -100,7 +144,6 @@ function votersOf(cluster: ClusterView): readonly Member[] {
   return cluster.members.filter(({ name }) => isSynchronous(name, cluster));
 }
 
-function hasLeft({ told, answer }: PeerFacts, cluster: ClusterView): boolean {
-  if (told === undefined) return !answer.known;
-  return (told.claimed ?? 0) > (recordedTimeline(cluster) ?? 0);
+function knowsSuccessor({ told }: PeerFacts, cluster: ClusterView): boolean {
+  return (told?.claimed ?? 0) > (recordedTimeline(cluster) ?? 0);
 }

@@ -1,5 +1,6 @@
 /** Runs the watch that this member's role needs while `tenure.takeover_after` is set, and none otherwise. */
 import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { ClusterView, Member } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
@@ -21,9 +22,11 @@ export interface WatchesOptions {
   readonly clock: Clock;
   readonly peers: Peers;
   readonly store: Pick<Store, 'read'>;
-  readonly postgres: Pick<Postgres, 'observe'>;
+  readonly postgres: Pick<Postgres, 'observe' | 'suspension'>;
   /** False as soon as this member has released the key, even before the HA loop reads etcd again. */
   readonly holdsLeaderKey: () => boolean;
+  /** PostgreSQL may accept writes, and its standbys have not agreed to failsafe mode, which rules a takeover out. */
+  readonly needsSuspension: () => boolean;
   readonly onChange: (why: string) => void;
   readonly log: Log;
 }
@@ -57,6 +60,11 @@ export class TakeoverWatches {
     return this.#isolation?.isolated === true;
   }
 
+  /** False in a daemon that has not read etcd yet, because it does not know its standbys. */
+  get reachesStandbys(): boolean {
+    return this.#isolation?.isolated === false;
+  }
+
   /** After each successful read of the HA loop. */
   see(cluster: ClusterView, settings: Settings): void {
     const { name, clock, peers, store, onChange } = this.#options;
@@ -75,8 +83,13 @@ export class TakeoverWatches {
       this.#isolation = new IsolationWatch({
         ...common,
         peers,
+        accepts: async (standby, timeoutMs) => {
+          const address = targetOf(standby);
+          return address === null || (await peers.accepts(address, timeoutMs));
+        },
         lastRead: () => this.#lastRead ?? read,
         onChange: (isolated) => this.#reportIsolation(isolated),
+        onCutOff: () => this.#suspend(),
       });
     else
       this.#leader = new LeaderWatch({
@@ -102,6 +115,22 @@ export class TakeoverWatches {
     this.#isolation?.stop();
     this.#leader = null;
     this.#isolation = null;
+  }
+
+  /** Runs outside the HA loop, which is waiting for etcd. The loop's rules end the suspension. */
+  #suspend(): void {
+    const { postgres, holdsLeaderKey, needsSuspension, log, onChange } = this.#options;
+    if (postgres.suspension?.active !== false || !holdsLeaderKey() || !needsSuspension()) return;
+    try {
+      postgres.suspension.begin();
+    } catch (error) {
+      log('error', `could not suspend PostgreSQL: ${messageOf(error)}`, { event: 'fence.failed' });
+    }
+    if (!postgres.suspension.active) return;
+    const text =
+      'suspended PostgreSQL: this primary is cut off from its synchronous standbys, and may have been replaced';
+    log('warning', text, { event: 'fence.suspended' });
+    onChange(text);
   }
 
   #reportIsolation(isolated: boolean): void {

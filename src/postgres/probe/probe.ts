@@ -309,7 +309,10 @@ export class ServerProbe {
   }
 
   async #queryServer(): Promise<Answer> {
-    const { clock, session } = this.#parts;
+    const { clock, session, suspension } = this.#parts;
+    // Its silence is no hang, and waiting for it would delay the end of the suspension.
+    if (suspension.active)
+      return { ready: 'no answer', facts: unknown('PostgreSQL is suspended'), silent: null };
     // A primary serves without these facts, but a standby that never answers in time could not be elected.
     const isSlow = !this.#hangWatch.running && clock.now() - session.lateAnswerAt < SLOW_FOR_MS;
     const timeoutMs = isSlow ? SLOW_MS : SQL_MS;

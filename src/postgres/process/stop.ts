@@ -50,7 +50,8 @@ export type StopRequest = Parameters<Postgres['stop']>[1] & { readonly mode: 'fa
 
 /** @throws PostgresError some processes remain */
 export async function stopServer(parts: Parts, request: StopRequest): Promise<void> {
-  if (request.mode === 'fast') await stopFast(parts, request);
+  const killed = parts.suspension.kill();
+  if (request.mode === 'fast' && !killed) await stopFast(parts, request);
   else await stopImmediately(parts, request);
   parts.session.reset();
   await killRemaining(parts);

@@ -64,6 +64,12 @@ const afterTakeover: Partial<ClusterView> = {
 };
 const deposed = (change: Partial<Observation> = {}): Observation =>
   given.leader({ settings: settings(), cluster: given.known(cluster(afterTakeover)), ...change });
+const suspended = (view: Partial<ClusterView>, change: Partial<Observation> = {}): Observation =>
+  deposed({ cluster: given.known(cluster(view)), suspended: true, ...change });
+const noEtcd = { known: false, why: 'no answer' } as const;
+const votedFor = (ms: number): Partial<Observation> => ({
+  memory: { ...deposed().memory, votedSince: given.NOW - ms },
+});
 const cascading = {
   unreachable: undefined,
   settings: settings({ tags: { ...given.plainTags, replicatefrom: 'n1' } }),
@@ -177,5 +183,19 @@ export const cases: readonly Case[] = [
   }),
   ...group('takeover.deposed', ['killEverything', 'markStandby'], 'a job may take minutes', {
     'a running switchover': deposed({ job: { ...given.ended('handover', true), outcome: null } }),
+  }),
+  ...group('takeover.deposed', ['killEverything', 'markStandby'], 'it must answer nothing more', {
+    'a suspended primary with a successor': suspended(afterTakeover),
+    'a suspended primary whose key is gone': suspended({ leader: null }),
+  }),
+  ...group('takeover.suspended', [], 'it may have been replaced, or is about to be', {
+    'a suspended primary without etcd': suspended({}, { cluster: noEtcd }),
+    'a suspended primary whose standbys have voted': suspended({}, votedFor(100)),
+  }),
+  ...group('takeover.resume', ['resumeServer'], 'it was not replaced', {
+    'a suspended primary that holds the key': suspended({}),
+    'a suspended primary whose daemon stops': suspended({}, { stopping: true }),
+    'votes that have led to no takeover': suspended({}, votedFor(5000)),
+    'standbys that answer without etcd': suspended({}, { cluster: noEtcd, reachesStandbys: true }),
   }),
 ];

@@ -76,6 +76,7 @@ function member({ promised, leader, readAgo }: Given): Failsafe {
         clusterReadAt: readAgo === undefined ? null : NOW - readAgo,
       }) as Snapshot,
     peers: {
+      accepts: () => expect.unreachable(),
       probe: () => expect.unreachable(),
       ask: async () => [],
       liveness: async () => true,

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
 import { IsolationWatch } from '../../../src/ha/takeover/isolation-watch.ts';
 import { LeaderWatch } from '../../../src/ha/takeover/leader-watch.ts';
@@ -177,13 +177,15 @@ it.each<[string, boolean, boolean, PeerFacts[]]>([
     afterMs: 1000,
     readEtcd,
     peers: { ask: async () => answers },
+    accepts: async () => true,
+    onCutOff: () => undefined,
     lastRead: () => ({ cluster: cluster(), at: readAt ?? clock.now() }),
     onChange: () => undefined,
   });
   await pass(1500);
   expect(watch.isolated).toBe(isolated);
   readAt = null;
-  await pass(400);
+  await pass(600);
   expect(watch.isolated).toBe(false);
 });
 
@@ -198,6 +200,8 @@ it('a leader asks etcd only when too few standbys probe it, and stale probes end
       return Promise.reject(new Error('no etcd'));
     },
     peers: { ask: async () => [silent('n2'), silent('n3')] },
+    accepts: async () => true,
+    onCutOff: () => undefined,
     lastRead: () => read,
     onChange: () => undefined,
   });
@@ -229,6 +233,7 @@ it.each([
       peers: { probe: () => probe } as never,
       store: { read: readEtcd },
       holdsLeaderKey: () => false,
+      needsSuspension: () => false,
       postgres: { observe: async () => running(standbySql('n3', { receiveLsn: clock.now() })) },
       onChange: () => undefined,
       log: () => undefined,
@@ -256,6 +261,7 @@ it.each([
     store: { read: async () => cluster({ leader }) },
     postgres: { observe: async () => running(standbySql('n2')) },
     holdsLeaderKey: () => holds,
+    needsSuspension: () => false,
     onChange: () => undefined,
     log: (level) => levels.push(level),
   });
@@ -263,4 +269,85 @@ it.each([
   await pass(1000);
   watches.stop();
   expect(levels).toEqual(expected);
+});
+
+describe('the suspension of a primary', () => {
+  const never = <T>(): Promise<T> => new Promise(() => undefined);
+
+  function watched({ accepting = [] as string[], told = [] as PeerFacts[], needed = true } = {}) {
+    const suspension = {
+      active: false,
+      begin: () => {
+        suspension.active = true;
+      },
+      adopt: () => undefined,
+      end: () => undefined,
+    };
+    const probe = { daemon: never, postgres: never, close: () => undefined };
+    const urls = cluster()
+      .members.filter(({ name }) => accepting.includes(name))
+      .map(({ apiUrl }) => apiUrl);
+    const accepts = async ({ apiUrl }: { apiUrl: string }) => urls.includes(apiUrl) || never();
+    const watches = new TakeoverWatches({
+      name: 'n1',
+      clock,
+      peers: { probe: () => probe, ask: async () => told, accepts } as never,
+      store: { read: readEtcd },
+      postgres: { observe: never, suspension },
+      holdsLeaderKey: () => true,
+      needsSuspension: () => needed,
+      onChange: () => undefined,
+      log: () => undefined,
+    });
+    onTestFinished(() => watches.stop());
+    watches.see(cluster(), settings());
+    return { watches, suspension };
+  }
+
+  beforeEach(() => {
+    etcdAnswers = false;
+  });
+
+  it("begins takeover_after after the standbys' last probe, and fails the health checks", async () => {
+    const { watches, suspension } = watched();
+    await pass(990);
+    expect(suspension.active).toBe(false);
+    await pass(20);
+    expect([suspension.active, watches.isolated, watches.reachesStandbys]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+  });
+
+  it('begins when a standby knows a successor', async () => {
+    const { suspension } = watched({ accepting: ['n2'], told: [peer('n2', 1, { claimed: 2 })] });
+    await pass(1000);
+    expect(suspension.active).toBe(true);
+  });
+
+  it.each([
+    ['the standbys are starved', { accepting: ['n2', 'n3'], told: [silent('n2'), silent('n3')] }],
+    ['too few standbys for a takeover are lost', { accepting: ['n3'] }],
+    ['the leader relies on failsafe mode', { needed: false }],
+  ])('does not begin if %s', async (_, options) => {
+    const { suspension } = watched(options);
+    await pass(5000);
+    expect(suspension.active).toBe(false);
+  });
+
+  it('does not begin if etcd answers', async () => {
+    etcdAnswers = true;
+    const { suspension } = watched();
+    await pass(5000);
+    expect(suspension.active).toBe(false);
+  });
+
+  it('does not count a stall of this daemon', async () => {
+    const { suspension } = watched();
+    await pass(505);
+    clock.advance(5000);
+    await pass(200);
+    expect(suspension.active).toBe(false);
+  });
 });

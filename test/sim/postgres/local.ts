@@ -38,6 +38,8 @@ export class SimPostgres implements Postgres {
   readonly #process: DaemonProcess;
   readonly #clock: Clock;
   readonly #chance: Random;
+  /** The server that this daemon has suspended or adopted. */
+  readonly #suspended = { generation: -1 };
   readonly #looker: SimLooker;
   readonly #listeners: HintListener[] = [];
   readonly #queue: SerialQueue;
@@ -74,6 +76,24 @@ export class SimPostgres implements Postgres {
   /** This daemon has seen its server as a primary. */
   get sawPrimary(): boolean {
     return this.#looker.sawPrimary;
+  }
+
+  get suspension() {
+    const { server } = this.#machine;
+    const own = this.#suspended;
+    return {
+      get active() {
+        return server.suspended && own.generation === server.generation;
+      },
+      begin() {
+        server.suspend();
+        own.generation = server.generation;
+      },
+      adopt() {
+        if (server.suspended) this.begin();
+      },
+      end: () => server.resume(),
+    };
   }
 
   async observe({ searchWalEnd }: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {

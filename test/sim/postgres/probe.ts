@@ -58,6 +58,10 @@ export class SimLooker {
   }): Promise<PostgresFacts> {
     await this.#clock.wait(this.#chance.between(1, 6));
     const { server, disk } = this.#machine;
+    if (server.suspended) {
+      const sql = { known: false, why: 'PostgreSQL is suspended' } as const;
+      return { ...factsOf(this.#machine, ask), sql, ready: 'no answer' };
+    }
     if (!server.deaf && disk.hangs === null) {
       this.#diskSince = null;
       return this.#heard(factsOf(this.#machine, ask), null, true);

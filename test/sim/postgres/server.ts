@@ -39,7 +39,9 @@ export class Server {
   /** SIGSTOP to every process. */
   stopped = false;
   /** Every process stands still, and nobody of Tenure's has stopped it: no answers, no signals taken. */
-  hung = false;
+  #hangs = false;
+  /** The same, by the daemon's SIGSTOP. */
+  suspended = false;
   /** When that, or a hang of its disk, last ended. */
   wentOnAt = Number.NEGATIVE_INFINITY;
   stopping: 'fast' | 'immediate' | null = null;
@@ -85,6 +87,10 @@ export class Server {
     const machine = this.#machine();
     const running = machine.up && !machine.frozen && !this.stopped && !this.deaf;
     return running && this.stopping === null && (this.state === 'standby' || this.serves);
+  }
+
+  get hung(): boolean {
+    return this.#hangs || this.suspended;
   }
 
   /** The postmaster takes no signals and no connections. */
@@ -195,6 +201,7 @@ export class Server {
 
   /** SIGINT or SIGQUIT to the postmaster. */
   signalStop(mode: 'fast' | 'immediate'): void {
+    if (this.suspended) this.kill();
     if (!this.alive || (this.stopping === 'immediate' && mode === 'fast')) return;
     if (this.deaf) {
       if (this.#backlog.stop !== 'immediate') this.#backlog.stop = mode;
@@ -254,13 +261,28 @@ export class Server {
   /** Every process stands still. */
   hang(): void {
     this.#advance();
-    this.hung = this.alive;
+    this.#hangs = this.alive;
+  }
+
+  suspend(): void {
+    this.#advance();
+    this.suspended = this.alive;
+  }
+
+  /** SIGCONT to every process. It does not end a hang. */
+  resume(): void {
+    this.suspended = false;
+    this.#wentOn();
   }
 
   /** The end of {@link hang}: what was sent to it meanwhile is done now. */
   goOn(): void {
-    if (!this.hung) return;
-    this.hung = false;
+    if (!this.#hangs) return;
+    this.#hangs = false;
+    this.#wentOn();
+  }
+
+  #wentOn(): void {
     this.wentOnAt = this.#world.scheduler.now;
     this.#hear();
     this.#doHeld();
@@ -377,7 +399,8 @@ export class Server {
     this.stopping = null;
     this.postmasterStopped = false;
     if (this.hung) this.wentOnAt = this.#world.scheduler.now;
-    this.hung = false;
+    this.#hangs = false;
+    this.suspended = false;
     this.#backlog.clear();
     this.#world.witness.note(this.#machine().name, `PostgreSQL ${why}`);
     this.#machine().disk.unlinked?.();
