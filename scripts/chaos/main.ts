@@ -12,7 +12,7 @@ import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { showDaemonLogs } from './logs.ts';
-import { MODES, type Mode } from './modes.ts';
+import { isSynchronous, MODES, type Mode } from './modes.ts';
 import { checkRestore } from './restore.ts';
 import { type Played, play } from './round.ts';
 import { Scene } from './scene.ts';
@@ -114,6 +114,7 @@ async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
   console.log(
     `${sum('acknowledged')} writes acknowledged, ${sum('lost')} lost; longest outage ${outageMs} ms`,
   );
+  if (isSynchronous(mode)) console.log(scene.lists.summary);
   console.log(`${played.length} faults, ${violations.length} violations (${mode}, seed ${seed})`);
   return exitCode(played, restored);
 }

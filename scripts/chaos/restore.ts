@@ -13,7 +13,7 @@ const ROWS = `SELECT count(*)::int AS count, md5(string_agg(t::text, ',' ORDER B
 
 /** Stops the writers. @returns a line for the report @throws SafetyViolation the rows differ, or the restore fails */
 export async function checkRestore(scene: Scene, archive: WalArchive): Promise<string> {
-  await Promise.all(scene.writers.map((writer) => writer.stop()));
+  await scene.stopClients();
   const leader = await scene.cluster.healthy();
   const expected = await leader.query<{ count: number }>(ROWS);
   await flushArchiver(leader);

@@ -55,6 +55,7 @@ export async function play(scene: Scene, fault: Fault): Promise<Played> {
     );
   const history = scene.history();
   const present = healed.ms === null ? () => true : await rowsOf(scene, history);
+  const ofLists = healed.why === null ? await scene.judgeLists() : [];
   const load = loadPerProcessor();
   const { kind } = fault;
   const evidence = { mode: scene.mode, kind, history, present, healedMs: healed.ms, load };
@@ -76,8 +77,8 @@ export async function play(scene: Scene, fault: Fault): Promise<Played> {
     lostBytes: loss.bytes,
     lostMs: Math.round(loss.ms),
     excused: afterThaw,
-    violations: [...violations, ...(healed.why === null ? [] : [healed.why])],
-    onlyLate,
+    violations: [...violations, ...ofLists, ...(healed.why === null ? [] : [healed.why])],
+    onlyLate: onlyLate && ofLists.length === 0,
   };
 }
 

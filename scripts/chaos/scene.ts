@@ -10,10 +10,12 @@ import {
   waitFor,
 } from '../../test/support/lab/index.ts';
 import type { Network } from '../../test/support/lab/network.ts';
+import type { Target } from './client-loop.ts';
 import { mountSmall } from './disk.ts';
 import type { Acknowledgement, History, Thaw } from './history.ts';
 import { LeaderKey } from './leader-key.ts';
 import { type Cuttable, Links } from './links.ts';
+import { CREATE_LISTS, Lists } from './lists.ts';
 import { dynamicConfiguration, isSynchronous, type Mode } from './modes.ts';
 import { CREATE_TABLE, Writer } from './writer.ts';
 
@@ -24,6 +26,7 @@ const START_MS = 90_000;
 const PROXIED = { everyMs: 15, statementMs: 3000 };
 /** Patient: its statement is there when a node goes on that had stood still. */
 const DIRECT = { everyMs: 30, statementMs: 12_000 };
+const LIST_PACE = { everyMs: 80, retryMs: 100 };
 /** The writer that goes through HAProxy: what a client sees. */
 export const PROXY = 'proxy';
 
@@ -36,6 +39,8 @@ export class Scene {
   readonly links: Cuttable;
   readonly thaws: Thaw[] = [];
   readonly writers: readonly Writer[];
+  /** Its clients run only in synchronous modes, because the others may lose what was read. */
+  readonly lists: Lists;
   #acknowledged: Acknowledgement[] = [];
   readonly #key: LeaderKey;
 
@@ -45,7 +50,19 @@ export class Scene {
     this.network = network;
     this.links = links;
     this.#key = LeaderKey.watch(cluster.etcd, `/service/${SCOPE}/leader`);
-    this.writers = this.#startWriters();
+    const names = new Map(
+      cluster.nodes.map(({ name, address, postgresPort }) => [`${address}:${postgresPort}`, name]),
+    );
+    const nodeOf = (server: string): string => names.get(server) ?? server;
+    const told = (write: Acknowledgement): void => void this.#acknowledged.push(write);
+    const targets = this.#targets();
+    this.writers = targets.map((target) => Writer.start(target, nodeOf, told));
+    this.lists = new Lists(nodeOf);
+    for (const target of isSynchronous(mode) ? targets : []) {
+      const paced = { ...target, ...LIST_PACE };
+      this.lists.start(paced, target.name === PROXY ? 'append' : 'read');
+      this.lists.start(paced, 'append with timeout');
+    }
   }
 
   /** Starts everything and waits until the cluster is whole and clients write. */
@@ -91,7 +108,7 @@ export class Scene {
     });
     await cluster.startDaemons();
     const primary = await cluster.healthy(START_MS);
-    await primary.query(CREATE_TABLE);
+    await primary.query(`${CREATE_TABLE}; ${CREATE_LISTS}`);
     await archive.backUp(primary);
     const scene = new Scene(mode, cluster, network, network ?? links);
     lab.onClose(() => scene.end());
@@ -99,13 +116,8 @@ export class Scene {
     return scene;
   }
 
-  #startWriters(): readonly Writer[] {
+  #targets(): readonly Target[] {
     const { cluster } = this;
-    const names = new Map(
-      cluster.nodes.map(({ name, address, postgresPort }) => [`${address}:${postgresPort}`, name]),
-    );
-    const nodeOf = (server: string): string => names.get(server) ?? server;
-    const told = (write: Acknowledgement): void => void this.#acknowledged.push(write);
     const through = { name: PROXY, host: '127.0.0.1', port: cluster.haproxy.ports.primary };
     return [
       { ...through, ...PROXIED },
@@ -115,7 +127,7 @@ export class Scene {
         port: postgresPort,
         ...DIRECT,
       })),
-    ].map((target) => Writer.start(target, nodeOf, told));
+    ];
   }
 
   static members(): readonly string[] {
@@ -164,8 +176,22 @@ export class Scene {
     });
   }
 
+  /** Returns the violations among the transactions on lists since the last call. */
+  async judgeLists(): Promise<readonly string[]> {
+    // A leader may still change right after the cluster was whole: then another one is asked.
+    const { violations } = await this.lists.judge(
+      (sql) => waitFor('the lists', START_MS, async () => (await this.primary()).query(sql)),
+      this.thaws,
+    );
+    return violations;
+  }
+
+  async stopClients(): Promise<void> {
+    await Promise.all([this.lists, ...this.writers].map((clients) => clients.stop()));
+  }
+
   async end(): Promise<void> {
     this.#key.end();
-    await Promise.all(this.writers.map((writer) => writer.stop()));
+    await this.stopClients();
   }
 }

@@ -2,11 +2,14 @@
 import { type Lab, type Node, pause } from '../../test/support/lab/index.ts';
 import { Machines } from '../../test/support/lab/machines.ts';
 import { CLIENTS } from '../../test/support/lab/network.ts';
+import { signalProcess } from '../../test/support/lab/processes.ts';
 import { blockReplay } from '../../test/support/lab/readers.ts';
 import type { Scene } from '../chaos/scene.ts';
 
 export interface Fault {
   readonly title: string;
+  /** How long the fault outlasts the takeover, so that an old primary that still answers is caught. */
+  readonly lingersMs?: number;
   /** Runs before the fault's time is taken. */
   prepare?(primary: Node): Promise<void>;
   /** Resolves to the function that ends the fault. */
@@ -26,21 +29,59 @@ const killed: Fault = {
   },
 };
 
-const frozen: Fault = { title: 'frozen', inject: async (primary) => primary.freeze() };
+function freeze({ thaws }: Scene): Fault {
+  return {
+    title: 'frozen',
+    inject: async (primary) => {
+      const thaw = primary.freeze();
+      return () => {
+        const from = performance.now();
+        thaw();
+        thaws.push({ node: primary.name, from, until: performance.now() });
+      };
+    },
+  };
+}
+
+function cutOff(machines: Machines): Fault {
+  return { ...partition(machines, 'cut from standbys and etcd', [], []), lingersMs: 2000 };
+}
+
+/** A defect that the check of the lists must find: a cut-off primary that is not kept suspended. */
+export function plantedFault({ network, cluster }: Scene): Fault {
+  if (network === null) throw new Error('--plant needs network namespaces');
+  const fault = cutOff(new Machines(cluster, network));
+  return {
+    ...fault,
+    inject: async (primary) => {
+      const undo = await fault.inject(primary);
+      const processes = primary.postgresProcesses();
+      const timer = setInterval(() => {
+        for (const one of processes) signalProcess(one, 'SIGCONT');
+      }, 100).unref();
+      return () => {
+        clearInterval(timer);
+        return undo();
+      };
+    },
+  };
+}
 
 /** Without network namespaces, only the faults of processes are possible. */
-export function faultsFor(lab: Lab, { network, cluster }: Scene): readonly Fault[] {
+export function faultsFor(lab: Lab, scene: Scene): readonly Fault[] {
+  const { network, cluster } = scene;
+  const frozen = freeze(scene);
   if (network === null) return [killed, frozen];
   const machines = new Machines(cluster, network);
   return [
     powerLoss(machines),
     killedWithLag(machines),
     frozen,
+    cutOff(machines),
     partition(machines, 'cut from standbys', [], etcdPorts(machines)),
     powerLossWithBlockedReplay(lab, machines),
     partition(machines, 'cut from standbys, etcd and clients', [CLIENTS], []),
     killed,
-    partition(machines, 'cut from standbys and etcd', [], []),
   ];
 }
 

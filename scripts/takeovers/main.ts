@@ -1,7 +1,7 @@
 /**
  * npm run takeovers: provokes takeovers on three machines with the sample's settings, with writers on
- * HAProxy and on every node, and long queries on the standbys.
- * Exit code 1 if an acknowledged commit is lost, two primaries acknowledge writes, the cluster does not
+ * HAProxy and on every node, transactions on lists, and long queries on the standbys.
+ * Exit code 1 if an acknowledged commit is lost, two primaries answer, the cluster does not
  * recover, or the WAL archive cannot be restored; 75 if a fault repeatedly causes no takeover.
  */
 import { parseArgs } from 'node:util';
@@ -21,11 +21,12 @@ import { saveLogs } from '../lib/logs.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { table } from '../lib/table.ts';
 import { waitForVoters } from '../lib/takeover.ts';
-import { type Fault, faultsFor } from './faults.ts';
+import { type Fault, faultsFor, plantedFault } from './faults.ts';
 import { DEADLINE_MS, playRound, type Round } from './round.ts';
 
 const HELP = `usage: npm run takeovers -- [OPTIONS]
   --count N       takeovers; half with synchronous_mode: quorum, then half with on (default 100)
+  --plant         keep the cut-off primary running, which must fail the run
   --out FILE      append the result of each round to FILE as a line of JSON
   --logs FOLDER   after a violation, copy the logs there (default: a new folder in /var/tmp)`;
 
@@ -39,11 +40,12 @@ const ATTEMPTS = 3;
 /** The cluster recovered from each attempt with every write, but without a takeover. */
 class NoTakeover extends Error {}
 
-function parseOptions(): { count: number; out?: string; logs?: string } {
+function parseOptions(): { count: number; plant?: boolean; out?: string; logs?: string } {
   try {
     const { values } = parseArgs({
       options: {
         count: { type: 'string', default: '100' },
+        plant: { type: 'boolean' },
         out: { type: 'string' },
         logs: { type: 'string' },
         help: { type: 'boolean' },
@@ -63,7 +65,7 @@ function parseOptions(): { count: number; out?: string; logs?: string } {
   }
 }
 
-const { count, out, logs } = parseOptions();
+const { count, plant, out, logs } = parseOptions();
 const inQuorumMode = Math.ceil(count / 2);
 const rounds: Round[] = [];
 
@@ -74,7 +76,7 @@ async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
   const scene = await Scene.start(lab, 'quorum', network, archive, SETTINGS);
   await createReportTable(await scene.primary(), 'report');
   for (const node of scene.cluster.nodes) new Reader(lab, node, 'report', QUERY_MS);
-  const faults = faultsFor(lab, scene);
+  const faults = plant ? [plantedFault(scene)] : faultsFor(lab, scene);
   if (!namespaces) console.log('no network namespaces: power loss and partitions are not tested');
   try {
     for (let index = 0; index < count; index += 1) {
@@ -91,7 +93,7 @@ async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
     console.error(saveLogs(lab, logs, 'takeovers'));
     return error instanceof NoTakeover ? HARMLESS_EXIT_CODE : 1;
   } finally {
-    console.log(totals().join('\n'));
+    console.log([...totals(), scene.lists.summary].join('\n'));
   }
 }
 
@@ -135,11 +137,23 @@ function totals(): string[] {
     // Ending a fault early can shorten its outage.
     const found = summary(own.filter((one) => !one.endedEarly).map((one) => one.outageMs));
     const outage = found === undefined ? '–' : `${found.median} ms (${found.min}–${found.max})`;
-    return [title, String(own.length), outage];
+    const silent = Math.max(...own.map((one) => one.silentAfterMs));
+    return [title, String(own.length), outage, `${silent} ms`];
   });
   const { acknowledged = 0, lost = 0 } = rounds.at(-1) ?? {};
   return [
-    ...table([['fault', 'takeovers', 'outage through HAProxy: median (min–max)'], ...rows], [1]),
+    ...table(
+      [
+        [
+          'fault',
+          'takeovers',
+          'outage through HAProxy: median (min–max)',
+          "old primary's last answer: max",
+        ],
+        ...rows,
+      ],
+      [1],
+    ),
     `${takeovers.length} takeovers in ${rounds.length} rounds; ${acknowledged} writes acknowledged, ${lost} lost`,
   ];
 }

@@ -1,5 +1,5 @@
 /** One fault, the takeover that follows, the old primary's return and the check of all writes so far. */
-import { waitFor } from '../../test/support/lab/index.ts';
+import { pause, waitFor } from '../../test/support/lab/index.ts';
 import { longestGap } from '../../test/support/lab/writer.ts';
 import { rowsOf } from '../chaos/round.ts';
 import { PROXY, type Scene } from '../chaos/scene.ts';
@@ -21,6 +21,8 @@ export interface Round {
   readonly takeoverMs: number | null;
   /** Longest time between two acknowledgements through HAProxy. */
   readonly outageMs: number;
+  /** From the start of the fault to the old primary's last answer to a client of the lists. */
+  readonly silentAfterMs: number;
   readonly endedEarly: boolean;
   /** Since the start of the run. */
   readonly acknowledged: number;
@@ -34,12 +36,14 @@ export async function playRound(scene: Scene, fault: Fault, endEarly: boolean): 
   await fault.prepare?.(old);
   const from = performance.now();
   const undo = await fault.inject(old);
+  const injectedAt = performance.now();
   const takeover = await waitFor('a takeover', TAKEOVER_MS, () =>
     findTakeover(scene.history().holdings, old.name, from),
   ).catch(() => undefined);
   if (takeover !== undefined) {
     if (endEarly) await undo();
     await newPrimaryWrites(scene, old.name, from);
+    if (!endEarly) await pause(fault.lingersMs ?? 0);
   }
   if (takeover === undefined || !endEarly) await undo();
   // The next fault must not take a second etcd member away.
@@ -49,16 +53,18 @@ export async function playRound(scene: Scene, fault: Fault, endEarly: boolean): 
   const times = history.acknowledged.filter(({ writer }) => writer === PROXY).map(({ at }) => at);
   const outage = longestGap(times, from, performance.now());
   const { loss, violations } = judgeWrites(scene.mode, history, await rowsOf(scene, history));
+  const lastAnswer = scene.lists.transactions.findLast(({ node }) => node === old.name);
   return {
     fault: fault.title,
     oldLeader: old.name,
     newLeader: leader.name,
     takeoverMs: takeover === undefined ? null : Math.round(takeover.at - from),
     outageMs: Math.round(outage.ms),
+    silentAfterMs: Math.round(Math.max(0, (lastAnswer?.endedAt ?? 0) - injectedAt)),
     endedEarly: endEarly,
     acknowledged: history.acknowledged.length,
     lost: loss.writes.length,
-    violations,
+    violations: [...violations, ...(await scene.judgeLists())],
   };
 }
 

@@ -22,6 +22,7 @@ export async function checkCluster(scene: Scene, operator: Operator): Promise<vo
   await waitFor('the routes', ROUTES_MS, routes, 2000).catch((error: Error) =>
     report.violation(`doctor is clean, but the run ${error.message}`),
   );
+  await checkLists(scene);
   const readAt = performance.now();
   const rows = await waitFor(
     'the rows',
@@ -31,6 +32,15 @@ export async function checkCluster(scene: Scene, operator: Operator): Promise<vo
   );
   for (const violation of clients.ledger.check(new Set(rows), readAt)) report.violation(violation);
   await checkSubscriber(scene, rows);
+}
+
+async function checkLists(scene: Scene): Promise<void> {
+  const { clients, report } = scene;
+  if (clients.ledger.expectsLoss) return clients.lists.forget();
+  const { violations } = await clients.lists.judge((sql) =>
+    waitFor('the lists', ROUTES_MS, () => clients.rows(scene.member('primary'), 5000, sql), 1000),
+  );
+  for (const violation of violations) report.violation(violation);
 }
 
 export interface Moment {

@@ -1,6 +1,7 @@
 /** The applications: they write to each server and through the proxies, and verify the certificates. */
 import pg from 'pg';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
+import { Lists } from '../lists.ts';
 import { TABLE, Writer } from '../writer.ts';
 import { Ledger } from './ledger.ts';
 
@@ -14,11 +15,12 @@ export class Clients {
   ca = '';
   /** The machine that has acknowledged the latest row. */
   primary = 'db1';
+  readonly lists = new Lists((server) => this.#nodeOf(server));
   #writers: Writer[] = [];
+  #machines: readonly Machine[] = [];
 
   start(machines: readonly Machine[]): void {
-    const nodeOf = (server: string): string =>
-      machines.find(({ address }) => server.startsWith(`${address}:`))?.name ?? server;
+    this.#machines = machines;
     this.#writers = machines.flatMap(({ name, address: host }, index) =>
       [5432, index === 0 ? 5000 : 6432].map((port) => {
         const pace = {
@@ -33,16 +35,26 @@ export class Clients {
           ...pace,
           open: () => this.#open(host, port),
         };
-        return Writer.start(target, nodeOf, (write) => {
-          this.primary = write.node;
-          this.ledger.add(write);
-        });
+        if (port === 5432) this.lists.start(target, 'read');
+        this.lists.start({ ...target, everyMs: 500 }, 'append with timeout');
+        return Writer.start(
+          target,
+          (server) => this.#nodeOf(server),
+          (write) => {
+            this.primary = write.node;
+            this.ledger.add(write);
+          },
+        );
       }),
     );
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#writers.map((writer) => writer.stop()));
+    await Promise.all([this.lists, ...this.#writers].map((clients) => clients.stop()));
+  }
+
+  #nodeOf(server: string): string {
+    return this.#machines.find(({ address }) => server.startsWith(`${address}:`))?.name ?? server;
   }
 
   async #open(host: string, port: number): Promise<pg.Client> {
@@ -63,10 +75,18 @@ export class Clients {
   }
 
   /** The first column, on a new connection. */
-  async query({ address }: Machine, port: number, text: string): Promise<string[]> {
+  async query(machine: Machine, port: number, text: string): Promise<string[]> {
+    return (await this.rows(machine, port, text)).map((row) => String(Object.values(row)[0]));
+  }
+
+  async rows<Row extends pg.QueryResultRow>(
+    { address }: Machine,
+    port: number,
+    text: string,
+  ): Promise<Row[]> {
     const client = await this.#open(address, port);
     try {
-      return (await client.query({ text, rowMode: 'array' })).rows.map(([first]) => String(first));
+      return (await client.query<Row>(text)).rows;
     } finally {
       await client.end();
     }

@@ -40,6 +40,11 @@ export class Ledger {
     this.#lossesFrom.push(time);
   }
 
+  /** A plan has announced a loss since the last check. */
+  get expectsLoss(): boolean {
+    return this.#lossesFrom.length > 0;
+  }
+
   /** The rollback of a restore brings rows back. */
   expectAgain(writes: readonly Acknowledgement[]): void {
     this.#expected = [...this.#expected, ...writes].sort((one, other) => one.at - other.at);

@@ -62,6 +62,7 @@ do {
   );
   const { acknowledged, announced } = scene.clients.ledger;
   report.say(`${acknowledged} rows acknowledged, of which plans gave up ${announced}`);
+  report.say(scene.clients.lists.summary);
   if (report.violations.length > before && options.logs === undefined)
     for (const one of scene.machines.all) console.error(`--- ${one.name}\n${await one.journal()}`);
   await scene.close();

@@ -8,12 +8,17 @@ import type { PlantKind } from './schedule.ts';
 import { SLOT } from './subscriber.ts';
 
 export const PLANT: Readonly<Record<PlantKind, Perform>> = {
-  /** A primary that is cut off then goes on acknowledging rows. */
+  /** A primary that is cut off then acknowledges rows until it is suspended. */
   'plant-local-commits': async (scene) => {
     await scene.sql(
       `ALTER ROLE ${APP.user} SET synchronous_commit = local;
        SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '${APP.user}'`,
     );
+  },
+  /** A primary that is cut off then answers until its lease ends. */
+  'plant-no-suspension': async ({ members }) => {
+    const loop = "sudo systemd-run sh -c 'while sleep 0.2; do pkill -CONT -x postgres; done'";
+    await Promise.all(members.map((one) => one.run(loop)));
   },
   'plant-skipped-changes': async (scene, operator) => {
     await scene.sql(`ALTER SUBSCRIPTION ${SLOT} DISABLE`, scene.outside);

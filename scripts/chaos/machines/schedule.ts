@@ -18,6 +18,7 @@ export const OPERATIONS = [
 /** Each must make a check fail. No seed draws them. */
 export const PLANTS = [
   'plant-local-commits',
+  'plant-no-suspension',
   'plant-skipped-changes',
   'plant-no-notifications',
 ] as const;

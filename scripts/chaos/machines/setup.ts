@@ -2,6 +2,7 @@
 import { asRoot, eventually, psql } from '../../../test/e2e/containers/cluster-checks.ts';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
 import { waitFor } from '../../../test/support/lab/index.ts';
+import { CREATE_LISTS } from '../lists.ts';
 import { CREATE_TABLE, TABLE } from '../writer.ts';
 import { APP } from './clients.ts';
 import type { Operator } from './operator.ts';
@@ -68,7 +69,7 @@ export async function createCluster(scene: Scene, operator: Operator): Promise<v
      CREATE DATABASE ${APP.database} OWNER ${APP.user}`,
   );
   await scene.sql(
-    `SET ROLE ${APP.user}; ${CREATE_TABLE}; CREATE PUBLICATION ${SLOT} FOR TABLE ${TABLE}`,
+    `SET ROLE ${APP.user}; ${CREATE_TABLE}; ${CREATE_LISTS}; CREATE PUBLICATION ${SLOT} FOR TABLE ${TABLE}`,
   );
   await operator.ctl(
     `edit-config --force -s 'slots.${SLOT}={type: logical, database: ${APP.database}, plugin: pgoutput}'`,

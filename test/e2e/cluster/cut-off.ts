@@ -1,31 +1,19 @@
 /** Run by cut-off.real.test.ts inside namespaces. The ttl outlasts the run, so no lease stops a primary. */
-import { once } from 'node:events';
-import { createConnection } from 'node:net';
 import type pg from 'pg';
 import { waitForVoters } from '../../../scripts/lib/takeover.ts';
 import { readProcess } from '../../../src/base/proc.ts';
+import { sendCancelRequest } from '../../support/lab/cancel.ts';
 import { type Node, waitFor } from '../../support/lab/index.ts';
 import { Machines } from '../../support/lab/machines.ts';
 import { runScript } from '../../support/lab/script.ts';
 
 const DEADLINE_MS = 60_000;
-const CANCEL_REQUEST = 80_877_102;
 
 const outcomeOf = (query: Promise<unknown>): Promise<string> =>
   query.then(
     () => 'answered',
     () => 'failed',
   );
-
-/** What a driver sends when a statement exceeds its timeout. */
-async function cancel(node: Node, client: pg.Client): Promise<void> {
-  const { processID, secretKey } = client as unknown as { processID: number; secretKey: number };
-  const request = Buffer.from(new Int32Array([16, CANCEL_REQUEST, processID, secretKey]).buffer);
-  const socket = createConnection({ host: node.address, port: node.postgresPort });
-  await once(socket, 'connect');
-  socket.on('error', () => undefined).end(request.swap32());
-  socket.unref();
-}
 
 function suspension(node: Node): Promise<boolean> {
   return waitFor(`the suspension of ${node.name}`, DEADLINE_MS / 2, () =>
@@ -92,7 +80,7 @@ await runScript(async (lab) => {
     await suspension(old);
     const read = outcomeOf(reader.query('SELECT FROM cut'));
     const localCommit = outcomeOf(local.query('INSERT INTO cut VALUES (2)'));
-    await cancel(old, waiting);
+    await sendCancelRequest(waiting);
     const next = await cluster.waitForPrimary({ not: old.name });
     await next.query('INSERT INTO cut VALUES (0)');
     await network.mend();
