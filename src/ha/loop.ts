@@ -265,7 +265,9 @@ export class Loop {
     // The leadership changed during the read, so the view may predate this member's own write (S3).
     if (lease.leadership !== leadership)
       partial = await beginObservation(sources, this.#options.settings());
-    const work = this.#options.exclusiveWork && (await this.#options.exclusiveWork(partial));
+    // Only a decision ends a suspension.
+    const { exclusiveWork } = this.#options;
+    const work = exclusiveWork && !partial.suspended && (await exclusiveWork(partial));
     if (work) return await this.#runExclusively(work);
     return await this.#decideAndAct(partial, job, ended);
   }
