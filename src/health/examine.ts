@@ -15,6 +15,7 @@ import { remainingFaults } from './checks/faults.ts';
 import { checkHba } from './checks/hba.ts';
 import { checkNotifications, hasNotifications } from './checks/notifications.ts';
 import { checkPoolers, hasPoolers } from './checks/poolers.ts';
+import { checkPreparedTransactions } from './checks/prepared-transactions.ts';
 import { checkRewind } from './checks/rewind.ts';
 import { checkServices } from './checks/services.ts';
 import { checkSettings } from './checks/settings.ts';
@@ -40,6 +41,7 @@ const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
   certificates: checkCertificates,
   disk: checkDisks,
   wraparound: checkWraparound,
+  transactions: checkPreparedTransactions,
   connections: checkConnections,
 };
 

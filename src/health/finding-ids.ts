@@ -60,6 +60,7 @@ export const CLUSTER_FINDING_IDS: readonly string[] = [
   'settings.not-shared',
   'settings.subscription-loses-rows',
   'timing.contradictory',
+  'transactions.prepared',
   'wraparound.multixact',
   'wraparound.xid',
 ];

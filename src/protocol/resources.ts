@@ -74,6 +74,10 @@ export const limits = () =>
         multixact: z.number(),
       }),
     ),
+    /** The oldest prepared transactions, by GID. Earlier releases do not report them. */
+    prepared: z
+      .array(z.object({ name: z.string(), database: z.string(), openSeconds: z.number() }))
+      .optional(),
     /** What keeps VACUUM from freezing rows, oldest first. */
     horizons: z.array(
       z.object({

@@ -4,6 +4,7 @@ import type { Limits } from '../../protocol/resources.ts';
 import { type Facts, need, type Results, type Step, statusOf, step } from '../facts.ts';
 import { literal, psql } from '../remedies.ts';
 import { durationText } from './disks.ts';
+import { endPrepared } from './prepared-transactions.ts';
 import { releaseSlot } from './slots.ts';
 
 const LIMIT = 2 ** 31;
@@ -87,12 +88,7 @@ function causeOf(facts: Facts, member: string, horizon: Horizon): Cause {
   if (kind === 'prepared')
     return {
       text: `the prepared transaction ${literal(name)} ${open}`,
-      remedy: [
-        step(
-          `Ask its transaction manager whether it needs COMMIT PREPARED. If not, roll it back on ${member}`,
-          psql(facts, member, [`ROLLBACK PREPARED ${literal(name)}`], database ?? undefined),
-        ),
-      ],
+      remedy: [endPrepared(facts, member, name, database)],
     };
   // A standby's feedback shows in its slot or its walsender, but the cause is on the standby.
   const members = facts.status.known ? facts.status.value.members : [];

@@ -33,6 +33,9 @@ SELECT json_build_object(
       AND (age(datfrozenxid) > least(forced.xid, 1e9) OR mxid_age(datminmxid) > least(forced.multixact, 1e9))
     ORDER BY greatest(age(datfrozenxid) - forced.xid::bigint, mxid_age(datminmxid) - forced.multixact::bigint) DESC, 1
     LIMIT 10) d),
+  'prepared', (SELECT coalesce(json_agg(p), '[]') FROM (
+    SELECT gid AS name, datname AS database, round(extract(epoch FROM clock_timestamp() - prepared)) AS "openSeconds"
+    FROM pg_prepared_xact() JOIN pg_database d ON d.oid = dbid ORDER BY prepared LIMIT 10) p),
   'horizons', (SELECT coalesce(json_agg(h), '[]') FROM (
     SELECT kind, coalesce(name, '') AS name, pid, datname AS database, age,
       round(extract(epoch FROM clock_timestamp() - since)) AS "openSeconds"

@@ -262,7 +262,7 @@ it(
     );
     const report = await finds([...down, 'etcd.alarm', 'etcd.quota'], false);
     // Only this check needs no standby.
-    expect(report.passed).toEqual(['wraparound']);
+    expect(report.passed).toEqual(['wraparound', 'transactions']);
     await typeRemedies(report, 'etcd.alarm');
     await finds(down, false);
 
