@@ -1,4 +1,5 @@
-/** Whether this member can use its repository. Nothing is written there. */
+/** Whether this member can use its repository. Nothing stays there. */
+import { randomUUID } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -86,17 +87,28 @@ export async function directoryProblem(task: Task, config: Config): Promise<stri
   return await whyUnwritable(task, repositoryPath(sectionOf(config)));
 }
 
-/** A child process asks, because a dead mount would block a thread of the daemon for ever. */
+/**
+ * A child process asks, because a dead mount would block a thread of the daemon for ever. It creates a file, because
+ * the `test -w` of uutils looks only at the mode.
+ */
 export async function whyUnwritable(task: Task, path: string): Promise<string | null> {
   const test = async (...args: string[]): Promise<boolean> =>
     (await runChild(task, { file: 'test', args })).exitCode === 0;
-  if (await test('-d', path, '-a', '-w', path)) return null;
+  const probe = join(path, `.tenure-${randomUUID()}`);
+  const { exitCode, stderr } = await runChild(task, {
+    file: '/bin/sh',
+    args: ['-c', ': >"$0" && rm -f -- "$0"', probe],
+  });
+  // A full repository must not keep a machine from being restored or joined. Archiving reports it.
+  if (exitCode === 0 || /No space left|quota exceeded/i.test(stderr)) return null;
   const user = currentUserName();
   if (!(await test('-e', path)))
     return `${path} does not exist, or ${user} cannot reach it; check the path and the mount`;
   if (!(await test('-d', path))) return `${path} is not a directory`;
+  if (/Read-only file system/.test(stderr))
+    return `${user} cannot write to ${path}, because it is mounted read-only`;
   const remedy = (await test('-O', path))
-    ? 'check its mode, and that it is not mounted read-only'
+    ? 'check its mode'
     : `run: ${shellLine(['sudo', 'chown', user, path])}`;
   return `${user} cannot write to ${path}; ${remedy}`;
 }
