@@ -6,7 +6,7 @@ import { historyName, parseHistory } from '../postgres/wal/history.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import type { Task } from './task.ts';
 
-const INFO = { timeoutMs: 5 * 60_000, keptBytes: 16 * 1024 ** 2 };
+export const INFO = { timeoutMs: 5 * 60_000, keptBytes: 16 * 1024 ** 2 };
 /** Status codes: ok and no valid backups; missing stanza path and missing stanza data. */
 const READABLE = [0, 2];
 const MISSING = [1, 3];
@@ -31,6 +31,8 @@ export interface Backup {
   readonly lastSegment: string;
   readonly databaseBytes: number;
   readonly repositoryBytes: number;
+  /** The labels of the backups that it builds on. */
+  readonly references?: readonly string[];
   /** Whose files were copied. Null: not recorded. */
   readonly member: string | null;
   /** Encoded; see `newestRecord`. */
@@ -79,6 +81,7 @@ const infoSchema = z.tuple([
         database,
         label: z.string(),
         type: z.string(),
+        reference: z.array(z.string()).nullish(),
         archive: range,
         lsn: range.optional(),
         error: z.boolean().nullish(),
@@ -137,6 +140,7 @@ function databaseOf(info: Info, system: Info['db'][number]): Database {
         lastSegment: archive.stop ?? archive.start,
         databaseBytes: one.info.size,
         repositoryBytes: one.info.repository.delta,
+        references: one.reference ?? [],
         member: one.annotation?.[ANNOTATIONS.member] ?? null,
         record: one.annotation?.[ANNOTATIONS.cluster],
         hasPageErrors: one.error === true,

@@ -6,11 +6,12 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Config } from '../config/config.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
-import { historyName } from '../postgres/wal/history.ts';
+import { historyName, readHistory } from '../postgres/wal/history.ts';
 import type { BackupStatus, RecoveryFault, RecoveryStatus } from '../protocol/backup-status.ts';
 import type { Snapshot } from '../status/status.ts';
 import { directoryOf, listSegments, type Segments } from './archive-listing.ts';
-import { type Catalog, readCatalog, timelineOf } from './catalog.ts';
+import { type Backup, type Catalog, readCatalog, timelineOf } from './catalog.ts';
+import { withMissingBackups } from './missing-backups.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import {
   type Archiver,
@@ -18,9 +19,9 @@ import {
   missingFromRepository,
   readArchiver,
 } from './primary-archiver.ts';
-import { gapText } from './restore-window.ts';
+import { gapText, isInHistory } from './restore-window.ts';
 import { isFormerSystem } from './stanza.ts';
-import { shortened } from './state.ts';
+import { type State, shortened } from './state.ts';
 import type { StateKey } from './state-key.ts';
 import { damageFaults, gapFaults, surveyArchive, windowsOf } from './survey.ts';
 import type { Task } from './task.ts';
@@ -51,6 +52,8 @@ export interface WatchOptions {
 interface Findings extends Omit<RecoveryStatus, 'checkedAt'> {
   /** Names the missing files, if the only new faults are files that a member may still archive. */
   readonly late?: string;
+  /** A new backup would make the present data restorable. `first`: the stanza has none of this database system. */
+  readonly needs?: 'backup' | 'first';
 }
 
 const NOTHING_YET: Findings = { windows: [], restorable: false, faults: [] };
@@ -63,7 +66,35 @@ const only = (fault: RecoveryFault): Findings => ({
 
 function unreadable(text: string, { timeline }: Archiver): Findings {
   const history = historyName(timeline);
-  return { ...only({ kind: 'unreadable', text }), late: text.includes(history) ? history : '' };
+  const fault = only({ kind: 'unreadable', text });
+  // A backup archives its timeline's history file.
+  return text.includes(history) ? { ...fault, late: history, needs: 'backup' } : fault;
+}
+
+/** @param seen the newest backup when the examination began */
+function unrestorableOf(
+  { unrestorable, newest, recovery }: State,
+  needs: Findings['needs'],
+  seen: string | undefined,
+): State['unrestorable'] {
+  if (needs === undefined) return undefined;
+  if (unrestorable !== undefined || newest?.label !== seen) return unrestorable;
+  // The schedule or the operator takes a cluster's very first backup.
+  const { windows = [] } = recovery ?? {};
+  const isNew = needs === 'first' && newest === null && windows.length === 0;
+  return isNew ? undefined : { newestAt: newest?.at ?? 0 };
+}
+
+/** Until the primary has archived a file of its timeline, the archive does not show which backups it has left behind. */
+async function backupsOfPrimary(
+  { backups, archive }: Catalog,
+  { timeline }: Archiver,
+  dataDir: string,
+): Promise<readonly Backup[]> {
+  if (backups.length === 0 || archive === null || timelineOf(archive.lastSegment) >= timeline)
+    return backups;
+  const { entries: history } = await readHistory(join(dataDir, 'pg_wal'), timeline);
+  return backups.filter((backup) => isInHistory(backup, { timeline, history }));
 }
 
 export class RecoveryWatch {
@@ -116,7 +147,11 @@ export class RecoveryWatch {
     } else if (archiverMs === this.#last.archiverMs || at - this.#last.at < ARCHIVING_MS) return;
     this.#last = { at, jobs, archiverMs };
     const archiver = await readArchiver(this.#task, config());
-    const { late = '', ...findings } = await this.#examine(archiver).catch((error: unknown) =>
+    const {
+      late = '',
+      needs,
+      ...findings
+    } = await this.#examine(archiver).catch((error: unknown) =>
       unreadable(messageOf(error), archiver),
     );
     if (this.#task.signal.aborted) return;
@@ -127,7 +162,13 @@ export class RecoveryWatch {
       return;
     }
     const checkedAt = clock.wall().toISOString();
-    await key.update((before) => ({ ...before, recovery: { ...findings, checkedAt } }));
+    const written = await key.update((before) => ({
+      ...before,
+      unrestorable: unrestorableOf(before, needs, last?.label),
+      recovery: { ...findings, checkedAt },
+    }));
+    if (written?.unrestorable && !status.noUsableBackup)
+      this.#options.log('warning', 'no backup can restore the present data; a full backup is due');
     for (const { kind, text } of findings.faults)
       if (
         !recovery?.faults.some((old) =>
@@ -141,12 +182,13 @@ export class RecoveryWatch {
     const task = this.#task;
     const config = this.#options.config();
     const tool = await this.#options.tool();
-    const catalog = await readCatalog(task, tool);
-    if (catalog === null) {
+    const listed = await readCatalog(task, tool);
+    if (listed === null) {
       // The leader is about to create the stanza of a new cluster.
       if (!this.#options.status()?.last) return NOTHING_YET;
       return only({ kind: 'unreadable', text: `the repository has no stanza ${tool.stanza}` });
     }
+    const catalog = await withMissingBackups(task, tool, listed);
     const { systemIdentifier } = await readControlHeader(config.postgresql.data_dir);
     if (catalog.systemIdentifier !== Number(systemIdentifier)) {
       // The leader is about to upgrade the stanza, and reports it if that fails.
@@ -160,7 +202,10 @@ export class RecoveryWatch {
       task,
       config,
       tool,
-      catalog,
+      {
+        ...catalog,
+        backups: await backupsOfPrimary(catalog, archiver, config.postgresql.data_dir),
+      },
       await this.#list(tool, catalog),
     );
     // Before the first backup, the archiver's last file may be older than the stanza.
@@ -183,6 +228,8 @@ export class RecoveryWatch {
       late: added.every((text) => inherited.includes(text)) ? added.join() : '',
       windows: windowsOf(survey).slice(-KEPT),
       restorable: survey.isComplete && mismatch === null,
+      ...(!survey.isComplete &&
+        mismatch === null && { needs: catalog.backups.length > 0 ? 'backup' : 'first' }),
       faults: faults.map((fault) => ({ ...fault, text: shortened(fault.text) })),
     };
   }

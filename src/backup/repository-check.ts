@@ -4,7 +4,7 @@ import type { PgBackRest } from './pgbackrest.ts';
 import type { Task } from './task.ts';
 
 /** Starts the damage that this check records, and may therefore withdraw. */
-const FILES = 'files in the repository are missing or corrupt';
+export const DAMAGED_FILES = 'files in the repository are missing or corrupt';
 const BAD_FILE = /(?:file missing|invalid (?:checksum|size|result)) '?([^\s':]+)/;
 /** Only a backup's first damaged segment limits its reach. */
 const KEPT = 20;
@@ -66,13 +66,14 @@ export function withReport(backups: readonly Backup[], report: Report): Backup[]
       .filter((name) => name >= backup.firstSegment && (next === undefined || name < next))
       .slice(0, KEPT);
     const files = report.backups.get(backup.label);
-    const found = files && `${FILES}${files.length > 0 ? `: ${fileList(files)}` : ''}`;
+    const found = files && `${DAMAGED_FILES}${files.length > 0 ? `: ${fileList(files)}` : ''}`;
     const earlier = hasDamagedFiles(backup) ? null : backup.damage;
     return { ...backup, damagedWal, damage: earlier ?? found ?? null };
   });
 }
 
-export const hasDamagedFiles = ({ damage }: Backup): boolean => damage?.startsWith(FILES) === true;
+export const hasDamagedFiles = ({ damage }: Backup): boolean =>
+  damage?.startsWith(DAMAGED_FILES) === true;
 
 function fileList(files: readonly string[]): string {
   const names = files.map((file) => file.replace(/^pg_data\/|\.(gz|bz2|lz4|zst)$/g, ''));

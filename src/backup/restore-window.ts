@@ -57,8 +57,10 @@ interface Run {
 }
 
 /** False for a backup that ended in WAL which a failover discarded. */
-export const isInHistory = ({ timeline, stopLsn }: Backup, lineage: Lineage): boolean =>
-  stopLsn <= (sharedUntil(timeline, lineage) ?? 0);
+export const isInHistory = (
+  { timeline, stopLsn }: Backup,
+  lineage: Pick<Lineage, 'timeline' | 'history'>,
+): boolean => stopLsn <= (sharedUntil(timeline, lineage) ?? 0);
 
 export function coverageOf(archive: Archive): Coverage {
   const { lineage, segments } = archive;

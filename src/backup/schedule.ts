@@ -9,6 +9,10 @@ const FIRST_SUNDAY = Date.UTC(1970, 0, 4);
 /** A verification is retried less often: it is expensive, and a damaged backup stays damaged. */
 const RETRY_MS = { backup: 10 * 60_000, verify: 6 * 3_600_000 };
 const OVERDUE_INTERVALS = 1.5;
+/** After a backup that has not made the data restorable. The next may fail too, as with damaged pages. */
+const USELESS_RETRY_MS = 6 * 3_600_000;
+/** For this long, a cluster whose first backup is under way is not reported to lack one. */
+const FIRST_BACKUP_MS = 10 * 60_000;
 
 /** A job is due when its last success precedes the latest scheduled time, so a missed one runs once. */
 export function dueJob(state: State, schedule: Schedule, now: number): Kind | null {
@@ -16,8 +20,7 @@ export function dueJob(state: State, schedule: Schedule, now: number): Kind | nu
     const result = state.results[resultKey(kind)];
     return result?.ok === false && now - result.at < withinMs;
   };
-  // Nothing that was written since a major upgrade can be restored without this backup.
-  if (state.upgrade?.needsBackup && !hasFailed('full', RETRY_MS.backup)) return 'full';
+  if (needsFullBackup(state, now) && !hasFailed('full', RETRY_MS.backup)) return 'full';
   const origin = FIRST_SUNDAY + (parseStart(schedule.start) ?? 0);
   const isDue = (kind: Kind, interval: number, last = Number.NEGATIVE_INFINITY): boolean => {
     if (interval === 0) return false;
@@ -35,6 +38,22 @@ export function dueJob(state: State, schedule: Schedule, now: number): Kind | nu
   if (isDue('full', schedule.full, state.newestFull?.at)) return 'full';
   if (isDue('incr', schedule.incremental, backupAt)) return 'incr';
   return verify ? 'verify' : null;
+}
+
+/** Whatever the schedule says: the present data cannot be restored without it. */
+function needsFullBackup({ upgrade, unrestorable, newest }: State, now: number): boolean {
+  if (upgrade?.needsBackup) return true;
+  if (unrestorable === undefined) return false;
+  const at = newest?.at ?? 0;
+  return at <= unrestorable.newestAt || now - at >= USELESS_RETRY_MS;
+}
+
+function lacksUsableBackup(state: State, schedule: Schedule, now: number): boolean {
+  if (state.unrestorable !== undefined) return true;
+  // With a problem, the repository may not have been read.
+  if (state.newest !== null || state.problem !== null) return false;
+  const isUnderWay = state.job !== null || dueJob(state, schedule, now) !== null;
+  return !isUnderWay || now - state.since > FIRST_BACKUP_MS;
 }
 
 function isOverdue(last: number, interval: number, now: number): boolean {
@@ -60,6 +79,7 @@ export function statusOf(state: State, schedule: Schedule, now: number): BackupS
     backupError: state.problem ?? errorOf(results.backup),
     verificationError: errorOf(results.verify),
     ...(state.retentionWarning && { retentionWarning: state.retentionWarning }),
+    ...(lacksUsableBackup(state, schedule, now) && { noUsableBackup: true }),
     ...(state.recovery && { recovery: state.recovery }),
     running: job?.attempt
       ? {

@@ -85,6 +85,8 @@ export const stateSchema = z.object({
   retentionWarning: z.string().nullish(),
   /** The last major upgrade or rollback. */
   upgrade: z.object({ id: z.string(), needsBackup: z.boolean() }).optional(),
+  /** Present while no backup restores the present data, and a new one would. `newestAt` is of when that began. */
+  unrestorable: z.object({ newestAt: z.number() }).optional(),
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),

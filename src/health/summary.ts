@@ -45,6 +45,8 @@ function fromRepository(backup: BackupStatus, archive: ArchiveStatus | null, now
     return backupError === null
       ? nothing('there is no backup yet')
       : unknown('backups fail, and no earlier one is known');
+  if (window === undefined && fault === undefined && backup.noUsableBackup)
+    return nothing("no backup leads to the primary's data");
   if (recovery === undefined || window === undefined)
     return fault ? nothing(fault.text) : unknown('the primary has not examined the repository yet');
   if (now - Date.parse(recovery.checkedAt) > STALE_WINDOW_MS)

@@ -28,6 +28,7 @@ export const backupStatus = (): z.ZodType<BackupStatus> =>
     retentionWarning: z.string().optional(),
     backupError: z.string().nullable(),
     verificationError: z.string().nullable(),
+    noUsableBackup: z.boolean().optional(),
     recovery: recoveryStatus().optional(),
     running: z
       .object({

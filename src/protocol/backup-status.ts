@@ -63,6 +63,8 @@ export interface BackupStatus {
   readonly verificationError: string | null;
   /** Why the default retention leaves the repository to grow. */
   readonly retentionWarning?: string | undefined;
+  /** No backup restores the present data. Absent also in the first minutes of a cluster's first backup. */
+  readonly noUsableBackup?: boolean | undefined;
   /** Absent: the primary has not reported it. */
   readonly recovery?: RecoveryStatus | undefined;
   readonly running: {

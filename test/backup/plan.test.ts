@@ -105,6 +105,7 @@ const done: State = {
   newestFull: at(0),
   verified: { ...at(0), verifiedAt: SUNDAY },
 };
+const unrestorable = { newestAt: SUNDAY };
 const failure = { backup: { id: '', ok: false, text: '', at: at(1).at } };
 
 it.each<[string, Partial<State>, number, string | null]>([
@@ -118,6 +119,10 @@ it.each<[string, Partial<State>, number, string | null]>([
   ['backups that leave no time', { newest: at(10), newestFull: at(7) }, 11, 'verify'],
   ['right after a failure', { results: failure }, 1.001, null],
   ['a while after a failure', { results: failure }, 1.01, 'incr'],
+  ['data that no backup restores', { unrestorable }, 0.01, 'full'],
+  ['the same right after a failure', { unrestorable, results: failure }, 1.001, null],
+  ['the same after a backup that did not help', { unrestorable, newest: at(0.1) }, 0.2, null],
+  ['the same six hours later', { unrestorable, newest: at(0.1) }, 0.36, 'full'],
 ])('schedule: %s', (_, state, days, expected) => {
   expect(dueJob({ ...done, ...state }, SCHEDULE, at(days).at)).toBe(expected);
 });
@@ -132,6 +137,17 @@ it.each<[Partial<State>, number, boolean, boolean]>([
     backupOverdue,
     verificationOverdue,
   });
+});
+
+it.each<[string, Partial<State>, number, number, boolean | undefined]>([
+  ['sound backups', {}, 0.5, DAY, undefined],
+  ['backups of another history', { unrestorable }, 0, DAY, true],
+  ['a first backup that is under way', initialState(SUNDAY), 0.001, DAY, undefined],
+  ['one that takes long', initialState(SUNDAY), 0.1, DAY, true],
+  ['one that nothing starts', initialState(SUNDAY), 0.001, 0, true],
+])('says whether a usable backup is missing with %s', (_, state, days, every, expected) => {
+  const schedule = { ...SCHEDULE, full: every, incremental: every };
+  expect(statusOf({ ...done, ...state }, schedule, at(days).at).noUsableBackup).toBe(expected);
 });
 
 it('backs up on a primary whose data_dir has a space, and says why', () => {

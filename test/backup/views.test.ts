@@ -4,6 +4,7 @@ import { CLUSTER_METRICS } from '../../src/api/metrics/cluster-metrics.ts';
 import { exposition } from '../../src/api/metrics/exposition.ts';
 import { reportText } from '../../src/ctl/doctor/command.ts';
 import { examine } from '../../src/health/examine.ts';
+import { summarize } from '../../src/health/summary.ts';
 import type { BackupStatus, RecoveryStatus } from '../../src/protocol/backup-status.ts';
 import { AT, clusterStatus } from '../api/monitoring/statuses.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';
@@ -123,5 +124,15 @@ it('does not pass a restore window that is unknown or old', () => {
   expect(reasons(status)).toContain('the primary has not reported the restore window');
   expect(reasons(withRecovery({ checkedAt: hoursAgo(1) }))).toContain(
     `the restore window was last checked at ${hoursAgo(1)}`,
+  );
+});
+
+it('reports backups that all belong to another history, although no file is at fault', () => {
+  const { backup } = withRecovery({ restorable: false, windows: [] });
+  const left = clusterStatus({ backup: { ...(backup as BackupStatus), noUsableBackup: true } });
+  expect(reportText(report(left))).toContain('ERROR backup.none-usable');
+  expect(summarize({ ...factsWith(), status: known(left) }).restore).toContain('restore nothing');
+  expect(exposition(CLUSTER_METRICS, left, { scope: 's', name: 'n' })).toMatch(
+    /^tenure_backup_restorable\S+ 0$/m,
   );
 });

@@ -76,10 +76,11 @@ export const BACKUP_METRICS: readonly Metric<ClusterStatus>[] = [
   {
     name: 'tenure_backup_restorable',
     type: 'gauge',
-    help: 'Whether a restore reaches the last WAL file that the primary archived; omitted before the first backup.',
+    help: 'Whether a restore reaches the last WAL file that the primary archived; omitted while a new cluster takes its first backup.',
     samples: ({ backup }) => {
       const { restorable = false, faults = [] } = backup?.recovery ?? {};
-      return restorable || faults.length > 0 ? number(Number(restorable)) : [];
+      const isKnown = restorable || faults.length > 0 || backup?.noUsableBackup;
+      return isKnown ? number(Number(restorable)) : [];
     },
   },
   {

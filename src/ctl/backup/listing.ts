@@ -2,6 +2,7 @@
 
 import { historiesOf } from '../../backup/abandoned-histories.ts';
 import { type Backup, type Database, isClean, requireCatalog } from '../../backup/catalog.ts';
+import { withMissingBackups } from '../../backup/missing-backups.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Coverage } from '../../backup/restore-window.ts';
 import {
@@ -47,7 +48,7 @@ export async function printBackups(
   request: ListRequest,
 ): Promise<void> {
   const { tool, format, mismatches } = request;
-  const catalog = await requireCatalog(task, tool);
+  const catalog = await withMissingBackups(task, tool, await requireCatalog(task, tool));
   const sections: Section[] = [];
   for (const database of [...catalog.earlier.filter(({ backups }) => backups.length > 0), catalog])
     sections.push(await examine(task, request, database));

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { RecoveryStatus } from '../../protocol/backup-status.ts';
+import type { BackupStatus } from '../../protocol/backup-status.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { ago, dateTime, label } from '../model/format.ts';
 import { Bar } from '../widgets/indicators.tsx';
@@ -37,7 +37,7 @@ export function Backups({
           ? verified && `${verified.label}, verified ${ago(verified.verifiedAt, collectedAt)}`
           : `Verification failed: ${verificationError}`}
       </Figure>
-      <RestoreWindow recovery={backup.recovery} now={collectedAt} />
+      <RestoreWindow backup={backup} now={collectedAt} />
       <Figure name="Backup job" value={running ? label(running.kind) : 'Idle'} alarm={false}>
         {running && `On ${running.member}: ${running.phase}`}
         {running?.percent != null && (
@@ -58,13 +58,8 @@ export function Backups({
   );
 }
 
-function RestoreWindow({
-  recovery,
-  now,
-}: {
-  recovery: RecoveryStatus | undefined;
-  now: string;
-}): VNode {
+function RestoreWindow({ backup, now }: { backup: BackupStatus; now: string }): VNode {
+  const { recovery, noUsableBackup = false } = backup;
   const { windows = [], faults = [], restorable = false } = recovery ?? {};
   const newest = windows.at(-1);
   const absent = recovery === undefined ? 'Unknown' : 'None';
@@ -72,7 +67,7 @@ function RestoreWindow({
     <Figure
       name="Restore window"
       value={newest ? `Until ${ago(newest.to, now)}` : absent}
-      alarm={!restorable && faults.length > 0}
+      alarm={noUsableBackup || (!restorable && faults.length > 0)}
     >
       {windows.toReversed().map(({ from, to }) => (
         <div key={from}>

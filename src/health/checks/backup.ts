@@ -93,6 +93,7 @@ export function* checkBackup(facts: Facts): Results {
       remedy: [step('Set tenure.backup.retention with tenurectl edit-config.')],
     };
   yield* checkRecovery(facts, backup);
+  yield* checkUsable(facts, backup);
   for (const { task, ids, command, impact } of TASKS) {
     const error = backup[`${task}Error`];
     if (error === null && !backup[`${task}Overdue`]) continue;
@@ -111,6 +112,25 @@ export function* checkBackup(facts: Facts): Results {
       ],
     };
   }
+}
+
+/** For the causes that no other finding names. */
+function* checkUsable(facts: Facts, backup: BackupStatus): Results {
+  const { noUsableBackup, recovery, last, backupError, running } = backup;
+  if (!noUsableBackup || recovery?.faults.length || (last === null && backupError !== null)) return;
+  const create = ['backup', 'create', '--type', 'full', '--', facts.scope];
+  yield {
+    id: 'backup.none-usable',
+    severity: 'error',
+    member: null,
+    problem: "The repository has no backup that leads to the primary's data.",
+    impact: 'The present data cannot be restored until a new backup has ended.',
+    remedy: [
+      running?.kind.endsWith('backup')
+        ? step(`Wait for the ${running.kind} that is running on ${running.member}.`)
+        : step('Take a full backup', shell('tenurectl', ...facts.options, ...create)),
+    ],
+  };
 }
 
 function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results {
