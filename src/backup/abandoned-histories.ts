@@ -3,7 +3,7 @@
  * that happened, so the repository alone tells which data the cluster had at any time.
  */
 import { listSegments } from './archive-listing.ts';
-import { type Database, type Lineage, readLineage, timelineOf } from './catalog.ts';
+import { type Backup, type Database, type Lineage, readLineage, timelineOf } from './catalog.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import { isInHistory } from './restore-window.ts';
 import type { Target } from './target.ts';
@@ -25,6 +25,8 @@ export interface History {
   /** When it was abandoned, epoch ms. Null: it is the newest. */
   readonly until: number | null;
 }
+
+type Choice = Pick<History, 'database' | 'lineage'>;
 
 /** Newest first. The archive is listed only if the caller asks for an abandoned history. */
 export async function* historiesOf(
@@ -57,13 +59,40 @@ export async function chooseHistory(
   database: Database,
   target: Target,
   label: string | undefined,
-): Promise<Pick<History, 'database' | 'lineage'>> {
+): Promise<Choice> {
   const named = database.backups.find((backup) => backup.label === label);
   const fits = ({ since, lineage }: History): boolean =>
     target.kind === 'time'
       ? target.epochMs >= since
       : named === undefined || isInHistory(named, lineage);
-  for await (const history of historiesOf(task, tool, database)) if (fits(history)) return history;
+  let chosen: Choice | undefined;
+  for await (const history of historiesOf(task, tool, database))
+    if (fits(history)) {
+      chosen = history;
+      break;
+    }
   // Retention has removed that history. The choice of the backup then names the earliest target.
-  return { database, lineage: await readLineage(task, tool, database) };
+  chosen ??= { database, lineage: await readLineage(task, tool, database) };
+  if (named === undefined || isInHistory(named, chosen.lineage)) return chosen;
+  return (await historyWith(task, tool, database, named)) ?? chosen;
+}
+
+/** A recovery or a failover that leaves a backup behind records no switch. Its history is the newest that has it. */
+async function historyWith(
+  task: Task,
+  tool: PgBackRest,
+  database: Database,
+  backup: Backup,
+): Promise<Choice | undefined> {
+  if (database.archive === null) return undefined;
+  const { id } = database.archive;
+  const segments = [...(await listSegments(task, tool, id)).keys()].sort();
+  const ends = new Map(segments.map((name) => [timelineOf(name), name]));
+  for (const [timeline, lastSegment] of [...ends].reverse()) {
+    if (timeline < backup.timeline) break;
+    const candidate = { ...database, archive: { id, lastSegment } };
+    const lineage = await readLineage(task, tool, candidate);
+    if (isInHistory(backup, lineage)) return { database: candidate, lineage };
+  }
+  return undefined;
 }

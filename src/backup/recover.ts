@@ -156,11 +156,12 @@ export interface Replay {
   readonly work: (connect: Connect) => Promise<void>;
 }
 
+/** @returns when the last replayed transaction ended, as PostgreSQL logs it. Null: there was none after the backup. */
 export async function replay(
   task: Task,
   plan: RecoveryPlan,
   { dataDir, folder, dynamic, overrides, createsSuperuser = false, allowTablespace, work }: Replay,
-): Promise<void> {
+): Promise<string | null> {
   const { config, tool, backup, lineage, program } = plan;
   const control = parseControlData(
     (await runChild(task, { file: program('pg_controldata'), args: [dataDir] })).stdout,
@@ -205,7 +206,10 @@ export async function replay(
     restore_command: `grep -qxF %f ${walCommand([list])} || exit 1; ${get} %f "%p" || exit 200`,
   };
   let replayed = 0;
+  let lastTransaction: string | null = null;
   const onLine = (line: string): void => {
+    lastTransaction =
+      /last completed transaction was at log time (.*)/.exec(line)?.[1] ?? lastTransaction;
     const name = /restored log file "(\w{24})"/.exec(line)?.[1];
     if (name === undefined) return;
     replayed = Math.max(replayed, segments.indexOf(name) + 1);
@@ -231,4 +235,5 @@ export async function replay(
   }).catch((error: unknown) => {
     throw new Error(tool.mask(messageOf(error)));
   });
+  return lastTransaction;
 }

@@ -98,7 +98,7 @@ export async function restoreData(
     await restoreFiles(task, plan, copy, tablespaces, resumes);
     detached = await detachFiles(config, copy, report, adaptation);
     const { dynamic, before, after } = detached;
-    await replay(task, plan, {
+    const lastTransaction = await replay(task, plan, {
       dataDir: copy,
       folder,
       dynamic,
@@ -127,6 +127,7 @@ export async function restoreData(
         for (const line of [...missing, ...outwardKeys(config)]) report.say(line);
       },
     });
+    report.say(endText(lastTransaction));
     const timeline = (await localTimelines(join(copy, 'pg_wal'))).at(-1);
     if (timeline !== undefined) await editHistory(copy, timeline, withTrueParent);
     await chmod(dataDir, 0o700);
@@ -148,6 +149,11 @@ export async function restoreData(
   report.say(`This report and the source's configuration files are in ${reportFolder}.`);
   return { report, dynamic: detached.dynamic };
 }
+
+const endText = (lastTransaction: string | null): string =>
+  lastTransaction === null
+    ? 'No transaction was replayed after the backup.'
+    : `The last restored transaction ended at ${lastTransaction}.`;
 
 async function refuseUsedPlaces({ config, tablespaces }: DataRequest): Promise<void> {
   const { data_dir, config_dir } = config.postgresql;

@@ -69,15 +69,19 @@ export function chooseBackup(
     ({ timeline, stopLsn }) => stopLsn <= (sharedUntil(timeline, lineage) ?? 0),
   );
   const [oldest] = usable;
+  const other = backups.findLast((one) => !usable.includes(one) && endsBefore(one, target));
+  const hint = other
+    ? `; for the history that the cluster has left, use --backup ${other.label}`
+    : '';
   if (oldest === undefined)
     throw new Error(
-      `no such backup is in the history of timeline ${lineage.timeline}, the newest in the archive`,
+      `no such backup is in the history of timeline ${lineage.timeline}, the newest in the archive${hint}`,
     );
   const earlier = usable.filter((backup) => endsBefore(backup, target));
   const chosen = earlier.findLast(isClean) ?? earlier.at(-1);
   if (chosen === undefined)
     throw new Error(
-      `${targetText(target)} is before the oldest backup; the earliest target is ${new Date(consistentAt(oldest)).toISOString()} or ${formatLsn(oldest.stopLsn)}`,
+      `${targetText(target)} is before the oldest backup; the earliest target is ${new Date(consistentAt(oldest)).toISOString()} or ${formatLsn(oldest.stopLsn)}${hint}`,
     );
   if (target.kind === 'time' && target.epochMs > now)
     throw afterArchive(target, 'it is in the future');
@@ -112,7 +116,11 @@ export function replayBounds(
 }
 
 /** The file that recovery reads for the segment at `start`. A segment with a switch point belongs to the new timeline. */
-export function segmentAt({ history, timeline }: Lineage, start: number, size: number): string {
+export function segmentAt(
+  { history, timeline }: Pick<Lineage, 'history' | 'timeline'>,
+  start: number,
+  size: number,
+): string {
   // From the newest, because an earlier release's restore to a time before a failover left switch points out of order.
   const ancestor = history[history.findLastIndex(({ switchLsn }) => switchLsn < start + size) + 1];
   return segmentName(ancestor?.timeline ?? timeline, start, size);

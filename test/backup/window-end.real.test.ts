@@ -73,6 +73,7 @@ it('restores everything before a gap, and names that target when --end fails', a
   const [, end = ''] = / to (\w+\/\w+)\)/.exec(await backup(copy, 'list', 'main')) ?? [];
   const refusal = await backup(copy, 'restore', '--from', 'main', '--end').catch(String);
   const report = await backup(copy, 'restore', '--from', 'main', '--lsn', end);
+  expect(report).toMatch(/The last restored transaction ended at \d{4}-/);
   await start(copy);
   await guarantee('bad restore', async () => {
     expect(await copy.query('TABLE t')).toEqual([{ n: 1 }]);

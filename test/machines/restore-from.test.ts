@@ -9,6 +9,7 @@ import type { Terminal } from '../../src/ctl/session.ts';
 import { stanzaFor } from '../../src/machines/backups/checks.ts';
 import { type Journal, writeJournal } from '../../src/machines/backups/journal.ts';
 import {
+  laterStanzas,
   placeFrom,
   repositoryFrom,
   type Stanza,
@@ -43,6 +44,21 @@ describe('stanzas', () => {
     expect(() => choose()).toThrow('holds no backups');
   });
 
+  it('are later if they have later backups, or a higher number and WAL or another passphrase', () => {
+    const archiving = { systemIdentifier: 7, archive: { id: '17-1', lastSegment: '' } } as Catalog;
+    const all = [
+      { ...stanza('shop', 'shop', []), catalog: archiving },
+      stanza('shop-2'),
+      stanza('copy', 'copy', [{ ...backup, at: 9 }]),
+      stanza('moved', 'shop', [{ ...backup, at: 9 }]),
+      { ...stanza('shop-3', 'shop-3', []), catalog: archiving },
+      { ...stanza('shop-4', 'shop-4', []), catalog: null, error: 'cipher' },
+      stanza('shop-5', 'shop-5', []),
+    ];
+    const later = laterStanzas(stanza('shop-2'), all);
+    expect(later.map(({ name }) => name)).toEqual(['moved', 'shop-3', 'shop-4']);
+  });
+
   it('get a number above all earlier ones', () => {
     expect(unusedStanza('shop', [stanza('shop-3'), stanza('shop-eu-9')])).toBe('shop-4');
   });
@@ -64,6 +80,10 @@ it('refuses a target behind a gap or after the archive before it copies anything
   expect(() => reachedEnd({ reach, gaps }, backup, { kind: 'end' })).toThrow('--lsn 0/5000000');
   expect(reachedEnd({ reach, gaps }, backup, time(500)).at).toBe(1000);
   expect(() => reachedEnd({ reach, gaps: [] }, backup, time(1e6))).toThrow('after the end');
+  const expired = new Map([...reach, ['G', { at: 9000, lsn: 0x900_0000 }]]);
+  expect(() => reachedEnd({ reach: expired, gaps: [] }, backup, { kind: 'end' })).toThrow(
+    /has expired.*--lsn 0\/5000000/,
+  );
 });
 
 it('names all that S3 lacks, and repeats no key from the command line', () => {

@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { withIoTimeout } from '../../backup/access-check.ts';
 import { type Backup, type Catalog, readCatalog } from '../../backup/catalog.ts';
 import { newestRecord } from '../../backup/cluster-record.ts';
+import { withMissingBackups } from '../../backup/missing-backups.ts';
 import { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Task } from '../../backup/task.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -16,7 +17,7 @@ import { secretFaults } from '../../config/secret-faults.ts';
 import { clock } from '../programs.ts';
 
 /** Seconds. With pgBackRest's own limit, a wrong endpoint would be reported after minutes. */
-const IO_TIMEOUT = 10;
+export const IO_TIMEOUT = 10;
 const UNUSED = { listen: 'unused.invalid:1' };
 
 export const QUIET: Task = {
@@ -131,7 +132,9 @@ export async function readStanzas(tool: PgBackRest, known: string | undefined): 
   const stanzas: Stanza[] = [];
   for (const name of listing.split('\n').filter((one) => STANZA_NAME.test(one)))
     try {
-      const catalog = await readCatalog(QUIET, tool.withStanza(name));
+      const own = tool.withStanza(name);
+      const listed = await readCatalog(QUIET, own);
+      const catalog = listed && (await withMissingBackups(QUIET, own, listed));
       const backups = (catalog ? [...catalog.earlier, catalog] : []).flatMap((one) => one.backups);
       stanzas.push({ name, catalog, backups, scope: newestRecord(backups)?.scope ?? name });
     } catch (error) {
@@ -140,11 +143,40 @@ export async function readStanzas(tool: PgBackRest, known: string | undefined): 
   return stanzas;
 }
 
+/** 1 for `shop`, 2 for `shop-2`, and 0 for any other name. */
+function numberOf(scope: string, name: string): number {
+  return name === scope ? 1 : Number(new RegExp(`^${scope}-(\\d{1,9})$`).exec(name)?.[1] ?? 0);
+}
+
+export const lastBackupAt = ({ backups }: Stanza): number => backups.at(-1)?.at ?? 0;
+
+/** The stanzas in which the cluster may have gone on, as after a restore or a new passphrase. `has` completes "stanza NAME …". */
+export function laterStanzas(
+  own: Stanza,
+  stanzas: readonly Stanza[],
+): { readonly name: string; readonly has: string }[] {
+  const { scope } = own;
+  return stanzas.flatMap((one) => {
+    const { name, backups, catalog, error } = one;
+    if (name === own.name) return [];
+    if (backups.length > 0)
+      return one.scope === scope && lastBackupAt(one) > lastBackupAt(own)
+        ? { name, has: `has later backups of cluster ${scope}` }
+        : [];
+    if (numberOf(scope, name) <= numberOf(scope, own.name)) return [];
+    if (error !== undefined)
+      return {
+        name,
+        has: `may have later data of cluster ${scope}, but cannot be read with these secrets`,
+      };
+    return catalog?.archive && catalog.systemIdentifier === own.catalog?.systemIdentifier
+      ? { name, has: `has later WAL of cluster ${scope}, but no backup` }
+      : [];
+  });
+}
+
 /** The scope, or else the scope with a number above all that are in use. */
 export function unusedStanza(scope: string, stanzas: readonly Pick<Stanza, 'name'>[]): string {
-  const numbers = stanzas.map(({ name }) =>
-    name === scope ? 1 : Number(new RegExp(`^${scope}-(\\d{1,9})$`).exec(name)?.[1] ?? 0),
-  );
-  const highest = Math.max(0, ...numbers);
+  const highest = Math.max(0, ...stanzas.map(({ name }) => numberOf(scope, name)));
   return highest === 0 ? scope : `${scope}-${highest + 1}`;
 }

@@ -182,7 +182,10 @@ export class BackupSetup {
     const stanza = (continues && this.#journal.backup?.stanza) || this.#stanza;
     const backups = place === undefined ? undefined : `new stanza ${stanza} in ${place}`;
     for (const line of planLines(source, this.scope, backups)) terminal.say(line);
-    if (continues) terminal.say('Continuing the interrupted restore.');
+    const restored = this.#journal.restore?.result
+      ? ' Data that it has already restored lack what was archived since.'
+      : '';
+    if (continues) terminal.say(`Continuing the interrupted restore.${restored}`);
     else if (!force && !dryRun)
       await confirmName({ terminal, scope: this.scope }, `Restore it on ${machine.name}?`);
     const run = async (): Promise<void> => {

@@ -2,13 +2,21 @@
 import { type Backup, type Database, isClean } from '../../backup/catalog.ts';
 import { type ClusterRecord, newestRecord } from '../../backup/cluster-record.ts';
 import { chooseRecovery } from '../../backup/recover.ts';
-import { type Coverage, gapText, type Point } from '../../backup/restore-window.ts';
+import { type Coverage, gapText, isInHistory, type Point } from '../../backup/restore-window.ts';
 import { isoSeconds, surveyArchive } from '../../backup/survey.ts';
-import { afterArchive, type Target, targetText } from '../../backup/target.ts';
+import { afterArchive, endsBefore, type Target, targetText } from '../../backup/target.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { printRows } from '../../ctl/formats.ts';
 import type { Terminal } from '../../ctl/session.ts';
-import { QUIET, type Repository, readStanzas, type Stanza, withRepository } from './repository.ts';
+import {
+  lastBackupAt,
+  laterStanzas,
+  QUIET,
+  type Repository,
+  readStanzas,
+  type Stanza,
+  withRepository,
+} from './repository.ts';
 
 /** Between the clocks of the lost primary and of the storage. */
 const CLOCK_MARGIN_MS = 60_000;
@@ -16,7 +24,7 @@ const CLOCK_MARGIN_MS = 60_000;
 export interface Source {
   readonly repository: Repository;
   readonly stanza: Stanza;
-  /** Other stanzas with later backups of the same cluster. */
+  /** What else in the repository is later than the restored data. */
   readonly later: readonly string[];
   readonly target: Target;
   readonly version: number;
@@ -33,8 +41,6 @@ interface Wanted {
   readonly target: Target;
 }
 
-const lastBackupAt = ({ backups }: Stanza): number => backups.at(-1)?.at ?? 0;
-
 export function readSource(
   terminal: Terminal,
   repository: Repository,
@@ -45,17 +51,25 @@ export function readSource(
     const stanza = chooseStanza(terminal, String(repository.section.repository), stanzas, name);
     if (stanza.catalog === null) throw new Error(stanza.error);
     const tool = any.withStanza(stanza.name);
-    const { database, backup } = await chooseRecovery(QUIET, tool, stanza.catalog, {
+    const { database, lineage, backup } = await chooseRecovery(QUIET, tool, stanza.catalog, {
       target,
       label,
     });
-    const later = stanzas.filter(
-      (one) => one.scope === stanza.scope && lastBackupAt(one) > lastBackupAt(stanza),
+    const left = database.backups.findLast(
+      (one) => one.at > backup.at && endsBefore(one, target) && !isInHistory(one, lineage),
     );
+    const later = [
+      ...laterStanzas(stanza, stanzas).map((one) => `stanza ${one.name} ${one.has}`),
+      ...(left
+        ? [
+            `backup ${left.label} has commits that this history lacks; --backup ${left.label} restores those instead`,
+          ]
+        : []),
+    ];
     return {
       repository,
       stanza,
-      later: later.map((one) => one.name),
+      later,
       target,
       version: database.version,
       backup,
@@ -114,6 +128,12 @@ export function reachedEnd(
     throw new Error(
       `${gapText(gap)}; to restore everything before that, until ${isoSeconds(end.at)}, use --lsn ${formatLsn(end.lsn)}`,
     );
+  // repo1-retention-archive removes the WAL between backups, which counts as no gap.
+  const isCut = [...reach.values()].some(({ lsn }) => lsn > end.lsn);
+  if (isCut && (isBeyond || target.kind === 'end'))
+    throw new Error(
+      `the WAL after backup ${backup.label} has expired; choose a later --backup or, to restore until ${isoSeconds(end.at)}, use --lsn ${formatLsn(end.lsn)}`,
+    );
   if (isBeyond) throw afterArchive(target, `its last file is from ${isoSeconds(end.at)}`);
   return end;
 }
@@ -129,7 +149,7 @@ export function planLines(source: Source, scope: string, backups: string | undef
     `  Backups:  ${backups ?? 'none; a copy takes them only with --backup-repository'}`,
     isCopy ? 'What will be lost: nothing of the source. The copy lacks:' : 'What will be lost:',
     target.kind === 'end'
-      ? `  - Transactions that committed after ${last}.`
+      ? `  - Transactions that committed after ${last}.\n    Its last commit is older if archiving lagged or the repository was copied; the restore prints that time.`
       : `  - Transactions that committed after ${targetText(target)}. The stanza keeps them, up to ${last}.`,
     "  - The CA, the passwords of the superuser and of Tenure's roles, API tokens, and secrets that are not in --secrets-file.",
     '  - The content of unlogged tables, and the positions of replication slots: logical consumers and standby clusters must start again.',
@@ -145,6 +165,6 @@ export function planLines(source: Source, scope: string, backups: string | undef
           'This backup does not list its extensions and locales, so they are checked after the restore.',
         ]),
     ...(isClean(backup) ? [] : [`Warning: backup ${backup.label} is damaged.`]),
-    ...later.map((name) => `Warning: stanza ${name} has later backups of cluster ${stanza.scope}.`),
+    ...later.map((text) => `Warning: ${text}.`),
   ];
 }
