@@ -59,6 +59,7 @@ it(
   async () => {
     await db3.powerOff();
     await db1.values(insert('on timeline 1'));
+    succeeded(await db1.run('rotate', '--passwords', ...FORCE));
     await expect
       .poll(
         async () => succeeded(await db1.ctl('switchover', '--candidate', 'db2', '--force')),
@@ -103,7 +104,7 @@ it(
 );
 
 it(
-  'continues after a power loss in each step, and ends with the archived rows',
+  'continues after a power loss in each step, and ends with the archived rows and its own passwords',
   async () => {
     const exists = (path: string) => () => existsSync(path);
     const { layout } = db3;

@@ -4,12 +4,14 @@ import { replaceAddresses } from '../../src/machines/recovery/addresses.ts';
 import { type Archive, inspectArchive } from '../../src/machines/recovery/archive.ts';
 import { movesFrom } from '../../src/machines/recovery/command.ts';
 import { registryOf, viewOf } from '../../src/machines/recovery/kept-keys.ts';
+import type { Listing } from '../../src/machines/recovery/listing.ts';
 import { newKeys } from '../../src/machines/recovery/new-keys.ts';
 import { recoveryProblems, situationOf, verdictOf } from '../../src/machines/recovery/plan.ts';
-import { type Plan, planText } from '../../src/machines/recovery/plan-text.ts';
+import { archiveRefusal, type Plan, planText } from '../../src/machines/recovery/plan-text.ts';
 import type { Report } from '../../src/machines/recovery/report.ts';
 import type { Answer } from '../../src/machines/recovery/survey.ts';
 import { sha256 } from '../../src/machines/registry.ts';
+import { segmentName } from '../../src/postgres/wal/wal-math.ts';
 
 const SYSTEM = '7000000000000000001';
 const OTHER = '7000000000000000002';
@@ -137,6 +139,13 @@ it('warns of strict mode, of the end of a pause and of a second primary', () => 
   );
 });
 
+it('says what old keys can hide', () => {
+  expect(planText(planOf(db(3)))).toMatch(
+    /Revoked ones are then valid again.*settings on db3 name no archive.*If backups were turned on/s,
+  );
+  expect(planText(planOf(db(3), db(2), db(1)))).not.toMatch(/Revoked|If backups/);
+});
+
 describe('the new etcd', () => {
   it('has the newest keys, no leadership, and a candidate that is held back', () => {
     const keys = keysWith({ 'tenure/future': 'kept', failsafe: { db1: 'x' } }, 11);
@@ -174,9 +183,10 @@ describe('the new etcd', () => {
   });
 
   it.each([
-    [SYSTEM, 'switched'],
-    [OTHER, undefined],
-  ])('keeps an upgrade to %s only for its own data', (system, phase) => {
+    [SYSTEM, 'db3', 'switched'],
+    [SYSTEM, 'db2', 'finished'],
+    [OTHER, 'db3', undefined],
+  ])('has an upgrade to %s with the keeper %s in the phase %s', (system, keeper, phase) => {
     const release = { version: 17, system };
     const upgrade = {
       id: 'u',
@@ -185,7 +195,7 @@ describe('the new etcd', () => {
       former: release,
       target: release,
       source: 'db1',
-      keeper: 'db2',
+      keeper,
       standbys: [],
       ready: [],
     };
@@ -198,17 +208,18 @@ describe('the new etcd', () => {
   });
 
   it.each([
-    [1, 1],
-    [2, undefined],
-  ])('lets no restore to timeline %i replace the data', (timeline, kept) => {
+    [1, 'db3', { keepers: ['db3'], waiting: ['db3'], finished: false }],
+    [1, 'db1', { keepers: [], waiting: [], finished: true }],
+    [2, 'db3', undefined],
+  ])('has a restore to timeline %i with the keeper %s as %o', (timeline, keeper, expected) => {
     const change = { id: 'r', system: SYSTEM, point: null, source: 'db3' };
     const last = {
       ...change,
       timeline,
       folder: '',
       at: '2026-01-01T00:00:00Z',
-      keepers: [],
-      waiting: [],
+      keepers: [keeper],
+      waiting: [keeper],
       served: true,
       finished: false,
     };
@@ -216,7 +227,8 @@ describe('the new etcd', () => {
       'tenure/restore': { request: { ...change, phase: 'prepared' }, last },
     });
     const { restore } = viewOf('shop', keysAfter(db(3, { keys })));
-    expect([restore?.request?.phase, restore?.last?.timeline]).toEqual(['failed', kept]);
+    expect(restore?.request?.phase).toBe('failed');
+    expect(restore?.last).toEqual(expected && { ...last, ...expected });
   });
 });
 
@@ -235,9 +247,17 @@ describe('the archive', () => {
 
   it.each<[string, string[], string | null, string | undefined, RegExp]>([
     ['nothing new', ['1:3'], null, undefined, /^$/],
-    ['more WAL before a gap', ['1:3', '1:4', '1:6'], null, '1:4', /^$/],
+    ['only earlier files', ['1:1', '1:2'], null, undefined, /^$/],
+    ['no file, as when it is not mounted', [], null, undefined, /may not be mounted/],
+    ['more WAL before a gap', ['1:3', '1:4', '1:6'], null, '1:4', /lacks WAL file 0+10+5/],
     ['a later timeline', ['1:3', '1:4', '1:5', '2:4'], '0/4000050', '2:4', /^$/],
-    ['a gap before a later timeline', ['1:3', '2:5'], '0/5000050', undefined, /lacks 0+10+4/],
+    [
+      'a gap before a later timeline',
+      ['1:3', '2:5'],
+      '0/5000050',
+      undefined,
+      /lacks WAL file 0+10+4/,
+    ],
     [
       'another history',
       ['2:3'],
@@ -253,6 +273,65 @@ describe('the archive', () => {
     });
     expect(found.commit?.time).toBe(commit);
     expect(found.problem ?? '').toMatch(problem);
+  });
+
+  const file = (timeline: number, number: number) => segmentName(timeline, number * SIZE, SIZE);
+  const restoreTo = (segment: string) => ({ end: 'NOON', segment, command: 'RESTORE' });
+
+  /** All database machines answer, which alone would prove that nothing is lost. */
+  async function planWith(segments: string[], changes: Partial<Listing>): Promise<Plan> {
+    const usual = { title: 'stanza shop in /b', elsewhere: null, lacks: null };
+    const listing = {
+      ...usual,
+      lastSegment: file(1, 3),
+      restore: restoreTo(file(1, 3)),
+      ...changes,
+    };
+    const found = await inspectArchive(
+      { ...archive(segments, null), list: async () => listing },
+      { timeline: 1, lsn: 3 * SIZE + 200 },
+    );
+    const plan = planOf(db(3), ...(changes.lacks ? [] : [db(1), db(2)]));
+    return { ...plan, archive: found, verdict: verdictOf(plan, found) };
+  }
+
+  it.each<[string, string[], Partial<Listing>, RegExp]>([
+    ['nothing later', ['1:3'], {}, /^$/],
+    [
+      'expired the next file',
+      [],
+      { lastSegment: file(1, 90), restore: restoreTo(file(1, 90)) },
+      /lacks WAL file 0+10+3.*reaches NOON: run RESTORE.*--ignore-archive/,
+    ],
+    [
+      'a gap without a later backup',
+      ['1:3'],
+      { lastSegment: file(1, 90) },
+      /lacks WAL file 0+10+4.*No backup in it restores them.*--ignore-archive/,
+    ],
+    [
+      'a later timeline whose beginning has expired',
+      ['1:3'],
+      { lastSegment: file(30, 2), restore: restoreTo(file(30, 2)) },
+      /run RESTORE/,
+    ],
+    [
+      'later data of another version',
+      ['1:3'],
+      { elsewhere: 'is upgraded' },
+      /is upgraded.*run RESTORE/,
+    ],
+    ['lost a backup that the keys name', ['1:3'], { lacks: 'F' }, /outdated copy/],
+  ])('is judged by a catalog that has %s', async (_name, segments, listing, refusal) => {
+    expect(archiveRefusal(await planWith(segments, listing)) ?? '').toMatch(refusal);
+  });
+
+  it('is promoted above a timeline that only the catalog knows, and announces the loss', async () => {
+    const plan = await planWith([], { lastSegment: file(30, 9), restore: restoreTo(file(30, 9)) });
+    const { timelines } = viewOf('shop', newKeys(plan, { text: '', signature: '' }));
+    expect(timelines?.claims.at(-1)).toEqual([40, 'db3']);
+    expect(planText(plan)).toMatch(/NOT known.*a restore would keep: it reaches NOON/s);
+    expect(planText(plan)).not.toContain('no later commit');
   });
 });
 

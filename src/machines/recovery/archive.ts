@@ -1,101 +1,119 @@
-/** Finds out what the WAL archive has beyond a survivor's own WAL, with the `restore_command` that will replay it. */
-import { mkdir, readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+/** Finds out what the WAL archive has beyond a survivor's own WAL, and how much of that the survivor can replay. */
+import { timelineOf } from '../../backup/catalog.ts';
+import { segmentAt } from '../../backup/target.ts';
 import { messageOf } from '../../base/errors.ts';
-import { exists, readIfThere } from '../../base/files.ts';
+import type { HistoryEntry, Position } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
-import { runInDataDirectory } from '../../postgres/archive/commands.ts';
-import { restoreFiles, wrapRestoreCommand } from '../../postgres/archive/restore-wrapper.ts';
 import { historyName, isStub, parseHistory } from '../../postgres/wal/history.ts';
-import type { WalSearch } from '../../postgres/wal/wal-end.ts';
 import { segmentName } from '../../postgres/wal/wal-math.ts';
-import { type Commit, lastCommitIn } from './local-wal.ts';
+import type { Listing } from './listing.ts';
+import type { Commit } from './local-wal.ts';
 
 /** Bounds the search if the command delivers a file for every name. */
 const MOST_TIMELINES = 1000;
+/** Without a listing, this many files are tried after a missing one, and before it. */
+export const PROBED_SEGMENTS = 16;
 
 export interface ArchiveFacts {
   /** Completes "the archive …": why commits in it may be out of reach. */
   readonly problem: string | null;
-  /** The highest timeline that it has a history file for, or the survivor's. */
+  /** It shows WAL or data that the survivor lacks and cannot replay. */
+  readonly hasMore: boolean;
+  /** The highest timeline that it knows, or the survivor's. */
   readonly timeline: number;
   /** The history files that lead to the WAL to be replayed, by name. */
   readonly histories: Readonly<Record<string, string>>;
   /** The last commit that the survivor lacks and can replay. */
   readonly commit: Commit | null;
+  /** Its `restore` is null unless that reaches WAL which the survivor cannot. Null: the archive was not listed. */
+  readonly listing: Listing | null;
 }
 
-/** Both resolve with null for a missing file, and reject if the archive cannot be read. */
+/** All reject if the archive cannot be read. A missing file is null. */
 export interface Archive {
   readonly segmentSize: number;
   history(timeline: number): Promise<string | null>;
   segment(name: string): Promise<{ readonly commit: Commit | null } | null>;
+  /** Only with `tenure.backup`. */
+  list?(): Promise<Listing>;
 }
 
-interface Position {
+interface Route {
   readonly timeline: number;
-  readonly lsn: number;
+  readonly history: readonly HistoryEntry[];
 }
 
-export function archiveOf(
-  wal: WalSearch,
-  command: string,
-  onFetch: (name: string) => void,
-): Archive {
-  const { places, clock, timeoutMs: stallMs } = wal;
-  const scratch = join(places.stateDir, `recover.${process.pid}`);
-  const files = restoreFiles(scratch);
-  const fetch = async <T>(name: string, read: (path: string) => Promise<T>): Promise<T | null> => {
-    const path = join(scratch, name);
-    onFetch(name);
-    await mkdir(scratch, { recursive: true });
-    try {
-      const wrapped = `${wrapRestoreCommand(command, files)}; exit 0`;
-      await runInDataDirectory({ places, clock, stallMs }, 'restore_command', wrapped, path);
-      const failure = await readIfThere(files.failure);
-      if (failure !== null)
-        throw new Error(`restore_command fails on ${failure.trim().replace(' ', ': ')}`);
-      return (await exists(path)) ? await read(path) : null;
-    } finally {
-      await rm(scratch, { recursive: true, force: true });
-    }
-  };
-  return {
-    segmentSize: wal.control.walSegmentSize,
-    history: (timeline) => fetch(historyName(timeline), (path) => readFile(path, 'utf8')),
-    segment: (name) => fetch(name, async (path) => ({ commit: await lastCommitIn(wal, path) })),
-  };
+/** What a replay would achieve. `missing` is the first file that it would not read. */
+interface Replay extends Pick<ArchiveFacts, 'problem' | 'hasMore' | 'histories' | 'commit'> {
+  readonly missing: string;
 }
 
 export async function inspectArchive(archive: Archive, own: Position): Promise<ArchiveFacts> {
   const found = new Map<number, string>();
-  const nothing = (problem: string | null): ArchiveFacts => ({
-    problem,
-    timeline: own.timeline + found.size,
-    histories: {},
-    commit: null,
-  });
+  let listing: Listing | null = null;
+  const timeline = (): number =>
+    Math.max(own.timeline + found.size, timelineOf(listing?.lastSegment || '0'));
   try {
     for (let next = own.timeline + 1; found.size < MOST_TIMELINES; next++) {
       const text = await archive.history(next);
       if (text === null) break;
       found.set(next, text);
     }
-    const newest = (await newestWithWal(archive, found)) ?? own.timeline;
-    const ancestors = parseHistory(found.get(newest) ?? '');
-    const fork = ancestors.findLast(({ timeline }) => timeline <= own.timeline);
-    if (newest !== own.timeline && (fork?.timeline !== own.timeline || fork.switchLsn < own.lsn))
-      return nothing(
-        `has WAL of timeline ${newest}, which left this machine's history at ${formatLsn(fork?.switchLsn ?? 0)}`,
-      );
-    const needed = [...found].filter(([timeline]) => timeline <= newest);
-    const histories = Object.fromEntries(
-      needed.map(([timeline, text]) => [historyName(timeline), text]),
-    );
-    return { ...nothing(null), histories, ...(await follow(archive, own.lsn, newest, ancestors)) };
+    // Only now, because restore_command gives up on a dead mount much sooner.
+    listing = (await archive.list?.()) ?? null;
+    const { missing, ...replay } = await replayOf(archive, own, found, listing);
+    if (listing === null) return { ...replay, timeline: timeline(), listing };
+    const { elsewhere, lacks, restore } = listing;
+    const isFurther = elsewhere !== null || (restore?.segment ?? '') >= missing;
+    const outdated = lacks && `lacks the cluster's backup ${lacks}, and may be an outdated copy`;
+    return {
+      ...replay,
+      problem: elsewhere ?? replay.problem ?? outdated,
+      hasMore: elsewhere !== null || replay.hasMore,
+      timeline: timeline(),
+      listing: { ...listing, restore: isFurther ? restore : null },
+    };
   } catch (error) {
-    return nothing(`cannot be read (${messageOf(error)})`);
+    const problem = `cannot be read (${messageOf(error)})`;
+    return { problem, hasMore: false, timeline: timeline(), histories: {}, commit: null, listing };
   }
+}
+
+async function replayOf(
+  archive: Archive,
+  own: Position,
+  found: ReadonlyMap<number, string>,
+  listing: Listing | null,
+): Promise<Replay> {
+  const size = archive.segmentSize;
+  const newest = (await newestWithWal(archive, found)) ?? own.timeline;
+  const route = { timeline: newest, history: parseHistory(found.get(newest) ?? '') };
+  const fork = route.history.findLast(({ timeline }) => timeline <= own.timeline);
+  if (newest !== own.timeline && (fork?.timeline !== own.timeline || fork.switchLsn < own.lsn))
+    return {
+      problem: `has WAL of timeline ${newest}, which left this machine's history at ${formatLsn(fork?.switchLsn ?? 0)}`,
+      hasMore: true,
+      histories: {},
+      commit: null,
+      missing: segmentName(newest, fork?.switchLsn ?? 0, size),
+    };
+  const needed = [...found].filter(([timeline]) => timeline <= newest);
+  const histories = Object.fromEntries(
+    needed.map(([timeline, text]) => [historyName(timeline), text]),
+  );
+  const { commit, end } = await follow(archive, own.lsn, route);
+  const missing = segmentAt(route, end, size);
+  const reached = { histories, commit, missing };
+  const later = listing?.lastSegment ?? (await probeAfter(archive, route, end));
+  if (later >= missing) {
+    const why = later === missing ? 'which its catalog lists' : `but goes on to ${later}`;
+    const problem = `lacks WAL file ${missing}, ${why}`;
+    return { ...reached, problem, hasMore: true };
+  }
+  const isKnownEnd = listing !== null || end > own.lsn || (await hasEarlier(archive, own, end));
+  const doubt =
+    "has none of this machine's last WAL files; it may not be mounted, or they have expired";
+  return { ...reached, problem: isKnownEnd ? null : doubt, hasMore: false };
 }
 
 /** A primary that was lost soon after its promotion has archived only its history file. */
@@ -114,26 +132,40 @@ async function newestWithWal(
   return null;
 }
 
-/** Reads every segment, because replay ends at the first gap. */
+/** Reads every segment, because replay ends at the first gap. `end` is where the first missing one begins. */
 async function follow(
   archive: Archive,
   from: number,
-  newest: number,
-  ancestors: ReturnType<typeof parseHistory>,
-): Promise<Pick<ArchiveFacts, 'commit' | 'problem'>> {
+  route: Route,
+): Promise<{ readonly commit: Commit | null; readonly end: number }> {
   const size = archive.segmentSize;
   let commit: Commit | null = null;
-  for (let start = from - (from % size); ; start += size) {
-    const timeline =
-      ancestors.find(({ switchLsn }) => switchLsn >= start + size)?.timeline ?? newest;
-    const name = segmentName(timeline, start, size);
-    const segment = await archive.segment(name);
-    if (segment === null)
-      return {
-        commit,
-        problem:
-          timeline === newest ? null : `has WAL of timeline ${newest}, but lacks ${name} before it`,
-      };
+  for (let end = from - (from % size); ; end += size) {
+    const segment = await archive.segment(segmentAt(route, end, size));
+    if (segment === null) return { commit, end };
     if (segment.commit !== null && segment.commit.lsn >= from) commit = segment.commit;
   }
+}
+
+/** A file after the missing one at `end`. Empty: none was found. */
+async function probeAfter(archive: Archive, route: Route, end: number): Promise<string> {
+  const size = archive.segmentSize;
+  const first = route.history.at(-1)?.switchLsn ?? 0;
+  // The newest timeline was chosen for having this file.
+  if (first >= end + size) return segmentName(route.timeline, first, size);
+  for (let count = 1; count <= PROBED_SEGMENTS; count++) {
+    const name = segmentAt(route, end + count * size, size);
+    if ((await archive.segment(name)) !== null) return name;
+  }
+  return '';
+}
+
+/** `restore_command` reports every file as missing in an archive that is not mounted. */
+async function hasEarlier(archive: Archive, { timeline }: Position, end: number): Promise<boolean> {
+  const size = archive.segmentSize;
+  const history = parseHistory((timeline > 1 && (await archive.history(timeline))) || '');
+  for (let start = end - size; start >= Math.max(size, end - PROBED_SEGMENTS * size); start -= size)
+    if ((await archive.segment(segmentAt({ timeline, history }, start, size))) !== null)
+      return true;
+  return false;
 }

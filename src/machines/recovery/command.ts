@@ -7,6 +7,8 @@ import { staysOutOfRace } from '../../core/model/tags.ts';
 import { confirmName } from '../../ctl/maintenance/runner.ts';
 import type { RecoverOptions } from '../../ctl/recovery-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
+import { keysOf } from '../../store/codec/keys.ts';
+import { NAMESPACE } from '../cluster.ts';
 import { addressFrom, invalid, nameFrom } from '../commands/arguments.ts';
 import { hostFrom } from '../commands/install.ts';
 import * as ready from '../commands/readiness.ts';
@@ -16,7 +18,8 @@ import { clock } from '../programs.ts';
 import { EMPTY_REGISTRY } from '../registry.ts';
 import { whyLockedOut } from '../rotation/missed.ts';
 import { type Machine, readMachine } from '../settings.ts';
-import { archiveOf, inspectArchive } from './archive.ts';
+import { inspectArchive } from './archive.ts';
+import { openArchive } from './archive-access.ts';
 import { readJson, recoveryFiles, writeJson } from './files.ts';
 import { type Hold, readHold, releaseHold } from './hold.ts';
 import { registryOf } from './kept-keys.ts';
@@ -28,7 +31,7 @@ import { noticesIn, signNotice } from './notice.ts';
 import { readEtcdAt } from './notice-exchange.ts';
 import { holdOwnMachine, lockMachine, startUnits } from './own-machine.ts';
 import { recoveryProblems, type Situation, type Survivor, situationOf, verdictOf } from './plan.ts';
-import { type Plan, planText } from './plan-text.ts';
+import { archiveRefusal, type Plan, planText } from './plan-text.ts';
 import { type RecoveryRecord, recordSchema } from './record.ts';
 import { type Moves, ownReport, reportSchema } from './report.ts';
 import { type Context, recoverySteps } from './steps.ts';
@@ -54,7 +57,7 @@ export async function recover(options: RecoverOptions, terminal: Terminal): Prom
       'a witness has no data; run this on a database machine or, if none is left, tenurectl init --restore-from on a new one',
     );
   await lockMachine(machine);
-  const earlier = await unfinishedRecovery(machine, options);
+  const earlier = await unfinishedRecovery(machine);
   const plan = earlier ?? (await confirmedPlan(context, machine, moves, options));
   const record = 'done' in plan ? plan : await recordOf(machine, plan);
   if (earlier)
@@ -68,7 +71,9 @@ export async function recover(options: RecoverOptions, terminal: Terminal): Prom
       await startUnits(context, machine);
     },
   };
-  const steps = recoverySteps(context, record).map(({ title, run }, index) => ({
+  // The flag may be there only because an interrupted command is repeated, so the replay is always tried first.
+  const mayGiveUp = earlier !== null && options.ignoreArchive === true;
+  const steps = recoverySteps(context, record, mayGiveUp).map(({ title, run }, index) => ({
     title,
     run: async () => {
       if (index < record.done) return;
@@ -94,10 +99,7 @@ export function movesFrom(texts: readonly string[], own: string): Moves {
 }
 
 /** Null also if the etcd of that recovery has been lost in turn. */
-async function unfinishedRecovery(
-  machine: Machine,
-  options: RecoverOptions,
-): Promise<RecoveryRecord | null> {
+async function unfinishedRecovery(machine: Machine): Promise<RecoveryRecord | null> {
   const { layout, address, peers } = machine;
   const record = await readJson(recoveryFiles(layout).record, recordSchema);
   if (record === null || record.notice.time < (machine.cluster.recovered_at ?? 0)) return null;
@@ -113,9 +115,7 @@ async function unfinishedRecovery(
     if (clock.now() > end) return null;
     await clock.wait(POLL_MS);
   }
-  return options.ignoreArchive && record.replaysArchive
-    ? { ...record, replaysArchive: false, commit: null }
-    : record;
+  return record;
 }
 
 async function confirmedPlan(
@@ -157,16 +157,13 @@ async function planFor(
   const {
     own: { data, name },
     view,
+    keys,
+    scope,
   } = situation;
   if (typeof data === 'string') throw new Error(data);
   const dynamic = view.config.kind === 'valid' ? view.config.values : null;
   const config = withClusterBackup(daemonConfig(layout), dynamic);
-  const { settings, server } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
-  const { restore_command: command } = {
-    ...server.archiveDefaults,
-    ...server.parameters,
-    ...server.recoveryConf,
-  };
+  const { settings } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
   const wal = await openWal(config);
   let shownAt = clock.now();
   const show = (file: string): void => {
@@ -174,27 +171,27 @@ async function planFor(
     shownAt = clock.now();
     terminal.say(`      waiting: reading ${file} from the archive`);
   };
-  const archive = command ? await inspectArchive(archiveOf(wal, command, show), data) : null;
-  const verdict = verdictOf(situation, archive);
+  const backupState = keys?.values[keysOf(NAMESPACE, scope).backup];
+  const opened = await openArchive({ wal, config, dynamic, backupState, onFetch: show });
+  const archive = opened && (await inspectArchive(opened, data));
+  const plan = {
+    ...situation,
+    data,
+    archive,
+    verdict: verdictOf(situation, archive),
+    settings,
+    commit: archive?.commit ?? (await lastLocalCommit(wal, data)),
+  };
   const problems = [
     staysOutOfRace(settings.tags) &&
       `${name} cannot be promoted; remove its tag nofailover or failover_priority from ${layout.tenure}`,
-    archive?.problem && verdict.holdsAll !== 'yes' && !options.ignoreArchive
-      ? `the archive ${archive.problem}, so it may have commits that ${name} cannot replay. Repair it, or restore it on a new machine with tenurectl init --restore-from, or give those commits up with --ignore-archive`
-      : false,
+    !options.ignoreArchive && archiveRefusal(plan),
   ];
   refuseProblems(
     terminal,
     problems.filter((one) => typeof one === 'string'),
   );
-  return {
-    ...situation,
-    data,
-    archive,
-    verdict,
-    settings,
-    commit: archive?.commit ?? (await lastLocalCommit(wal, data)),
-  };
+  return plan;
 }
 
 async function recordOf({ layout, name, scope }: Machine, plan: Plan): Promise<RecoveryRecord> {

@@ -1,6 +1,4 @@
 /** The keys with which the new etcd begins. Pure. */
-import { pendingRequest, type RestoreRecord } from '../../core/model/restore.ts';
-import { isOpen } from '../../core/model/upgrade.ts';
 import { recordedTimeline } from '../../core/timeline/reservations.ts';
 import { encodeFailover, encodeStatus } from '../../store/codec/codecs.ts';
 import { drainedKey } from '../../store/codec/drained-keys.ts';
@@ -11,7 +9,8 @@ import { NAMESPACE } from '../cluster.ts';
 import { type Registry, sha256, vacated, withMachine, withoutMachine } from '../registry.ts';
 import { replaceAddresses } from './addresses.ts';
 import { KEPT_NOTICES, type Notice, noticesIn, type Signed } from './notice.ts';
-import { hasAbandonedData, systemOf } from './plan.ts';
+import { endsProcedure, newRestore, newUpgrade } from './open-changes.ts';
+import { systemOf } from './plan.ts';
 import { mayHaveConsumersAhead, type Plan } from './plan-text.ts';
 
 /** The lost machines may have been promoted unseen, or may be when they return (rule S6). */
@@ -39,11 +38,13 @@ export const failoverTo = (candidate: string): string =>
 export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
   const { scope, own, survivors, lost, view, data } = plan;
   const keys = keysOf(NAMESPACE, scope);
+  const upgrade = newUpgrade(plan);
   const dropped = [
     ...[keys.leader, keys.elected, keys.sync, keys.failsafe, keys.handover, keys.floor],
     ...[keys.unconfirmed, keys.bootstrap],
     ...lost.map(({ name }) => drainedKey(keys, name)),
-    ...(canUpgradeContinue(plan) ? [] : [keys.upgrade]),
+    ...(view.upgrade && !upgrade ? [keys.upgrade] : []),
+    ...(endsProcedure(plan) ? [keys.procedure] : []),
   ];
   const kept = Object.entries(plan.keys?.values ?? {}).filter(([key]) => !dropped.includes(key));
   const { pause: _pause, ...config } = view.config.kind === 'valid' ? view.config.values : {};
@@ -51,6 +52,7 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
   return {
     ...Object.fromEntries(kept),
     ...(systemOf(view) !== data.system && { [keys.initialize]: data.system }),
+    ...(upgrade && { [keys.upgrade]: JSON.stringify(upgrade) }),
     ...(view.restore && { [keys.restore]: JSON.stringify(newRestore(plan)) }),
     ...(mayHaveConsumersAhead(plan) && { [keys.status]: newStatus(plan) }),
     [keys.config]: replaceAddresses(JSON.stringify(config), survivors),
@@ -75,22 +77,6 @@ function newStatus({ view: { status }, settings: { logicalSlots = [] } }: Plan):
     retainSlots: status.retainSlots,
     logical: { primary: '', failoverSlots, synchronous: false, standbySlots: {}, forks },
   });
-}
-
-/** Otherwise the members would wait for a lost source, or put aside the only data that are left. */
-function canUpgradeContinue({ view: { upgrade }, data, own }: Plan): boolean {
-  if (upgrade?.phase === 'switched' || upgrade?.phase === 'finished')
-    return upgrade.target.system === data.system;
-  return !isOpen(upgrade) || (upgrade.source === own.name && upgrade.phase === 'converting');
-}
-
-/** A confirmation from before the loss must not take effect, and the only data that are left must not be put aside. */
-function newRestore({ view, data }: Plan): RestoreRecord {
-  const request = pendingRequest(view.restore);
-  return {
-    request: request && { ...request, phase: 'failed', error: 'tenurectl recover has ended it' },
-    last: hasAbandonedData(view, data) ? undefined : view.restore?.last,
-  };
 }
 
 function newReservations({ view, data, archive, verdict, own, settings }: Plan): string {

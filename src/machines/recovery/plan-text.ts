@@ -1,16 +1,17 @@
 /** What the operator reads before confirming a recovery. Pure. */
 import { formatLsn } from '../../core/model/lsn.ts';
-import { openSwitch, pendingRequest } from '../../core/model/restore.ts';
+import { pendingRequest } from '../../core/model/restore.ts';
 import type { Settings } from '../../core/model/settings.ts';
-import { isOpen } from '../../core/model/upgrade.ts';
-import type { ArchiveFacts } from './archive.ts';
+import { COMMANDS, unfinished } from '../rotation/record.ts';
+import { type ArchiveFacts, PROBED_SEGMENTS } from './archive.ts';
 import type { Commit } from './local-wal.ts';
-import { namesOf, positionText, type Situation, type Verdict } from './plan.ts';
+import { endsProcedure, endsRestore, endsUpgrade, newUpgrade } from './open-changes.ts';
+import { hasAbandonedData, namesOf, positionText, type Situation, type Verdict } from './plan.ts';
 import type { Data } from './report.ts';
 
 export interface Plan extends Situation {
   readonly data: Data;
-  /** Null: there is no restore_command. */
+  /** Null: the settings name none. */
   readonly archive: ArchiveFacts | null;
   /** The last commit that the recovered cluster will have. Null: none is recent. */
   readonly commit: Commit | null;
@@ -47,9 +48,14 @@ export function planText(plan: Plan): string {
     .join('\n');
 }
 
-function losses({ own, verdict, commit, data, archive, keys }: Plan): string[] {
+const endText = ({ commit, data }: Plan): string =>
+  commit === null ? formatLsn(data.lsn) : `${commit.time} (${formatLsn(commit.lsn)})`;
+
+function losses(plan: Plan): string[] {
+  const { own, verdict, archive, keys } = plan;
   const { holdsAll, why } = verdict;
-  const end = commit === null ? formatLsn(data.lsn) : `${commit.time} (${formatLsn(commit.lsn)})`;
+  const end = endText(plan);
+  const restore = archive?.listing?.restore;
   const commits = {
     yes: [`No commit. ${own.name} is known to hold every acknowledged commit: ${why}.`],
     'unless-continued': [
@@ -64,6 +70,12 @@ function losses({ own, verdict, commit, data, archive, keys }: Plan): string[] {
   return [
     ...commits,
     ...(archive?.problem ? [`The archive ${archive.problem}.`] : []),
+    ...(restore ? [`The later commits that a restore would keep: it reaches ${restore.end}.`] : []),
+    ...(holdsAll === 'yes'
+      ? []
+      : [
+          `Any change of settings, tokens, secrets or Tenure's passwords that ${keys?.holder} missed. Revoked ones are then valid again.`,
+        ]),
     ...(keys?.source === 'daemon'
       ? [
           "The join tokens, the list of removed machines, drains and unfinished procedures: no survivor has etcd's data.",
@@ -72,21 +84,41 @@ function losses({ own, verdict, commit, data, archive, keys }: Plan): string[] {
   ];
 }
 
-function kept({ own, archive, keys }: Plan): string[] {
+function kept(plan: Plan): string[] {
+  const { own, archive, keys } = plan;
   const source = {
     etcd: `The settings, tokens, secrets and history, from etcd's data on ${keys?.holder}.`,
     copy: `The settings, tokens, secrets and history, from the copy that tenure-machine keeps on ${keys?.holder}.`,
     daemon: `The settings and API tokens, as the daemon of ${keys?.holder} last saved them.`,
   }[keys?.source ?? 'daemon'];
   if (archive?.commit)
-    return [`The commits that only the archive has. ${own.name} replays them first.`, source];
-  const more =
-    archive === null
-      ? ' There is no archive.'
-      : archive.problem
-        ? ''
-        : ' The archive has no later commit.';
-  return [`The data of ${own.name}.${more}`, source];
+    return [
+      `The commits that only the archive has${archive.problem ? `, up to ${endText(plan)}` : ''}. ${own.name} replays them first.`,
+      source,
+    ];
+  return [`The data of ${own.name}.${archive?.problem ? '' : ` ${nothingLater(plan)}`}`, source];
+}
+
+/** Says what was read, because the settings that name the archive may be old. */
+function nothingLater({ archive, keys }: Plan): string {
+  if (archive === null) return `The settings on ${keys?.holder} name no archive.`;
+  if (archive.listing === null) return 'restore_command finds no later commit.';
+  const { title, lastSegment } = archive.listing;
+  const end = lastSegment === '' ? 'has no WAL' : `ends with ${lastSegment}`;
+  return `The archive has no later commit: ${title} ${end}.`;
+}
+
+/** Why the archive keeps the plan from being carried out without `--ignore-archive`, and the ways on. */
+export function archiveRefusal(plan: Plan): string | null {
+  const { archive, verdict, own } = plan;
+  if (!archive?.problem || verdict.holdsAll === 'yes') return null;
+  const restore = archive.listing?.restore;
+  const better = restore
+    ? `A restore reaches ${restore.end}: run ${restore.command} on a new machine`
+    : archive.listing && archive.hasMore
+      ? 'No backup in it restores them. Put back what is missing, if you have it'
+      : 'Mount or repair it, or restore it on a new machine with tenurectl init --restore-from';
+  return `the archive ${archive.problem}, so it may have commits that ${own.name} cannot replay. ${better}. To give up every commit after ${endText(plan)} instead, add --ignore-archive`;
 }
 
 export function mayHaveConsumersAhead({ view, settings, verdict }: Plan): boolean {
@@ -95,10 +127,11 @@ export function mayHaveConsumersAhead({ view, settings, verdict }: Plan): boolea
 }
 
 function notes(plan: Plan): string[] {
-  const { own, survivors, lost, view, settings } = plan;
+  const { own, survivors, lost, view, settings, archive, verdict, keys, registry, data } = plan;
   const { upgrade, procedure, drained } = view;
+  const rotation = unfinished(registry.rotation);
+  const mayBeOld = verdict.holdsAll !== 'yes' && !archive?.problem;
   const isAlone = survivors.every((one) => one.witness || one.name === own.name);
-  const keeper = lost.find(({ name }) => isOpen(upgrade) && name === upgrade.keeper);
   return [
     settings.paused && 'The pause ends.',
     drained?.some(({ name }) => name === own.name) && `The drain of ${own.name} ends.`,
@@ -106,12 +139,21 @@ function notes(plan: Plan): string[] {
       (settings.synchronousModeStrict
         ? 'synchronous_mode_strict is on, so commits wait until a standby has joined.'
         : `Until a standby has joined, new commits are only on ${own.name}.`),
-    keeper &&
-      `The major upgrade cannot be rolled back, because ${keeper.name} kept the former data.`,
+    mayBeOld &&
+      `If backups were turned on or moved while ${keys?.holder} was off or cut off, that repository may have later commits: compare with tenurectl init --restore-from PLACE --dry-run on a new machine.`,
+    mayBeOld &&
+      archive?.listing === null &&
+      `restore_command cannot list the archive. Check that it has no WAL after a gap of more than ${PROBED_SEGMENTS} files.`,
+    endsUpgrade(plan) &&
+      (newUpgrade(plan)
+        ? `The major upgrade is finished, and cannot be rolled back: ${upgrade?.keeper} kept the former data.`
+        : `The major upgrade or its rollback is given up; the cluster keeps the version of ${own.name}.`),
     pendingRequest(view.restore) && 'The pending restore in place is cancelled.',
-    lost.some(({ name }) => name === openSwitch(view.restore)?.keepers[0]) &&
-      'The restore in place cannot be rolled back, because a lost machine kept the abandoned data.',
-    procedure && `An unfinished procedure stays open: ${procedure.command}`,
+    endsRestore(plan) &&
+      !hasAbandonedData(view, data) &&
+      'The restore in place is finished, and cannot be rolled back: a lost machine kept the abandoned data.',
+    procedure && !endsProcedure(plan) && `An unfinished procedure stays open: ${procedure.command}`,
+    rotation && `A rotation stays unfinished; complete it first, with ${COMMANDS[rotation]}.`,
     mayHaveConsumersAhead(plan) && 'Logical consumers may have received commits that are lost.',
     lost.length > 0 &&
       'A lost machine that returns and reaches this cluster stops itself, and keeps its data.',

@@ -166,7 +166,8 @@ export function verdictOf(situation: Situation, archive: ArchiveFacts | null): V
     return unknown('its data are from the other side of a major upgrade');
   if (hasAbandonedData(view, own.data))
     return unknown('it has the data that a restore in place has abandoned');
-  if (archive?.commit) return unknown('the archive shows that the cluster went on without it');
+  if (archive?.commit || archive?.hasMore)
+    return unknown('the archive shows that the cluster went on without it');
   if ([...lost, ...survivors].every(({ name, witness }) => witness || hasData(name)))
     return { holdsAll: 'yes', why: 'no database machine is lost, and none has more WAL' };
   if (archive !== null && archive.timeline > own.data.timeline)

@@ -12,6 +12,8 @@ import type { Host } from '../commands/install.ts';
 import * as ready from '../commands/readiness.ts';
 import { type Step, waitFor } from '../commands/steps.ts';
 import { clock } from '../programs.ts';
+import { rotationOfRoles, setRolePasswords } from '../role-passwords.ts';
+import { LocalState } from '../rotation/local-state.ts';
 import { readMachine } from '../settings.ts';
 import { isStandby, localSql } from '../sql.ts';
 import { recoveryFiles, writeJson } from './files.ts';
@@ -25,13 +27,22 @@ import { switchEtcd } from './switch.ts';
 
 const REPORT_MS = 10_000;
 
+/** Reports the loss. Null: it is not accepted. */
+type GiveUp = ((text: string) => void) | null;
+
 export interface Context extends Host {
   /** Seconds. */
   readonly timeout: number;
 }
 
-export function recoverySteps(context: Context, record: RecoveryRecord): Step[] {
+/** @param mayGiveUp the operator accepts the loss of announced commits that cannot be replayed */
+export function recoverySteps(
+  context: Context,
+  record: RecoveryRecord,
+  mayGiveUp: boolean,
+): Step[] {
   const { by: name } = record.hold;
+  const giveUp = mayGiveUp ? (text: string) => context.terminal.warn(`Warning: ${text}.`) : null;
   const wait = (...conditions: ready.Condition[]) =>
     ready.waitStep(context, '', ...conditions).run();
   return [
@@ -41,14 +52,15 @@ export function recoverySteps(context: Context, record: RecoveryRecord): Step[] 
       title: `Start ${name} as a standby${record.replaysArchive ? ', and replay the archive' : ''}`,
       run: async () => {
         await releaseHold(context.layout, record.hold.time);
-        if (record.replaysArchive) await replay(context, record);
+        if (record.replaysArchive) await replay(context, record, giveUp);
       },
     },
     {
       title: `Promote ${name}`,
       run: async () => {
         await wait(requestsPromotion(record));
-        await wait(ready.postgresRuns, hasAnnouncedCommit(record));
+        await wait(ready.postgresRuns, hasAnnouncedCommit(record, giveUp));
+        await wait(hasOwnPasswords);
       },
     },
     {
@@ -103,6 +115,7 @@ const writesKeys =
 async function replay(
   { layout, terminal, timeout }: Context,
   { commit }: RecoveryRecord,
+  giveUp: GiveUp,
 ): Promise<void> {
   const sql = await localSql(await readMachine(layout));
   const target = commit?.lsn ?? 0;
@@ -133,10 +146,12 @@ async function replay(
       },
     },
   );
-  if (kind !== 'done')
-    throw new Error(
-      `the replay of the archive makes no progress: ${why}. See journalctl -u tenure@main, and run this command again; --ignore-archive gives up the rest`,
-    );
+  if (kind === 'done') return;
+  const text = `the replay of the archive makes no progress: ${why}`;
+  if (giveUp !== null) return giveUp(text);
+  throw new Error(
+    `${text}. See journalctl -u tenure@main, and run this command again; --ignore-archive gives up the rest`,
+  );
 }
 
 /** A lost machine that has returned since the plan stops when it gets the notice. */
@@ -161,7 +176,7 @@ const requestsPromotion =
 
 /** Another member may lead by now, if the command is continued much later. */
 const hasAnnouncedCommit =
-  ({ commit, isStandbyCluster }: RecoveryRecord): ready.Condition =>
+  ({ commit, isStandbyCluster }: RecoveryRecord, giveUp: GiveUp): ready.Condition =>
   async ({ machine }, { view }) => {
     if (view.leader === null) return 'no member is elected yet';
     if (isStandbyCluster || view.leader.name !== machine.name) return null;
@@ -171,8 +186,19 @@ const hasAnnouncedCommit =
     const { entries } = await readHistory(wal, (await localTimelines(wal)).at(-1) ?? 1);
     const end = entries.at(-1)?.switchLsn ?? 0;
     if (commit === null || end > commit.lsn) return null;
-    return `${machine.name} was promoted at ${formatLsn(end)}, BEFORE the announced commit at ${formatLsn(commit.lsn)}`;
+    const text = `${machine.name} was promoted at ${formatLsn(end)}, BEFORE the announced commit at ${formatLsn(commit.lsn)}`;
+    if (giveUp === null) return `${text}; --ignore-archive accepts that`;
+    giveUp(text);
+    return null;
   };
+
+/** The archive may have replayed a rotation whose passwords only the lost machines knew. */
+const hasOwnPasswords: ready.Condition = async ({ machine }) => {
+  const [sql, { used }] = [await localSql(machine), await new LocalState(machine.layout).read()];
+  if (!(await isStandby(sql)) && (await rotationOfRoles(machine, sql)) > used)
+    await setRolePasswords(machine, sql, used);
+  return null;
+};
 
 const survivorsFollow =
   ({ hold }: RecoveryRecord): ready.Condition =>
