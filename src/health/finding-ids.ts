@@ -4,6 +4,7 @@
 export const CLUSTER_FINDING_IDS: readonly string[] = [
   'archive.gap',
   'backup.failed',
+  'backup.none-usable',
   'backup.not-configured',
   'backup.overdue',
   'backup.repository-unreadable',
