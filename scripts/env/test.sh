@@ -18,6 +18,7 @@ else
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
   export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
+  export TENURE_LAB_NEWEST_BIN_DIR="${TENURE_LAB_NEWEST_BIN_DIR:-$(sh scripts/env/newer-postgres.sh --newest)}"
   export TENURE_LAB_NEWER_PGBACKREST_DIR="${TENURE_LAB_NEWER_PGBACKREST_DIR:-$(sh scripts/env/newer-pgbackrest.sh)}"
   export TENURE_LAB_RCLONE="${TENURE_LAB_RCLONE:-$(sh scripts/env/rclone.sh)}"
 fi
