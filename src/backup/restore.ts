@@ -16,11 +16,11 @@ import { type Adaptation, type Detached, detachFiles } from './detach.ts';
 import { detachDatabases } from './detach-databases.ts';
 import { localPlaces } from './local-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
+import { describePrepared } from './prepared-transactions.ts';
 import { planRecovery, QUERY_MS, replay, restoreFiles } from './recover.ts';
 import { missingFiles, outwardKeys } from './restore-checks.ts';
 import { RestoreReport } from './restore-report.ts';
 import { editHistory, withTrueParent } from './restored-history.ts';
-import { describePrepared, readLastTransaction } from './restored-state.ts';
 import { type Target, targetText } from './target.ts';
 import type { Task } from './task.ts';
 
@@ -111,8 +111,6 @@ export async function restoreData(
       },
       createsSuperuser: adaptation !== undefined,
       work: async (connect) => {
-        const last = await readLastTransaction(connect, database);
-        if (last !== undefined) report.say(`The last restored transaction ended at ${last}.`);
         for (const text of await describePrepared(connect, database)) report.warn(`${text}.`);
         await adaptation?.inspect(connect, after);
         const [libraries] = await connect(database, async (session) => {

@@ -4,9 +4,9 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
 import { describeDamage } from '../backup/catalog.ts';
+import { describePrepared } from '../backup/prepared-transactions.ts';
 import { QUERY_MS, replay, restoreFiles } from '../backup/recover.ts';
 import { editHistory, withTrueParent } from '../backup/restored-history.ts';
-import { describePrepared, readLastTransaction } from '../backup/restored-state.ts';
 import { watchRoom } from '../backup/room.ts';
 import type { Task } from '../backup/task.ts';
 import { messageOf } from '../base/errors.ts';
@@ -30,6 +30,8 @@ const PROGRESS_MS = 2000;
 const SCRATCH = 'tenure-scratch';
 /** A socket's path is limited to 107 bytes, and the setting is a list. */
 const SOCKET_FOLDER = /^[\w./-]{1,90}$/;
+const LAST_TRANSACTION = `SELECT to_char(pg_last_xact_replay_timestamp() AT TIME ZONE 'UTC',
+  'YYYY-MM-DD HH24:MI:SS.US "UTC"') AS at`;
 const SUBSCRIPTIONS = 'SELECT DISTINCT subname FROM pg_subscription WHERE subenabled ORDER BY 1';
 
 type Contents = Pick<RestoreRequest, 'lastTransaction' | 'subscriptions' | 'warnings'>;
@@ -150,10 +152,10 @@ async function recover(
     },
     work: async (connect) => {
       const database = databaseOf(parts.options);
-      const rows = await connect(database, (session) => session.query(SUBSCRIPTIONS, QUERY_MS));
+      const query = (sql: string) => connect(database, (session) => session.query(sql, QUERY_MS));
       contents = {
-        lastTransaction: await readLastTransaction(connect, database),
-        subscriptions: rows.map(({ subname }) => String(subname)),
+        lastTransaction: (await query(LAST_TRANSACTION))[0]?.at ?? undefined,
+        subscriptions: (await query(SUBSCRIPTIONS)).map(({ subname }) => String(subname)),
         warnings: await describePrepared(connect, database),
       };
     },

@@ -1,8 +1,8 @@
 /** The source makes the restored or kept data ready to start as the primary, while the cluster still serves. */
 import { join } from 'node:path';
 import type { Connect } from '../backup/isolated-server.ts';
+import { describePrepared } from '../backup/prepared-transactions.ts';
 import { QUERY_MS } from '../backup/recover.ts';
-import { describePrepared } from '../backup/restored-state.ts';
 import type { RestoreRequest, RestoreSwitch } from '../core/model/restore.ts';
 import { isArchivable, timelineOf } from '../postgres/archive/wal-files.ts';
 import { databaseOf } from '../postgres/parts.ts';

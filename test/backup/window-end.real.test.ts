@@ -79,5 +79,5 @@ it('restores everything before a gap, and names that target when --end fails', a
     expect(await copy.query('TABLE t')).toEqual([{ n: 1 }]);
   });
   expect(refusal).toContain(`lacks WAL file ${files[1]}; a restore with --lsn ${end} `);
-  expect(report).toMatch(/last restored transaction ended at.*\n.*prepared transaction 'open'/);
+  expect(report).toContain("prepared transaction 'open'");
 });
