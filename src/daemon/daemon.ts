@@ -9,7 +9,7 @@ import { patroniBody } from '../api/patroni.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
-import { AddressCache } from '../base/net/dns.ts';
+import { AddressCache, names } from '../base/net/dns.ts';
 import { SingleFlight } from '../base/single-flight.ts';
 import { accessFaults } from '../config/access.ts';
 import {
@@ -348,6 +348,7 @@ export class Daemon {
    * @param onStarted is called once the configuration can no longer make the start fail
    */
   async run(onStarted: () => void = () => undefined): Promise<Exit> {
+    names.report = this.#log;
     const obstacle = await this.#loadState();
     if (obstacle !== null) return { code: 1, message: obstacle };
     // Bind the REST port first, so that a second daemon fails before it changes anything.

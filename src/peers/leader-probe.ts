@@ -1,7 +1,7 @@
 /** Checks whether the leader's daemon and PostgreSQL answer at all. No login is needed, and any byte counts. */
 import { createConnection, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { sharedLookup } from '../base/net/dns.ts';
+import { lookup } from '../base/net/dns.ts';
 import type { PeerTls } from '../base/net/http.ts';
 
 /** `unknown`: the probe failed for a local reason, such as a lack of file descriptors. */
@@ -26,8 +26,6 @@ export interface LeaderProbe {
 /** PostgreSQL answers a GSSENCRequest before authentication, and does not log it. */
 const GSSENC_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 const LOCAL_ERRORS = ['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'EADDRNOTAVAIL'];
-
-const lookup = sharedLookup();
 
 export class SocketProbe implements LeaderProbe {
   readonly #target: ProbeTarget;

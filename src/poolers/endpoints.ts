@@ -2,17 +2,15 @@
 import type { LookupFunction } from 'node:net';
 import { attempt } from '../base/attempt.ts';
 import type { Clock } from '../base/clock.ts';
-import { sharedLookup } from '../base/net/dns.ts';
+import { names } from '../base/net/dns.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
 import type { PoolerReport } from '../protocol/poolers.ts';
 import { COMMAND_MS, type Endpoint } from './pgbouncer.ts';
 
-const systemLookup = sharedLookup();
-
 export async function resolveEndpoints(
   clock: Clock,
   urls: readonly PoolerUrl[],
-  lookup: LookupFunction = systemLookup,
+  lookup: LookupFunction = names.lookup,
 ): Promise<PoolerReport<Endpoint>[]> {
   const resolved = await Promise.all(
     urls.map(async (url): Promise<PoolerReport<Endpoint>[]> => {

@@ -3,10 +3,9 @@ import { type Agent, request as httpRequest, type IncomingMessage } from 'node:h
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
-import { sharedLookup } from './dns.ts';
+import { lookup } from './dns.ts';
 import { connectionProblem, isTlsFailure, TlsError, type TlsNames } from './tls.ts';
 
-const lookup = sharedLookup();
 /** Loading the certificates costs about half as much as the handshake itself. */
 const contexts = new WeakMap<PeerTls, SecureContext>();
 

@@ -6,6 +6,7 @@ import { isIP, Socket } from 'node:net';
 import { Client, type ClientConfig } from 'pg';
 import { type Clock, TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { lookup } from '../../base/net/dns.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../../base/net/tls.ts';
 import { CancelledError } from '../../base/progress.ts';
 import type { PostgresFacts } from '../../core/model/model.ts';
@@ -200,6 +201,16 @@ function requireChannelBinding(client: Client): () => boolean {
   return () => bound;
 }
 
+/** pg has no option for the DNS lookup. It calls connect() with a port and a host, or with a socket's path. */
+function socketWithLookup(): Socket {
+  const socket = new Socket();
+  const connect = socket.connect.bind(socket);
+  return Object.assign(socket, {
+    connect: (port: number | string, host?: string): Socket =>
+      typeof port === 'string' ? connect(port) : connect({ port, host, lookup }),
+  });
+}
+
 /** Creates an unconnected client that throws only from calls. A `connectTimeoutMs` of 0 means no timeout. */
 export function newClient(
   config: ClientConfig,
@@ -207,6 +218,7 @@ export function newClient(
   onEnd: () => void,
 ): Client {
   const client = new Client({
+    stream: socketWithLookup,
     ...config,
     ...ANY_SCRAM_ITERATIONS,
     keepAliveInitialDelayMillis: KEEPALIVE_MS,

@@ -3,6 +3,7 @@
  * prefer. pg would reconnect, and each connection costs the server a process.
  */
 import { createConnection, type Socket } from 'node:net';
+import { lookup } from '../../base/net/dns.ts';
 
 /** An SSLRequest: length 8, code 80877103. */
 export const TLS_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 47]);
@@ -18,7 +19,7 @@ export function connectedWithoutTls(
   opened: (socket: Socket) => void,
 ): Promise<Socket | null> {
   return new Promise((resolve, reject) => {
-    const socket = createConnection({ host, port }, () => socket.write(TLS_REQUEST));
+    const socket = createConnection({ host, port, lookup }, () => socket.write(TLS_REQUEST));
     opened(socket);
     // This listener stays, because pg adds its own only when it connects.
     socket.on('error', reject);

@@ -3,12 +3,13 @@
  * cheap probe succeeds. gRPC has no connect timeout, keeps dead connections in backoff, and leaks a socket for each
  * peer that accepts a connection but never responds.
  */
-import { isIP } from 'node:net';
+import { isIP, isIPv6 } from 'node:net';
 import { getCACertificates } from 'node:tls';
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { noop } from 'cockatiel';
 import { Etcd3, type IOptions } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
+import { names as dns } from '../../base/net/dns.ts';
 import { connectionProblem, type TlsNames } from '../../base/net/tls.ts';
 import { failureOf, isTimeout, ProbeFailed } from './failures.ts';
 import { Latency, withinLimit } from './latency.ts';
@@ -114,6 +115,12 @@ export class Endpoint {
     this.#login = login;
   }
 
+  /** Resolves the host's name, because DNS may be down when this endpoint is first needed. */
+  prefetch(): void {
+    const host = hostOf(this.url);
+    if (host !== undefined) dns.prefetch(host);
+  }
+
   /** True until it answered a probe, and again after each failure. */
   get suspect(): boolean {
     return this.#client === null;
@@ -176,11 +183,11 @@ export class Endpoint {
     const [tls, login, patience] = [this.#tls, this.#login, this.#patience];
     const needsHandshake = this.#isSecure || login !== null;
     if (needsHandshake) this.#patience = Math.min(2 * patience, MAX_PATIENCE);
-    const probeMs = await this.#probe(Math.min(patience * PROBE_MS, LONGEST_PROBE_MS));
+    const { probeMs, address } = await this.#probe(Math.min(patience * PROBE_MS, LONGEST_PROBE_MS));
     // Without TLS each service connects within its first request: three round trips, where the probe took two.
     // A command has no other measure of a slow machine before its first request.
     if (!this.#isSecure || this.#connectMs > 0) this.reads.took(1.5 * probeMs);
-    const client = new Etcd3(this.#options());
+    const client = new Etcd3(this.#options(address));
     if (login !== null) loginOnOwnConnection(client);
     if (this.#isSecure) sendNoAddressAsName(client);
     const leastMs = login === null ? 0 : HANDSHAKE_MS.login;
@@ -219,11 +226,18 @@ export class Endpoint {
     return this.url.startsWith('https:');
   }
 
-  #options(): IOptions {
+  /** gRPC gets the address that answered the probe, because its own resolver knows no earlier addresses. */
+  #options(address: string): IOptions {
     const { ca, cert, key } = this.#tls;
+    const { protocol, hostname, host, port } = new URL(this.url);
+    const named = isIP(hostOf(this.url) ?? '') === 0;
+    const ip = isIPv6(address) ? `[${address}]` : address;
     return {
-      hosts: [this.url],
-      grpcOptions: this.#isSecure ? SECURE_CHANNEL : CHANNEL,
+      hosts: [named ? `${protocol}//${ip}:${port || (this.#isSecure ? 443 : 80)}` : this.url],
+      grpcOptions: {
+        ...(this.#isSecure ? SECURE_CHANNEL : CHANNEL),
+        ...(named && { 'grpc.default_authority': host, 'grpc.ssl_target_name_override': hostname }),
+      },
       faultHandling: FAULT_HANDLING,
       ...(this.#isSecure
         ? {
@@ -245,16 +259,16 @@ export class Endpoint {
     };
   }
 
-  /** @returns how long the answer took, ms @throws ProbeFailed */
-  async #probe(leastMs: number): Promise<number> {
+  /** @throws ProbeFailed */
+  async #probe(leastMs: number): Promise<{ probeMs: number; address: string }> {
     const limit = (): number => Math.ceil(this.#probes.limit(Math.max(leastMs, this.#connectMs)));
     const { names = NO_NAMES, ...material } = this.#tls;
     const from = this.#clock.now();
     const stop = new AbortController();
-    const answered = probe(this.url, material, stop.signal).then(() => {
-      const ms = this.#clock.now() - from;
-      this.#probes.took(ms);
-      return ms;
+    const answered = probe(this.url, material, stop.signal).then((address) => {
+      const probeMs = this.#clock.now() - from;
+      this.#probes.took(probeMs);
+      return { probeMs, address };
     });
     try {
       return await withinLimit(this.#clock, limit, this.url, answered);
@@ -277,6 +291,9 @@ export class Endpoint {
     stop.abort();
   }
 }
+
+const hostOf = (url: string): string | undefined =>
+  URL.parse(url)?.hostname.replace(/^\[|\]$/g, '');
 
 /** The internals of etcd3 and grpc-js that are adjusted below. */
 interface Pool {

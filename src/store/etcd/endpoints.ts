@@ -382,6 +382,8 @@ export class Endpoints {
     this.#histories.endpoints = endpoints.length;
     this.#preferred = endpoints.find((one) => one === this.#preferred) ?? endpoints[0];
     for (const gone of before.filter((one) => !this.#endpoints.includes(one))) gone.close();
+    // A pending lookup would delay the exit of a command.
+    if (this.#connectMs === 0) for (const endpoint of endpoints) endpoint.prefetch();
   }
 
   #attemptMs(timeoutMs: number): number {

@@ -5,30 +5,27 @@ import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { finished } from 'node:stream/promises';
 import { connect as connectTls, type SecureContextOptions } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
-import { sharedLookup } from '../../base/net/dns.ts';
+import { lookup } from '../../base/net/dns.ts';
 import { sendRequest } from '../../base/net/http.ts';
 
 type Certificates = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>;
 
-/**
- * An aborted probe cannot cancel its DNS lookup. Sharing lookups keeps one unresolvable name from occupying all threads
- * and blocking the lookups for other endpoints.
- */
-const lookup = sharedLookup();
-
 /** How a port that serves only gRPC (etcd's `--listen-client-http-urls`) rejects HTTP/1. */
 const NO_HTTP1 = /^(?:HPE_|ECONNRESET|EPIPE)|no.application.protocol/i;
 
-/** @throws Error why the endpoint cannot be used */
-export async function probe(url: string, tls: Certificates, signal: AbortSignal): Promise<void> {
-  let status: number;
+/** @returns the IP address that answered @throws Error why the endpoint cannot be used */
+export async function probe(url: string, tls: Certificates, signal: AbortSignal): Promise<string> {
   try {
-    status = await versionStatus(url, tls, signal);
+    return await askVersion(url, tls, signal);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    if (NO_HTTP1.test(`${code} ${message}`) && (await speaksHttp2(url, tls, signal))) return;
+    const address = NO_HTTP1.test(`${code} ${message}`) && (await askHttp2(url, tls, signal));
+    if (address) return address;
     throw error;
   }
+}
+
+function checkStatus(status = 0): void {
   if (status === 404)
     throw new Error(
       "status 404: this is not an etcd member; grpc-proxy is not supported, so list the members' client URLs in etcd3.hosts",
@@ -37,17 +34,24 @@ export async function probe(url: string, tls: Certificates, signal: AbortSignal)
 }
 
 /** Uses `/version`, because `/health` needs a quorum and fails under a NOSPACE alarm. */
-function versionStatus(url: string, tls: Certificates, signal: AbortSignal): Promise<number> {
+function askVersion(url: string, tls: Certificates, signal: AbortSignal): Promise<string> {
   const options = { ...urlToHttpOptions(new URL(`${url}/version`)), lookup, signal, ...tls };
   return sendRequest({ options }, async (response) => {
+    const { remoteAddress } = response.socket;
     await finished(response.resume());
-    return response.statusCode ?? 0;
+    checkStatus(response.statusCode);
+    if (remoteAddress === undefined) throw new Error('the connection was reset');
+    return remoteAddress;
   });
 }
 
 /** The server's SETTINGS frame is the answer: the kernel accepts connections for a frozen process too. */
-async function speaksHttp2(url: string, tls: Certificates, signal: AbortSignal): Promise<boolean> {
-  if (signal.aborted) return false;
+async function askHttp2(
+  url: string,
+  tls: Certificates,
+  signal: AbortSignal,
+): Promise<string | null> {
+  if (signal.aborted) return null;
   const socket = openSocket(new URL(url), tls);
   const session = connect(url, { createConnection: () => socket });
   const answered = await new Promise<boolean>((resolve) => {
@@ -56,10 +60,11 @@ async function speaksHttp2(url: string, tls: Certificates, signal: AbortSignal):
     session.on('close', () => resolve(false));
     signal.addEventListener('abort', () => resolve(false), { once: true });
   });
+  const address = answered ? (socket.remoteAddress ?? null) : null;
   session.destroy();
   // The session only half-closes it, and a silent peer would keep it open.
   socket.destroy();
-  return answered;
+  return address;
 }
 
 function openSocket({ protocol, hostname, port }: URL, tls: Certificates): Socket {

@@ -1,7 +1,7 @@
 /** Finds out which of etcd's voters run on this machine, and moves etcd's leadership, for `tenurectl drain`. */
-import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { type Clock, within } from '../../base/clock.ts';
+import { names } from '../../base/net/dns.ts';
 import type { EtcdVoter } from '../../protocol/etcd-voters.ts';
 import { EtcdAdmin, type EtcdProgress, type EtcdStatus, type EtcdVoterUrls } from './admin.ts';
 import type { EtcdOptions } from './endpoints.ts';
@@ -106,15 +106,12 @@ export function hostsOf(advertised: readonly (readonly string[])[], reachedAt?: 
 /** A name that does not exist is not this machine's: containers lose theirs while they are stopped. */
 async function isLocal(host: string, clock: Clock): Promise<boolean> {
   const own = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
-  const found = await within(
-    clock,
-    LOOKUP_MS,
-    `resolving ${host}`,
-    lookup(host, { all: true }),
-  ).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOTFOUND') return [];
-    throw error;
-  });
+  const found = await within(clock, LOOKUP_MS, `resolving ${host}`, names.addressesOf(host)).catch(
+    (error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOTFOUND') return [];
+      throw error;
+    },
+  );
   return found.some(
     ({ address }) => ANY_MACHINE.test(address) || own.some((one) => one.address === address),
   );
