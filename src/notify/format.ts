@@ -4,6 +4,7 @@ import { clipped, type Outgoing, PROMPT } from './message.ts';
 const ZERO_WIDTH_SPACE = '\u200b';
 /** Slack splits a text of 4000 characters, which would end the code block. */
 const CHAT_LENGTH = 3500;
+const TEAMS_HOST = /\.(logic\.azure|api\.powerplatform)\.com$/;
 
 const oneLine = (text: string): string =>
   text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]+/gu, ' ');
@@ -18,24 +19,42 @@ function linesOf(message: Outgoing): string[] {
   return [subjectOf(message), ...details, `At ${at}, sent by ${sender}, id ${id}`].map(oneLine);
 }
 
-/** A code block is the only quoting that Slack and Mattermost share. `<!channel>` must be escaped even there. */
+/**
+ * A code block is the only quoting that Slack and Mattermost share. `<!channel>` and `<url|text>` must be escaped even
+ * there. Mattermost shows the escapes, so `>` and SQL's `<>`, which cannot start such markup, get none.
+ */
 function chatLine(line: string): string {
   const text = line
     .replace(/&(?=#?\w+;)/g, '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
+    .replace(/<(?!>)/g, '&lt;')
     .replaceAll('`', '\u02cb')
     .replace(/(?<![a-z\d])@|\](?=\()/gi, `$&${ZERO_WIDTH_SPACE}`);
   // A command must still work when it is copied.
   return line.startsWith(PROMPT) ? text : text.replaceAll('://', `:${ZERO_WIDTH_SPACE}//`);
 }
 
-export function webhookBody(message: Outgoing): string {
-  const lines = linesOf(message).map(chatLine);
+/** A workflow of Teams accepts any JSON with status 202, but posts only cards. Unlike a TextBlock, a TextRun has no Markdown. */
+function teamsCard(lines: readonly string[]): object {
+  const body = lines.map((text, index) => ({
+    type: 'RichTextBlock',
+    inlines: [{ type: 'TextRun', text, weight: index === 0 ? 'Bolder' : 'Default' }],
+  }));
+  const content = { type: 'AdaptiveCard', version: '1.2', body };
+  return {
+    type: 'message',
+    attachments: [{ contentType: 'application/vnd.microsoft.card.adaptive', content }],
+  };
+}
+
+/** @param host the receiver's. Only Teams gets a card, because `attachments` means something else to Slack. */
+export function webhookBody(message: Outgoing, host = ''): string {
+  const lines = linesOf(message);
   // Whole lines are left out, because half a command is dangerous.
-  while (lines.length > 2 && lines.join('\n').length > CHAT_LENGTH) lines.splice(-2, 1);
-  const text = ['```', ...lines, '```'].join('\n');
-  return JSON.stringify({ ...message, text, unfurl_links: false });
+  while (lines.length > 2 && lines.map(chatLine).join('\n').length > CHAT_LENGTH)
+    lines.splice(-2, 1);
+  const text = ['```', ...lines.map(chatLine), '```'].join('\n');
+  const card = TEAMS_HOST.test(host) ? teamsCard(lines) : {};
+  return JSON.stringify({ ...message, text, unfurl_links: false, ...card });
 }
 
 /** RFC 2047. Nine characters fit into a line of encoded words, whatever their size. */

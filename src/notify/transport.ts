@@ -5,7 +5,8 @@ import { createSecureContext, getCACertificates, type SecureContext } from 'node
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { Redactor } from '../base/log/redact.ts';
-import { exchange } from '../base/net/http.ts';
+import { Names } from '../base/net/dns.ts';
+import { bodyOf, exchange } from '../base/net/http.ts';
 import { isTlsFailure } from '../base/net/tls.ts';
 import type { NotifySettings } from '../config/notifications.ts';
 import type { Known } from '../core/model/known.ts';
@@ -18,6 +19,8 @@ import { clipped, type Outgoing } from './message.ts';
 const HTTP_MS = 10_000;
 const COMMAND_MS = 30_000;
 const BAD_MESSAGE_STATUSES: readonly number[] = [400, 403, 409, 413, 422];
+/** healthchecks.io says so with status 200. */
+const UNKNOWN_CHECK = 'OK (not found)';
 const TLS = { insecure: false, names: { authority: 'notify-ca', own: 'none' } };
 
 export interface Outcome {
@@ -43,6 +46,8 @@ const textOf = (setting: Known<string> | undefined): string =>
 export class Transport {
   readonly #clock: Clock;
   readonly #settings: () => NotifySettings;
+  /** Not the shared ones, whose failures the daemon logs with the host's name. */
+  readonly #names = new Names();
   #trust: { readonly ca: string; readonly context: SecureContext } | undefined;
 
   constructor(clock: Clock, settings: () => NotifySettings) {
@@ -67,12 +72,17 @@ export class Transport {
   async #request(url: URL, message: Outgoing | null, signal: AbortSignal): Promise<Outcome> {
     const sent = {
       method: message ? 'POST' : 'GET',
-      body: message ? webhookBody(message) : '',
+      body: message ? webhookBody(message, url.hostname) : '',
       credentials: null,
       headers: { 'user-agent': 'tenure', ...(message && { 'content-type': 'application/json' }) },
     };
     const request = { url, tls: TLS, sent, signal, agent: this.#agent(url) };
-    const status = await exchange(request, HTTP_MS, async ({ statusCode = 0 }) => statusCode);
+    const { status, body } = await exchange(request, HTTP_MS, async (response) => ({
+      status: response.statusCode ?? 0,
+      body: message ? '' : await bodyOf(response).catch(() => ''),
+    }));
+    if (body.trim() === UNKNOWN_CHECK)
+      return { ok: false, text: 'answered that it does not know the check in the URL' };
     return {
       ok: status >= 200 && status < 300,
       text: `answered with HTTP status ${status}`,
@@ -85,7 +95,7 @@ export class Transport {
     const inherited = /^(localhost|127\.[\d.]+|\[::1\])$/.test(hostname) ? {} : process.env;
     const proxyEnv = proxy ? { HTTP_PROXY: proxy, HTTPS_PROXY: proxy } : inherited;
     // The timeout closes a tunnel that the proxy never completes.
-    const options = { proxyEnv, timeout: HTTP_MS };
+    const options = { proxyEnv, timeout: HTTP_MS, lookup: this.#names.lookup };
     if (protocol === 'http:') return new HttpAgent(options);
     const ca = textOf(this.#settings().ca);
     // Parsing the public CAs blocks the event loop, so it is done once.

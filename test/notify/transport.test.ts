@@ -56,6 +56,45 @@ it('keeps names from being markup in a chat, and commands as they are', () => {
   expect(JSON.parse(webhookBody({ ...MESSAGE, details: [COMMAND] })).text).toContain(COMMAND);
 });
 
+it('leaves the operators of a command as they are, but nothing that a chat would interpret', () => {
+  const chat = (line: string) =>
+    JSON.parse(webhookBody({ ...MESSAGE, title: '', details: [line] })).text;
+  const command = `  $ psql -c "SELECT 1 WHERE a <> 'b' AND c > 2" >> out 2>&1`;
+  expect(chat(command)).toContain(command);
+  expect(chat('<!here> <#C1> <a|b> < a|b> <<>!here>')).not.toMatch(/<(?!>)/);
+});
+
+it('gives a Teams workflow an Adaptive Card whose text is not Markdown', () => {
+  const bodyFor = (host: string) => JSON.parse(webhookBody(MESSAGE, host));
+  for (const host of ['prod-1.westus.logic.azure.com', 'a.b.environment.api.powerplatform.com']) {
+    const { type, attachments, title } = bodyFor(host);
+    expect([type, title]).toEqual(['message', NAME]);
+    expect(attachments).toMatchObject([
+      { contentType: 'application/vnd.microsoft.card.adaptive', content: { type: 'AdaptiveCard' } },
+    ]);
+    expect(attachments[0].content.body[2]).toMatchObject({
+      type: 'RichTextBlock',
+      inlines: [{ type: 'TextRun', text: '~!id' }],
+    });
+  }
+  expect(bodyFor('hooks.slack.com')).not.toHaveProperty('attachments');
+});
+
+it.each([
+  ['OK', true, 'answered with HTTP status 200'],
+  ['OK (rate limited)', true, 'answered with HTTP status 200'],
+  ['OK (not found)', false, 'answered that it does not know the check in the URL'],
+])('judges a heartbeat that is answered with "%s"', async (body, ok, text) => {
+  receiver.body = body;
+  writeFileSync(join(folder, 'notify-heartbeat'), receiver.url);
+  const settings = await readNotifySettings(folder);
+  const transport = new Transport(new RealClock(), () => settings);
+  expect(await transport.send('heartbeat', null, new AbortController().signal)).toMatchObject({
+    ok,
+    text,
+  });
+});
+
 it('keeps names from adding a header or a command to a mail', () => {
   const mail = mailText(MESSAGE);
   expect(mail).not.toMatch(/^(Bcc|\.|~)|\r/m);

@@ -12,6 +12,7 @@ export interface Receiver {
   /** Also those that it did not accept. `arrivedAt` is by performance.now(). */
   readonly messages: (Outgoing & { readonly text: string; readonly arrivedAt: number })[];
   answer: number | 'never';
+  body: string;
   close(): void;
 }
 
@@ -20,7 +21,7 @@ export async function startReceiver(tls?: ServerOptions): Promise<Receiver> {
     const body = await text(request).catch(() => '');
     receiver.requests.push({ line: `${request.method} ${request.url}`, headers: request.headers });
     if (body !== '') receiver.messages.push({ ...JSON.parse(body), arrivedAt: performance.now() });
-    if (receiver.answer !== 'never') response.writeHead(receiver.answer).end();
+    if (receiver.answer !== 'never') response.writeHead(receiver.answer).end(receiver.body);
   };
   const server = tls ? createTlsServer(tls, listener) : createServer(listener);
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -29,6 +30,7 @@ export async function startReceiver(tls?: ServerOptions): Promise<Receiver> {
     requests: [],
     messages: [],
     answer: 200,
+    body: '',
     close: () => server.close().closeAllConnections(),
   };
   return receiver;
