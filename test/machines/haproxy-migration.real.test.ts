@@ -10,49 +10,56 @@ import { reloadHaproxy } from '../../src/machines/restarts/haproxy.ts';
 import { hasEarlierRules } from '../../src/machines/restarts/running.ts';
 import type { DutyContext } from '../../src/machines/service/duty.ts';
 import { haproxyRulesDuty, whyNotUpdated } from '../../src/machines/service/haproxy-rules-duty.ts';
-import { holdsConnections } from '../../src/machines/service/haproxy-socket.ts';
+import { runsPresentRules } from '../../src/machines/service/haproxy-socket.ts';
 import { Lab } from '../support/lab/index.ts';
 
 const SOON = { timeout: 20_000 };
 
-it('leaves the reload to a rolling restart, and leaves a conflicting or invalid file alone', async () => {
-  const lab = Lab.open();
-  onTestFinished(() => lab.close());
-  const layout = layoutOf(lab.path('db1'));
-  for (const file of [layout.haproxy, layout.haproxySocket])
-    mkdirSync(dirname(file), { recursive: true });
-  const earlier = readFileSync(join(import.meta.dirname, 'earlier-haproxy.cfg'), 'utf8')
-    .replace(/(?<=stats socket )\S+/, layout.haproxySocket)
-    .replaceAll(/check-ssl .* ca-file \S+/g, '')
-    .replaceAll(/\*|127\.0\.0\.1/g, `127.9.${randomInt(250)}.1`);
-  writeFileSync(layout.haproxy, earlier);
-  const command = [findProgram('haproxy') ?? 'haproxy', '-W', '-f', layout.haproxy];
-  await lab.spawn(command, { name: 'haproxy', cwd: layout.root });
-  await expect.poll(() => holdsConnections(layout), SOON).toBe(false);
+it.each([
+  ['earlier-haproxy.cfg', 'force-persist if TRUE', 'lacks the line "force-persist if TRUE"'],
+  ['haproxy-0.3.0.cfg', /^defaults$/m, 'lacks the section "defaults"'],
+])(
+  '%s: leaves the reload to a rolling restart, and leaves a conflicting or invalid file alone',
+  async (name, line, conflict) => {
+    const lab = Lab.open();
+    onTestFinished(() => lab.close());
+    const layout = layoutOf(lab.path('db1'));
+    for (const file of [layout.haproxy, layout.haproxySocket])
+      mkdirSync(dirname(file), { recursive: true });
+    const earlier = readFileSync(join(import.meta.dirname, name), 'utf8')
+      .replace(/(?<=stats socket )\S+/, layout.haproxySocket)
+      .replaceAll(/check-ssl .* ca-file \S+( crt \S+)?|^ *tcp-request session .*/gm, '')
+      .replaceAll(/\*|127\.0\.0\.1/g, `127.9.${randomInt(250)}.1`);
+    writeFileSync(layout.haproxy, earlier);
+    const command = [findProgram('haproxy') ?? 'haproxy', '-W', '-f', layout.haproxy];
+    await lab.spawn(command, { name: 'haproxy', cwd: layout.root });
+    await expect.poll(() => runsPresentRules(layout), SOON).toBe(false);
 
-  const lines: string[] = [];
-  const duty = haproxyRulesDuty({
-    cluster: () => ({ machine: { layout } }) as Cluster,
-    log: (line: string): void => void lines.push(line),
-  } as DutyContext);
-  const followTwice = async (text: string) => {
-    writeFileSync(layout.haproxy, text);
-    await duty.follow({} as Snapshot);
-    await duty.follow({} as Snapshot);
-  };
-  await followTwice(earlier.replace('force-persist if TRUE', ''));
-  expect(await hasEarlierRules(layout)).toBe(false);
-  await expect(followTwice(`${earlier}nonsense\n`)).rejects.toThrow();
-  expect(readFileSync(layout.haproxy, 'utf8')).toBe(`${earlier}nonsense\n`);
-  expect(await whyNotUpdated(layout.haproxy)).toContain('nonsense');
-  expect(await hasEarlierRules(layout)).toBe(false);
-  await followTwice(earlier);
-  expect(await hasEarlierRules(layout)).toBe(true);
-  await reloadHaproxy({ layout });
-  await expect.poll(() => holdsConnections(layout), SOON).toBe(true);
-  expect(await hasEarlierRules(layout)).toBe(false);
-  expect(lines).toEqual([
-    expect.stringContaining('lacks the line "force-persist if TRUE"'),
-    expect.stringContaining('updated the rules'),
-  ]);
-}, 60_000);
+    const lines: string[] = [];
+    const duty = haproxyRulesDuty({
+      cluster: () => ({ machine: { layout } }) as Cluster,
+      log: (line: string): void => void lines.push(line),
+    } as DutyContext);
+    const followTwice = async (text: string) => {
+      writeFileSync(layout.haproxy, text);
+      await duty.follow({} as Snapshot);
+      await duty.follow({} as Snapshot);
+    };
+    await followTwice(earlier.replace(line, ''));
+    expect(await hasEarlierRules(layout)).toBe(false);
+    await expect(followTwice(`${earlier}nonsense\n`)).rejects.toThrow();
+    expect(readFileSync(layout.haproxy, 'utf8')).toBe(`${earlier}nonsense\n`);
+    expect(await whyNotUpdated(layout.haproxy)).toContain('nonsense');
+    expect(await hasEarlierRules(layout)).toBe(false);
+    await followTwice(earlier);
+    expect(await hasEarlierRules(layout)).toBe(true);
+    await reloadHaproxy({ layout });
+    await expect.poll(() => runsPresentRules(layout), SOON).toBe(true);
+    expect(await hasEarlierRules(layout)).toBe(false);
+    expect(lines).toEqual([
+      expect.stringContaining(conflict),
+      expect.stringContaining('updated the rules'),
+    ]);
+  },
+  60_000,
+);

@@ -1,4 +1,4 @@
-/** Adds the rules that hold new connections to the haproxy.cfg of an earlier release, and keeps the operator's lines. */
+/** Gives the haproxy.cfg of an earlier release the present rules, and keeps the operator's lines. */
 import {
   AGENT_INTER,
   AGENT_RULES,
@@ -9,7 +9,16 @@ import {
   SLOTS_RULE,
   SPREAD_RULE,
 } from './haproxy-hold.ts';
-import { HAPROXY_DEFAULTS, LONG_REPLICA_CHECK, longCheck } from './haproxy-template.ts';
+import {
+  HAPROXY_DEFAULTS,
+  LONG_REPLICA_CHECK,
+  LOST_SERVER_RULE,
+  longCheck,
+  REPLICA_BALANCE,
+  SERVER_PROBES,
+  VERSION_RULE,
+  VERSION_VARIABLE,
+} from './haproxy-template.ts';
 
 /** What the new rules add to the global maxconn, whose default was 2020. */
 const WAITING_CONNECTIONS = Number(HAPROXY_DEFAULTS.maxconn.global) - 2020;
@@ -18,11 +27,18 @@ const SECTION =
 
 class EditedRules extends Error {}
 
-export const hasHoldRules = (text: string): boolean => text.includes(`server ${HOLD_SERVER} `);
+interface Sections {
+  /** Empty if there is no such section. */
+  read(heading: string): string;
+  edit(heading: string, change: (section: string) => string): void;
+}
+
+export const hasPresentRules = (text: string): boolean =>
+  text.includes(`set-var ${VERSION_VARIABLE} `);
 
 /** @throws EditedRules the operator's edits conflict with the new rules */
-export function withHoldRules(text: string): string {
-  if (hasHoldRules(text)) return text;
+export function withPresentRules(text: string): string {
+  if (hasPresentRules(text)) return text;
   const sections = text.split(SECTION);
   const indexOf = (heading: string): number =>
     sections.findIndex((section) => linesOf(section)[0] === heading);
@@ -31,6 +47,27 @@ export function withHoldRules(text: string): string {
     if (indexOf(heading) < 0) throw new EditedRules(`it lacks the section "${heading}"`);
     sections[indexOf(heading)] = change(read(heading));
   };
+  if (!text.includes(`server ${HOLD_SERVER} `)) addHoldRules({ read, edit });
+  addSessionRules({ read, edit });
+  return sections.join('');
+}
+
+/** Replaces only lines that are as `init` wrote them. The operator's later `default-server` options take precedence. */
+function addSessionRules({ read, edit }: Sections): void {
+  edit('global', (section) => section.replace('\n', `\n${VERSION_RULE}\n`));
+  edit('defaults', (section) =>
+    section
+      .replace('\n', `\n${LOST_SERVER_RULE}\n`)
+      .replace(/srvtcpka-idle 30s$/m, SERVER_PROBES.idle)
+      .replace(/srvtcpka-intvl 10s$/m, SERVER_PROBES.interval),
+  );
+  if (read('listen replicas') !== '')
+    edit('listen replicas', (section) =>
+      section.replace(/^[ \t]*balance roundrobin$/m, REPLICA_BALANCE),
+    );
+}
+
+function addHoldRules({ read, edit }: Sections): void {
   const [, host, port] = /agent-addr (\S+) agent-port (\d+)/.exec(read('listen primary')) ?? [];
   if (host === undefined) throw new EditedRules('it lacks the agent of "listen primary"');
   const agent = { host, port: Number(port) };
@@ -48,13 +85,12 @@ export function withHoldRules(text: string): string {
   const replicaCheck = 'option httpchk OPTIONS /replica?drain';
   if (linesOf(read('listen replicas')).includes(replicaCheck) && mayDelay(read('listen replicas')))
     edit('listen replicas', (section) => replace(section, { [replicaCheck]: LONG_REPLICA_CHECK }));
-  return sections.join('');
 }
 
 /** The edit that prevents the update, or null. */
 export function conflictIn(text: string): string | null {
   try {
-    withHoldRules(text);
+    withPresentRules(text);
     return null;
   } catch (error) {
     if (error instanceof EditedRules) return error.message;

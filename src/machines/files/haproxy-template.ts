@@ -14,6 +14,25 @@ export type Backend = (typeof BACKENDS)[number];
 
 type Lines = readonly string[];
 
+/** Marks a file of `init`, and the process that has loaded it, as up to date. */
+export const VERSION_VARIABLE = 'proc.rules';
+export const VERSION_RULE = `\
+    # Tells tenure-machine that this file needs no update.
+    set-var ${VERSION_VARIABLE} int(2)`;
+
+export const LOST_SERVER_RULE = `\
+    # Ends a session whose server acknowledges nothing, also after a reload, when no checks run. Linux
+    # also ends one whose server reads nothing for this long while the buffers are full.
+    default-server tcp-ut 30s`;
+
+/** With tcp-ut, a session ends at the first unanswered probe after that time, so several must come before it. */
+export const SERVER_PROBES = { idle: 'srvtcpka-idle 10s', interval: 'srvtcpka-intvl 5s' };
+
+export const REPLICA_BALANCE = `\
+    # A cancel request comes on a new connection, possibly encrypted, and must reach the session's replica.
+    balance source
+    hash-type consistent`;
+
 export interface HaproxyOptions {
   /** Follows the primary by plain health checks, without the backend `leader` and the agent. */
   readonly plainChecks: boolean;
@@ -93,7 +112,7 @@ type Section = (options: HaproxyOptions) => string;
 
 const globalSection: Section = ({ adminSocket, plainChecks, maxconn, logs }) => `global
 ${indented([
-  adminSocket && `stats socket ${adminSocket} mode 600 level admin`,
+  adminSocket && `stats socket ${adminSocket} mode 600 level admin\n${VERSION_RULE}`,
   !plainChecks &&
     '# More than "primary" and "replicas" together, so that clients cannot lock out the agent checks.',
   `maxconn ${maxconn.global}`,
@@ -120,15 +139,16 @@ ${indented([
     # For a client that does not close its end after PostgreSQL has closed the session.
     timeout client-fin 30s
 
-    # Keepalives end the session of a vanished client or server after a minute, which frees its locks.
+    # Keepalives end the session of a vanished client after a minute, which frees its locks.
     option clitcpka
     clitcpka-idle 30s
     clitcpka-intvl 10s
     clitcpka-cnt 3
     option srvtcpka
-    srvtcpka-idle 30s
-    srvtcpka-intvl 10s
+    ${SERVER_PROBES.idle}
+    ${SERVER_PROBES.interval}
     srvtcpka-cnt 3
+${LOST_SERVER_RULE}
 
     # How long a daemon may take to answer a check. A standby holds its answer for up to 900 ms.
     timeout check 1s
@@ -209,7 +229,7 @@ ${cancelRules('tcp-request inspect-delay 2s')}
 ${indented(options.servers('replicas'))}`;
 
 const replicasSection: Section = (options) => `${listen('replicas', options)}
-    balance roundrobin
+${REPLICA_BALANCE}
     # A replica that is being drained answers 404. It gets no new sessions and keeps the open ones.
 ${options.longChecks ? LONG_REPLICA_CHECK : '    option httpchk OPTIONS /replica?drain'}
     http-check disable-on-404

@@ -13,7 +13,7 @@ import { type Layout, localAddress } from '../layout.ts';
 import { isReachable } from '../network.ts';
 import { findProgram } from '../programs.ts';
 import { whyNotUpdated } from '../service/haproxy-rules-duty.ts';
-import { holdsConnections } from '../service/haproxy-socket.ts';
+import { runsPresentRules } from '../service/haproxy-socket.ts';
 import { etcdProcesses, processesOf, startedDaemon } from '../service/processes.ts';
 import { haproxyProcesses } from './haproxy.ts';
 
@@ -69,7 +69,7 @@ export async function installedProgram({ pid }: ProcessEntry): Promise<string | 
 
 /** Also true before tenure-machine has updated the file, which it does in its first round. */
 export async function hasEarlierRules(layout: Layout): Promise<boolean> {
-  if (await holdsConnections(layout).catch(() => true)) return false;
+  if (await runsPresentRules(layout).catch(() => true)) return false;
   return (await whyNotUpdated(layout.haproxy)) === null;
 }
 

@@ -5,7 +5,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { messageOf } from '../../base/errors.ts';
 import { writeAtomically } from '../../base/files.ts';
-import { conflictIn, hasHoldRules, withHoldRules } from '../files/haproxy-migration.ts';
+import { conflictIn, hasPresentRules, withPresentRules } from '../files/haproxy-migration.ts';
 import { findProgram, output } from '../programs.ts';
 import type { Duty, DutyContext } from './duty.ts';
 
@@ -27,17 +27,17 @@ export function haproxyRulesDuty({ cluster, log }: DutyContext): Duty {
       if (witness) return;
       const file = layout.haproxy;
       const text = await readFile(file, 'utf8');
-      if (hasHoldRules(text)) return;
+      if (hasPresentRules(text)) return;
       const conflict = conflictIn(text);
       if (conflict === null) {
-        await writeChecked(file, withHoldRules(text)).catch((error: unknown) => {
+        await writeChecked(file, withPresentRules(text)).catch((error: unknown) => {
           failed = { text, why: messageOf(error) };
           throw error;
         });
         log(`updated the rules in ${file}; tenurectl restart --rolling --pending loads them`);
       } else if (conflict !== logged)
         log(
-          `HAProxy refuses new connections during a failover instead of holding them: ${file} cannot be updated, because ${conflict}; undo that edit`,
+          `${file} cannot be updated to this release's rules, because ${conflict}; undo that edit`,
         );
       logged = conflict;
     },

@@ -1,7 +1,7 @@
 /** HAProxy's runtime API. */
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { HOLD_SERVER } from '../files/haproxy-hold.ts';
+import { VERSION_VARIABLE } from '../files/haproxy-template.ts';
 import type { Layout } from '../layout.ts';
 
 const HAPROXY_MS = 5000;
@@ -22,8 +22,8 @@ export async function askHaproxy(
 }
 
 /** False: HAProxy runs with the rules of an earlier release. */
-export async function holdsConnections(layout: Layout): Promise<boolean> {
-  const [answer] = await askHaproxy(layout, [`get weight primary/${HOLD_SERVER}`]);
+export async function runsPresentRules(layout: Layout): Promise<boolean> {
+  const [answer] = await askHaproxy(layout, [`get var ${VERSION_VARIABLE}`]);
   if (answer === undefined) throw new Error('HAProxy does not answer');
-  return /^\d/.test(answer);
+  return answer.startsWith(`${VERSION_VARIABLE}:`);
 }

@@ -37,9 +37,10 @@ defaults
     clitcpka-intvl 10s
     clitcpka-cnt 3
     option srvtcpka
-    srvtcpka-idle 30s
-    srvtcpka-intvl 10s
+    srvtcpka-idle 10s
+    srvtcpka-intvl 5s
     srvtcpka-cnt 3
+    default-server tcp-ut 30s
     timeout check 1s
     default-server inter 200ms fastinter 5ms downinter 100ms fall 3 rise 1 on-marked-down shutdown-sessions
 
@@ -93,7 +94,8 @@ listen primary
 
 listen replicas
     bind *:5001
-    balance roundrobin
+    balance source
+    hash-type consistent
     option httpchk OPTIONS /replica?drain
     http-check disable-on-404
     http-check expect status 200

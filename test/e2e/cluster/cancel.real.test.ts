@@ -1,0 +1,74 @@
+/** Cancel requests through HAProxy's port for replicas, with two real servers behind it. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { Socket } from 'node:net';
+import { join } from 'node:path';
+import { execa } from 'execa';
+import pg from 'pg';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { binDir, HAProxy, Lab, PgBouncer, PostgresServer } from '../../support/lab/index.ts';
+import { ACCOUNTS } from '../../support/lab/postgres.ts';
+
+const SOON = { timeout: 20_000 };
+const { username, password } = ACCOUNTS.superuser;
+const daemon = createServer(({ url }, response) =>
+  response.writeHead(url?.startsWith('/replica') ? 200 : 503).end(),
+);
+let lab: Lab;
+let proxy: HAProxy;
+const servers: PostgresServer[] = [];
+
+beforeAll(async () => {
+  lab = Lab.open();
+  const restPort = await lab.port();
+  await once(daemon.listen(restPort, '127.0.0.1'), 'listening');
+  for (const name of ['n1', 'n2']) servers.push(await PostgresServer.start(lab, { name }));
+  const backends = servers.map(({ name, port }) => ({ name, restPort, postgresPort: port }));
+  proxy = await HAProxy.start(lab, backends);
+}, 90_000);
+afterAll(async () => {
+  daemon.close();
+  await lab.close();
+});
+
+async function sleepers(sql: string): Promise<number> {
+  const query = `SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query = '${sql}'`;
+  return (await Promise.all(servers.map((server) => server.query(query)))).flat().length;
+}
+
+it.each([
+  ['HAProxy', async () => proxy.ports.replicas],
+  ['PgBouncer and HAProxy', async () => (await PgBouncer.start(lab, proxy.ports.replicas)).port],
+])(
+  'psql cancels a query through %s',
+  async (_route, portOf) => {
+    const port = await portOf();
+    const sql = `SELECT pg_sleep(600), ${port}`;
+    const args = ['-XAtwc', sql, `host=127.0.0.1 port=${port} user=${username} dbname=postgres`];
+    const psql = execa(join(binDir(), 'psql'), args, {
+      reject: false,
+      env: { PGPASSWORD: password, LC_ALL: 'C' },
+    });
+    onTestFinished(() => void psql.kill('SIGKILL'));
+    await expect.poll(() => sleepers(sql), SOON).toBe(1);
+    psql.kill('SIGINT');
+    await expect.poll(() => sleepers(sql), SOON).toBe(0);
+    expect((await psql).stderr).toContain('canceling statement due to user request');
+  },
+  60_000,
+);
+
+it('spreads clients with different addresses over the replicas', async () => {
+  const ports = new Set<number>();
+  for (let number = 1; number <= 20; number += 1) {
+    const socket = new Socket();
+    const route = { host: '127.0.0.1', port: proxy.ports.replicas };
+    const open = socket.connect.bind(socket);
+    socket.connect = () => open({ ...route, localAddress: `127.1.0.${number}` });
+    const client = new pg.Client({ ...route, user: username, password, stream: () => socket });
+    await client.connect();
+    ports.add((await client.query('SELECT inet_server_port() AS port')).rows[0].port);
+    await client.end();
+  }
+  expect(ports).toEqual(new Set(servers.map(({ port }) => port)));
+}, 60_000);
