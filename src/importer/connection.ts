@@ -1,4 +1,5 @@
 /** A cancellable connection to one side of an import. Values arrive as text. */
+import type { Socket } from 'node:net';
 import type { Client } from 'pg';
 import { messageOf } from '../base/errors.ts';
 import type { Credentials } from '../postgres/options.ts';
@@ -11,6 +12,7 @@ import {
   refusalOf,
   sqlState,
 } from '../postgres/sql/session.ts';
+import { watchHost } from './lost-host.ts';
 
 export interface Endpoint {
   readonly side: 'source' | 'target';
@@ -121,6 +123,7 @@ export class Connection {
   }
 
   async #send<R>(sql: string, values: readonly unknown[]): Promise<R[]> {
+    const endWatch = watchHost(this.#client.connection.stream as Socket);
     try {
       return [await this.#client.query(sql, [...values])].flat().at(-1)?.rows ?? [];
     } catch (error) {
@@ -131,6 +134,8 @@ export class Connection {
       // Lack of resources, cancellation and I/O errors, except a missing file, say nothing about the statement.
       const Failure = /^(53|57|58(?!P01)|XX00[12])/.test(state) ? Error : StatementError;
       throw new Failure(`${side}: ${messageOf(error)}`);
+    } finally {
+      endWatch();
     }
   }
 

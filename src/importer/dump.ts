@@ -197,6 +197,9 @@ async function login(directory: string, endpoint: Endpoint): Promise<Login> {
   const passfile = join(directory, `${side}.pgpass`);
   const { dsn, env } = await toolLogin(passfile, database, user, endpoint, [
     ['keepalives_idle', '10'],
+    ['keepalives_interval', '10'],
+    // Long, because it also ends a COPY that a busy server has not read for this time.
+    ['tcp_user_timeout', '300000'],
   ]);
   // libpq matches "localhost" only to its default socket directory.
   await writePgpass(passfile, '*', port, user);

@@ -5,8 +5,8 @@ import type { Driver } from '../../src/ctl/machine-commands.ts';
 import { binDir, CHECKOUT, type Lab, type LabProcess, waitFor } from '../support/lab/index.ts';
 import { run } from '../support/lab/run.ts';
 
-const PYTHON = '/usr/bin/python3';
-const JDBC = '/usr/share/java/postgresql.jar';
+export const PYTHON = '/usr/bin/python3';
+export const JDBC = '/usr/share/java/postgresql.jar';
 const QUERY = "SELECT concat_ws('|', current_user, current_database(), pg_is_in_recovery())";
 
 export const HAS_DRIVERS = [

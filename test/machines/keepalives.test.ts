@@ -17,5 +17,9 @@ it.each(['libpq', 'sqlalchemy'] as const)(
     const setting = (name: string, onLinux: number) =>
       Number(parameters.get(`keepalives_${name}`) ?? onLinux);
     expect(setting('idle', 7200) + setting('count', 9) * setting('interval', 75)).toBeLessThan(30);
+    // One lost probe must not end a session.
+    const probingSeconds =
+      Number(parameters.get('tcp_user_timeout')) / 1000 - setting('idle', 7200);
+    expect(probingSeconds / setting('interval', 75)).toBeGreaterThanOrEqual(3);
   },
 );

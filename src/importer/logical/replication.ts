@@ -88,6 +88,10 @@ export class Replication {
         dbname: database,
         user: username,
         connect_timeout: '20',
+        // A subscription's login ignores connect_timeout, and wal_receiver_timeout applies only afterwards.
+        keepalives_idle: '10',
+        keepalives_interval: '10',
+        tcp_user_timeout: '60000',
         options,
         ...login,
       }),

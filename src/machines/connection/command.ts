@@ -5,7 +5,7 @@ import { type ConnectionOptions, DRIVERS } from '../../ctl/machine-commands.ts';
 import type { Terminal } from '../../ctl/session.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import type { Machine } from '../settings.ts';
-import { DRIVER_SETTINGS, libpq } from './drivers.ts';
+import { ANSWER_LIMIT_NOTE, DRIVER_SETTINGS, libpq } from './drivers.ts';
 import { certificateProblem } from './served-certificate.ts';
 import { type Target, targetOf } from './target.ts';
 
@@ -45,6 +45,7 @@ function overview({ layout }: Machine, snapshot: Snapshot, target: Target): stri
     return `${title}:\n${body.replace(/^/gm, '  ')}\n\n`;
   });
   return `${sections.join('')}Each client needs a copy of ${layout.caCert}, and the password: in PGPASSWORD, or for JDBC in the property password.
+${ANSWER_LIMIT_NOTE}
 Clients may connect from ${clientsOf(snapshot)}.`;
 }
 

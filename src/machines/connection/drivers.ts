@@ -16,14 +16,21 @@ const tlsParameters = ({ caFile }: Target): string =>
 
 /**
  * Otherwise a client that awaits an answer from a machine without power waits for two hours. So does the login of a
- * subscription, which ignores connect_timeout.
+ * subscription, which ignores connect_timeout. Linux sends no keepalives while a statement is unacknowledged, so that
+ * case needs tcp_user_timeout. It also replaces the count of keepalives, of which several must fit into it.
  */
-const KEEPALIVES = 'keepalives_idle=10&keepalives_interval=2';
+const LOST_SERVER = 'keepalives_idle=4&keepalives_interval=2&tcp_user_timeout=10000';
+
+/** Java and Node.js cannot set TCP_USER_TIMEOUT, so their drivers can only limit the wait for any answer. */
+const ANSWER_SECONDS = 30;
+
+export const ANSWER_LIMIT_NOTE = `JDBC and node-postgres give up on any statement after ${ANSWER_SECONDS} s, or they would wait 15 minutes for a lost machine.
+Raise socketTimeout or query_timeout above your longest statement.`;
 
 /** The timeout is for each address, and before version 17 at least 2 s. */
 function libpqParameters(target: Target): string {
   const role = `&target_session_attrs=${target.replicas ? 'prefer-standby' : 'read-write'}`;
-  return `${tlsParameters(target)}&connect_timeout=2&${KEEPALIVES}${target.direct ? role : ''}`;
+  return `${tlsParameters(target)}&connect_timeout=2&${LOST_SERVER}${target.direct ? role : ''}`;
 }
 
 export function libpq(target: Target): string {
@@ -46,7 +53,7 @@ function jdbc(target: Target): string {
     isIPv6(host) ? ipv6Groups(host).join(':') : host,
   );
   const role = direct ? `&targetServerType=${replicas ? 'preferSecondary' : 'primary'}` : '';
-  return `jdbc:postgresql://${hostList(all, port)}/${escaped(database)}?user=${escaped(user)}&${tlsParameters(target)}&connectTimeout=1${role}`;
+  return `jdbc:postgresql://${hostList(all, port)}/${escaped(database)}?user=${escaped(user)}&${tlsParameters(target)}&connectTimeout=1&socketTimeout=${ANSWER_SECONDS}&tcpKeepAlive=true${role}`;
 }
 
 const quoted = (text: string): string => `'${text.replace(/['\\]/g, '\\$&')}'`;
@@ -66,6 +73,8 @@ export const pool = new pg.Pool({
   port: ${target.port},
 ${nodeLogin(target)}
   connectionTimeoutMillis: 10000,
+  // Ends the wait for a lost machine. Raise it above your longest statement.
+  query_timeout: ${ANSWER_SECONDS * 1000},
   keepAlive: true,
   keepAliveInitialDelayMillis: 10000,
 });`;
