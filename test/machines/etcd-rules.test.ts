@@ -87,9 +87,10 @@ describe("etcd's version", () => {
 
   it.each([
     ['3.4.23', ['two primaries']],
-    ['3.4.29', []],
-    ['3.5.10', ['two primaries', '3.5.26']],
-    ['3.5.16', ['3.5.26']],
+    ['3.4.30', ['two primaries']],
+    ['3.4.31', []],
+    ['3.5.12', ['two primaries', '3.5.26']],
+    ['3.5.13', ['3.5.26']],
     ['3.5.26', []],
     ['3.6.0', []],
   ])('%s gets the warnings %j', (version, warnings) => {

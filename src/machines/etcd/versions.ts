@@ -13,7 +13,7 @@ export function oldestVersion(versions: readonly string[]): string | null {
 /** Such a version can revoke live leases after one of its members was frozen. */
 export function revokesLiveLeases(version: string): boolean {
   const { series, patch } = partsOf(version);
-  return (series === '3.4' && patch < 29) || (series === '3.5' && patch < 11);
+  return (series === '3.4' && patch < 31) || (series === '3.5' && patch < 13);
 }
 
 /**
@@ -29,7 +29,7 @@ export function versionWarnings(version: string): string[] {
   const warnings: string[] = [];
   if (revokesLiveLeases(version))
     warnings.push(
-      `etcd ${version} can revoke live leases after a member was frozen, which can lead to two primaries; use 3.4.29, 3.5.11 or later`,
+      `etcd ${version} can revoke live leases after a member was frozen, which can lead to two primaries; use 3.4.31, 3.5.13 or later`,
     );
   if (hindersUpgrade(version))
     warnings.push(
