@@ -47,6 +47,7 @@ import {
   withFilePlaces,
   writeFiles,
 } from './files.ts';
+import { exceeding } from './held-values.ts';
 import { readWithIncludes } from './included.ts';
 import { replacePlaceholder } from './placeholder.ts';
 import { CHANGE_MS, SerialQueue } from './queue.ts';
@@ -117,6 +118,8 @@ export class Configuration {
   /** The last settings of a standby cluster. Its leader keeps them until it is promoted, and so replays the whole archive. */
   #standby: ServerSettings | null = null;
   #required: RequiredSettings | null = null;
+  /** Values above the configured ones, without which the server could not have started. */
+  #held: Readonly<Record<string, string>> = {};
   /** See {@link controlledSettings}. */
   #closed = false;
   /** See {@link revalidateAll}. */
@@ -211,12 +214,23 @@ export class Configuration {
     this.#required = required;
   }
 
+  /** Sets what the data directory needs, before a start. It applies until the next one. */
+  set held(values: Readonly<Record<string, string>>) {
+    this.#held = exceeding(values, this.#settings.parameters);
+    for (const [name, value] of Object.entries(this.#held))
+      this.#options.log(
+        'warning',
+        `starting with ${name} = ${value}, because the configured value is too low for the server's replication slots, replication origins or prepared transactions; raise it, or remove them and restart`,
+      );
+  }
+
   /** Returns the command-line settings, and warns once about each rejected value. */
   controlled(): Controlled {
     const { addresses, port } = this.#listen;
     const identity = { listenAddresses: addresses.join(','), port, scope: this.#options.scope };
+    const { parameters } = this.#settings;
     const controlled = controlledSettings(
-      this.#settings.parameters,
+      { ...parameters, ...exceeding(this.#held, parameters) },
       identity,
       this.#required,
       this.#closed,

@@ -15,6 +15,7 @@ import {
   removeSignals,
   writeStandbySignal,
 } from '../conf/files.ts';
+import { readHeldValues } from '../conf/held-values.ts';
 import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
 import { BRIEF_KEEP_MS, NotBegun, PostgresError } from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
@@ -73,6 +74,9 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   const { clock, postmaster, places } = parts;
   const file = await toolFor(parts, 'postgres');
   request.progress(WRITING);
+  const held = within(clock, FOLDERS_MS, 'reading the slots', readHeldValues(places));
+  // If they cannot be read, PostgreSQL reports what is too low.
+  parts.configuration.held = await held.catch(() => ({}));
   const write = writeInTime(parts, request.signal, deadline);
   if (request.prepare !== undefined) await request.prepare(write);
   else if (request.as === 'standby') await prepareStandby(parts, request.upstream, write);
