@@ -124,7 +124,7 @@ export const AREAS: readonly Area[] = [
     name: 'the store',
     sources: ['src/store', 'src/store/{codec,etcd,reset}', 'src/core/dcs-reset'],
     main: real('e2e/cluster/etcd-restore'),
-    more: [real('store/**/*'), real('e2e/*/{etcd-*,other-store,garbage}'), 'upgrade'],
+    more: [real('store/**/*'), real('e2e/*/{etcd-*,dns-outage,other-store,garbage}'), 'upgrade'],
   },
   {
     name: 'standby clusters and sites',
@@ -180,7 +180,7 @@ export const AREAS: readonly Area[] = [
     main: real('e2e/daemon/running'),
     more: [
       real('e2e/daemon/*'),
-      real('e2e/cluster/{secure,container,scripts,adoption}'),
+      real('e2e/cluster/{secure,dns-outage,container,scripts,adoption}'),
       'upgrade',
     ],
   },
@@ -236,7 +236,10 @@ export const AREAS: readonly Area[] = [
     name: 'routing and client access',
     sources: ['src/machines/{access,connection}', 'deploy/{haproxy,keepalived,libpq}'],
     main: real('machines/access'),
-    more: [real('**/*{proxy,proxies,keepalived,held-logins}*'), systemd('change')],
+    more: [
+      real('**/*{lost-machine,cancel,proxy,proxies,keepalived,held-logins}*'),
+      systemd('change'),
+    ],
   },
   {
     name: 'notifications',

@@ -67,7 +67,7 @@ export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
       member: null,
       problem: `etcd ${unsafe[0]?.unsafeVersion} on ${names(unsafe)} can revoke live leases after a member was frozen.`,
       impact: 'A second primary can be elected if the first does not answer over REST.',
-      remedy: [step('Upgrade to etcd 3.4.29, 3.5.11 or later, on one machine at a time.')],
+      remedy: [step('Upgrade to etcd 3.4.31, 3.5.13 or later, on one machine at a time.')],
     };
 }
 

@@ -56,7 +56,7 @@ function earlierRules(
     member: name,
     problem: `${file} cannot be updated to this release's rules: ${why}.`,
     impact:
-      "While the primary moves, this machine's HAProxy refuses new connections instead of holding them.",
+      "This machine's HAProxy keeps earlier rules, with which clients can fail or hang when a server is lost.",
     remedy: [
       step(
         `Correct that in ${file} on ${name}. tenure-machine then updates the file, and keeps your other edits.`,

@@ -23,7 +23,7 @@ SQL
 PGPASSWORD=$(cat /etc/passwords/pgbouncer)
 for proxy in $PROXIES; do
   for _ in 1 2 3 4 5; do
-    psql -X "host=$proxy port=6432 user=pgbouncer_admin dbname=postgres connect_timeout=5" -c SELECT && break
+    psql -X "host=$proxy port=6432 user=pgbouncer_admin dbname=postgres connect_timeout=5 keepalives_idle=4 keepalives_interval=2 tcp_user_timeout=10000" -c SELECT && break
     sleep 1
   done
 done
