@@ -20,6 +20,8 @@ import { runChild, type Task } from './task.ts';
 const LIMIT_MS = 8000;
 /** Seconds. pgBackRest retries for this long before it reports the cause. */
 const IO_TIMEOUT = 2;
+/** One process, so that a time limit leaves no file behind. The fencing process needs Perl anyway. */
+const CREATE_AND_DELETE = 'open(my $file, ">", $ARGV[0]) or die "$!\\n"; unlink $ARGV[0]';
 
 export interface AccessOptions {
   /** The cluster has backups, so a member that sees no stanza does not share the repository. */
@@ -96,8 +98,8 @@ export async function whyUnwritable(task: Task, path: string): Promise<string | 
     (await runChild(task, { file: 'test', args })).exitCode === 0;
   const probe = join(path, `.tenure-${randomUUID()}`);
   const { exitCode, stderr } = await runChild(task, {
-    file: '/bin/sh',
-    args: ['-c', ': >"$0" && rm -f -- "$0"', probe],
+    file: 'perl',
+    args: ['-e', CREATE_AND_DELETE, '--', probe],
   });
   // A full repository must not keep a machine from being restored or joined. Archiving reports it.
   if (exitCode === 0 || /No space left|quota exceeded/i.test(stderr)) return null;
