@@ -2,10 +2,9 @@
 import { connect } from 'node:net';
 import { urlToHttpOptions } from 'node:url';
 import { messageOf } from '../errors.ts';
-import { sharedLookup } from './dns.ts';
+import { lookup } from './dns.ts';
 
 const CONNECT_MS = 500;
-const lookup = sharedLookup();
 
 /** Whether a request to `url` failed by a timeout, although its port accepts a connection now. Never rejects. */
 export async function wasOnlySlow(url: URL, error: unknown): Promise<boolean> {
