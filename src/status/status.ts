@@ -44,6 +44,7 @@ import type { StreamObstacle } from '../core/model/stream-obstacle.ts';
 import type { Unreachable } from '../core/model/takeover.ts';
 import { standbyLsn } from '../core/model/wal-position.ts';
 import { streamObstacle } from '../core/replica/obstacles.ts';
+import { usableSlots } from '../core/slots/logical-slots.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
@@ -169,6 +170,8 @@ export class Status implements StatusSource {
   #nextTickDue: number;
   #lastHeard: LastServerAnswer | null = null;
   #goneReason: string | null = null;
+  /** Kept while PostgreSQL does not answer: one slow query must not cost this member an election. */
+  #usableSlots: readonly string[] = [];
   #withdrawing = false;
   #fenced = false;
   #timedOutAt: number | undefined;
@@ -453,6 +456,7 @@ export class Status implements StatusSource {
   }
 
   #tenureRecord(now: Snapshot, sql: SqlFacts | null): TenureRecord {
+    if (sql !== null) this.#usableSlots = usableSlots(sql);
     const replay = sql && replayObstacle(sql);
     const [{ postgres }, memory] = [now, this.#memory];
     const binaries = postgres?.binaries;
@@ -465,6 +469,7 @@ export class Status implements StatusSource {
       fastForward: true,
       maintenance: true,
       failoverSlots: true,
+      usableSlots: this.#usableSlots,
       ...(postgres?.copyableSlots && { slotCopy: isBusy ? 'restarting' : 'waiting' }),
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),

@@ -8,6 +8,7 @@ import { isExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
 import { bestContenders, type Contender, whyPreferred } from './ranking.ts';
 import { patroniSwitchoverCandidate } from './requested-candidate.ts';
+import { slotCopiesOf } from './slot-copies.ts';
 
 /** Null: this member is among the best candidates. */
 export function betterCandidate(situation: CandidateSituation): string | null {
@@ -23,6 +24,7 @@ export function betterCandidate(situation: CandidateSituation): string | null {
     priority: situation.settings.tags.failoverPriority,
     listed: isListed(situation.name, situation),
     fastForwards: true,
+    slotCopies: slotCopiesOf(situation.name, situation.cluster),
   };
   const best = bestContenders([
     own,
@@ -62,7 +64,8 @@ function rival(name: string, situation: CandidateSituation): Contender[] {
   if (syncEligibility(name, situation) === 'no' && !fastForwards) return [];
   const { position: lsn, replay, tags } = answer;
   const listed = activeSync(situation) === null || isSynchronous(name, cluster);
-  return [{ name, lsn, replay, priority: tags.failoverPriority, listed, fastForwards }];
+  const slotCopies = slotCopiesOf(name, cluster);
+  return [{ name, lsn, replay, priority: tags.failoverPriority, listed, fastForwards, slotCopies }];
 }
 
 /** The standby on this member's timeline that is furthest ahead of it; null: none is ahead. */

@@ -1,6 +1,7 @@
 /**
- * Which failover candidate can accept writes soonest. The leader race, takeovers, switchovers and the forecast share
- * this order. It is only a preference: whether a candidate holds every commit is decided elsewhere.
+ * Which failover candidate can accept writes soonest, and keeps the most logical slots. The leader race, takeovers,
+ * switchovers and the forecast share this order. It is only a preference: whether a candidate holds every commit is
+ * decided elsewhere.
  */
 import { isHeldBack, type ReplayLag } from '../model/replay-obstacle.ts';
 
@@ -19,6 +20,8 @@ export interface Contender {
   readonly listed: boolean;
   /** Its daemon can fetch missing WAL from another standby. */
   readonly fastForwards: boolean;
+  /** How many of the primary's logical slots would survive its promotion. */
+  readonly slotCopies: number;
 }
 
 /** Whether the candidate's promotion would have to wait for replay. */
@@ -43,11 +46,28 @@ export function bestContenders(all: readonly Contender[]): readonly Contender[] 
     ({ lsn, fastForwards }) => lsn === end || (fastForwards && end - lsn <= FAST_FORWARD_BYTES),
   );
   // Operators expect a synchronous standby to be promoted: the others may be at a distant site.
-  const listedWillDo = near.some((one) => one.listed && !isSlow(one));
+  const willDo = near.filter((one) => one.listed && !isSlow(one));
   const ranked = near
-    .filter(({ listed }) => listed || !listedWillDo)
+    .filter((one) => one.listed || willDo.every((listed) => savesSlots(one, listed)))
     .toSorted((a, b) => compareContenders(a, b) || (a.name < b.name ? -1 : 1));
-  return ranked.filter((one) => compareContenders(one, ranked[0] ?? one) === 0);
+  const prompt = ranked.filter((one) => isAlmostAsGood(one, ranked[0] ?? one));
+  const most = Math.max(...prompt.map(({ slotCopies }) => slotCopies));
+  const keepers = prompt.filter(({ slotCopies }) => slotCopies === most);
+  return keepers.filter((one) => compareContenders(one, keepers[0] ?? one) === 0);
+}
+
+function savesSlots(one: Contender, other: Contender): boolean {
+  return one.slotCopies > other.slotCopies && isAlmostAsGood(one, other);
+}
+
+/** Preferring `one` for its slots overrides no choice of the operator, and delays the failover by a moment at most. */
+function isAlmostAsGood(one: Contender, other: Contender): boolean {
+  if (compareContenders(one, other) <= 0) return true;
+  return (
+    one.priority >= other.priority &&
+    (one.replay?.obstacle ?? other.replay?.obstacle) === other.replay?.obstacle &&
+    replayLsn(other) - replayLsn(one) <= SMALL_BACKLOG
+  );
 }
 
 export function whyPreferred(best: Contender, own: Contender): string {
@@ -58,6 +78,7 @@ function advantage(best: Contender, own: Contender): string {
   if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';
   if (best.priority > own.priority) return `it has the higher failover_priority ${best.priority}`;
+  if (best.slotCopies > own.slotCopies) return 'it has usable copies of more logical slots';
   if (own.replay?.obstacle === 'blocked') return `a query blocks replay on ${own.name}`;
   const behind = replayLsn(best) - replayLsn(own);
   if (behind > 0) return `it has replayed ${behind} bytes more`;

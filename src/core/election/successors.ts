@@ -4,8 +4,10 @@ import type { ClusterView } from '../model/model.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
+import { memberNamed } from '../situation.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 import { mayLead } from './candidacy.ts';
+import { slotCopiesOf } from './slot-copies.ts';
 
 type SyncSettings = Pick<Settings, 'synchronousMode'>;
 
@@ -24,9 +26,29 @@ export function rankedFailoverCandidates(
         Number(isHeldBack(a.tenure?.replay)) - Number(isHeldBack(b.tenure?.replay)) ||
         b.tags.failoverPriority - a.tags.failoverPriority ||
         Number(a.tenure?.replay === 'blocked') - Number(b.tenure?.replay === 'blocked') ||
+        slotCopiesOf(b.name, cluster) - slotCopiesOf(a.name, cluster) ||
         (b.position ?? 0) - (a.position ?? 0),
     )
     .map((member) => member.name);
+}
+
+/** Orders the candidates that have the shutdown checkpoint: by failover_priority, then by logical slots. Higher is better. */
+export function switchoverPreference(name: string, cluster: ClusterView): number {
+  const priorityOf = (one: string): number => memberNamed(cluster, one)?.tags.failoverPriority ?? 0;
+  const leadOver = (other: string): number =>
+    priorityOf(name) - priorityOf(other) ||
+    slotCopiesOf(name, cluster) - slotCopiesOf(other, cluster);
+  return cluster.members.filter((other) => leadOver(other.name) > 0).length;
+}
+
+/** Whether the leader race may find a better candidate than this synchronous standby. */
+export function mayBeOutranked(name: string, cluster: ClusterView, leader: string): boolean {
+  return (
+    memberNamed(cluster, name)?.tenure?.replay !== undefined ||
+    candidatesOutsideSync(cluster, leader).some(
+      (other) => slotCopiesOf(other, cluster) > slotCopiesOf(name, cluster),
+    )
+  );
 }
 
 /** Whether another member could take over from a leader whose PostgreSQL is down. */

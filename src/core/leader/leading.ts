@@ -1,7 +1,11 @@
 /** Rules for the member that the leader key names (rules S1, S2, F4; field D6, D69). */
 
 import { resolveOwnRestoredKey } from '../dcs-reset/restored.ts';
-import { failoverPossible, rankedFailoverCandidates } from '../election/successors.ts';
+import {
+  failoverPossible,
+  mayBeOutranked,
+  rankedFailoverCandidates,
+} from '../election/successors.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
 import type { ClusterView, Decision, Observation, Step } from '../model/model.ts';
@@ -9,7 +13,6 @@ import { rejoinBackoffMs } from '../model/timing.ts';
 import {
   decision,
   isDownAfterFailedJob,
-  memberNamed,
   prePromoteBackoffMs,
   type Rule,
   runsAsPrimary,
@@ -301,9 +304,9 @@ function failOverToSyncStandby(situation: Situation): Decision | null {
   if (!isOwnSync(sync, observation.name)) return null;
   if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
   const [best = null] = rankedFailoverCandidates(cluster, observation.name, observation.settings);
-  // If the best standby's replay is held up, no candidate is named and the race ranks the standbys.
-  const replays = memberNamed(cluster, best ?? '')?.tenure?.replay === undefined;
-  const candidate = sync.quorum === 0 && replays ? best : null;
+  // If no candidate is named, the race ranks the standbys.
+  const isBest = !mayBeOutranked(best ?? '', cluster, observation.name);
+  const candidate = sync.quorum === 0 && isBest ? best : null;
   return decision(
     observation,
     'lead.sync-hand-over',

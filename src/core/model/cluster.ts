@@ -91,6 +91,8 @@ export interface TenureRecord {
   readonly maintenance?: true;
   /** The member sets up the synchronization of failover slots. */
   readonly failoverSlots?: true;
+  /** The logical slots that would survive its promotion. Absent: its version neither reports nor considers them. */
+  readonly usableSlots?: readonly string[];
   /** The standby needs a restart to copy logical slots. */
   readonly slotCopy?: 'waiting' | 'restarting';
   /** Absent: replay runs freely, or its version does not report this. */
@@ -152,6 +154,10 @@ export interface LogicalStatus {
   readonly standbySlots: Readonly<Record<string, number>>;
   /** `SlotFacts.forkLsn` by slot name. */
   readonly forks: Readonly<Record<string, number>>;
+  /** The logical slots that no standby keeps: they are neither failover slots nor in `slots`. Absent: none. */
+  readonly otherSlots?: readonly string[];
+  /** The slots outside `slots` that an earlier primary had and this one lacks. Absent: none. */
+  readonly lost?: readonly string[];
 }
 
 /** `status`: the leader's last published LSN and slot positions. */

@@ -49,7 +49,7 @@ export interface LogicalSlotsChange {
   readonly failover?: FailoverSettings | null;
   /** Before a promotion: new values of `SlotFacts.forkLsn`. */
   readonly forks?: Readonly<Record<string, number | null>>;
-  /** Before a promotion: the failover slots of which this member has no usable copy. */
+  /** Before a promotion: the primary's logical slots of which this member has no usable copy. */
   readonly lost?: readonly string[];
   /** Runs in the background. */
   readonly logical?: LogicalSlotsTask;

@@ -5,6 +5,7 @@
 
 import { bestContenders, type Contender } from '../election/ranking.ts';
 import { isRequestFinished, requestedFailover } from '../election/requested-candidate.ts';
+import { slotCopiesOf } from '../election/slot-copies.ts';
 import { rankedFailoverCandidates } from '../election/successors.ts';
 import { whyOutOfRace } from '../model/drain.ts';
 import type {
@@ -16,6 +17,7 @@ import type {
   Step,
 } from '../model/model.ts';
 import { describePromotionObstacle, isDiskObstacle } from '../model/promotion-obstacle.ts';
+import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { RuleId } from '../model/rules.ts';
 import { due, isImmediateSwitchover } from '../model/schedule.ts';
 import type { Settings } from '../model/settings.ts';
@@ -200,7 +202,7 @@ export function candidatesFor(
     .map(({ name }) => name)
     .sort((a, b) => rank(ordered, a) - rank(ordered, b));
   return {
-    able: soonest(able, peers),
+    able: soonest(able, peers, cluster),
     barred: found.flatMap(({ name, problem }) => (problem === null ? [] : [`${name} ${problem}`])),
   };
 }
@@ -208,21 +210,30 @@ export function candidatesFor(
 /** A replay backlog of up to this many bytes is normal while the primary writes. */
 const USUAL_BACKLOG = 1024 * 1024;
 
-/** The switchover goes to whichever candidate has the shutdown checkpoint first, so the slower ones are left out. */
-function soonest(names: readonly string[], peers: readonly PeerFacts[]): readonly string[] {
+/**
+ * The switchover goes to whichever candidate has the shutdown checkpoint first, so the slower ones are left out. One
+ * that has more logical slots stays, because a switchover that would lose a slot is refused.
+ */
+function soonest(
+  names: readonly string[],
+  peers: readonly PeerFacts[],
+  cluster: ClusterView,
+): readonly string[] {
   const contenders = names.flatMap((name): Contender[] => {
     const answer = peers.find((peer) => peer.name === name)?.answer;
     if (!answer?.known) return [];
     const { replay, tags } = answer.value;
     const lags = replay && (replay.obstacle !== null || replay.bytes > USUAL_BACKLOG);
     // All of them will have the same WAL, and any of them may lead with it.
-    const equal = { lsn: 0, listed: true, fastForwards: false };
+    const equal = { lsn: 0, listed: true, fastForwards: false, slotCopies: 0 };
     return [{ ...equal, name, priority: tags.failoverPriority, ...(lags && { replay }) }];
   });
   const best = bestContenders(contenders);
-  return contenders
-    .filter((one) => one.replay === undefined || best.includes(one))
-    .map(({ name }) => name);
+  const soon = contenders.filter((one) => one.replay === undefined || best.includes(one));
+  const savesSlots = ({ name, replay }: Contender): boolean =>
+    !isHeldBack(replay?.obstacle) &&
+    soon.every((one) => slotCopiesOf(name, cluster) > slotCopiesOf(one.name, cluster));
+  return contenders.filter((one) => soon.includes(one) || savesSlots(one)).map(({ name }) => name);
 }
 
 function rank(ordered: readonly string[], name: string): number {

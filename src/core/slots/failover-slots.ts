@@ -15,6 +15,7 @@ import { type Situation, situation as situationOf, upstreamOf } from '../situati
 import { isUnresponsive } from '../sync/absence.ts';
 import { parseRequirement, union } from '../sync/quorum.ts';
 import { senderOf } from '../sync/standbys.ts';
+import { slotsOutsideConfig } from './lost-slots.ts';
 import { keepsCopies } from './ownership.ts';
 
 /** In asynchronous mode, consumers wait this long for the candidates to connect to a new primary. */
@@ -108,7 +109,8 @@ export function logicalStatus(observation: Observation): LogicalStatus | null {
   const forks = sql.slots.flatMap(({ name, forkLsn }) =>
     forkLsn === undefined ? [] : [[name, forkLsn] as const],
   );
-  if (failoverSlots.length + forks.length === 0) return null;
+  const outside = slotsOutsideConfig(observation, before ?? undefined, sql);
+  if (failoverSlots.length + forks.length + Object.keys(outside).length === 0) return null;
   const inForce = (slot: string): boolean => sql.standbySlots?.includes(slot) === true;
   const members = cluster.value.members.map(({ name }) => name);
   const standbySlots = streamingCandidates(situationOf(observation, cluster.value), sql)
@@ -122,5 +124,6 @@ export function logicalStatus(observation: Observation): LogicalStatus | null {
       synchronousSlots(sql.synchronousStandbyNames, members).every(inForce),
     standbySlots: Object.fromEntries(standbySlots),
     forks: Object.fromEntries(forks),
+    ...outside,
   };
 }

@@ -98,6 +98,17 @@ function feedbackSlotOf(situation: Situation, sql: SqlFacts): string | null {
   return slotName(direct ? observation.name : (passed.at(-1) ?? observation.name));
 }
 
+/**
+ * The logical slots that a promotion of this server would keep. Their positions do not count, because a candidate
+ * fetches missing WAL first.
+ */
+export function usableSlots({ slots, serverVersion }: SqlFacts): readonly string[] {
+  return slots
+    .filter(({ type, temporary, lost }) => type === 'logical' && !temporary && !lost)
+    .filter(({ mark }) => mark !== 'unverified' || serverVersion >= DETECTS_CONFLICTS)
+    .map(({ name }) => name);
+}
+
 /** Copies that would skip changes or decode them wrongly after a promotion, each with the reason. */
 export function unsafeCopies(
   { observation, cluster }: Situation,

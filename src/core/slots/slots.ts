@@ -19,6 +19,7 @@ import { isSynchronous } from '../sync/eligibility.ts';
 import { failoverSettings, logicalStatus, settingsAtPromotion } from './failover-slots.ts';
 import { forkChanges } from './forks.ts';
 import { failsafeTask, logicalTask, unsafeCopies } from './logical-slots.ts';
+import { slotsOfPrimary } from './lost-slots.ts';
 import { isIgnored, isRemoved, keepsLeaderSlots } from './ownership.ts';
 
 type SlotsStep = Step & { do: 'slots' } & LogicalSlotsChange;
@@ -102,7 +103,7 @@ function logicalPromotion(situation: Situation, sql: SqlFacts): LogicalSlotsChan
   );
   const forks = forkChanges(situation, { ...sql, slots: kept });
   const failover = settingsAtPromotion(situation, sql);
-  const lost = (situation.cluster.status.logical?.failoverSlots ?? []).filter(
+  const lost = slotsOfPrimary(situation.cluster.status.logical).filter(
     (slot) => !kept.some(({ name }) => name === slot),
   );
   return {

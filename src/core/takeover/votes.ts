@@ -1,6 +1,7 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
 import { bestContenders, type Contender, isSlow, whyPreferred } from '../election/ranking.ts';
+import { slotCopiesOf } from '../election/slot-copies.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
 import type { Vote } from '../model/takeover.ts';
 import { memberNamed, upstreamOf } from '../situation.ts';
@@ -66,7 +67,9 @@ export function whyYield(own: CastVote, cluster: ClusterView, waitedMs: number):
   const cast = castVotes(cluster);
   const slow = isSlow(own);
   const missing = without(expectedVoters(cluster), namesOf(cast));
-  if (missing.length > 0 && waitedMs < (slow ? BETTER_CANDIDATE_MS : LATE_VOTE_MS))
+  const copies = slotCopiesOf(own.name, cluster);
+  const patient = slow || missing.some((name) => slotCopiesOf(name, cluster) > copies);
+  if (missing.length > 0 && waitedMs < (patient ? BETTER_CANDIDATE_MS : LATE_VOTE_MS))
     return `${missing.join(', ')} may still vote`;
   const candidates = cast.filter((vote) => vote.priority > 0 || vote.name === own.name);
   const [best] = bestContenders(candidates.map((vote) => contender(vote, cluster)));
@@ -106,7 +109,8 @@ function expectedVoters(cluster: ClusterView): readonly string[] {
 
 function contender({ name, lsn, replay, priority }: CastVote, cluster: ClusterView): Contender {
   const fastForwards = supportsFastForward(name, cluster);
-  return { name, lsn, replay, priority, listed: isSynchronous(name, cluster), fastForwards };
+  const [listed, slotCopies] = [isSynchronous(name, cluster), slotCopiesOf(name, cluster)];
+  return { name, lsn, replay, priority, listed, fastForwards, slotCopies };
 }
 
 function namesOf(some: readonly { readonly name: string }[]): readonly string[] {

@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS } from '../../base/progress.ts';
 import { requestedFailover } from '../../core/election/requested-candidate.ts';
-import { successors } from '../../core/election/successors.ts';
+import { successors, switchoverPreference } from '../../core/election/successors.ts';
 import { archiveWaitMs } from '../../core/leader/archive-wait.ts';
 import { mayStillPromote } from '../../core/leader/pending-promotion.ts';
 import { PROMOTION_TRIES } from '../../core/memory/job-results.ts';
@@ -321,8 +321,7 @@ export class JobStarter {
           name,
           candidates,
           latecomers: () => this.#latecomers(observation),
-          priorityOf: (candidate) =>
-            memberNamed(lastView() ?? cluster, candidate)?.tags.failoverPriority ?? 0,
+          priorityOf: (candidate) => switchoverPreference(candidate, lastView() ?? cluster),
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
           patienceMs: CANDIDATE_STALL_MS,

@@ -43,7 +43,7 @@ export interface SwitchoverOptions {
    * @throws PostgresError etcd cannot be read, or the new candidates have no usable address
    */
   readonly latecomers: () => Promise<readonly Upstream[]>;
-  /** A candidate's `failover_priority`. */
+  /** Of two candidates that have the shutdown checkpoint, the one with the higher value is chosen. */
   readonly priorityOf: (name: string) => number;
   readonly named: string | null;
   /** The stop is requested but not urgent, so it is refused if it would cause a long outage. */

@@ -75,6 +75,8 @@ export function encodeStatus(status: StatusContent): string {
       synchronous: status.logical.synchronous,
       standby_slots: status.logical.standbySlots,
       forks: status.logical.forks,
+      other_slots: status.logical.otherSlots,
+      lost: status.logical.lost,
     },
   });
 }
@@ -111,12 +113,16 @@ export function decodeStatus(
 }
 
 function decodeLogical(fields: Readonly<Record<string, unknown>>, report: Report): LogicalStatus {
+  const otherSlots = decodeNames(fields.other_slots, report, 'other_slots');
+  const lost = decodeNames(fields.lost, report, 'lost');
   return {
     primary: typeof fields.primary === 'string' ? fields.primary : '',
     failoverSlots: decodeNames(fields.failover_slots, report, 'failover_slots'),
     synchronous: fields.synchronous === true,
     standbySlots: decodeSlots(fields.standby_slots, report),
     forks: decodeSlots(fields.forks, report),
+    ...(otherSlots.length > 0 && { otherSlots }),
+    ...(lost.length > 0 && { lost }),
   };
 }
 

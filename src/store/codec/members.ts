@@ -59,6 +59,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     fast_forward: tenure.fastForward,
     maintenance: tenure.maintenance,
     failover_slots: tenure.failoverSlots,
+    usable_slots: tenure.usableSlots,
     slot_copy: tenure.slotCopy,
     replay: tenure.replay,
     stream_obstacle: tenure.streamObstacle,
@@ -125,6 +126,10 @@ function object(value: unknown): Fields | null {
   return isObject(value) && Object.keys(value).length > 0 ? value : null;
 }
 
+function names(value: unknown): readonly string[] | null {
+  return Array.isArray(value) ? value.filter((name) => typeof name === 'string') : null;
+}
+
 function decodeTenure(value: unknown): TenureRecord | null {
   if (!isObject(value) || typeof value.version !== 'string') return null;
   const incarnation = typeof value.incarnation === 'string' ? value.incarnation : null;
@@ -133,9 +138,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const replay = REPLAY_OBSTACLES.find((one) => one === value.replay);
   const streamObstacle = STREAM_OBSTACLES.find((one) => one === value.stream_obstacle);
   const promotionObstacle = PROMOTION_OBSTACLES.find((one) => one === value.promotion_obstacle);
-  const awaited = Array.isArray(value.awaited)
-    ? value.awaited.filter((name) => typeof name === 'string')
-    : null;
+  const [awaited, usableSlots] = [names(value.awaited), names(value.usable_slots)];
   const outdated = binariesOf(value.outdated);
   return {
     version: value.version,
@@ -146,6 +149,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.fast_forward === true && { fastForward: true }),
     ...(value.maintenance === true && { maintenance: true }),
     ...(value.failover_slots === true && { failoverSlots: true }),
+    ...(usableSlots && { usableSlots }),
     ...((value.slot_copy === 'waiting' || value.slot_copy === 'restarting') && {
       slotCopy: value.slot_copy,
     }),

@@ -99,3 +99,35 @@ it('maps synchronous standbys to their slots', () => {
   expect(synchronousSlots(names, ['köln'])).toEqual(['db_1', slotName('köln')]);
   expect(synchronousSlots(`"${PLACEHOLDER}"`, [])).toEqual([]);
 });
+
+it.each<[string, Partial<LogicalStatus>, Partial<SlotFacts>[], Partial<LogicalStatus>]>([
+  ["the former primary's slots", { otherSlots: ['plain'] }, [], { lost: ['cdc', 'plain'] }],
+  ['a slot that survived', {}, [SLOT], {}],
+  ['a slot that was dropped here', { primary: 'n2' }, [], {}],
+  ['an earlier loss', { primary: 'n2', lost: ['cdc'] }, [], { lost: ['cdc'] }],
+  ['a slot of that name', { lost: ['cdc'] }, [{ type: 'physical', temporary: true }], {}],
+  ['an entry of slots', { failoverSlots: ['listed'] }, [], {}],
+  [
+    'slots without copies',
+    { failoverSlots: [] },
+    [{ name: 'plain' }, { name: 'listed' }, { name: 'pg_1_sync_2_3' }, { temporary: true }],
+    { otherSlots: ['plain'] },
+  ],
+])('what the primary n2 publishes about %s', (_what, before, slots, expected) => {
+  const { failover: _, ...plain } = SLOT;
+  const sql = given.standbySql('n1', {
+    inRecovery: false,
+    slots: slots.map((slot) => ({ ...plain, ...slot })),
+  });
+  const logical = logicalStatus(
+    given.replica({
+      cluster: given.known(view(before)),
+      postgres: given.running(sql),
+      settings: given.settings({ logicalSlots: [{ name: 'listed', database: 'a', plugin: 'b' }] }),
+    }),
+  );
+  expect({ lost: logical?.lost, otherSlots: logical?.otherSlots }).toEqual(expected);
+  const text = encodeStatus({ optime: 1, slots: {}, retainSlots: [], ...(logical && { logical }) });
+  const read = decodeStatus(text, undefined, expect.unreachable, expect.unreachable);
+  expect(JSON.stringify(read.logical ?? null)).toBe(JSON.stringify(logical));
+});
