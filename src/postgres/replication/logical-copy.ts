@@ -1,9 +1,8 @@
 /** Copies logical slots from the primary while the standby is stopped, and tells when a restart would get one. */
 
-import { readdir } from 'node:fs/promises';
 import { messageOf } from '../../base/errors.ts';
 import type { PostgresFacts, Upstream } from '../../core/model/model.ts';
-import { isCopyable, isUsable } from '../../core/slots/logical-plan.ts';
+import { isCopyable, isUsable, type SlotRow } from '../../core/slots/logical-plan.ts';
 import { type Parts, readControl } from '../parts.ts';
 import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { forSlot, primarySlots, QUERY_MS } from './logical-queries.ts';
@@ -17,10 +16,15 @@ import {
 } from './slot-files.ts';
 import { slotFlags, withSynced } from './slot-state.ts';
 import { syncObstacle, usableSlots } from './slot-sync.ts';
+import { SlotWal, type WalRequest } from './slot-wal.ts';
 
 /** Between two restarts for one slot: four times as long each time, up to a day, ms. */
 const FIRST_BACKOFF_MS = 60_000;
 const LONGEST_BACKOFF_MS = 86_400_000;
+
+/** How long fetching WAL may delay a start, and a restart that was made for the copy, ms. */
+const START_DELAY_MS = 10_000;
+const RESTART_DELAY_MS = 120_000;
 
 const FETCH = `pg_walfile_name(restart_lsn) || ' ' ||
   encode(pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex') AS answer`;
@@ -29,12 +33,16 @@ export class SlotCopier {
   /** The last known primary. A cascading standby starts with another upstream. */
   primary: Upstream | null = null;
   readonly #parts: Parts;
+  readonly #wal: SlotWal;
+  /** A trial ends when the number changes. */
+  #starts = 0;
   /** Slots that a trial has shown to be copyable. */
   readonly #ready = new Map<string, { readonly primary: Upstream; readonly since: number }>();
   readonly #backoff = new Map<string, { readonly ms: number; readonly until: number }>();
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.#wal = new SlotWal(parts);
   }
 
   get copyable(): PostgresFacts['copyableSlots'] {
@@ -43,21 +51,32 @@ export class SlotCopier {
   }
 
   /**
-   * Runs all checks of a copy, to avoid a useless restart.
+   * Runs all checks of a copy, to avoid a useless restart, and fetches its WAL while the standby still serves.
+   * @param source the primary's slot; null: the slot is present, and needs the restart only for #assignKeeper
    * @throws if the slot cannot be copied now
    */
-  async prepare(name: string, primary: Upstream, how: UpstreamQueryOptions): Promise<void> {
-    const now = this.#parts.clock.now();
+  async prepare(
+    name: string,
+    source: SlotRow | null,
+    primary: Upstream,
+    how: UpstreamQueryOptions,
+  ): Promise<void> {
+    const { clock } = this.#parts;
+    const [now, starts] = [clock.now(), this.#starts];
+    // A clone or rewind may follow a stop.
+    const check = async (): Promise<void> => {
+      how.signal?.throwIfAborted();
+      if (starts !== this.#starts || (await this.#isStopped()))
+        throw new PostgresError('PostgreSQL was stopped');
+    };
     try {
       const backoff = this.#backoff.get(name);
       if (backoff !== undefined && now < backoff.until)
         throw new PostgresError(
           `this standby was restarted for it less than ${backoff.ms / 60_000} min ago`,
         );
-      // A slot that is present needs the restart only for #assignKeeper.
-      if (!(await slotsOnDisk(this.#parts.places.dataDir)).includes(name))
-        await this.#fetch(name, primary, how);
-      this.#ready.set(name, { primary, since: this.#ready.get(name)?.since ?? now });
+      if (source !== null) await this.#fetch(source, { primary, how, check });
+      this.#ready.set(name, { primary, since: this.#ready.get(name)?.since ?? clock.now() });
     } catch (error) {
       this.cancel(name);
       throw error;
@@ -66,6 +85,11 @@ export class SlotCopier {
 
   cancel(name: string): void {
     this.#ready.delete(name);
+  }
+
+  /** No copy is due, so WAL that was fetched for one is not needed. Never rejects. */
+  async discardWal(): Promise<void> {
+    await this.#wal.discard();
   }
 
   /** Forgets the slots that are no longer configured. */
@@ -84,6 +108,13 @@ export class SlotCopier {
       this.#backoff.set(name, { ms, until: clock.now() + ms });
     }
     this.#ready.clear();
+    this.#starts += 1;
+    const deadline = clock.now() + (planned ? RESTART_DELAY_MS : START_DELAY_MS);
+    const check = async (): Promise<void> => {
+      signal.throwIfAborted();
+      if (clock.now() >= deadline)
+        throw new PostgresError('the rest of its WAL is fetched while the standby runs');
+    };
     const how = { keepMs: QUERY_MS, waitForLogin: planned !== undefined, signal };
     try {
       if (this.#setting('wal_level') !== 'logical') return await this.#removeCopies();
@@ -91,7 +122,7 @@ export class SlotCopier {
       await this.#assignKeeper(upstream);
       const mayCascade = this.#parts.configuration.settings.failoverCopies === 'daemon';
       const primary = planned?.primary ?? (mayCascade ? this.primary : null);
-      if (upstream !== null) await this.#copyMissing(primary ?? upstream, how);
+      if (upstream !== null) await this.#copyMissing({ primary: primary ?? upstream, how, check });
     } catch (error) {
       log(planned ? 'warning' : 'info', `could not copy logical slots: ${messageOf(error)}`);
     }
@@ -165,7 +196,8 @@ export class SlotCopier {
     return obstacle === null && slots?.includes(name) !== false;
   }
 
-  async #copyMissing(primary: Upstream, how: UpstreamQueryOptions): Promise<void> {
+  async #copyMissing(request: WalRequest): Promise<void> {
+    const { primary, how } = request;
     const { places, configuration, log } = this.#parts;
     const { copiedSlots = [], failoverCopies } = configuration.settings;
     const present = await slotsOnDisk(places.dataDir);
@@ -181,11 +213,9 @@ export class SlotCopier {
     );
     for (const slot of wanted ?? []) {
       try {
-        const state = await this.#fetch(slot.name, primary, how);
-        const synced = slot.failover && failoverCopies === 'postgres';
-        const obstacle = synced ? await syncObstacle(this.#parts, [primary]) : null;
-        if (obstacle !== null) throw new PostgresError(obstacle);
-        await installCopy(places.dataDir, slot.name, withSynced(state, synced));
+        const { state, segments } = await this.#fetch(slot, request);
+        await this.#wal.install(segments);
+        await installCopy(places.dataDir, slot.name, state);
         log('info', `copied logical slot ${slot.name} from ${primary.name}`);
       } catch (error) {
         log('warning', `could not copy logical slot ${slot.name}: ${messageOf(error)}`);
@@ -193,23 +223,26 @@ export class SlotCopier {
     }
   }
 
-  /** The slot's state file. @throws PostgresError PostgreSQL could not start with it, or not use it */
-  async #fetch(name: string, primary: Upstream, how: UpstreamQueryOptions): Promise<Buffer> {
-    const { places, upstreams } = this.#parts;
+  /** The copy's state file and older WAL. @throws PostgresError PostgreSQL could not start with it, or not use it */
+  async #fetch(
+    { name, failover }: SlotRow,
+    request: WalRequest,
+  ): Promise<{ readonly state: Buffer; readonly segments: readonly string[] }> {
+    const { places, upstreams, configuration } = this.#parts;
+    const { primary, how } = request;
     if (this.#setting('wal_level') !== 'logical')
       throw new PostgresError('wal_level is not logical in the dynamic configuration');
-    const present = await slotsOnDisk(places.dataDir);
+    // A temporary copy ends with the restart.
+    const present = (await slotsOnDisk(places.dataDir)).filter((other) => other !== name);
     if (present.length >= Number(this.#setting('max_replication_slots')))
       throw new PostgresError('all replication slots are in use; raise max_replication_slots');
+    const synced = failover && configuration.settings.failoverCopies === 'postgres';
+    const obstacle = synced ? await syncObstacle(this.#parts, [primary]) : null;
+    if (obstacle !== null) throw new PostgresError(obstacle);
     const answer = await upstreams.select(primary, forSlot(name, FETCH), QUERY_MS, how);
     const [segment, state] = answer?.split(' ') ?? [];
     if (!segment || !state) throw new PostgresError(`${primary.name} no longer has the slot`);
-    const segments = (await readdir(places.wal)).filter((file) => /^[0-9A-F]{24}$/.test(file));
-    // The first eight digits are the timeline.
-    if (!segments.some((file) => file.slice(8) <= segment.slice(8)))
-      throw new PostgresError(
-        'the slot needs older WAL than this standby has; it is copied once its consumer catches up',
-      );
-    return Buffer.from(state, 'hex');
+    const segments = await this.#wal.fetch(segment, request);
+    return { state: withSynced(Buffer.from(state, 'hex'), synced), segments };
   }
 }

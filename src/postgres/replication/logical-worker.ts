@@ -48,6 +48,8 @@ const ROUND_MS = 500;
 const QUICK_ROUNDS = 40;
 /** A problem of a restart or switchover is over sooner, and is not logged, ms. */
 const LASTING_MS = 15_000;
+/** A failover slot that stands still for this long is copied in a restart, ms. */
+const IDLE_MS = 60_000;
 const LONG_QUERY_MS = 86_400_000;
 const ASKING = { keepMs: 30_000, waitForLogin: true };
 const UNDEFINED_FILE = '58P01';
@@ -80,6 +82,8 @@ export class LogicalSlotsWorker {
   /** See {@link verifyCopy}. An anchor is valid for one run of both servers. */
   readonly #anchors = new Map<string, { readonly run: string; readonly xid: number }>();
   readonly #problems = new Map<string, { readonly since: number; logged?: string }>();
+  /** The failover slots without a usable copy: the consumer's position, and since when it has been there. */
+  readonly #idle = new Map<string, { readonly lsn: number | null; readonly since: number }>();
   #next: LogicalSlotsTask | null = null;
   #running = false;
   #pending = false;
@@ -103,6 +107,7 @@ export class LogicalSlotsWorker {
         this.#configure(change.failover),
       );
     this.#next = change.logical ?? null;
+    if (this.#next === null) void this.copier.discardWal();
     if (!this.#running) void this.#run();
   }
 
@@ -142,7 +147,7 @@ export class LogicalSlotsWorker {
     const names = [...new Set([...kept, ...task.unwanted])];
     this.copier.primary = task.primary;
     this.copier.retain(names);
-    for (const map of [this.#anchors, this.#problems])
+    for (const map of [this.#anchors, this.#problems, this.#idle])
       for (const name of map.keys())
         if (![ALL, SETTINGS, CONSUMERS, ...names].includes(name)) map.delete(name);
     // Chosen before the queries, whose answers would be outdated for work that ends meanwhile.
@@ -158,7 +163,7 @@ export class LogicalSlotsWorker {
       problem = { text, transient: true };
     }
     for (const name of idle) {
-      const action = planSlot(name, task, local, primary);
+      const action = this.#plan(name, { task, local, primary });
       if (action.do !== 'copy') this.copier.cancel(name);
       const unverified = action.do === 'advance' && action.copy.mark !== 'safe';
       this.#pending ||= ['copy', 'synchronize', 'check'].includes(action.do) || unverified;
@@ -166,6 +171,8 @@ export class LogicalSlotsWorker {
       const work = this.#carryOut(name, action, { task, local, primary });
       void this.#reporting(name, `cannot ${action.do} logical slot ${name}`, work);
     }
+    const isSettled = !this.#pending && idle.length === names.length;
+    if (isSettled && (primary !== null || task.role !== 'copies')) void this.copier.discardWal();
     if (!this.#busy.has(CONSUMERS)) {
       this.#busy.add(CONSUMERS);
       void this.#reporting(
@@ -175,6 +182,21 @@ export class LogicalSlotsWorker {
       );
     }
     return problem;
+  }
+
+  /** PostgreSQL's own copy becomes usable only when the consumer advances, and a cascading standby gets none. */
+  #plan(name: string, { task, local, primary }: Round): SlotAction {
+    const action = planSlot(name, task, local, primary);
+    if (action.do !== 'synchronize') {
+      this.#idle.delete(name);
+      return action;
+    }
+    const now = this.#parts.clock.now();
+    const lsn = task.cascades ? null : (slotNamed(primary, name)?.confirmedLsn ?? null);
+    const last = this.#idle.get(name);
+    const since = last?.lsn === lsn ? last.since : now;
+    this.#idle.set(name, { lsn, since });
+    return now - since < IDLE_MS ? action : { do: 'copy' };
   }
 
   /** On the primary: helps temporary copies along, and reports a slot that holds consumers up. */
@@ -263,7 +285,7 @@ export class LogicalSlotsWorker {
         break;
       }
       case 'copy':
-        if (round.task.primary) await this.copier.prepare(name, round.task.primary, ASKING);
+        await this.#prepareCopy(name, round);
         break;
       case 'drop':
         await this.#drop(name, action.level, action.why);
@@ -272,6 +294,14 @@ export class LogicalSlotsWorker {
         return await this.#maintain(action.copy, action.to, round);
     }
     return null;
+  }
+
+  async #prepareCopy(name: string, { task, local, primary }: Round): Promise<void> {
+    const isPresent = slotNamed(local, name)?.temporary === false;
+    const source = isPresent ? null : slotNamed(primary, name);
+    const how = { ...ASKING, signal: this.#closed.signal };
+    if (task.primary && source !== undefined)
+      await this.copier.prepare(name, source, task.primary, how);
   }
 
   async #createsFailover(name: string, { task, local }: Round): Promise<boolean> {
