@@ -215,6 +215,8 @@ export interface UpstreamFacts {
   readonly hasWal?: boolean;
   /** The upstream's WAL matches the local WAL up to its end or the switch point. Absent if unchecked or unknown. */
   readonly sameWal?: boolean;
+  /** All its WAL senders are in use, so it was asked over an ordinary connection. */
+  readonly noFreeSender?: true;
 }
 
 /**

@@ -177,9 +177,10 @@ function rejoinStopped(situation: Situation): Decision | null {
   switch (verdict.how) {
     case 'follow':
       if (!target.known) return decide(target.why, []);
-      return decide(`following ${nameOf(target.value)}: ${verdict.why}`, [
-        startUnder(target.value),
-      ]);
+      return warnOfSenders(
+        observation,
+        decide(`following ${nameOf(target.value)}: ${verdict.why}`, [startUnder(target.value)]),
+      );
     case 'rewind':
       if (from === null)
         return decide(`${otherLeader.name} has not published a usable conn_url`, []);
@@ -205,6 +206,12 @@ function rejoinStopped(situation: Situation): Decision | null {
     case 'refuse':
       return refusal(observation, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
   }
+}
+
+function warnOfSenders({ upstream }: Observation, start: Decision): Decision {
+  if (!upstream.known || !upstream.value.noFreeSender) return start;
+  const why = `${start.why}; ${upstream.value.name} has no free WAL sender: stop a consumer, or raise max_wal_senders`;
+  return { ...start, why, level: 'warning' };
 }
 
 /**

@@ -62,6 +62,11 @@ export class Source {
     return await this.wait((ms) => this.#parts.upstreams.ask(this.upstream, ms));
   }
 
+  /** pg_rewind needs no WAL sender, unlike a clone. */
+  async identifyForRewind(): Promise<UpstreamFacts> {
+    return await this.wait((ms) => this.#parts.upstreams.askWithoutSender(this.upstream, ms));
+  }
+
   /** As the user that pg_rewind connects with. Returns the column `answer`. */
   async query(sql: string): Promise<string | null> {
     const { options, clock } = this.#parts;

@@ -54,6 +54,6 @@ export async function refuseShortWal(
   const why = `the WAL of this standby ends at ${formatLsn(end)}, but its pages may be as new as ${formatLsn(needed)}`;
   // Data that was once consistent may be recoverable from an archive, so the operator decides (rule S7).
   const neverWhole = control.backupStartLsn > 0 || (await isNewCopy(places));
-  if (!neverWhole || (await from.identify()).inRecovery) throw new PostgresError(why);
+  if (!neverWhole || (await from.identifyForRewind()).inRecovery) throw new PostgresError(why);
   throw new InconsistentData(why);
 }

@@ -130,7 +130,7 @@ async function rewind(
  * do. A member publishes that checkpoint in its key; a remote primary has to be queried.
  */
 async function awaitCheckpoint({ parts, source, progress, signal }: RewindRequest): Promise<void> {
-  const { timeline } = await source.identify();
+  const { timeline } = await source.identifyForRewind();
   const isPending = (): Promise<boolean> =>
     source
       .query(

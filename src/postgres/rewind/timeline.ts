@@ -32,7 +32,7 @@ export async function timelineCorrection(
   // Crash recovery ends the WAL with a checkpoint.
   if (state !== 'shut down in recovery' || reached <= timeline) return null;
   // This data is kept for the operator; see `ineffectiveRewind` (rule S7).
-  if ((await from.identify()).timeline === timeline) return null;
+  if ((await from.identifyForRewind()).timeline === timeline) return null;
   const path = controlPath(places.dataDir);
   const original = await readFile(path);
   const corrected = withTimeline(original, reached);

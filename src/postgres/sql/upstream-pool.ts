@@ -11,11 +11,14 @@ import {
   askUpstream,
   failureAt,
   hasWalQuery,
+  PRIMARY_FACTS_SQL,
+  parsePrimaryFacts,
   replicationSession,
   sqlSession,
   type UpstreamLogin,
 } from './upstream.ts';
 
+const TOO_MANY_CONNECTIONS = '53300';
 const SESSIONS = { replication: replicationSession, sql: sqlSession };
 
 /** Every `timeoutMs` here limits one query, so that a distant server is not mistaken for an unresponsive one. */
@@ -45,6 +48,27 @@ export class Upstreams {
       () => null,
     );
     return answer === null ? facts : { ...facts, hasWal: answer === 't' };
+  }
+
+  /**
+   * Like {@link ask}, for work that needs no WAL sender: consumers may have taken all those of a primary.
+   * @throws PostgresError
+   */
+  async askWithoutSender(
+    upstream: Upstream,
+    timeoutMs: number,
+    how: UpstreamQueryOptions = { waitForLogin: true },
+  ): Promise<UpstreamFacts> {
+    try {
+      return await this.ask(upstream, timeoutMs, how);
+    } catch (error) {
+      if (!(error instanceof Error) || sqlState(error.cause) !== TOO_MANY_CONNECTIONS) throw error;
+      const answer = await this.select(upstream, PRIMARY_FACTS_SQL, timeoutMs, how).catch(
+        () => null,
+      );
+      if (answer === null) throw error;
+      return { ...parsePrimaryFacts(upstream, answer), noFreeSender: true };
+    }
   }
 
   /**

@@ -41,8 +41,9 @@ export async function askAndCompare(
   timeoutMs: number,
   { walEnd, ...how }: UpstreamQueryOptions = {},
 ): Promise<UpstreamFacts> {
-  const facts = await parts.upstreams.ask(upstream, timeoutMs, how);
-  if (walEnd === undefined || facts.inRecovery) return facts;
+  if (walEnd === undefined) return await parts.upstreams.ask(upstream, timeoutMs, how);
+  const facts = await parts.upstreams.askWithoutSender(upstream, timeoutMs, how);
+  if (facts.inRecovery) return facts;
   const sameWal = await compare(parts, upstream, facts, walEnd, timeoutMs).catch(
     (error: unknown) => {
       // Without the comparison, diverged data could be started under this leader.
