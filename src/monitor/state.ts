@@ -10,6 +10,7 @@ import type {
 import {
   ARCHIVE_COMMAND,
   NO_REMOTE_STREAM,
+  SLOT_WAS_LOST,
   UNUSABLE_LOGICAL_SLOT,
 } from '../protocol/problem-texts.ts';
 import { type Collected, primaryOf } from './collected.ts';
@@ -162,6 +163,9 @@ function* logicalSlotProblems(
         `${name}: ${UNUSABLE_LOGICAL_SLOT} ${wanted.name} is ${slot ? 'invalidated' : 'missing'}`,
       ];
   }
+  for (const lost of snapshot.cluster?.status.logical?.lost ?? [])
+    if (!server.slots.some((one) => one.name === lost))
+      yield ['slots.logical-unusable', `${name}: logical slot ${lost} ${SLOT_WAS_LOST}`];
 }
 
 function* memberProblems(collected: Collected, member: MemberStatus): Generator<Problem> {

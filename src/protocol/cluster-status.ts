@@ -199,6 +199,8 @@ export interface ServerStatus {
   readonly lsn: string | null;
   readonly connections: Connections | null;
   readonly slots: readonly SlotStatus[] | null;
+  /** Absent: unknown, or its daemon is older. */
+  readonly replicationLimits?: ReplicationLimits | undefined;
   readonly archive: ArchiveStatus | null;
   /** The file system that holds pg_wal. */
   readonly walDisk: { readonly freeBytes: number; readonly totalBytes: number } | null;
@@ -209,6 +211,13 @@ export interface Connections {
   readonly max: number;
   /** By the `state` of pg_stat_activity. */
   readonly byState: Readonly<Record<string, number>>;
+}
+
+export interface ReplicationLimits {
+  readonly maxSenders: number;
+  readonly maxSlots: number;
+  /** The application_name of each WAL sender, except those of the daemons' brief queries. */
+  readonly senders: readonly string[];
 }
 
 export interface SlotStatus {

@@ -1,6 +1,8 @@
 /** Entries of `ClusterStatus.problems` that `tenurectl doctor` recognizes. Each follows `<member>: `. */
 export const NO_REMOTE_STREAM = 'the standby leader is not streaming from the remote cluster';
 export const UNUSABLE_LOGICAL_SLOT = 'permanent logical slot';
+/** Follows `logical slot <name> `. */
+export const SLOT_WAS_LOST = 'was lost when the primary changed';
 export const NO_REPORT_YET = 'its daemon has not answered yet';
 export const ARCHIVE_COMMAND = 'WAL archive';
 export const COMMITS_WAIT = 'commits wait for this standby to replay them (remote_apply)';

@@ -11,6 +11,7 @@ import type {
   JobProgress,
   MemberHealth,
   MemberStatus,
+  ReplicationLimits,
   ReplicationStatus,
   ServerStatus,
   SlotStatus,
@@ -36,6 +37,9 @@ export const clusterState = (): z.ZodType<ClusterState> =>
 
 export const connections = (): z.ZodType<Connections> =>
   z.object({ used: z.number(), max: z.number(), byState: z.record(z.string(), z.number()) });
+
+const replicationLimits = (): z.ZodType<ReplicationLimits> =>
+  z.object({ maxSenders: z.number(), maxSlots: z.number(), senders: z.array(z.string()) });
 
 const slot = (): z.ZodType<SlotStatus> =>
   z.object({
@@ -87,6 +91,8 @@ export const statistics = () =>
     /** Null: no WAL receiver is streaming. */
     receiver: z.object({ host: text(), port: number() }).nullable(),
     connections: connections(),
+    /** Older daemons omit it. */
+    replicationLimits: replicationLimits().optional(),
     /** Sessions other than the daemons' own. Older daemons omit it. */
     clients: z
       .object({
@@ -137,6 +143,7 @@ const server = (): z.ZodType<ServerStatus> =>
     version: number(),
     lsn: text(),
     connections: connections().nullable(),
+    replicationLimits: replicationLimits().optional(),
     slots: z.array(slot()).nullable(),
     archive: archive().nullable(),
     walDisk: walDisk(),

@@ -62,6 +62,7 @@ const SLOW_FILES: readonly string[] = [
   'test/ctl/maintenance/upgrade/layout.real.test.ts',
   'test/ctl/maintenance/drain/backups.real.test.ts',
   'test/e2e/cluster/failover-slots.real.test.ts',
+  'test/e2e/cluster/slot-consumers.real.test.ts',
   'test/e2e/cluster/unpromotable.real.test.ts',
   'test/e2e/cluster/broken-archive.real.test.ts',
   'test/e2e/cluster/causes.real.test.ts',

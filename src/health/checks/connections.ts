@@ -3,6 +3,7 @@ import type { MemberStatus } from '../../protocol/cluster-status.ts';
 import { type ProxyLoad, SERVICE_TITLES, SERVICE_UNITS } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, need, type Results, type Step, step } from '../facts.ts';
 import { psql, shell } from '../remedies.ts';
+import { checkWalSenders } from './replication-limits.ts';
 
 const NEAR = 0.85;
 const END_IDLE = `SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE backend_type = 'client backend' AND application_name <> 'Tenure' AND state`;
@@ -19,6 +20,7 @@ const nearLimit = (member: string, subject: string, full: boolean) =>
 export function* checkConnections(facts: Facts): Results {
   for (const member of (yield* need(null, facts.status))?.members ?? [])
     yield* checkServer(facts, member);
+  yield* checkWalSenders(facts);
   for (const { name, health } of facts.services?.known ? facts.services.value : [])
     for (const proxy of health?.proxies ?? []) yield* checkProxy(name, proxy);
 }

@@ -141,15 +141,16 @@ function* checkCopies(facts: Facts, member: string, { slots }: LogicalSlotFacts)
         severity: 'warning',
         member,
         problem: `${member} has no usable copy of ${failover ? 'failover' : 'logical'} slot ${name}.`,
-        impact: 'A failover to this member loses the slot, and a switchover is refused.',
+        impact:
+          'Elections prefer a member with a copy. A failover to this one loses the slot, and a switchover is refused.',
         remedy: nostream
           ? [step('A nostream member keeps no copies. Tag it nofailover too.')]
           : [
               step(
-                `A new copy becomes usable once the consumer advances. If it does not, see ${failover ? "PostgreSQL's" : "the daemon's"} log.`,
+                `The daemon restarts ${member} to copy the slot${failover ? ", unless the consumer advances within a minute and PostgreSQL's own copy becomes usable" : ''}. Its log names obstacles after "cannot copy".`,
               ),
               step(
-                `If ${failover ? 'the consumer is idle or this standby cascades' : 'the copy stays missing'}, copy the slot with a restart`,
+                'To copy the slot now, restart the standby',
                 tenurectl(facts, 'restart', [member]),
               ),
             ],

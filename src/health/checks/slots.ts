@@ -3,7 +3,7 @@
 import { slotName } from '../../core/model/names.ts';
 import { IDLE_SLOT_BYTES } from '../../core/slots/idle-slots.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
-import { UNUSABLE_LOGICAL_SLOT } from '../../protocol/problem-texts.ts';
+import { SLOT_WAS_LOST, UNUSABLE_LOGICAL_SLOT } from '../../protocol/problem-texts.ts';
 import {
   diagnosticsOf,
   type Facts,
@@ -16,24 +16,52 @@ import {
 } from '../facts.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
 import { checkLogicalSlots, isFailoverCopy, replaceSlot } from './logical-slots.ts';
+import { checkSlotCount } from './replication-limits.ts';
 
 export function* checkSlots(facts: Facts): Results {
   yield* checkLogicalSlots(facts);
+  yield* checkSlotCount(facts);
   for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
     if (!server?.slots) yield { member: name, reason: stale ?? 'it does not report its slots' };
-    for (const problem of facts.status.known ? facts.status.value.problems : [])
-      if (problem.startsWith(`${name}: ${UNUSABLE_LOGICAL_SLOT} `))
+    for (const problem of facts.status.known ? facts.status.value.problems : []) {
+      const remedy = remedyFor(facts, name, problem);
+      if (remedy !== null)
         yield {
           id: 'slots.logical-unusable',
           severity: 'error',
           member: name,
           problem: `${problem}.`,
           impact: 'Its consumer receives no changes.',
-          remedy: recreateSlot(facts, name, problem),
+          remedy,
         };
+    }
     for (const slot of server?.slots ?? [])
       if (!slot.active) yield* checkSlot(facts, name, slot, server?.walDisk?.freeBytes);
   }
+}
+
+/** Null: the problem is not about one of this member's logical slots. */
+function remedyFor(facts: Facts, member: string, problem: string): Step[] | null {
+  if (problem.startsWith(`${member}: ${UNUSABLE_LOGICAL_SLOT} `))
+    return recreateSlot(facts, member, problem);
+  const [before, after] = [`${member}: logical slot `, ` ${SLOT_WAS_LOST}`];
+  if (!problem.startsWith(before) || !problem.endsWith(after)) return null;
+  const name = problem.slice(before.length, -after.length);
+  // The leader forgets the loss when an HA cycle finds a slot of that name.
+  const loopWaitMs = diagnosticsOf(facts, member)?.policy.timing.loopWaitMs ?? 10_000;
+  return [
+    ...replaceSlot(facts, member, { name, failover: false }, false),
+    step(
+      'To keep the new slot through failovers, list it under slots, or make it a failover slot (PostgreSQL 17 and later).',
+    ),
+    step(
+      `Only if ${name} is no longer needed, clear the error with a temporary slot of that name`,
+      psql(facts, member, [
+        `SELECT pg_create_physical_replication_slot(${literal(name)}, false, true)`,
+        `SELECT pg_sleep(${Math.ceil(loopWaitMs / 1000) + 5})`,
+      ]),
+    ),
+  ];
 }
 
 function recreateSlot(facts: Facts, member: string, problem: string): Step[] {
@@ -55,7 +83,7 @@ function recreateSlot(facts: Facts, member: string, problem: string): Step[] {
 function* checkSlot(
   facts: Facts,
   member: string,
-  { name, lost, retainedBytes }: SlotStatus,
+  { name, type, lost, retainedBytes }: SlotStatus,
   freeBytes = Number.POSITIVE_INFINITY,
 ): Results {
   const expected =
@@ -63,11 +91,14 @@ function* checkSlot(
     isFailoverCopy(facts, member, name) ||
     diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
   const remedy = releaseSlot(facts, member, name);
+  const isLogicalOnPrimary = type === 'logical' && !statusOf(facts, member)?.server?.inRecovery;
+  const reported = `${member}: ${UNUSABLE_LOGICAL_SLOT} ${name} is invalidated`;
+  if (facts.status.known && facts.status.value.problems.includes(reported)) return;
   if (lost)
     return yield {
       id: 'slots.lost',
       subject: name,
-      severity: 'warning',
+      severity: isLogicalOnPrimary ? 'error' : 'warning',
       member,
       problem: `Replication slot ${name} is invalidated.`,
       impact: 'Its consumer cannot continue from this slot.',

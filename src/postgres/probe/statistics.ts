@@ -83,6 +83,10 @@ SELECT json_build_object(
       'replayLsn', replay_lsn - '0/0'::pg_lsn, 'replayLagSeconds', extract(epoch FROM replay_lag))
       ORDER BY a.backend_start DESC), '[]')
     FROM ${SENDERS} s JOIN activity a USING (pid) WHERE s.state IN ('streaming', 'catchup')),
+  'replicationLimits', json_build_object('maxSenders', current_setting('max_wal_senders')::int,
+    'maxSlots', current_setting('max_replication_slots')::int,
+    'senders', ARRAY(SELECT application_name FROM activity
+      WHERE backend_type = 'walsender' AND application_name <> 'Tenure' ORDER BY 1)),
   'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'type', slot_type,
       'active', active, 'retainedBytes', greatest(lsn, received, restart_lsn) - restart_lsn,
       'lost', coalesce(wal_status = 'lost', false)) ORDER BY slot_name), '[]') FROM ${SLOTS}),

@@ -47,3 +47,12 @@ it('reports a copy that is missing or unusable', () => {
       { id: 'slots.not-synchronized', member: 'n2' },
     ]);
 });
+
+it.each([
+  ['logical', 'error'],
+  ['physical', 'warning'],
+] as const)('an invalidated %s slot outside slots on the primary is: %s', (type, severity) => {
+  const slots = [{ name: 'cdc', type, active: false, retainedBytes: null, lost: true }];
+  const { findings } = examine(factsWith({ primary: { server: { slots } } }));
+  expect(findings).toMatchObject([{ id: 'slots.lost', severity }]);
+});

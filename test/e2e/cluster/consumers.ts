@@ -32,10 +32,10 @@ export async function startReceiver(
   };
 }
 
-export async function slotFindings({ configFile }: Node): Promise<Finding[]> {
+export async function slotFindings({ configFile }: Node, prefix = 'slots.'): Promise<Finding[]> {
   const command = ['-c', configFile, 'doctor', '-f', 'json'];
   const { stdout } = await execa(join(CHECKOUT, 'bin', 'tenurectl'), command, { reject: false });
-  return (JSON.parse(stdout).findings as Finding[]).filter(({ id }) => id.startsWith('slots.'));
+  return (JSON.parse(stdout).findings as Finding[]).filter(({ id }) => id.startsWith(prefix));
 }
 
 /** Commits the row -1 after more than a segment of WAL that no standby receives, and of which etcd learns nothing. */
