@@ -1,8 +1,6 @@
 /** Which findings are only consequences of another one. Pure. */
 import { type Facts, type Finding, hostIn, statusOf, step } from './facts.ts';
-import { isTimeout, slowMembers } from './slow-members.ts';
-
-export const SLOW = 'failover.slow';
+import { isTimeout, SLOW, slowMembers } from './slow-members.ts';
 
 /** Each of these reports one request from one member. */
 const REQUESTS: readonly string[] = ['etcd.unreachable', 'hba.unreachable', 'poolers.unreachable'];

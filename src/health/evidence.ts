@@ -2,9 +2,10 @@
 import type { TrackedFinding } from '../protocol/health.ts';
 import { explains } from './causes.ts';
 import { contradictionOf } from './contradictions.ts';
+import { belongsTo, withCrowdsJoined } from './crowds.ts';
 import { examine, type Report } from './examine.ts';
 import { type Facts, type Finding, leaderOf, statusOf, whySilent } from './facts.ts';
-import { byKey, checkOf, findingKey } from './identity.ts';
+import { byKey, checkOf } from './identity.ts';
 import { isUnjudged } from './unjudged.ts';
 
 /** These cannot be judged while their check lacks any fact about the cluster. */
@@ -14,23 +15,29 @@ const NEED_WHOLE_CHECK: readonly string[] = [
   'etcd.members-differ',
 ];
 
+function tracked(facts: Facts, { findings: all }: Report): Map<string, Finding> {
+  const causes = all.filter((one) => !all.some((cause) => explains(facts, cause, one)));
+  return byKey(withCrowdsJoined(facts, causes));
+}
+
 export class Evidence {
   readonly facts: Facts;
   readonly report: Report;
-  /** Without the consequences of others, which only `doctor` lists. */
+  /** Without the consequences of others, and with one for many of a kind. `doctor` lists them all. */
   readonly findings: ReadonlyMap<string, Finding>;
   #withoutDiagnostics: Report | undefined;
+  #cheapFindings: ReadonlyMap<string, Finding> | undefined;
 
   constructor(facts: Facts) {
     this.facts = facts;
     this.report = examine(facts);
-    const all = this.report.findings;
-    this.findings = byKey(all.filter((one) => !all.some((cause) => explains(facts, cause, one))));
+    this.findings = tracked(facts, this.report);
   }
 
   /** Whether a finding that was not found may stand all the same. @param gaps those that it had when it was found */
   mayHide(finding: TrackedFinding, gaps: readonly string[]): boolean {
     return (
+      this.report.findings.some((one) => belongsTo(one, finding)) ||
       isUnjudged(this.facts, this.report.findings, finding) ||
       this.gaps(finding, finding.costly === true).some((gap) => !gaps.includes(gap))
     );
@@ -38,7 +45,8 @@ export class Evidence {
 
   /** Whether it takes the members' diagnostics to find it. */
   isCostly(key: string): boolean {
-    return !this.#cheap.findings.some((one) => findingKey(one) === key);
+    this.#cheapFindings ??= tracked(this.facts, this.#cheap);
+    return !this.#cheapFindings.has(key);
   }
 
   /** Names the missing facts that could hide the finding. */

@@ -1,6 +1,6 @@
 /** Runs every check over the facts. Pure. */
 
-import { SLOW, withSlownessJoined } from './causes.ts';
+import { withSlownessJoined } from './causes.ts';
 import { checkApi } from './checks/api.ts';
 import { checkArchive } from './checks/archive.ts';
 import { backupAges, backupOf, checkBackup, lacksBackups } from './checks/backup.ts';
@@ -26,6 +26,7 @@ import { contradictionOf } from './contradictions.ts';
 import { type Facts, type Finding, type Results, type Unchecked, whySilent } from './facts.ts';
 import { isLockedOut, withPossibleSteps } from './quorum-loss.ts';
 import { withSudo } from './remedies.ts';
+import { SLOW } from './slow-members.ts';
 
 const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
   failover: checkFailover,

@@ -3,11 +3,10 @@ import { parseTags } from '../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, HealthSummary } from '../protocol/health.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
-import { SLOW } from './causes.ts';
 import { knowsCommitSettings, WEAK_COMMIT_IDS } from './checks/commits.ts';
 import { type Facts, hostIn, statusOf } from './facts.ts';
 import { isLockedOut, lacksQuorum } from './quorum-loss.ts';
-import { mayServe } from './slow-members.ts';
+import { mayServe, SLOW } from './slow-members.ts';
 
 type Resilience = Pick<HealthSummary, 'survivesMachineLoss' | 'resilience'>;
 

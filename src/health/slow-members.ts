@@ -1,6 +1,8 @@
 /** Tells members that are slow from those that are down. Pure. */
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
-import type { Facts } from './facts.ts';
+import { type Facts, statusOf } from './facts.ts';
+
+export const SLOW = 'failover.slow';
 
 export const isTimeout = (text: string | null): boolean =>
   /no answer in|deadline|timeout|timed out/i.test(text ?? '');
@@ -18,11 +20,17 @@ export function slowMembers(facts: Facts): string[] {
   const late = members.filter(timesOut);
   // One PostgreSQL alone that does not answer is more likely to hang.
   const slow = late.filter((one) => one.slow || (late.length > 1 && mayStream(status, one)));
-  // It has sent tenurectl the status, but not its diagnostics.
-  const source = facts.members.find(({ name }) => name === status.source);
-  const isLate =
-    source?.unreachable && !source.diagnostics.known && isTimeout(source.diagnostics.why);
-  return [...new Set([...slow.map(({ name }) => name), ...(isLate ? [status.source] : [])])].sort();
+  return [...new Set([...slow.map(({ name }) => name), ...lateForTenurectl(facts, status)])].sort();
+}
+
+/** A firewall may hide a member from tenurectl, but not one that has just sent it the status. */
+function lateForTenurectl(facts: Facts, { source, health }: ClusterStatus): string[] {
+  const late = facts.members.flatMap(({ name, unreachable, diagnostics }) =>
+    unreachable && !diagnostics.known && isTimeout(diagnostics.why) && statusOf(facts, name)?.server
+      ? name
+      : [],
+  );
+  return late.includes(source) || health?.findings.some(({ id }) => id === SLOW) ? late : [];
 }
 
 /** False once the other end of its WAL stream denies it, which a server that hangs causes in the end. */

@@ -3,10 +3,11 @@ import { isRoutineJob } from '../core/model/job-kind.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, TrackedFinding } from '../protocol/health.ts';
 import type { PeerChecks } from '../protocol/health-schemas.ts';
-import { explains, isSlowEtcd, SLOW } from './causes.ts';
+import { explains, isSlowEtcd } from './causes.ts';
 import type { Evidence } from './evidence.ts';
 import { findingKey } from './identity.ts';
 import { explain } from './maintenance.ts';
+import { SLOW } from './slow-members.ts';
 
 /** How long a finding must last. Just under two rounds of 5 s. */
 const BRIEF_MS = 9000;

@@ -133,3 +133,31 @@ it("raises a dead machine's member and voter, but not each request to it", () =>
     'failover.member-down',
   ]);
 });
+
+it('raises one finding for a mismatch in many databases, which doctor lists one by one', () => {
+  const mismatched = (length: number): Changes => {
+    const mismatches = Array.from({ length }, (_, at) => ({
+      database: `d${at}`,
+      recorded: '1',
+      actual: '2',
+    }));
+    return { both: { collations: { value: { mismatches } } } };
+  };
+  const daemon = new Daemon();
+  expect(daemon.sees(15, mismatched(100))).toEqual(['collation.version-mismatch']);
+  expect(daemon.health.findings[0]?.problem).toContain('99 more');
+  const status = { health: daemon.health };
+  expect(examineWithHistory(factsWith({ ...mismatched(100), status })).errors).toBe(100);
+  expect(daemon.sees(5, mismatched(3))).toHaveLength(1);
+  expect(daemon.sees(5)).toEqual([]);
+});
+
+it('shows in doctor that the cluster is slow, also if the status has just had all answers', () => {
+  const daemon = new Daemon();
+  daemon.sees(70, ALL_SLOW);
+  const facts = factsWith({ ...LOADED, status: { health: daemon.health } });
+  const members = facts.members.with(1, { name: 'n2', diagnostics: TIMED_OUT, unreachable: true });
+  expect(examineWithHistory({ ...facts, members }).findings).toMatchObject([
+    { id: 'failover.slow', since: expect.any(String) },
+  ]);
+});

@@ -1,6 +1,7 @@
 /** Adds to the report of `doctor` what only the cluster knows: since when, silences, and findings that tenurectl could not check. Pure. */
 
 import { contradictionOf } from '../../health/contradictions.ts';
+import { belongsTo } from '../../health/crowds.ts';
 import { examine, type Report } from '../../health/examine.ts';
 import { diagnosticsOf, type Facts, leaderOf } from '../../health/facts.ts';
 import { checkOf, findingKey } from '../../health/identity.ts';
@@ -62,6 +63,8 @@ function couldMiss(
   { unchecked, findings }: Report,
   finding: TrackedFinding,
 ): boolean {
+  // The cluster has joined the findings that tenurectl lists one by one.
+  if (findings.some((one) => belongsTo(one, finding))) return false;
   if (isUnjudged(facts, findings, finding)) return true;
   const gaps = unchecked.filter(({ checks }) => checks.includes(checkOf(finding)));
   if (finding.unverified) return gaps.length > 0;
