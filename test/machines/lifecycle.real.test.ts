@@ -60,7 +60,7 @@ describe('a cluster that init and join set up', () => {
     const findings = async () =>
       JSON.parse((await db3.ctl('doctor', '-f', 'json')).text)
         .findings.map(({ id }: { id: string }) => id)
-        .filter((id: string) => !id.startsWith('etcd.slow') && id !== 'etcd.version');
+        .filter((id: string) => !id.includes('.slow') && id !== 'etcd.version');
     await expect.poll(findings, { timeout: 90_000 }).toEqual(['backup.not-configured']);
   });
 

@@ -99,6 +99,7 @@ const tutorial = (part: string): string =>
 
 /** The files that take clearly longer than the estimate of their kind, which is given below. */
 export const MINUTES: Readonly<Record<string, number>> = {
+  'test/health/one-cause.real.test.ts': 7,
   'test/machines/recover.real.test.ts': 3,
   [tutorial('health')]: 11,
   [tutorial('manual')]: 13,
