@@ -98,7 +98,7 @@ it('refuses a limit below what the server holds', async () => {
     ['wal_level=replica', /db1: .*wal_level = replica.*1 logical replication slot \(feed\)/],
     ['wal_level=null', /db1: .*wal_level = replica/],
     ['max_replication_slots=4', /db1: .*max_replication_slots = 4.* 5 replication slots/],
-    ['max_replication_slots=6', /db1: .*max_replication_slots = 6.* 7 replication origins/],
+    ['max_replication_slots=6', /db1\b.*max_replication_slots = 6.* 7 replication origins/],
     ['max_prepared_transactions=1', /db1: .* 2 prepared transactions \(a, b\)/],
   ] as const)
     expect
