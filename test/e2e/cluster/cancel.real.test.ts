@@ -1,13 +1,11 @@
 /** Cancel requests through HAProxy's port for replicas, with two real servers behind it. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import pg from 'pg';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { binDir, HAProxy, Lab, PgBouncer, PostgresServer } from '../../support/lab/index.ts';
-import { ACCOUNTS } from '../../support/lab/postgres.ts';
+import { ACCOUNTS, query } from '../../support/lab/postgres.ts';
 
 const SOON = { timeout: 20_000 };
 const { username, password } = ACCOUNTS.superuser;
@@ -32,8 +30,8 @@ afterAll(async () => {
 });
 
 async function sleepers(sql: string): Promise<number> {
-  const query = `SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query = '${sql}'`;
-  return (await Promise.all(servers.map((server) => server.query(query)))).flat().length;
+  const text = `SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query = '${sql}'`;
+  return (await Promise.all(servers.map((server) => server.query(text)))).flat().length;
 }
 
 it.each([
@@ -61,14 +59,8 @@ it.each([
 it('spreads clients with different addresses over the replicas', async () => {
   const ports = new Set<number>();
   for (let number = 1; number <= 20; number += 1) {
-    const socket = new Socket();
-    const route = { host: '127.0.0.1', port: proxy.ports.replicas };
-    const open = socket.connect.bind(socket);
-    socket.connect = () => open({ ...route, localAddress: `127.1.0.${number}` });
-    const client = new pg.Client({ ...route, user: username, password, stream: () => socket });
-    await client.connect();
-    ports.add((await client.query('SELECT inet_server_port() AS port')).rows[0].port);
-    await client.end();
+    const route = { port: proxy.ports.replicas, localAddress: `127.1.0.${number}` };
+    ports.add((await query(route, 'SELECT inet_server_port() AS port'))[0]?.port);
   }
   expect(ports).toEqual(new Set(servers.map(({ port }) => port)));
 }, 60_000);

@@ -1,5 +1,6 @@
 /** Plain PostgreSQL servers, for tests that need one without a daemon. TCP on loopback only. */
 import { appendFile, cp, mkdir, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { Socket } from 'node:net';
 import { join } from 'node:path';
 import pg from 'pg';
 import { binDir } from './binaries.ts';
@@ -16,6 +17,8 @@ export const ACCOUNTS = {
 
 export interface ConnectOptions {
   readonly port: number;
+  /** The client's own address, by which HAProxy chooses a replica. */
+  readonly localAddress?: string;
   readonly host?: string;
   readonly user?: string;
   readonly password?: string;
@@ -28,9 +31,17 @@ export interface ConnectOptions {
   readonly ssl?: pg.ClientConfig['ssl'];
 }
 
+function socketFrom(localAddress: string): Socket {
+  const socket = new Socket();
+  const open = socket.connect.bind(socket);
+  return Object.assign(socket, {
+    connect: (port: number, host: string) => open({ port, host, localAddress }),
+  });
+}
+
 /** A connection with deadlines, whose loss ends no process. */
 export async function connect(options: ConnectOptions): Promise<pg.Client> {
-  const statementMs = options.statementMs ?? 10_000;
+  const { localAddress, statementMs = 10_000 } = options;
   const client = new pg.Client({
     host: options.host ?? '127.0.0.1',
     port: options.port,
@@ -42,6 +53,7 @@ export async function connect(options: ConnectOptions): Promise<pg.Client> {
     query_timeout: statementMs + 200,
     application_name: options.applicationName ?? 'lab',
     ...(options.ssl === undefined ? {} : { ssl: options.ssl }),
+    ...(localAddress && { stream: () => socketFrom(localAddress) }),
   });
   client.on('error', () => {});
   try {

@@ -51,9 +51,11 @@ it(
   async () => {
     const [primary, first, second] = await roles();
     const load = await startLoad();
+    let attempts = 0;
     const reader = await until('a session on the first standby', async () => {
       const client = await connect({
         port: cluster.haproxy.ports.replicas,
+        localAddress: `127.1.0.${1 + (attempts++ % 250)}`,
         statementMs: DEADLINE_MS,
       });
       const { rows } = await client.query('SELECT inet_server_port() AS port');
