@@ -1,5 +1,6 @@
 /** Run by cut-off.real.test.ts inside namespaces. The ttl outlasts the run, so no lease stops a primary. */
 import type pg from 'pg';
+import { showDaemonLogs } from '../../../scripts/chaos/logs.ts';
 import { waitForVoters } from '../../../scripts/lib/takeover.ts';
 import { readProcess } from '../../../src/base/proc.ts';
 import { sendCancelRequest } from '../../support/lab/cancel.ts';
@@ -39,21 +40,22 @@ await runScript(async (lab) => {
   /** To the primary, frozen processes look like starved machines and a slow etcd. */
   async function withFrozenPeers(primary: Node): Promise<string> {
     const session = await sessionOn(primary);
-    const thaws = cluster.others(primary.name).map((node) => node.freeze());
+    // etcd comes first, so that the primary cannot take the standbys out of /sync.
     for (const member of cluster.etcd.members) member.pause();
+    const thaws = cluster.others(primary.name).map((node) => node.freeze());
     await waitFor('failed health checks', DEADLINE_MS, async () => {
       return (await primary.rest('/primary')).status === 503;
     });
     const outcome = await outcomeOf(session.query('SELECT pg_sleep(1)'));
-    for (const member of cluster.etcd.members) member.resume();
     for (const thaw of thaws) thaw();
+    for (const member of cluster.etcd.members) member.resume();
     return outcome;
   }
 
-  /** Cuts every machine from the others, so that no takeover is possible. */
+  /** Cuts each standby from both other machines, so that no takeover is possible. */
   async function throughOutage(primary: Node, meanwhile: () => Promise<unknown>): Promise<string> {
     const session = await sessionOn(primary);
-    for (const { name } of cluster.nodes)
+    for (const { name } of cluster.others(primary.name))
       await network.isolate(
         name,
         cluster.others(name).map((other) => other.name),
@@ -93,15 +95,20 @@ await runScript(async (lab) => {
     return { ...outcomes, rows: await old.query('SELECT id FROM cut WHERE id > 0') };
   }
 
-  await (await settled()).query('CREATE TABLE cut (id int)');
-  const frozenPeers = await withFrozenPeers(await settled());
-  const networkReturns = await throughOutage(await settled(), async () => undefined);
-  const restarted = await settled();
-  const daemonRestarts = await throughOutage(restarted, async () => {
-    await restarted.kill();
-    await restarted.start();
-  });
-  const replaced = await throughTakeover(await settled());
-  process.stdout.write(JSON.stringify({ frozenPeers, networkReturns, daemonRestarts, replaced }));
-  return 0;
+  try {
+    await (await settled()).query('CREATE TABLE cut (id int)');
+    const frozenPeers = await withFrozenPeers(await settled());
+    const networkReturns = await throughOutage(await settled(), async () => undefined);
+    const restarted = await settled();
+    const daemonRestarts = await throughOutage(restarted, async () => {
+      await restarted.kill();
+      await restarted.start();
+    });
+    const replaced = await throughTakeover(await settled());
+    process.stdout.write(JSON.stringify({ frozenPeers, networkReturns, daemonRestarts, replaced }));
+    return 0;
+  } catch (error) {
+    showDaemonLogs(cluster, undefined);
+    throw error;
+  }
 });
