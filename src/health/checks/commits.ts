@@ -66,11 +66,16 @@ export function* checkCommits(facts: Facts, members: readonly Diagnostics[]): Re
     for (const one of found.defaults) yield weakDefault(facts, primary, one);
 }
 
-function weakCommit(value: string, where: string, remedy: readonly Step[]): Finding {
+function weakCommit(
+  value: string,
+  where: string,
+  remedy: readonly Step[],
+  member: string | null = null,
+): Finding {
   return {
     id: 'settings.weak-commit',
     severity: 'warning',
-    member: null,
+    member,
     problem: `${PARAMETER} is ${value} ${where}.`,
     impact:
       value === 'remote_write'
@@ -89,7 +94,7 @@ function* checkServers(facts: Facts, members: readonly Diagnostics[]): Results {
       ? step(`Set ${PARAMETER} to on in postgresql.parameters_primary`, editConfig(facts))
       : setParameter(facts, PARAMETER, 'on');
     yield own.length > 0
-      ? { ...weakCommit(value, `on ${member.name}`, own), member: member.name }
+      ? weakCommit(value, `on ${member.name}`, own, member.name)
       : weakCommit(value, "in the server's configuration", [shared]);
   }
 }
