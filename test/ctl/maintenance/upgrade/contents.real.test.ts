@@ -146,7 +146,7 @@ it(
 );
 
 const LOCALES = {
-  icu: "LOCALE 'C' LOCALE_PROVIDER icu ICU_LOCALE 'en'",
+  icu: "LOCALE 'C.utf8' LOCALE_PROVIDER icu ICU_LOCALE 'en'",
   builtin: "LOCALE 'C' LOCALE_PROVIDER builtin BUILTIN_LOCALE 'C.UTF-8'",
   libc: "LOCALE 'C.utf8'",
 };
