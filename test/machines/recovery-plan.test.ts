@@ -357,13 +357,15 @@ it('reads --address', () => {
 });
 
 it('withdraws what /status assures about logical consumers, and keeps their slots known', () => {
-  const status = { logical: { primary: 'db1', synchronous: true } };
+  const status = {
+    logical: { primary: 'db1', synchronous: true, other_slots: ['a'], lost: ['b'] },
+  };
   const plain = planOf(db(1, { keys: keysWith({ status }) }));
   const logicalSlots = [{ name: 'feed', database: 'app', plugin: 'pgoutput' }];
   const plan = { ...plain, settings: { ...plain.settings, logicalSlots } };
   const keys = newKeys(plan, { text: '', signature: '' });
   expect(JSON.parse(keys['/service/shop/status'] ?? '')).toMatchObject({
     slots: { feed: 0 },
-    logical: { primary: '', synchronous: false },
+    logical: { primary: '', synchronous: false, other_slots: ['a'], lost: ['b'] },
   });
 });

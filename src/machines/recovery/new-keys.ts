@@ -70,12 +70,12 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
  * records a fork for each logical slot, and a missing one is not created again.
  */
 function newStatus({ view: { status }, settings: { logicalSlots = [] } }: Plan): string {
-  const { failoverSlots = [], forks = {} } = status.logical ?? {};
+  const known = { failoverSlots: [], forks: {}, ...status.logical };
   return encodeStatus({
     optime: status.optime ?? 0,
     slots: { ...Object.fromEntries(logicalSlots.map(({ name }) => [name, 0])), ...status.slots },
     retainSlots: status.retainSlots,
-    logical: { primary: '', failoverSlots, synchronous: false, standbySlots: {}, forks },
+    logical: { ...known, primary: '', synchronous: false, standbySlots: {} },
   });
 }
 

@@ -93,13 +93,12 @@ export async function askUpstream(query: Query, { name }: Upstream): Promise<Ups
   return { name, ...identity, history: parseHistory(file ?? ''), inRecovery };
 }
 
-/** What {@link askUpstream} returns, for an ordinary connection of the rewind user. A standby returns no row. */
+/** What {@link askUpstream} returns, for an ordinary connection of the rewind user. It fails on a standby. */
 export const PRIMARY_FACTS_SQL = `SELECT json_build_object('systemid', system_identifier::text,
     'timeline', ('x' || timeline)::bit(32)::bigint::text, 'xlogpos', lsn,
     'history', CASE WHEN timeline > '00000001'
       THEN encode(pg_read_binary_file('pg_wal/' || timeline || '.history'), 'base64') END)::text AS answer
-  FROM pg_control_system(), pg_current_wal_flush_lsn() AS lsn, left(pg_walfile_name(lsn), 8) AS timeline
-  WHERE NOT pg_is_in_recovery()`;
+  FROM pg_control_system(), pg_current_wal_flush_lsn() AS lsn, left(pg_walfile_name(lsn), 8) AS timeline`;
 
 export function parsePrimaryFacts({ name }: Upstream, answer: string): UpstreamFacts {
   const row = JSON.parse(answer) as Row;
