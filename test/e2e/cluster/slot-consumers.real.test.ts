@@ -34,10 +34,11 @@ async function synchronize(node: Node, value: 'on' | 'off'): Promise<void> {
     .toEqual([{ sync_replication_slots: value }]);
 }
 
-async function getsCopy(node: Node, timeout = WAIT_MS): Promise<void> {
+/** If PostgreSQL's own copy stays temporary, the standby restarts after a minute. */
+async function getsCopy(node: Node): Promise<void> {
   const copy = `SELECT FROM pg_replication_slots
     WHERE slot_name = 'cdc' AND synced AND NOT temporary AND invalidation_reason IS NULL`;
-  await expect.poll(() => node.query(copy), { ...POLL, timeout }).toHaveLength(1);
+  await expect.poll(() => node.query(copy), { ...POLL, timeout: 2 * WAIT_MS }).toHaveLength(1);
 }
 
 async function settled(): Promise<Node> {
@@ -96,7 +97,7 @@ describe(
   () => {
     beforeAll(async () => {
       lab = Lab.open();
-      const parameters = { wal_level: 'logical', wal_keep_size: 0, max_wal_senders: SENDERS };
+      const parameters = { wal_level: 'logical', wal_keep_size: '16MB', max_wal_senders: SENDERS };
       const dcs = {
         ttl: 15,
         loop_wait: 1,
@@ -165,19 +166,19 @@ describe(
 
     it('gets a copy by itself on a running standby that has removed the WAL', async () => {
       const primary = await settled();
-      await write(primary);
       const oldest =
         'SELECT min(right(name, 16)) AS name FROM pg_ls_waldir() WHERE length(name) = 24';
       const [needed] = await primary.query(
         "SELECT right(pg_walfile_name(restart_lsn), 16) AS name FROM pg_replication_slots WHERE slot_name = 'cdc'",
       );
       const hasRemoved = async () => {
+        await write(primary);
         await lacking.query('CHECKPOINT');
         return String((await lacking.query(oldest))[0]?.name) > String(needed?.name);
       };
-      await expect.poll(hasRemoved, POLL).toBe(true);
+      await expect.poll(hasRemoved, { ...POLL, interval: 2000 }).toBe(true);
       await synchronize(lacking, 'on');
-      await getsCopy(lacking, 2 * WAIT_MS);
+      await getsCopy(lacking);
       await settled();
       await post(primary, '/switchover', { leader: primary.name, candidate: lacking.name });
       await keepsEveryChange(lacking);
