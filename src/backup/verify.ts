@@ -121,8 +121,9 @@ async function testRestore(
   const task = { ...outer, signal: AbortSignal.any([outer.signal, stop.signal]) };
   let damage: Damage = new Map();
   try {
-    await requireRoom(folder, backup.databaseBytes, ROOM_REMEDY);
-    watchRoom(task, folder, ROOM_REMEDY).catch((error: unknown) => stop.abort(error));
+    const live = { dataDir: config.postgresql.data_dir, stateDir: config.tenure.state_dir };
+    await requireRoom(folder, backup.databaseBytes, ROOM_REMEDY, live);
+    watchRoom(task, folder, ROOM_REMEDY, live).catch((error: unknown) => stop.abort(error));
     await restoreFiles(task, plan, dataDir, join(folder, 'tablespaces'));
     await replay(task, plan, {
       dataDir,

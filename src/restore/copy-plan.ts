@@ -86,7 +86,7 @@ async function requireRoomForCopy({ context }: Work, layout: Layout, bytes: numb
     const sum = (byDevice.get(dev) ?? 0) + size;
     byDevice.set(dev, sum);
     left -= size;
-    await requireRoom(folder, sum, ROOM_REMEDY);
+    await requireRoom(folder, sum, ROOM_REMEDY, parts.places);
   };
   for (const [link, location] of Object.entries(layout))
     await place(location, Math.min(left, sizes?.[basename(link)] ?? 0));

@@ -71,7 +71,9 @@ export async function restoreCopy(
     if (damage !== null) warn(damage);
     await makePrivateFolder(folders.root);
     for (const folder of [folders.root, ...Object.values(plan.layout)])
-      watchRoom(task, folder, ROOM_REMEDY).catch((error: unknown) => stop.abort(error));
+      watchRoom(task, folder, ROOM_REMEDY, parts.places).catch((error: unknown) =>
+        stop.abort(error),
+      );
     await copyFiles(work, task, folders, plan);
     return await recover(inner, task, folders.path(RESTORED), plan);
   }).finally(() => stop.abort());

@@ -23,12 +23,10 @@ it(
     const [disk, state] = [processes.path('disk'), processes.path('state')];
     const disks = await smallDisks(processes, 512, [disk]);
     const clock = new RealClock();
-    let now = 0;
-    clock.now = () => now;
     let reserve = new Reserve(clock, state, 'wal');
     /** Megabytes held and free. */
-    const adjust = async (keepsLast = false, configured?: number): Promise<number[]> => {
-      await reserve.adjust(disks.path(disk), configured, keepsLast);
+    const adjust = async (keepsLast = false, configured?: number, growsTo?: number) => {
+      await reserve.adjust(disks.path(disk), configured, keepsLast, growsTo);
       return [(reserve.status?.heldBytes ?? -MB) / MB, disks.free(disk) / MB];
     };
     const early = await disks.fill(disk, 200);
@@ -45,8 +43,7 @@ it(
     expect(await adjust(true)).toEqual([64, 0]);
     expect(await adjust()).toEqual([0, 64]);
     for (const file of [first, second]) rmSync(file);
-    expect(await adjust()).toEqual([0, 512]);
-    now += 60_000;
+    expect(await adjust(false, undefined, 0)).toEqual([0, 512]);
     expect(await adjust()).toEqual([128, 384]);
     expect(await adjust(false, 0)).toEqual([-1, 512]);
   },

@@ -8,13 +8,33 @@ import type { Clock } from '../../base/clock.ts';
 import { readIfThere, removeIfThere, writeAtomically } from '../../base/files.ts';
 import type { DiskReserve } from '../../protocol/disk-reserve.ts';
 import { runOrThrow } from '../exec/run.ts';
+import type { Places } from '../options.ts';
 import { fullBelow, nextParts, PARTS, partsAfterRestart, reserveBytes, roomFor } from './plan.ts';
 
 /** PostgreSQL's tools skip this prefix, should a crash leave the empty file behind. */
 const NAME = 'pgsql_tmp.tenure-reserve';
-/** The delay of an allocation after a release or a failure. A round of the health checks fits into it. */
+/** The delay of an allocation after a failure. */
 const RETRY_MS = 20_000;
 const ALLOCATE_MS = 30_000;
+
+const recordOf = (stateDir: string, use: DiskReserve['use']): string =>
+  join(stateDir, `reserve.${use}`);
+
+const recordedBytes = async (record: string): Promise<number> =>
+  Math.max(0, Number(await readIfThere(record)) || 0);
+
+/** The free space below which the daemon takes the file system of `folder` for full. 0 if it has no reserve. */
+export async function fullBelowOn(
+  folder: string,
+  { dataDir, stateDir }: Pick<Places, 'dataDir' | 'stateDir'>,
+): Promise<number> {
+  const { dev } = await stat(folder);
+  const has = async (path: string): Promise<boolean> =>
+    (await stat(path).catch(() => null))?.dev === dev;
+  const use = (await has(dataDir)) ? 'data' : (await has(join(dataDir, 'pg_wal'))) && 'wal';
+  const bytes = use ? await recordedBytes(recordOf(stateDir, use)) : 0;
+  return bytes > 0 ? fullBelow(bytes) : 0;
+}
 
 export class Reserve {
   readonly #clock: Clock;
@@ -30,7 +50,7 @@ export class Reserve {
   constructor(clock: Clock, stateDir: string, use: DiskReserve['use']) {
     this.#clock = clock;
     this.#use = use;
-    this.#record = join(stateDir, `reserve.${use}`);
+    this.#record = recordOf(stateDir, use);
   }
 
   /** Null: there is no reserve. */
@@ -49,13 +69,26 @@ export class Reserve {
     };
   }
 
-  /** Measures the free space, and releases or allocates accordingly. Calls must not overlap. */
-  async adjust(folder: string, configured: number | undefined, keepsLast: boolean): Promise<void> {
+  /** Of the file system. Null: there is no reserve. */
+  get device(): number | null {
+    return this.#file?.device ?? null;
+  }
+
+  /**
+   * Measures the free space, and releases or allocates accordingly. Calls must not overlap.
+   * @param growsTo no released part is taken back beyond this number
+   */
+  async adjust(
+    folder: string,
+    configured: number | undefined,
+    keepsLast: boolean,
+    growsTo = PARTS,
+  ): Promise<void> {
     const { bavail, blocks, bsize, type } = await statfs(folder);
     const freeBytes = bavail * bsize;
     this.#disk = { freeBytes, totalBytes: blocks * bsize };
     const wanted = reserveBytes(blocks * bsize, type, configured);
-    this.#bytes ??= Math.max(0, Number(await readIfThere(this.#record)) || 0);
+    this.#bytes ??= await recordedBytes(this.#record);
     if (wanted === 0) return await this.remove();
     if (this.#file !== null && this.#file.device !== (await stat(folder)).dev) await this.remove();
     // A reserve is made or enlarged only with room to spare, so that it never fills the disk itself.
@@ -64,7 +97,7 @@ export class Reserve {
     const parts =
       this.#file === null
         ? partsAfterRestart(bytes, freeBytes)
-        : nextParts(this.#parts, bytes, freeBytes);
+        : Math.min(nextParts(this.#parts, bytes, freeBytes), Math.max(this.#parts, growsTo));
     if (this.#file !== null && parts === 0 && keepsLast) return;
     if (this.#file === null || parts !== this.#parts || bytes !== this.#bytes)
       await this.#hold(folder, bytes, parts);
@@ -83,6 +116,7 @@ export class Reserve {
       await (this.#file === null ? file.handle.close() : file.handle.truncate(length - growth));
       throw error;
     }
+    this.#allocateAt = Number.NEGATIVE_INFINITY;
     const resized = bytes !== this.#bytes;
     [this.#file, this.#bytes, this.#parts] = [file, bytes, parts];
     this.#disk.freeBytes -= growth;
