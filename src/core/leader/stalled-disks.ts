@@ -3,7 +3,7 @@
  * on one storage array, the kill would gain nothing and empty the unlogged tables (rule S11).
  */
 import { failoverPossible } from '../election/successors.ts';
-import { diskPendingMs, hungAfterMs, hungMs } from '../memory/unresponsive.ts';
+import { diskPendingMs, hungAfterMs, hungMs, pendingDiskText } from '../memory/unresponsive.ts';
 import type { Decision, Member, Observation } from '../model/model.ts';
 import { decision, type Situation } from '../situation.ts';
 
@@ -47,7 +47,7 @@ export function diskStalled({ observation, ours }: Situation): Decision | null {
   return decision(
     observation,
     'lead.disk-stalled',
-    `the data disk has not answered for ${Math.round(diskPendingMs(postgres, now) / 1000)} s; leaving PostgreSQL running because no member with a working disk can take over`,
+    `${pendingDiskText(postgres, now)}; leaving PostgreSQL running because no member with a working disk can take over`,
     [],
     1000,
   );

@@ -78,6 +78,12 @@ export function diskPendingMs({ diskPendingSince }: PostgresFacts, now: number):
   return now - (diskPendingSince ?? now);
 }
 
+/** The time includes the daemon's own waits for a processor, so it does not prove that the disk is at fault. */
+export function pendingDiskText(postgres: PostgresFacts, now: number): string {
+  const seconds = Math.round(diskPendingMs(postgres, now) / 1000);
+  return `an access to the data directory has been pending for ${seconds} s, because the machine is overloaded or its disk is slow`;
+}
+
 /** How long the server or its disk has been hung; null if it is not, or that is not certain yet. */
 export function hungMs(
   { since, looks }: Pick<ServerUnresponsiveness, 'since' | 'looks'>,

@@ -2,6 +2,7 @@
 
 import { resolveOwnRestoredKey } from '../dcs-reset/restored.ts';
 import { moveLeaderKey } from '../leader/leading.ts';
+import { pendingDiskText } from '../memory/unresponsive.ts';
 import { backupOf } from '../model/backup.ts';
 import { REPOSITORY } from '../model/job-texts.ts';
 import type { Decision, Job, Member, Observation, Step, Upstream } from '../model/model.ts';
@@ -86,7 +87,7 @@ export function unreadableDirectory(observation: Observation): Decision | null {
   const message =
     since === undefined
       ? `data directory: ${why}`
-      : `the data disk has not answered for ${Math.round((observation.now - since) / 1000)} s; waiting for it to respond`;
+      : `${pendingDiskText(observation.postgres, observation.now)}; waiting for it to finish`;
   return decision(observation, 'join.unreadable', message, [], 1000);
 }
 

@@ -36,8 +36,9 @@ describe('a data directory', () => {
       control: given.unknown('no answer'),
       diskPendingSince: given.NOW - 1500,
     });
-    const { rule, steps } = decide(given.replica({ postgres, memory: given.memory() }));
+    const { rule, steps, why } = decide(given.replica({ postgres, memory: given.memory() }));
     expect({ rule, steps }).toEqual({ rule: 'join.unreadable', steps: [] });
+    expect(why, 'a starved daemon sees the same').toMatch(/overloaded or its disk is slow/);
   });
 
   it('S4: an unreadable directory is not an empty one', () => {
