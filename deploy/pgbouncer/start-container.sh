@@ -9,4 +9,13 @@ entry() {
   entry postgres superuser
   entry tenure restapi
 } > /etc/pgbouncer/userlist.txt
-exec /usr/sbin/pgbouncer "$(dirname "$0")/pgbouncer.ini"
+file=$(cd "$(dirname "$0")" && pwd)/pgbouncer.ini
+# Makes the change that pgbouncer.ini advises for the image's version, unless that part of the file was edited.
+if grep -qx 'ignore_startup_parameters = extra_float_digits' "$file" && ! grep -q '^track_extra_parameters' "$file" \
+  && [ "$(grep '^\[' "$file" | tail -n 1)" = '[pgbouncer]' ]; then
+  including=$(mktemp)
+  printf '%s\n' "%include $file" 'track_extra_parameters = IntervalStyle, extra_float_digits' \
+    'ignore_startup_parameters =' > "$including"
+  file=$including
+fi
+exec /usr/sbin/pgbouncer "$file"

@@ -55,6 +55,7 @@ export const CLUSTER_FINDING_IDS: readonly string[] = [
   'poolers.route-unchecked',
   'poolers.session-mode',
   'poolers.setting-changed',
+  'poolers.startup-hang',
   'poolers.unidentified',
   'poolers.wait-timeout',
   'rewind.no-privileges',

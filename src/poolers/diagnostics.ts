@@ -5,6 +5,7 @@ import type { PoolerSettings } from './context.ts';
 import type { Discovery } from './discovery.ts';
 import type { Marker } from './markers.ts';
 import type { PgBouncer } from './pgbouncer.ts';
+import { canHangBeforeLogin } from './versions.ts';
 
 /**
  * @param markers of the unfinished pauses of this pooler
@@ -18,6 +19,7 @@ export async function diagnose(
 ): Promise<PoolerDiagnostics> {
   const config = await pooler.config();
   const ours = found?.routes.flatMap(({ databases }) => databases) ?? [];
+  const version = await pooler.version();
   const waitMs = 1000 * Number(config.query_wait_timeout);
   const pools = await pooler.pools();
   const admin = await pooler.isAdmin();
@@ -36,6 +38,7 @@ export async function diagnose(
     paused: await pooler.paused(admin && found !== null ? names : []),
     changed: changed.flat(),
     preparedStatementsOff: config.pool_mode !== 'session' && config.max_prepared_statements === '0',
+    ...(canHangBeforeLogin(version, config) && { hangingVersion: version }),
     databases: found && {
       sessionMode: ours.filter((name) =>
         pools.some((pool) => pool.database === name && pool.mode === 'session'),

@@ -50,12 +50,20 @@ export class PgBouncer {
     this.#console = this.#connection(CONSOLE);
   }
 
-  show(what: 'CONFIG' | 'DATABASES' | 'POOLS' | 'SERVERS' | 'USERS'): Promise<Row[]> {
+  show(
+    what: 'CLIENTS' | 'CONFIG' | 'DATABASES' | 'POOLS' | 'SERVERS' | 'USERS' | 'VERSION',
+  ): Promise<Row[]> {
     return this.#console.query(`SHOW ${what}`, COMMAND_MS);
   }
 
   async config(): Promise<Row> {
     return Object.fromEntries((await this.show('CONFIG')).map(({ key, value }) => [key, value]));
+  }
+
+  /** Such as 1.24.1. */
+  async version(): Promise<string> {
+    const [row] = await this.show('VERSION');
+    return /\d+(\.\d+)+/.exec(row?.version ?? '')?.[0] ?? '0';
   }
 
   /** Whether the user may run commands other than SHOW. */
@@ -190,6 +198,11 @@ export class PgBouncer {
 
   async reconnect(name: string): Promise<void> {
     await this.#console.query(`RECONNECT ${quoted(name)}`, COMMAND_MS);
+  }
+
+  /** From version 1.24 on. @param id of SHOW CLIENTS */
+  async disconnect(id: number): Promise<void> {
+    await this.#console.query(`KILL_CLIENT ${id}`, COMMAND_MS);
   }
 
   /** Runs a query as a client of the pooler. */

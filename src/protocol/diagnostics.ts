@@ -145,6 +145,8 @@ const pooler = () =>
       .optional(),
     /** PgBouncer could support prepared statements in transaction mode, but `max_prepared_statements` is 0. */
     preparedStatementsOff: z.boolean().optional(),
+    /** PgBouncer's version, if it and the settings meet the condition of CVE-2026-107349. */
+    hangingVersion: z.string().optional(),
     /** Whether PgBouncer finds its clients' passwords. Only the primary checks that. */
     lookup: z
       .object({

@@ -35,6 +35,28 @@ it('enables prepared statements where they exist, unless the operator has turned
   expect(withCorrections(chosen, off)).toBe(chosen);
 });
 
+it('tracks extra_float_digits instead of ignoring it, where PgBouncer can', () => {
+  const lines = (text: string) => text.match(/^(ignore_startup|track_extra)_parameters.*/gm);
+  const ignored = 'ignore_startup_parameters = extra_float_digits';
+  const tracked = 'track_extra_parameters = IntervalStyle, extra_float_digits';
+  expect(lines(pgbouncerConfig(machine, 'PgBouncer 1.18.0'))).toEqual([ignored]);
+  expect(lines(pgbouncerConfig(machine, 'PgBouncer 1.24.1'))).toEqual([tracked]);
+
+  const running = (track_extra_parameters: string) => ({
+    ignore_startup_parameters: 'extra_float_digits',
+    track_extra_parameters,
+  });
+  const beforeRestart = withCorrections(written, running('IntervalStyle'));
+  expect(lines(beforeRestart)).toEqual([tracked, ignored]);
+  expect(withCorrections(beforeRestart, running('IntervalStyle'))).toBe(beforeRestart);
+  const restarted = withCorrections(beforeRestart, running('IntervalStyle, extra_float_digits'));
+  expect(lines(restarted)).toEqual([tracked, 'ignore_startup_parameters =']);
+
+  const edited = written.replace(ignored, `${ignored},geqo`);
+  expect(withCorrections(edited, running('IntervalStyle'))).toBe(edited);
+  expect(withCorrections(written, running('search_path'))).toBe(written);
+});
+
 it("copies roles beside the operator's users, and locks one that is gone", () => {
   const roles = new Map(Object.entries({ own: 'copied', 'a"b': 'secret', 'two\nlines': 'x' }));
   const text = withRoles('"own" "kept"\n', roles);

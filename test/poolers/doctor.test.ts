@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { examine } from '../../src/health/examine.ts';
+import { canHangBeforeLogin } from '../../src/poolers/versions.ts';
 import type { PoolerDiagnostics } from '../../src/protocol/diagnostics.ts';
 import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
@@ -30,6 +31,7 @@ it.each([
     pooler({ lookup: { ...lookup, failed: [{ database: 'app', why: 'error' }] } }),
   ],
   ['poolers.roles-missing', pooler({ lookup: { ...lookup, missingRoles: ['app'] } })],
+  ['poolers.startup-hang', pooler({ hangingVersion: '1.24.1' })],
   ['poolers.login-retry', pooler({ loginRetrySeconds: 15 })],
   ['poolers.wait-timeout', pooler({ waitTimeoutTooShort: true })],
   ['poolers.session-mode', pooler({ databases: { ...databases, sessionMode: ['app'] } })],
@@ -40,6 +42,17 @@ it.each([
   const { findings } = examine(factsWith({ n1: { poolers }, n2: { poolers: pooler({}) } }));
   expect(findings).toMatchObject([{ id }]);
   expect(GUIDE).toContain(`\`${id}\``);
+});
+
+it.each([
+  ['1.19.1', 'extra_float_digits', false],
+  ['1.20.0', 'extra_float_digits', true],
+  ['1.26.0', 'extra_float_digits', true],
+  ['1.26.1', 'extra_float_digits', false],
+  ['1.24.1', 'extra_float_digits, options', false],
+  ['1.24.1', null, false],
+])('PgBouncer %s that ignores %s can hang: %s', (version, ignored, hangs) => {
+  expect(canHangBeforeLogin(version, { ignore_startup_parameters: ignored })).toBe(hangs);
 });
 
 it('asks for no change to what tenure-machine maintains', () => {

@@ -116,7 +116,6 @@ pgbouncer:
     tcp_keepidle: 30
     tcp_keepintvl: 10
     tcp_keepcnt: 3
-    ignore_startup_parameters: extra_float_digits
     log_connections: 0
     log_disconnections: 0
   resources:

@@ -62,6 +62,7 @@ export function* checkPoolers(facts: Facts): Results {
           "put a user from PgBouncer's admin_users into tenure.poolers",
         );
       yield* checkPooler(address, result.value);
+      yield* checkVersion(facts, address, result.value);
       yield* checkUnidentified(facts, address, result.value);
       yield* checkLookup(address, result.value);
     }
@@ -139,6 +140,21 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'After a pause, PgBouncer rejects new queries until it has a server connection.',
       'Move min_pool_size to the [pgbouncer] section, or remove it',
     );
+}
+
+function* checkVersion(facts: Facts, address: string, pooler: PoolerDiagnostics): Results {
+  if (pooler.hangingVersion === undefined) return;
+  const finding = warningsOn(address)(
+    'poolers.startup-hang',
+    `PgBouncer ${pooler.hangingVersion} runs with ignore_startup_parameters, which is the condition of CVE-2026-107349`,
+    'Unless the package has the fix of 1.26.1, a client without a password can make PgBouncer hang.',
+    'Update PgBouncer. Or move the names from ignore_startup_parameters to track_extra_parameters in pgbouncer.ini, and restart it',
+  );
+  const restart = step(
+    "tenure-machine moves extra_float_digits by itself, so with the settings of init a restart on the pooler's machine is enough. It disconnects the clients",
+    'sudo systemctl restart tenure-pgbouncer',
+  );
+  yield facts.services ? { ...finding, remedy: [restart, ...finding.remedy] } : finding;
 }
 
 function* checkUnidentified(facts: Facts, address: string, pooler: PoolerDiagnostics): Results {

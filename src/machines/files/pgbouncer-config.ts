@@ -16,6 +16,15 @@ const LOOKUP_QUERY = `SELECT * FROM ${PGBOUNCER_ROLE}.credentials($1)`;
 /** PgBouncer's default from version 1.24 on. */
 const PREPARED_STATEMENTS = 200;
 
+/**
+ * JDBC sends extra_float_digits at its login. An ignored parameter is the condition of CVE-2026-107349 in PgBouncer 1.20
+ * to 1.26.0, which can track it instead. Ignoring `options` too would avoid that, but drop a client's search_path silently.
+ */
+const IGNORED = 'ignore_startup_parameters = extra_float_digits';
+const IGNORED_LINE = new RegExp(`^${IGNORED}$`, 'm');
+/** IntervalStyle is the default. */
+const TRACKED = 'track_extra_parameters = IntervalStyle, extra_float_digits';
+
 const routeOf = ({ address, ports }: Machine): string =>
   `host=${localAddress(address)} port=${ports.primary}`;
 
@@ -26,7 +35,10 @@ export function poolerUrls({ layout, ports }: Machine, addresses: readonly strin
   );
 }
 
-export function pgbouncerConfig(machine: Machine): string {
+/** @param version what `pgbouncer --version` prints; empty if it is not installed yet */
+export function pgbouncerConfig(machine: Machine, version = ''): string {
+  const [, major = 0, minor = 0] = /(\d+)\.(\d+)/.exec(version)?.map(Number) ?? [];
+  const canTrack = major > 1 || minor >= 20;
   const { address, layout, ports } = machine;
   const route = routeOf(machine);
   return `; PgBouncer in front of this machine's HAProxy. After a change, run: systemctl reload tenure-pgbouncer
@@ -68,7 +80,7 @@ server_login_retry = 0.1
 tcp_keepidle = 30
 tcp_keepintvl = 10
 tcp_keepcnt = 3
-ignore_startup_parameters = extra_float_digits
+${canTrack ? TRACKED : IGNORED}
 log_connections = 0
 log_disconnections = 0
 `;
@@ -77,10 +89,22 @@ log_disconnections = 0
 const addTo = (text: string, section: string, line: string): string =>
   text.replace(new RegExp(`^\\[${section}\\].*`, 'm'), (heading) => `${heading}\n${line}`);
 
+/** Takes two steps, because a reload applies ignore_startup_parameters, and only a restart track_extra_parameters. */
+function withTracking(text: string, settings: Row): string {
+  const { track_extra_parameters: tracked, ignore_startup_parameters: ignored } = settings;
+  if (tracked === undefined || ignored !== 'extra_float_digits') return text;
+  if (/\bextra_float_digits\b/.test(tracked ?? ''))
+    return text.replace(IGNORED_LINE, 'ignore_startup_parameters =');
+  // The operator's own list may be in an included file.
+  const isChosen =
+    /^\s*track_extra_parameters\b/m.test(text) || !/^(IntervalStyle)?$/.test(tracked ?? '');
+  return isChosen ? text : text.replace(IGNORED_LINE, `${TRACKED}\n${IGNORED}`);
+}
+
 /** @param settings those of the running PgBouncer */
 export function withCorrections(text: string, settings: Row): string {
   // An earlier release made every client of the probe PgBouncer's role. A reload cannot take `user` from an entry.
-  const corrected = text.replace(
+  const corrected = withTracking(text, settings).replace(
     new RegExp(`^tenure_probe( *=.*) user=${PGBOUNCER_ROLE}\\b`, 'm'),
     'tenure_probe_route$1',
   );

@@ -10,7 +10,7 @@ import { NAMESPACE, type Snapshot } from '../cluster.ts';
 import { PGBOUNCER_ROLE, pgbouncerConfig, poolerUrls } from '../files/pgbouncer-config.ts';
 import { hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
-import { clock, findProgram } from '../programs.ts';
+import { clock, findProgram, output } from '../programs.ts';
 import { stopPgBouncer, tellPgBouncer } from '../restarts/pgbouncer.ts';
 import type { Duty, DutyContext } from '../service/duty.ts';
 import { pgbouncerPassword } from '../service/pgbouncer-connection.ts';
@@ -74,7 +74,9 @@ async function createFiles(machine: Machine): Promise<boolean> {
   const { pgbouncer: password } = await readPasswords(layout);
   if (!(await exists(layout.pgbouncerUsers)))
     await writeAtomically(layout.pgbouncerUsers, `"${PGBOUNCER_ROLE}" "${password}"\n`, 0o600);
-  await writeAtomically(layout.pgbouncer, pgbouncerConfig(machine), 0o600);
+  const program = findProgram('pgbouncer');
+  const version = program === null ? '' : await output(program, '--version').catch(() => '');
+  await writeAtomically(layout.pgbouncer, pgbouncerConfig(machine, version), 0o600);
   return true;
 }
 

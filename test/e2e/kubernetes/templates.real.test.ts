@@ -158,6 +158,9 @@ it('keeps text and numbers as they were given', async () => {
     },
   });
   expect(file(manifests, 'pgbouncer.ini')).toContain('tcp_user_timeout = 12000000\n');
+  expect(file(manifests, 'pgbouncer.ini').match(/^\w+_parameters.*/gm)).toEqual([
+    'track_extra_parameters = IntervalStyle, extra_float_digits',
+  ]);
 });
 
 it('sets the idle limit of sessions, also for values from before it existed', async () => {

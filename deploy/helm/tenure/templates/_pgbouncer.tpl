@@ -12,7 +12,9 @@ auth_file = /run/pgbouncer/users.txt
 auth_user = pgbouncer_admin
 auth_dbname = postgres
 auth_query = SELECT * FROM pgbouncer.credentials($1)
-{{- range $key, $value := .Values.pgbouncer.settings }}
+{{- /* JDBC sends extra_float_digits. Ignoring it instead would meet the condition of CVE-2026-107349. */}}
+track_extra_parameters = {{ .Values.pgbouncer.settings.track_extra_parameters | default "IntervalStyle" }}, extra_float_digits
+{{- range $key, $value := omit .Values.pgbouncer.settings "track_extra_parameters" }}
 {{ $key }} = {{ kindIs "string" $value | ternary $value (toJson $value) }}
 {{- end }}
 {{ end }}
