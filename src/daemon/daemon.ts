@@ -267,6 +267,7 @@ export class Daemon {
       postgres: this.#postgres,
       store: this.#store,
       configured: () => this.#policy.server.diskReserveBytes,
+      onRefusal: () => this.#poolerLoader.poolers?.followReadOnly(),
       snapshot: () => this.#runtime.status.snapshot(),
     });
   }
@@ -285,6 +286,7 @@ export class Daemon {
         status: this.#runtime.status,
         peerTls: () => this.#credentials.access.peers.tls,
         backends: () => this.#postgres.diagnostics.backends(),
+        readOnly: () => this.#fullDisk.readOnly,
         logins: () => this.#postgres.diagnostics.logins(),
       },
       this.#etcd,

@@ -9,6 +9,20 @@ const disksOf = (member: MemberStatus): readonly DiskReserve[] =>
 
 export const isNearlyFull = (disk: DiskReserve): boolean => disk.usableBytes < spread(disk);
 
+/** Negative while space is lacking. Releasing a part of the reserve does not change it. */
+export const roomOf = (disks: readonly DiskReserve[]): number =>
+  disks.reduce((sum, { usableBytes, lackingBytes }) => sum + usableBytes - lackingBytes, 0);
+
+/** What must be freed on a disk that is nearly full, so that the member need not refuse more than it does. */
+export function neededOn(disk: DiskReserve, refuses: Refusal | null): number {
+  if (!isReleased(disk)) return spread(disk) - disk.usableBytes;
+  return Math.max(0, disk.lackingBytes - (refuses === null ? 0 : disk.bytes / 2));
+}
+
+const REFUSALS = [null, 'writes', 'clients'];
+export const isStricter = (one: Refusal | null, other: Refusal | null): boolean =>
+  REFUSALS.indexOf(one) > REFUSALS.indexOf(other);
+
 export function refusal(
   disks: readonly DiskReserve[],
   cluster: ClusterStatus | null,

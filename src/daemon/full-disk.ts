@@ -7,7 +7,8 @@ import { applyTemporarySettings } from '../postgres/conf/reconfigure.ts';
 import type { LocalPostgres } from '../postgres/local.ts';
 import { type Parts, timeoutsOf } from '../postgres/parts.ts';
 import { checkpointServer } from '../postgres/process/checkpoint.ts';
-import { Relief } from '../postgres/reserve/relief.ts';
+import { PARTS } from '../postgres/reserve/plan.ts';
+import { type EndedSession, Relief } from '../postgres/reserve/relief.ts';
 import { Reserve } from '../postgres/reserve/reserve.ts';
 import { spaceHolders } from '../postgres/space/holders.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
@@ -17,10 +18,19 @@ import {
   type Refusal,
   type ReserveStatus,
 } from '../protocol/disk-reserve.ts';
-import { holderText } from '../protocol/resources.ts';
+import { holderText, sizeText } from '../protocol/resources.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { ClusterStore } from '../store/cluster.ts';
-import { isNearlyFull, receivesWrites, refusal, successor } from './full-disk-plan.ts';
+import { Grace } from './full-disk-grace.ts';
+import {
+  isNearlyFull,
+  isStricter,
+  neededOn,
+  receivesWrites,
+  refusal,
+  roomOf,
+  successor,
+} from './full-disk-plan.ts';
 
 /** The next measurement comes before a writer of this speed could fill the disk. */
 const BYTES_PER_MS = 1024 ** 2;
@@ -30,6 +40,10 @@ const WRITERS_MS = 250;
 const CLUSTER_MS = 1000;
 /** For the space of deleted files to show in a measurement. */
 const FREEING_MS = 2000;
+/** More freed space than this shows that files are still being deleted. */
+const FREEING_BYTES = 16 * 1024 ** 2;
+/** A primary refuses for at least this long. A round of the health checks fits into it. */
+const REFUSAL_MS = 20_000;
 const SWITCHOVER_RETRY_MS = 10_000;
 const SWITCHOVER_EVERY_MS = 300_000;
 
@@ -39,6 +53,14 @@ export interface FullDiskOptions {
   /** `tenure.disk_reserve` */
   readonly configured: () => number | undefined;
   readonly snapshot: () => Snapshot;
+  readonly onRefusal: () => void;
+}
+
+function endedText({ pid, role, bytes, builds }: EndedSession): string {
+  const cause = builds
+    ? 'its transaction was building a table or an index, or held an exclusive lock'
+    : `it had ${sizeText(bytes)} of temporary files and tables`;
+  return `ended session ${pid} of ${role} to free the disk: ${cause}`;
 }
 
 export class FullDisk {
@@ -50,7 +72,10 @@ export class FullDisk {
   readonly #running = new Set<string>();
   #wake = new AbortController();
   #closed = false;
+  #isMeasured = false;
   #relief: Relief | null = null;
+  #grace: Grace | null = null;
+  #refusedAt = Number.NEGATIVE_INFINITY;
   /** Null while the disks have plenty of room. */
   #cluster: ClusterStatus | null = null;
   #switchoverAt = Number.NEGATIVE_INFINITY;
@@ -71,6 +96,11 @@ export class FullDisk {
     };
   }
 
+  get readOnly(): { readonly isOn: boolean; readonly isApplied: boolean } {
+    const { refuses, version, applied } = this.#parts.configuration.temporary;
+    return { isOn: refuses !== null, isApplied: this.#isMeasured && version === applied };
+  }
+
   /** Runs until {@link close}. Never rejects. */
   async run(clusterStatus: () => Promise<ClusterStatus>): Promise<void> {
     while (!this.#closed) {
@@ -88,7 +118,8 @@ export class FullDisk {
           await this.#switchOver(this.#cluster, clusterStatus);
         });
       else this.#cluster = null;
-      this.#refuse(refusal(disks, this.#cluster));
+      this.#respond(disks);
+      this.#isMeasured = true;
       this.#relieve();
       const ms = Math.min(LONGEST_MS, ...disks.map((disk) => disk.usableBytes / BYTES_PER_MS));
       await this.#parts.clock.wait(Math.max(SHORTEST_MS, ms), this.#wake.signal);
@@ -115,11 +146,62 @@ export class FullDisk {
     const folder = (await stat(stateDir)).dev === dev ? stateDir : dataDir;
     const keepsLast =
       leaderDeadline === null && (this.#cluster === null || receivesWrites(this.#cluster));
-    const configured = this.#options.configured();
+    const isRecent = this.#parts.clock.now() - this.#refusedAt < REFUSAL_MS;
+    const refuses = leaderDeadline !== null && isRecent ? this.status.refuses : null;
+    const growsTo = refuses === null ? PARTS : { writes: 1, clients: 0 }[refuses];
+    const rules = [this.#options.configured(), keepsLast, growsTo] as const;
     try {
-      await this.#data.adjust(folder, configured, keepsLast);
+      await this.#data.adjust(folder, ...rules);
     } finally {
-      await (hasWalDisk ? this.#wal.adjust(wal, configured, keepsLast) : this.#wal.remove());
+      await (hasWalDisk ? this.#wal.adjust(wal, ...rules) : this.#wal.remove());
+    }
+  }
+
+  #respond(disks: readonly DiskReserve[]): void {
+    const { clock, log } = this.#parts;
+    const wanted = refusal(disks, this.#cluster);
+    // At the daemon's start, a refusal continues that of the previous daemon.
+    const canWait = this.#isMeasured && this.#options.snapshot().state === 'running';
+    if (isStricter(wanted, this.status.refuses)) {
+      if (canWait) this.#grace ??= new Grace(clock, () => this.#endSpaceUsers());
+      const isSpent = disks.some(({ heldBytes }) => heldBytes === 0);
+      if (this.#grace?.isOver(roomOf(disks), isSpent) === false) return;
+      this.#refusedAt = clock.now();
+    } else if (this.#grace !== null && wanted === null)
+      log('info', 'the disk filled up for a moment, and has room again');
+    this.#grace = null;
+    this.#refuse(wanted);
+    if (wanted !== null) return;
+    this.#relief?.close();
+    this.#relief = null;
+  }
+
+  /** The disks that are full or, if the standbys have filled up first, nearly full. */
+  #shortDisks(): (DiskReserve & { readonly device: number })[] {
+    const reserves = [this.#data, this.#wal].flatMap(({ status, device }) =>
+      status !== null && device !== null ? [{ ...status, device }] : [],
+    );
+    return reserves.filter(reserves.some(isReleased) ? isReleased : isNearlyFull);
+  }
+
+  /** Never rejects. @returns whether it ended any */
+  async #endSpaceUsers(): Promise<boolean> {
+    const short = this.#shortDisks();
+    this.#relief ??= new Relief(this.#parts);
+    try {
+      const ended = await this.#relief.endSpaceUsers({
+        devices: short.map(({ device }) => device),
+        neededBytes: short.reduce((sum, disk) => sum + neededOn(disk, this.status.refuses), 0),
+        hasData: short.some(({ use }) => use === 'data'),
+      });
+      for (const session of ended) this.#parts.log('warning', endedText(session));
+      return ended.length > 0;
+    } catch (error) {
+      if (!this.#closed && this.#relief !== null)
+        this.#failures.warn(`could not end the sessions that fill the disk: ${messageOf(error)}`);
+      return false;
+    } finally {
+      this.#wake.abort();
     }
   }
 
@@ -128,13 +210,12 @@ export class FullDisk {
     if (refuses === configuration.temporary.refuses) return;
     configuration.temporary.set('refuses', refuses);
     if (refuses === null) {
-      this.#relief?.close();
-      this.#relief = null;
       this.#failures.clear();
       log('info', 'the restrictions for a full disk have ended');
       return;
     }
     this.#relief ??= new Relief(this.#parts);
+    this.#options.onRefusal();
     const full = this.status.disks.find(isReleased);
     this.#background(`log why ${refuses} are refused`, 0, async () => {
       const cause = full ? await this.#describe(full) : 'the disks of all standbys are full';
@@ -160,22 +241,35 @@ export class FullDisk {
     const { state, postgres } = this.#options.snapshot();
     const apply = (): Promise<void> => applyTemporarySettings(this.#parts);
     this.#background('apply the settings for a full disk', 0, apply);
-    if (relief === null || state !== 'running' || !postgres?.sql.known) return;
+    if (
+      relief === null ||
+      this.status.refuses === null ||
+      state !== 'running' ||
+      !postgres?.sql.known
+    )
+      return;
     const isPrimary = !postgres.sql.value.inRecovery;
     if (isPrimary)
       this.#background('stop the sessions that write', WRITERS_MS, () => relief.stopWriters());
+    const devices = this.#shortDisks().map(({ device }) => device);
+    this.#background('stop the sessions with temporary files', WRITERS_MS, () =>
+      relief.stopSorts(devices),
+    );
     this.#background('remove old WAL', 0, () => apply().then(() => relief.removeOldWal(isPrimary)));
   }
 
   async #switchOver(cluster: ClusterStatus, again: () => Promise<ClusterStatus>): Promise<void> {
     const { clock, log } = this.#parts;
-    if (clock.now() < this.#switchoverAt || successor(this.status.disks, cluster) === null) return;
+    const { disks, refuses } = this.status;
+    if (refuses === null || clock.now() < this.#switchoverAt) return;
+    if (successor(disks, cluster) === null) return;
     this.#switchoverAt = clock.now() + SWITCHOVER_RETRY_MS;
     // After the repair of the archive or the removal of a slot, only this may be missing.
     await checkpointServer(this.#parts, timeoutsOf(this.#parts).stallMs);
     await clock.wait(FREEING_MS);
     if (this.#closed) return;
     const latest = await again();
+    if (this.#grace !== null || roomOf(this.status.disks) > roomOf(disks) + FREEING_BYTES) return;
     const candidate = successor(this.status.disks, latest);
     if (candidate === null) return;
     const request = { leader: cluster.source, candidate, scheduledAt: null };

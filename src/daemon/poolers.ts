@@ -33,6 +33,7 @@ export class PoolerLoader {
     const context = { ...this.#context, settings: () => current.settings };
     const prefix = keysOf(config.namespace, config.scope).poolers;
     this.#loaded = { poolers: new Poolers(context, this.#store, prefix), current };
+    this.#loaded.poolers.followReadOnly();
   }
 }
 

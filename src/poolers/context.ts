@@ -27,5 +27,7 @@ export interface Context {
   readonly peerTls: () => PeerTls;
   /** `pid`, `usename` and `datname` of the local server's client sessions. */
   readonly backends: () => Promise<readonly Row[]>;
+  /** The mode for a full disk, and whether a new server connection has it already. */
+  readonly readOnly: () => { readonly isOn: boolean; readonly isApplied: boolean };
   readonly logins: () => Promise<Logins>;
 }

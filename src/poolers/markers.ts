@@ -1,6 +1,7 @@
 /**
  * The keys under `tenure/poolers/`: one for each paused pooler, written before PAUSE and deleted
- * after RESUME. They have no lease, because they must outlive their writer.
+ * after RESUME, and one under `read-only/` for each pooler whose clients a full disk may have left
+ * read-only. They have no lease, because they must outlive their writer.
  */
 import { z } from 'zod';
 import type { Clock } from '../base/clock.ts';
@@ -56,11 +57,16 @@ export class Markers {
   readonly #routes = new Set<string>();
   /** The stored keys that this process has written. */
   readonly #written = new Set<string>();
+  readonly #readOnlyPrefix: string;
+  readonly #readOnly = new Set<string>();
+  /** Called when a pooler is marked as read-only. */
+  onReadOnly: () => void = () => undefined;
   #onMarker: () => void = () => undefined;
 
   constructor(store: MarkerStore, prefix: string, clock: Clock) {
     this.#store = store;
     this.#prefix = prefix;
+    this.#readOnlyPrefix = `${prefix}read-only/`;
     this.#clock = clock;
   }
 
@@ -90,9 +96,9 @@ export class Markers {
   }
 
   async read(): Promise<StoredMarker[]> {
-    const before = this.all();
+    const before = [...this.#stored.keys(), ...this.#readOnly];
     const { kvs } = await this.#store.range(this.#prefix, CALL);
-    for (const { key } of before) if (!kvs.some((kv) => kv.key === key)) this.#stored.delete(key);
+    for (const key of before) if (!kvs.some((kv) => kv.key === key)) this.#drop(key);
     for (const kv of kvs) this.#apply(kv);
     return this.all();
   }
@@ -125,7 +131,26 @@ export class Markers {
 
   async remove(key: string): Promise<void> {
     await this.#transact([], { delete: key });
+    this.#drop(key);
+  }
+
+  /** Their addresses. */
+  readOnlyPoolers(): string[] {
+    return [...this.#readOnly].map((key) => key.slice(this.#readOnlyPrefix.length));
+  }
+
+  /** Earlier releases ignore the value, because it is no {@link Marker}. */
+  async markReadOnly(address: string): Promise<void> {
+    await this.#transact([], { put: this.#readOnlyPrefix + address, value: '{}' });
+  }
+
+  unmarkReadOnly(address: string): Promise<void> {
+    return this.remove(this.#readOnlyPrefix + address);
+  }
+
+  #drop(key: string): void {
     this.#stored.delete(key);
+    this.#readOnly.delete(key);
   }
 
   async #transact(compare: readonly Compare[], operation: Operation): Promise<boolean> {
@@ -137,9 +162,14 @@ export class Markers {
 
   #apply({ key, value, modRevision }: Change): void {
     if (this.#stored.get(key)?.modRevision === modRevision) return;
+    if (value !== null && key.startsWith(this.#readOnlyPrefix)) {
+      this.#readOnly.add(key);
+      this.onReadOnly();
+      return;
+    }
     const marker = value === null ? null : decode(value);
     if (marker === null) {
-      this.#stored.delete(key);
+      this.#drop(key);
       return;
     }
     this.#stored.set(key, { key, marker, modRevision, seenAt: this.#clock.now() });

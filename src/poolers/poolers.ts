@@ -15,6 +15,7 @@ import { checkLookup } from './lookup-check.ts';
 import { type Marker, type MarkerStore, Markers, type PausePlan } from './markers.ts';
 import { isAbout, Pause } from './pause.ts';
 import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
+import { ReadOnlyMode } from './read-only.ts';
 import { Recovery } from './recovery.ts';
 import { poll, waitForPrimary } from './route-check.ts';
 import { noLoginInProgress } from './server-logins.ts';
@@ -38,6 +39,7 @@ export class Poolers {
   readonly #context: Context;
   readonly #markers: Markers;
   readonly #recovery: Recovery;
+  readonly #readOnly: ReadOnlyMode;
   readonly #pools: SharedRead<PoolerReport<Pool[]>[]>;
   readonly #closed = new AbortController();
   readonly #moves = new Set<Promise<void>>();
@@ -47,6 +49,9 @@ export class Poolers {
     this.#context = context;
     this.#markers = new Markers(store, prefix, context.clock);
     this.#recovery = new Recovery(context, this.#markers, this.#closed.signal);
+    const discover = (pooler: PgBouncer): Promise<Discovery> => this.#discover(pooler);
+    this.#readOnly = new ReadOnlyMode(context, this.#markers, discover, this.#closed.signal);
+    this.#markers.onReadOnly = () => this.followReadOnly();
     this.#recovery.start();
     const read = (): Promise<PoolerReport<Pool[]>[]> =>
       this.#report(COMMAND_MS, (pooler) => pooler.pools());
@@ -64,6 +69,11 @@ export class Poolers {
       const move = this.#move(over, signal, proceed, hold).finally(() => this.#moves.delete(move));
       this.#moves.add(move);
     });
+  }
+
+  /** To be called when the read-only mode of a full disk begins. */
+  followReadOnly(): void {
+    this.#readOnly.wake();
   }
 
   pools(): Promise<PoolerReport<Pool[]>[]> {

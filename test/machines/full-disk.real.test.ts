@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseDocument } from 'yaml';
 import type { Finding } from '../../src/protocol/health.ts';
 import { Lab, waitFor } from '../support/lab/index.ts';
@@ -17,6 +17,10 @@ const POLL = { timeout: 120_000, interval: 500 };
 const WRITABLE = 'SET default_transaction_read_only = off';
 const JUNK = "INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 4000)";
 const SWITCH = 'SELECT pg_switch_wal()';
+const UNLIMITED = 'SET temp_file_limit = -1';
+const ENDLESS = "SELECT repeat('x', 999) || generate_series(1, 2000000) AS filler";
+/** From 1.26 on, PgBouncer keeps default_transaction_read_only for each client. */
+const NEWER_PGBOUNCER = process.env.TENURE_LAB_NEWER_PGBOUNCER_DIR;
 
 describe('a full disk', needs(canMount, 'mount namespaces'), () => {
   let lab: Lab;
@@ -84,6 +88,38 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
       500,
     );
 
+  /** A client of db1's PgBouncer that logs in again only when it is disconnected, as an application's pool does. */
+  function pooled(database = 'postgres'): () => Promise<unknown> {
+    let client: pg.Client | undefined;
+    const end = (): void => {
+      void client?.end();
+      client = undefined;
+    };
+    onTestFinished(end);
+    return async () => {
+      try {
+        if (client === undefined) {
+          client = new pg.Client({ ...db1.login(PORTS.pgbouncer), database });
+          await client.on('error', () => undefined).connect();
+        }
+        return (await client.query('SHOW transaction_read_only')).rows[0].transaction_read_only;
+      } catch (error) {
+        end();
+        return String(error);
+      }
+    };
+  }
+
+  /** In turn, so that they share a server connection. */
+  async function allHave(mode: 'on' | 'off', clients: (() => Promise<unknown>)[]): Promise<void> {
+    const modes = async (): Promise<unknown[]> => {
+      const found = [];
+      for (const ask of clients) found.push(await ask());
+      return found;
+    };
+    await expect.poll(modes, { ...POLL, timeout: 60_000 }).toEqual(clients.map(() => mode));
+  }
+
   async function fullDisks(): Promise<string> {
     const findings: Finding[] = JSON.parse((await db1.ctl('doctor', '-f', 'json')).text).findings;
     return JSON.stringify(findings.filter(({ id }) => id === 'disk.full'));
@@ -107,13 +143,14 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
   }
 
   beforeAll(async () => {
+    if (NEWER_PGBOUNCER) vi.stubEnv('PATH', `${NEWER_PGBOUNCER}:${process.env.PATH}`);
     lab = Lab.open();
     const machine = siteIn(lab);
     db1 = machine('db1');
     all = [db1, machine('db2'), machine('db3')];
     disks = await smallDisks(lab, 768, [...all.map(diskOf), lab.path('wal')]);
     [archive, broken] = [lab.path('archive'), join(lab.folder, 'broken')];
-    const token = await initPatiently(db1);
+    const token = await initPatiently(db1, '--pgbouncer');
     const command = `archive_command=test ! -e ${broken} && touch ${archive}/%f`;
     succeeded(await db1.ctl('edit-config', '--force', '-p', 'archive_mode=on', '-p', command));
     succeeded(await db1.ctl('restart', 'shop', '--force'));
@@ -135,6 +172,57 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
       await write("SELECT repeat('x', 999) || g FROM generate_series(1, 900000) g ORDER BY 1"),
     ).toContain('temp_file_limit');
     await db1.values("SELECT pg_drop_replication_slot('dead')");
+  });
+
+  it.each([
+    ['a sort', 0, [`${ENDLESS} ORDER BY 1`]],
+    ['a sort on a standby', 1, [`${ENDLESS} ORDER BY 1`]],
+    [
+      'a temporary table',
+      0,
+      [
+        'CREATE TEMP TABLE scratch (filler text)',
+        ...Array.from({ length: 200 }, () => `INSERT INTO scratch ${ENDLESS} LIMIT 4000`),
+      ],
+    ],
+    ['a new table that rolls back', 0, [`CREATE UNLOGGED TABLE built AS ${ENDLESS}`]],
+  ])('ends only the session that fills it with %s', async (_what, index, commands) => {
+    const machine = all[index] ?? db1;
+    const disk = diskOf(machine);
+    await expect.poll(() => machine.values('SELECT count(*) >= 0 FROM t'), POLL).toEqual([true]);
+    const from = logOf(machine).length;
+    const filler = await disks.fill(disk, 200);
+    onTestFinished(() => rmSync(filler));
+    const bystander = await db1.connect(PORTS.postgres);
+    onTestFinished(() => bystander.end());
+    await bystander.query('CREATE TEMP TABLE small AS SELECT 1');
+    await bystander.query('BEGIN; INSERT INTO t VALUES (0)');
+    const error = await asOperator(machine, UNLIMITED, ...commands).catch(String);
+    expect(error).toMatch(/administrator command|No space left|terminated|ECONNRESET|EPIPE/);
+    const log = () => logOf(machine).slice(from);
+    await expect.poll(log, POLL).toMatch(/has room again|this member refuses/);
+    expect(log()).not.toMatch(/this member refuses|requested a switchover/);
+    await bystander.query('COMMIT');
+    expect(await write()).toBe('done');
+    expect((await primary()).name).toBe('db1');
+  });
+
+  it("makes PgBouncer's clients read-only, and writable again", async () => {
+    const clients = Array.from({ length: 4 }, () => pooled());
+    await allHave('off', clients);
+    // In a pause, the primary stays.
+    succeeded(await db1.ctl('pause', '--wait'));
+    const filler = await disks.fill(diskOf(db1), 20);
+    try {
+      await writeUntil('read-only transaction', 'SELECT');
+      clients.push(pooled('template1'));
+      await allHave('on', clients);
+    } finally {
+      rmSync(filler);
+      succeeded(await db1.ctl('resume', '--wait'));
+    }
+    await recovers(0);
+    await allHave('off', [...clients, pooled('template1')]);
   });
 
   it('keeps the WAL and the primary while the archive fails', async () => {
@@ -168,9 +256,15 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
   });
 
   it('switches over when other files fill only the primary', async () => {
+    // The pause holds back the switchover until the pooled clients are read-only.
+    succeeded(await db1.ctl('pause', '--wait'));
     const filler = await disks.fill(diskOf(db1), 20);
+    const clients = [pooled(), pooled()];
+    await allHave('on', clients);
+    succeeded(await db1.ctl('resume', '--wait'));
     await expect.poll(async () => (await primary()).name, POLL).not.toBe('db1');
     await expect.poll(() => write(), POLL).toBe('done');
+    await allHave('off', clients);
     rmSync(filler);
     await recovers(1);
   });
