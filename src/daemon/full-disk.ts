@@ -161,7 +161,8 @@ export class FullDisk {
     const { clock, log } = this.#parts;
     const wanted = refusal(disks, this.#cluster);
     // At the daemon's start, a refusal continues that of the previous daemon.
-    const canWait = this.#isMeasured && this.#options.snapshot().state === 'running';
+    const canWait =
+      this.#isMeasured && this.#options.snapshot().postgres?.postmaster.kind === 'alive';
     if (isStricter(wanted, this.status.refuses)) {
       if (canWait) this.#grace ??= new Grace(clock, () => this.#endSpaceUsers());
       const isSpent = disks.some(({ heldBytes }) => heldBytes === 0);

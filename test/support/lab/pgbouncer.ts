@@ -18,6 +18,8 @@ export interface PgBouncerOptions {
   readonly settings?: Readonly<Record<string, string | number>>;
   /** A loopback address. Default: 127.0.0.1. */
   readonly host?: string;
+  /** Default: the installed one. */
+  readonly program?: string;
   /** Default: a free one. */
   readonly port?: number;
 }
@@ -55,7 +57,7 @@ export class PgBouncer {
       ...options.settings,
     });
     writeFileSync(file, deployed + overrides);
-    const running = await lab.spawn([PROGRAM, file], { name: 'pgbouncer', cwd: folder });
+    const running = await lab.spawn([options.program ?? PROGRAM, file], { name: 'pgbouncer', cwd: folder });
     const pooler = new PgBouncer(host, port, running);
     await waitFor('PgBouncer to answer', 30_000, () => {
       if (!running.isAlive()) throw new Error(`it exited: ${running.tail()}`);
