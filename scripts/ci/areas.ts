@@ -165,7 +165,12 @@ export const AREAS: readonly Area[] = [
     name: 'PgBouncer',
     sources: ['src/poolers', 'src/machines/pgbouncer', 'deploy/pgbouncer', 'bin/tenure-pgbouncer'],
     main: real('poolers/poolers'),
-    more: [real('**/*pgbouncer*'), real('poolers/*'), systemd('change')],
+    more: [
+      real('**/*pgbouncer*'),
+      real('poolers/*'),
+      real('machines/full-disk'),
+      systemd('change'),
+    ],
   },
   {
     name: 'the daemon and its configuration',

@@ -47,7 +47,10 @@ it.each([
   expect(await relief.endSpaceUsers({ ...shortage, devices: [], hasData: false })).toEqual([]);
   await expect.poll(() => relief.endSpaceUsers(shortage), SOON).toMatchObject([{ pid }]);
   await expect
-    .poll(() => lab.ask(node, `SELECT FROM pg_stat_activity WHERE ${pid} IN (pid, leader_pid)`), SOON)
+    .poll(
+      () => lab.ask(node, `SELECT FROM pg_stat_activity WHERE ${pid} IN (pid, leader_pid)`),
+      SOON,
+    )
     .toEqual([]);
   await other.client.query('COMMIT');
 });

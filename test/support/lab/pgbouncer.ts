@@ -57,7 +57,10 @@ export class PgBouncer {
       ...options.settings,
     });
     writeFileSync(file, deployed + overrides);
-    const running = await lab.spawn([options.program ?? PROGRAM, file], { name: 'pgbouncer', cwd: folder });
+    const running = await lab.spawn([options.program ?? PROGRAM, file], {
+      name: 'pgbouncer',
+      cwd: folder,
+    });
     const pooler = new PgBouncer(host, port, running);
     await waitFor('PgBouncer to answer', 30_000, () => {
       if (!running.isAlive()) throw new Error(`it exited: ${running.tail()}`);
