@@ -10,7 +10,10 @@ import type { Machine } from '../../src/machines/settings.ts';
 
 const machine = { address: '10.0.0.11', layout: layoutOf('/'), ports: DEFAULT_PORTS } as Machine;
 const read = (name: string) =>
-  withServers(machine, readFileSync(join(import.meta.dirname, name), 'utf8'), []);
+  withServers(machine, readFileSync(join(import.meta.dirname, name), 'utf8'), []).replaceAll(
+    / tcp-ut \S+/g,
+    '',
+  );
 const [earlier, holding] = [read('earlier-haproxy.cfg'), read('haproxy-0.3.0.cfg')];
 
 /** The settings of each section, in any order. */
@@ -44,14 +47,13 @@ it("keeps the operator's edits, and holds for 5 s with their timeout", () => {
   expect(text).toMatch(/set-var\(proc.attempt\).*\n {4}tcp-request content accept if \{ req.len/s);
 });
 
-it("keeps the operator's balance, keepalives and tcp-ut, also those from after the update", () => {
+it("keeps the operator's balance and keepalives, also those from after the update", () => {
   const text = withPresentRules(
     holding
       .replace(/(?<=5001\n.*\n +balance )roundrobin/, 'leastconn')
-      .replace('srvtcpka-idle 30s', 'srvtcpka-idle 3s')
-      .replace('default-server inter 200ms', '$& tcp-ut 5m'),
+      .replace('srvtcpka-idle 30s', 'srvtcpka-idle 3s'),
   );
-  expect(text).toMatch(/tcp-ut 30s.*srvtcpka-idle 3s.*tcp-ut 5m.*balance leastconn/s);
+  expect(text).toMatch(/srvtcpka-idle 3s.*balance leastconn/s);
   expect(text).not.toContain('balance source');
   const undone = withPresentRules(holding).replace('balance source', 'balance roundrobin');
   expect(withPresentRules(undone)).toBe(undone);

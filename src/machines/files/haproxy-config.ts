@@ -11,6 +11,7 @@ import {
   HAPROXY_DEFAULTS,
   haproxyText,
   indented,
+  SLOT_USER_TIMEOUT,
   serverTarget,
 } from './haproxy-template.ts';
 
@@ -27,7 +28,7 @@ function serverLines(machine: Machine, backend: Backend, machines: readonly Serv
   const lines = slotsOf(machines).map(([id, server]) => {
     const { address } = server ?? machine;
     const host = address.includes(':') ? `[${address}]` : address;
-    const target = serverTarget(backend, id, machine.ports);
+    const target = serverTarget(backend, id, machine.ports, SLOT_USER_TIMEOUT);
     return `server ${id} ${host}:${target} ${server ? `# ${server.name}` : 'disabled'}`;
   });
   const begin = `# BEGIN ${backend}: tenure-machine rewrites these lines. Put options into default-server.`;

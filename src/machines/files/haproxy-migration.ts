@@ -12,10 +12,10 @@ import {
 import {
   HAPROXY_DEFAULTS,
   LONG_REPLICA_CHECK,
-  LOST_SERVER_RULE,
   longCheck,
   REPLICA_BALANCE,
   SERVER_PROBES,
+  SLOT_USER_TIMEOUT,
   VERSION_RULE,
   VERSION_VARIABLE,
 } from './haproxy-template.ts';
@@ -24,6 +24,9 @@ import {
 const WAITING_CONNECTIONS = Number(HAPROXY_DEFAULTS.maxconn.global) - 2020;
 const SECTION =
   /^(?=[ \t]*(?:global|defaults|listen|frontend|backend|resolvers|peers|userlist)\s)/m;
+
+/** The start of a server line of `init` in `primary` or `replicas`, which has no tcp-ut yet. */
+const SLOT_TARGET = /^ *server m\d+ \S+ (?=agent-check |check port )/gm;
 
 class EditedRules extends Error {}
 
@@ -49,15 +52,14 @@ export function withPresentRules(text: string): string {
   };
   if (!text.includes(`server ${HOLD_SERVER} `)) addHoldRules({ read, edit });
   addSessionRules({ read, edit });
-  return sections.join('');
+  return sections.join('').replace(SLOT_TARGET, (start) => `${start}${SLOT_USER_TIMEOUT} `);
 }
 
-/** Replaces only lines that are as `init` wrote them. The operator's later `default-server` options take precedence. */
+/** Replaces only lines that are as `init` wrote them. */
 function addSessionRules({ read, edit }: Sections): void {
   edit('global', (section) => section.replace('\n', `\n${VERSION_RULE}\n`));
   edit('defaults', (section) =>
     section
-      .replace('\n', `\n${LOST_SERVER_RULE}\n`)
       .replace(/srvtcpka-idle 30s$/m, SERVER_PROBES.idle)
       .replace(/srvtcpka-intvl 10s$/m, SERVER_PROBES.interval),
   );

@@ -20,10 +20,9 @@ export const VERSION_RULE = `\
     # Tells tenure-machine that this file needs no update.
     set-var ${VERSION_VARIABLE} int(2)`;
 
-export const LOST_SERVER_RULE = `\
-    # Ends a session whose server acknowledges nothing, also after a reload, when no checks run. Linux
-    # also ends one whose server reads nothing for this long while the buffers are full.
-    default-server tcp-ut 30s`;
+const USER_TIMEOUT = '30s';
+/** tenure-machine rewrites the server lines of `init`, so the operator changes the time with `setenv TCP_UT`. */
+export const SLOT_USER_TIMEOUT = `tcp-ut "\${TCP_UT-${USER_TIMEOUT}}"`;
 
 /** With tcp-ut, a session ends at the first unanswered probe after that time, so several must come before it. */
 export const SERVER_PROBES = { idle: 'srvtcpka-idle 10s', interval: 'srvtcpka-intvl 5s' };
@@ -72,11 +71,12 @@ export function serverTarget(
   backend: Backend,
   name: string,
   ports: { readonly rest: number; readonly postgres: number },
+  userTimeout = `tcp-ut ${USER_TIMEOUT}`,
 ): string {
   return {
     leader: `${ports.rest} check`,
-    primary: `${ports.postgres} agent-check agent-send "GET /${name} HTTP/1.0\\n\\n"`,
-    replicas: `${ports.postgres} check port ${ports.rest}`,
+    primary: `${ports.postgres} ${userTimeout} agent-check agent-send "GET /${name} HTTP/1.0\\n\\n"`,
+    replicas: `${ports.postgres} ${userTimeout} check port ${ports.rest}`,
   }[backend];
 }
 
@@ -148,7 +148,9 @@ ${indented([
     ${SERVER_PROBES.idle}
     ${SERVER_PROBES.interval}
     srvtcpka-cnt 3
-${LOST_SERVER_RULE}
+    # tcp-ut ends a session whose server acknowledges nothing, also after a reload, when no checks run. Linux
+    # also ends one whose server reads nothing for that long while the buffers are full. It is on each
+    # server line, because HAProxy ignores it in default-server.
 
     # How long a daemon may take to answer a check. A standby holds its answer for up to 900 ms.
     timeout check 1s

@@ -63,8 +63,8 @@ test('the lab’s HAProxy has the deployed settings and its own addresses', () =
   expect(config).not.toMatch(/node1|10\.0\.0|bind \*/);
   expect(config.match(/server n1 .*/g)).toEqual([
     'server n1 127.0.0.1:12 check',
-    String.raw`server n1 127.0.0.1:11 agent-check agent-send "GET /n1 HTTP/1.0\n\n"`,
-    'server n1 127.0.0.1:11 check port 12',
+    String.raw`server n1 127.0.0.1:11 tcp-ut 30s agent-check agent-send "GET /n1 HTTP/1.0\n\n"`,
+    'server n1 127.0.0.1:11 tcp-ut 30s check port 12',
   ]);
   expect(config).toContain('listen primary\n    bind 127.0.0.1:21\n');
   expect(config).toContain('agent-port 24');

@@ -40,7 +40,6 @@ defaults
     srvtcpka-idle 10s
     srvtcpka-intvl 5s
     srvtcpka-cnt 3
-    default-server tcp-ut 30s
     timeout check 1s
     default-server inter 200ms fastinter 5ms downinter 100ms fall 3 rise 1 on-marked-down shutdown-sessions
 
@@ -90,7 +89,7 @@ listen primary
     balance roundrobin
     timeout check 5s
     default-server agent-addr 127.0.0.1 agent-port 7001 agent-inter 5ms
-    {{- include "tenure.servers" (list . `5432 agent-check agent-send "GET /NAME HTTP/1.0\n\n"`) }}
+    {{- include "tenure.servers" (list . `5432 tcp-ut 30s agent-check agent-send "GET /NAME HTTP/1.0\n\n"`) }}
 
 listen replicas
     bind *:5001
@@ -99,7 +98,7 @@ listen replicas
     option httpchk OPTIONS /replica?drain
     http-check disable-on-404
     http-check expect status 200
-    {{- include "tenure.servers" (list . `5432 check port 8008`) }}
+    {{- include "tenure.servers" (list . `5432 tcp-ut 30s check port 8008`) }}
 
 frontend agent
     bind 127.0.0.1:7001
