@@ -75,7 +75,7 @@ export const AREAS: readonly Area[] = [
       'src/{fence,peers,state}',
       'bin/tenure-{guard,watchdog}',
     ],
-    main: real('e2e/cluster/takeover'),
+    main: real('e2e/cluster/{takeover,cut-off}'),
     more: [
       real('e2e/cluster/{hung,unpromotable,client-gate,held-logins}'),
       real('e2e/daemon/watchdog'),
@@ -102,7 +102,7 @@ export const AREAS: readonly Area[] = [
     sources: ['src/machines', 'src/machines/{commands,files,leaving}', 'src/machine.ts'],
     main: real('machines/lifecycle'),
     more: [
-      real('machines/{services,options,obstacles,restore-from}'),
+      real('machines/{removal,services,options,obstacles,restore-from}'),
       TUTORIAL,
       real('machines/**/*'),
       'chaos-machines',
@@ -142,7 +142,7 @@ export const AREAS: readonly Area[] = [
     name: 'full disks',
     sources: ['src/postgres/{reserve,space}'],
     main: real('postgres/reserve'),
-    more: [real('**/*{disk,reserve}*'), real('health/resources'), systemd('disk')],
+    more: [real('**/*{disk,reserve,relief}*'), real('health/resources'), systemd('disk')],
   },
   {
     name: "PostgreSQL's processes and settings",

@@ -12,11 +12,12 @@ const find = (pattern: string): string[] =>
 const ALL_FILES = find('test/**/*.test.ts');
 const REAL_FILES = ALL_FILES.filter((file) => file.endsWith('.real.test.ts'));
 
-/** Each of these keeps two cores busy, as every cluster of `init` does, so they run one at a time. */
+/** Each of these keeps two cores busy, as clusters of whole machines do, so they run one at a time. */
 export const SERIAL_FILES: readonly string[] = [
-  ...REAL_FILES.filter((file) => /\bsiteIn\(/.test(readFileSync(join(ROOT, file), 'utf8'))),
+  ...REAL_FILES.filter((file) =>
+    /\b(siteIn|inNamespaces)\(/.test(readFileSync(join(ROOT, file), 'utf8')),
+  ),
   ...find('test/ctl/maintenance/restore/*.real.test.ts'),
-  'test/e2e/cluster/held-logins.real.test.ts',
 ];
 
 /** These take about two minutes, and spread evenly over the shares. */
@@ -55,7 +56,6 @@ const SLOW_FILES: readonly string[] = [
   'test/ctl/maintenance/rolling/rolling.real.test.ts',
   'test/ctl/maintenance/rolling/killed.real.test.ts',
   'test/ctl/maintenance/drain/drain.real.test.ts',
-  'test/ctl/maintenance/drain/power-off.real.test.ts',
   'test/ctl/maintenance/upgrade-backups.real.test.ts',
   'test/ctl/maintenance/upgrade/interrupted.real.test.ts',
   'test/ctl/maintenance/upgrade/upgrade.real.test.ts',
@@ -100,7 +100,9 @@ const tutorial = (part: string): string =>
 /** The files that take clearly longer than the estimate of their kind, which is given below. */
 export const MINUTES: Readonly<Record<string, number>> = {
   'test/health/one-cause.real.test.ts': 7,
+  'test/machines/full-disk.real.test.ts': 5,
   'test/machines/recover.real.test.ts': 3,
+  'test/machines/rotation-again.real.test.ts': 3,
   [tutorial('health')]: 11,
   [tutorial('manual')]: 13,
   [tutorial('system')]: 10,
