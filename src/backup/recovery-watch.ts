@@ -52,8 +52,8 @@ export interface WatchOptions {
 interface Findings extends Omit<RecoveryStatus, 'checkedAt'> {
   /** Names the missing files, if the only new faults are files that a member may still archive. */
   readonly late?: string;
-  /** A new backup would make the present data restorable. `first`: the stanza has none of this database system. */
-  readonly needs?: 'backup' | 'first';
+  /** A new backup would make the present data restorable. `newestAt` is the catalog's, and null if it has none. */
+  readonly needs?: { readonly newestAt: number | null };
 }
 
 const NOTHING_YET: Findings = { windows: [], restorable: false, faults: [] };
@@ -68,7 +68,7 @@ function unreadable(text: string, { timeline }: Archiver): Findings {
   const history = historyName(timeline);
   const fault = only({ kind: 'unreadable', text });
   // A backup archives its timeline's history file.
-  return text.includes(history) ? { ...fault, late: history, needs: 'backup' } : fault;
+  return text.includes(history) ? { ...fault, late: history, needs: { newestAt: 0 } } : fault;
 }
 
 /** @param seen the newest backup when the examination began */
@@ -81,8 +81,9 @@ function unrestorableOf(
   if (unrestorable !== undefined || newest?.label !== seen) return unrestorable;
   // The schedule or the operator takes a cluster's very first backup.
   const { windows = [] } = recovery ?? {};
-  const isNew = needs === 'first' && newest === null && windows.length === 0;
-  return isNew ? undefined : { newestAt: newest?.at ?? 0 };
+  const isNew = needs.newestAt === null && newest === null && windows.length === 0;
+  // After a recovery, the state may not know the repository's last backups yet.
+  return isNew ? undefined : { newestAt: Math.max(newest?.at ?? 0, needs.newestAt ?? 0) };
 }
 
 /** Until the primary has archived a file of its timeline, the archive does not show which backups it has left behind. */
@@ -229,7 +230,7 @@ export class RecoveryWatch {
       windows: windowsOf(survey).slice(-KEPT),
       restorable: survey.isComplete && mismatch === null,
       ...(!survey.isComplete &&
-        mismatch === null && { needs: catalog.backups.length > 0 ? 'backup' : 'first' }),
+        mismatch === null && { needs: { newestAt: catalog.backups.at(-1)?.at ?? null } }),
       faults: faults.map((fault) => ({ ...fault, text: shortened(fault.text) })),
     };
   }
