@@ -4,14 +4,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { readCatalog } from '../../src/backup/catalog.ts';
+import { withMissingBackups } from '../../src/backup/missing-backups.ts';
 import { readArchiver } from '../../src/backup/primary-archiver.ts';
 import { RecoveryWatch, type WatchOptions } from '../../src/backup/recovery-watch.ts';
 import type { Gap } from '../../src/backup/restore-window.ts';
+import { dueJob } from '../../src/backup/schedule.ts';
+import { initialState } from '../../src/backup/state.ts';
 import { surveyArchive } from '../../src/backup/survey.ts';
 import { readControlHeader } from '../../src/postgres/wal/controlfile.ts';
 import { segmentName } from '../../src/postgres/wal/wal-math.ts';
+import { SCHEDULE } from './fixtures.ts';
 
 vi.mock('../../src/backup/catalog.ts', { spy: true });
+vi.mock('../../src/backup/missing-backups.ts', { spy: true });
 vi.mock('../../src/backup/primary-archiver.ts', { spy: true });
 vi.mock('../../src/backup/survey.ts', { spy: true });
 vi.mock('../../src/postgres/wal/controlfile.ts', { spy: true });
@@ -29,18 +34,19 @@ const gap = (timeline: number, from = 1, isDamaged = false): Gap[] => [
 
 type Repository = (seconds: number) => Gap[] | Error;
 
-async function firstReport(repository: Repository): Promise<string> {
+async function firstState(repository: Repository, backups: object[] = []) {
   const dataDir = mkdtempSync(join(tmpdir(), 'tenure-watch-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
   mkdirSync(join(dataDir, 'pg_wal/archive_status'), { recursive: true });
   let seconds = 0;
-  vi.mocked(readArchiver).mockResolvedValue({ timeline: 4 } as never);
+  vi.mocked(readArchiver).mockResolvedValue({ timeline: 4, segment: null } as never);
   vi.mocked(readControlHeader).mockResolvedValue({ systemIdentifier: '1' } as never);
   vi.mocked(readCatalog).mockResolvedValue({
     systemIdentifier: 1,
-    backups: [],
+    backups,
     archive: null,
   } as never);
+  vi.mocked(withMissingBackups).mockImplementation(async (_task, _tool, catalog) => catalog);
   vi.mocked(surveyArchive).mockImplementation(async () => {
     const gaps = repository(seconds);
     if (gaps instanceof Error) throw gaps;
@@ -74,8 +80,20 @@ async function firstReport(repository: Repository): Promise<string> {
     status: () => state,
   };
   await new RecoveryWatch(options as unknown as WatchOptions, stop.signal).run();
+  return { state, seconds };
+}
+
+async function firstReport(repository: Repository): Promise<string> {
+  const { state, seconds } = await firstState(repository);
   return `${state.recovery.faults[0]?.kind ?? 'no fault'} after ${seconds} s`;
 }
+
+it('asks for a backup after those of another history, even if the state does not know them yet', async () => {
+  const left = { label: 'F', at: 5000, hasPageErrors: false, damage: null };
+  const { state } = await firstState(() => [], [left]);
+  const inspected = { ...initialState(0), ...(state as object), newest: left };
+  expect(dueJob(inspected, { ...SCHEDULE, full: 0, incremental: 0, verify: 0 }, 6000)).toBe('full');
+});
 
 it.each<[string, string, Repository]>([
   ['a gap that the former primary fills', 'no fault after 15 s', (s) => (s < 2 ? gap(3) : [])],
