@@ -30,6 +30,9 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
     const { json } = await node.rest('/api/db/status', { deadlineMs: 20_000 });
     return (json as ClusterStatus).health?.findings.filter(({ id }) => !STANDING.test(id));
   };
+  const delayEtcd = (ms: number): void => {
+    if (proxy) proxy.delayMs = ms;
+  };
   const ctl = async (...args: string[]) =>
     expect(await ctlOn(primary, ...args)).toMatchObject({ exitCode: 0 });
 
@@ -46,7 +49,8 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
         return proxy.address;
       },
       dcs: {
-        ttl: 90,
+        // The throttled primary must keep its lease.
+        ttl: 300,
         loop_wait: 2,
         retry_timeout: 30,
         synchronous_mode: 'quorum',
@@ -115,6 +119,16 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
     await expect.poll(() => ours().at(-1), SOON).toBe('cleared failover.no-takeover');
   });
 
+  it('gives doctor one finding for a slow etcd, which is not yet a slow cluster', async () => {
+    onTestFinished(() => delayEtcd(0));
+    delayEtcd(400);
+    const found = async () =>
+      (await doctorOn(primary)).findings.filter(({ id }) => !STANDING.test(id));
+    await expect
+      .poll(found, SOON)
+      .toMatchObject([{ id: 'etcd.slow', problem: expect.stringContaining('n1, n2, n3') }]);
+  });
+
   it('sends one message about a slow cluster, and one when it has recovered', async () => {
     await expect.poll(() => open(primary), LATER).toEqual([]);
     const from = receiver.messages.length;
@@ -123,16 +137,16 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
     const timer = setInterval(() => {
       tick += 1;
       for (const [index, node] of throttled.entries())
-        if ((tick + 5 * index) % 14 === 0) node.resume();
+        if ((tick + 5 * index) % 14 < 2) node.resume();
         else node.pause();
     }, 1000);
     const recover = () => {
       clearInterval(timer);
       for (const node of throttled) node.resume();
-      if (proxy) proxy.delayMs = 0;
+      delayEtcd(0);
     };
     onTestFinished(recover);
-    if (proxy) proxy.delayMs = 400;
+    delayEtcd(400);
     await expect.poll(() => told(from).length, LATER).toBeGreaterThan(0);
     const { findings, summary } = await doctorOn(primary);
     recover();
