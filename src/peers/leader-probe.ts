@@ -1,6 +1,7 @@
 /** Checks whether the leader's daemon and PostgreSQL answer at all. No login is needed, and any byte counts. */
 import { createConnection, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { addressOf, handshake } from '../base/net/accepts.ts';
 import { lookup } from '../base/net/dns.ts';
 import type { PeerTls } from '../base/net/http.ts';
 
@@ -103,23 +104,14 @@ export class SocketProbe implements LeaderProbe {
   }
 }
 
-type Address = Pick<ProbeTarget, 'host' | 'port'>;
-
-function addressOf({ protocol, hostname, port }: URL): Address {
-  const host = hostname.replace(/^\[|\]$/g, '');
-  return { host, port: Number(port || (protocol === 'https:' ? 443 : 80)) };
-}
-
-/** The kernel completes a handshake however starved the programs are, so this tells a slow machine from a lost one. */
+/** See `Peers.accepts`. */
 export function acceptsConnections(target: ProbeTarget, timeoutMs: number): Promise<boolean> {
-  const connects = ({ host, port }: Address): Promise<void> =>
-    new Promise((resolve, reject) => {
-      const socket = createConnection({ host, port, lookup, timeout: timeoutMs });
-      socket.on('connect', resolve).on('connect', () => socket.destroy());
-      socket.on('timeout', () => socket.destroy()).on('close', reject);
-      socket.on('error', (error) => reachOf(error) === 'unknown' && resolve());
-    });
-  return Promise.any([target, addressOf(new URL(target.apiUrl))].map(connects)).then(
+  const attempts = [target, addressOf(new URL(target.apiUrl))].map((address) =>
+    handshake(address, timeoutMs).catch((error: Error) => {
+      if (reachOf(error) !== 'unknown') throw error;
+    }),
+  );
+  return Promise.any(attempts).then(
     () => true,
     () => false,
   );

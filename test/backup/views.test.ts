@@ -131,7 +131,9 @@ it('reports backups that all belong to another history, although no file is at f
   const { backup } = withRecovery({ restorable: false, windows: [] });
   const left = clusterStatus({ backup: { ...(backup as BackupStatus), noUsableBackup: true } });
   expect(reportText(report(left))).toContain('ERROR backup.none-usable');
-  expect(summarize({ ...factsWith(), status: known(left) }, []).restore).toContain('restore nothing');
+  expect(summarize({ ...factsWith(), status: known(left) }, []).restore).toContain(
+    'restore nothing',
+  );
   expect(exposition(CLUSTER_METRICS, left, { scope: 's', name: 'n' })).toMatch(
     /^tenure_backup_restorable\S+ 0$/m,
   );
