@@ -116,6 +116,7 @@ async function stop(server: Server, request: Partial<StopRequest>): Promise<void
       walSenders: () => server.senders ?? [],
       kill: () => server.killed.push('all'),
     },
+    suspension: { kill: () => false },
     session: { reset: () => undefined, query: async () => server.rows ?? [] },
     log: () => undefined,
   } as unknown as Parts;
