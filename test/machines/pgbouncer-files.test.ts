@@ -9,7 +9,7 @@ import { DEFAULT_PORTS, layoutOf } from '../../src/machines/layout.ts';
 import type { Machine } from '../../src/machines/settings.ts';
 
 const machine = { address: '10.0.0.1', layout: layoutOf('/'), ports: DEFAULT_PORTS } as Machine;
-const written = pgbouncerConfig(machine);
+const written = pgbouncerConfig(machine, '');
 const settings = {
   auth_user: 'tenure_pgbouncer',
   auth_query: 'SELECT * FROM tenure_pgbouncer.credentials($1)',

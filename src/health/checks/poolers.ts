@@ -151,7 +151,7 @@ function* checkVersion(facts: Facts, address: string, pooler: PoolerDiagnostics)
     'Update PgBouncer. Or move the names from ignore_startup_parameters to track_extra_parameters in pgbouncer.ini, and restart it',
   );
   const restart = step(
-    "tenure-machine moves extra_float_digits by itself, so with the settings of init a restart on the pooler's machine is enough. It disconnects the clients",
+    `With the settings of init a restart is enough, because tenure-machine edits the file. It disconnects the clients. Run on the machine of ${address}`,
     'sudo systemctl restart tenure-pgbouncer',
   );
   yield facts.services ? { ...finding, remedy: [restart, ...finding.remedy] } : finding;

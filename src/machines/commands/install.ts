@@ -10,12 +10,13 @@ import type { Terminal } from '../../ctl/session.ts';
 import { haproxyClientsText, onlyItself, pgbouncerHbaText } from '../access/client-files.ts';
 import { etcdConfig } from '../files/etcd-config.ts';
 import { haproxyConfig } from '../files/haproxy-config.ts';
-import { PGBOUNCER_ROLE, pgbouncerConfig } from '../files/pgbouncer-config.ts';
+import { PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
 import { servicesOf } from '../files/services.ts';
 import { type Adopted, tenureConfig } from '../files/tenure-config.ts';
 import type { Layout } from '../layout.ts';
 import { setFormerDataAside } from '../leaving/former-data.ts';
 import { readLeaveRecord } from '../leaving/record.ts';
+import { newPgBouncerConfig } from '../pgbouncer/new-config.ts';
 import { findOwner } from '../programs.ts';
 import type { EtcdFiles } from '../protocol.ts';
 import { type AsRoot, startRootWorker } from '../root/worker.ts';
@@ -147,7 +148,7 @@ function filesOf(
       () =>
         "# Included by postgresql.conf. The adopted server's settings are in tenurectl show-config.\n",
     ],
-    [!witness && cluster.pgbouncer, layout.pgbouncer, pgbouncerConfig],
+    [!witness && cluster.pgbouncer, layout.pgbouncer, newPgBouncerConfig],
     [
       !witness && cluster.pgbouncer,
       layout.pgbouncerUsers,

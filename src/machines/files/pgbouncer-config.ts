@@ -36,7 +36,7 @@ export function poolerUrls({ layout, ports }: Machine, addresses: readonly strin
 }
 
 /** @param version what `pgbouncer --version` prints; empty if it is not installed yet */
-export function pgbouncerConfig(machine: Machine, version = ''): string {
+export function pgbouncerConfig(machine: Machine, version: string): string {
   const [, major = 0, minor = 0] = /(\d+)\.(\d+)/.exec(version)?.map(Number) ?? [];
   const canTrack = major > 1 || minor >= 20;
   const { address, layout, ports } = machine;

@@ -7,16 +7,17 @@ import { valueAt } from '../../config/errors.ts';
 import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import { keysOf } from '../../store/codec/keys.ts';
 import { NAMESPACE, type Snapshot } from '../cluster.ts';
-import { PGBOUNCER_ROLE, pgbouncerConfig, poolerUrls } from '../files/pgbouncer-config.ts';
+import { PGBOUNCER_ROLE, poolerUrls } from '../files/pgbouncer-config.ts';
 import { hostPort } from '../layout.ts';
 import { isReachable } from '../network.ts';
-import { clock, findProgram, output } from '../programs.ts';
+import { clock, findProgram } from '../programs.ts';
 import { stopPgBouncer, tellPgBouncer } from '../restarts/pgbouncer.ts';
 import type { Duty, DutyContext } from '../service/duty.ts';
 import { pgbouncerPassword } from '../service/pgbouncer-connection.ts';
 import { processesOf, reload } from '../service/processes.ts';
 import { editYaml, type Machine, readDocument, readMachine, readPasswords } from '../settings.ts';
 import { remoteSql } from '../sql.ts';
+import { newPgBouncerConfig } from './new-config.ts';
 import { pgbouncerSetting, poolerEdits, withPgBouncerRule } from './setting.ts';
 
 const RECHECK_MS = 5000;
@@ -74,9 +75,7 @@ async function createFiles(machine: Machine): Promise<boolean> {
   const { pgbouncer: password } = await readPasswords(layout);
   if (!(await exists(layout.pgbouncerUsers)))
     await writeAtomically(layout.pgbouncerUsers, `"${PGBOUNCER_ROLE}" "${password}"\n`, 0o600);
-  const program = findProgram('pgbouncer');
-  const version = program === null ? '' : await output(program, '--version').catch(() => '');
-  await writeAtomically(layout.pgbouncer, pgbouncerConfig(machine, version), 0o600);
+  await writeAtomically(layout.pgbouncer, await newPgBouncerConfig(machine), 0o600);
   return true;
 }
 

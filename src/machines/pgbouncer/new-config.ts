@@ -1,0 +1,10 @@
+import { pgbouncerConfig } from '../files/pgbouncer-config.ts';
+import { findProgram, output } from '../programs.ts';
+import type { Machine } from '../settings.ts';
+
+/** The first pgbouncer.ini of a machine, for the PgBouncer that is installed there. */
+export async function newPgBouncerConfig(machine: Machine): Promise<string> {
+  const program = findProgram('pgbouncer');
+  const version = program === null ? '' : await output(program, '--version').catch(() => '');
+  return pgbouncerConfig(machine, version);
+}
