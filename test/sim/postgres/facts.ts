@@ -88,7 +88,12 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
   const { inRecovery, replication, replay } = server;
   const { end } = disk.wal;
   const walReceiver = receiverOf(machine);
-  const { timeline } = inRecovery && walReceiver === null ? replay.position : disk.wal;
+  // As in ReceivedWal: a restarted standby without an upstream reports the end of the WAL on its disk.
+  const isFoundOnDisk =
+    replication.received === null && disk.upstream === null && disk.wal.end > replay.position.end;
+  const received = isFoundOnDisk ? disk.wal.end : replication.received;
+  const replays = inRecovery && walReceiver === null && !isFoundOnDisk;
+  const { timeline } = replays ? replay.position : disk.wal;
   const { delayMs } = replay.conditions;
   return {
     known: true,
@@ -99,7 +104,7 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
       postmasterStartTime: `${STARTED}.${String(server.generation).padStart(6, '0')}+00:00`,
       timeline,
       currentLsn: inRecovery ? null : end,
-      receiveLsn: inRecovery ? replication.received : null,
+      receiveLsn: inRecovery ? received : null,
       replayLsn: inRecovery ? replay.position.end : null,
       replayTimestamp: null,
       replayPaused: replay.paused,
