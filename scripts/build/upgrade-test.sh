@@ -4,7 +4,7 @@
 # on systemd machines. Needs the npm registry.
 #   --no-machines   without the systemd machines, which need Docker or root
 set -eu
-releases="d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7 c40c0db323789f1c4c9b12ab9f11d7641056be0a 1ed08814112c7ce2eb65b4e8cc599dde6699cd2f"
+releases="9ce8cb059bd32dd12858372caf087131afd17e4f d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7 c40c0db323789f1c4c9b12ab9f11d7641056be0a 1ed08814112c7ce2eb65b4e8cc599dde6699cd2f"
 machines=yes
 [ "${1:-}" != --no-machines ] || { machines=; shift; }
 cd "$(dirname "$0")/../.."

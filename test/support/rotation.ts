@@ -138,7 +138,7 @@ const LONE_JOBS: readonly Job[] = [
   job('files', 7, 'test/model/takeover.sim.test.ts'),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) => job(`chaos-${mode}`, 1.5)),
   job('takeovers', 3),
-  job('upgrade', 6, ...find('test/e2e/upgrade/*.install.test.ts')),
+  job('upgrade', 8, ...find('test/e2e/upgrade/*.install.test.ts')),
   job('install', 5, ...find('test/e2e/install/*.install.test.ts')),
   job('site', 1),
   job('images', 10, ...IMAGE_FILES),
