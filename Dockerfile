@@ -1,5 +1,6 @@
-# Four images from Debian's packages: tenure (the daemon with PostgreSQL 17), etcd, haproxy, pgbouncer.
-#   docker build --target tenure -t tenure .      docs/guide/containers.md has the rest.
+# Images from Debian's packages. The last, tenure, is a whole machine, the daemon's sidecar, and every pod of the chart.
+# etcd, haproxy and pgbouncer are for docker-compose.yml.
+#   docker build -t tenure .      docs/guide/containers.md has the rest.
 # Works with the legacy builder too: no RUN --mount, COPY --chmod or heredocs.
 ARG DEBIAN=debian:trixie-slim
 ARG NODE=node:24-trixie-slim
@@ -60,11 +61,14 @@ FROM ${DEBIAN} AS tenure
 # Numbers that stay the same in every build: a volume belongs to them.
 RUN groupadd --system --gid 999 postgres \
  && useradd --system --uid 999 --gid postgres --home-dir /var/lib/postgresql --shell /bin/bash postgres
-# initdb is the daemon's business: no cluster is made at installation. C.UTF-8 is the locale there is.
+# initdb is the daemon's business: no cluster is made at installation. Data of the official image need en_US.UTF-8.
 RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.d/tenure.conf \
+ && echo 'en_US.UTF-8 UTF-8' > /etc/locale.gen \
  && apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends postgresql-17 pgbackrest openssl ca-certificates tini \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+      postgresql-17 pgbackrest pgbouncer etcd-server etcd-client haproxy \
+      ca-certificates curl locales nano openssl procps runit tini xz-utils zstd \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/log/*.log /var/log/apt \
  && install -d -o postgres -g postgres -m 2775 /run/postgresql \
  && install -d -o postgres -g postgres -m 0700 /var/lib/postgresql \
@@ -74,13 +78,21 @@ COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /build/dist /usr/lib/tenure/dist
 COPY package.json config.example.yaml /usr/lib/tenure/
 COPY bin /usr/lib/tenure/bin
-COPY deploy/containers/entrypoint.sh deploy/containers/health.sh /usr/lib/tenure/containers/
-COPY deploy/containers/tenure.yml /etc/tenure/tenure.yml
+COPY deploy/haproxy/tenure.lua /usr/lib/tenure/deploy/haproxy/
+COPY deploy/containers/*.sh /usr/lib/tenure/containers/
+COPY deploy/containers/tenure.yml /etc/tenure-sidecar/tenure.yml
+# A whole machine keeps all its files on the volume: machine.sh changes the link /var/local/tenure/etc.
 RUN ln -s /usr/lib/tenure/bin/tenure /usr/local/bin/tenure \
  && ln -s /usr/lib/tenure/bin/tenurectl /usr/local/bin/tenurectl \
- && ln -s /usr/lib/tenure/containers/health.sh /usr/local/bin/tenure-health
-# docker exec NODE tenurectl list
-ENV TENURECTL_CONFIG_FILE=/etc/tenure/tenure.yml
+ && ln -s /usr/lib/tenure/containers/health.sh /usr/local/bin/tenure-health \
+ && install -d -o postgres -g postgres /var/local/tenure \
+ && ln -s /etc/tenure-sidecar /var/local/tenure/etc \
+ && ln -s /var/local/tenure/etc /etc/tenure \
+ && ln -s postgresql/tenure.d/lib /var/lib/tenure
+# For tenurectl and sv under docker exec.
+ENV TENURECTL_CONFIG_FILE=/etc/tenure/tenure.yml SVDIR=/var/local/tenure/services
+# Raising the daemon's priority would need a capability, so the daemon lowers that of PostgreSQL.
+ENV PG_NICE=10
 # Data directory (data) and the daemon's own state (data.tenure) side by side, below the mount point:
 # a new copy is then built beside the old data directory, and takes its place by a rename.
 VOLUME /var/lib/postgresql
@@ -89,5 +101,5 @@ USER postgres
 EXPOSE 5432 8008
 # SIGTERM goes to the daemon alone, which stops PostgreSQL and hands the lease over.
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --timeout=5s --retries=3 --start-period=60s CMD ["tenure-health", "/liveness"]
+HEALTHCHECK --interval=10s --timeout=5s --retries=3 --start-period=60s CMD ["tenure-health"]
 ENTRYPOINT ["tini", "--", "/usr/lib/tenure/containers/entrypoint.sh"]

@@ -1,11 +1,16 @@
 #!/bin/sh
-# The image's entry point. It accepts a configuration file or directory, a tenure option, or another
-# program to run (psql, bash). Without arguments it uses the image's configuration.
+# The image's entry point. With init, join or machine, the container is a whole machine. Otherwise it runs only the
+# daemon, with a configuration file or directory, a tenure option, or the image's configuration. It also runs
+# another program (psql, bash).
 set -eu
 default=/etc/tenure/tenure.yml
 
 case ${1:-} in
-  '') set -- "$default" ;;
+  init | join | machine) exec "${0%/*}/machine.sh" "$@" ;;
+  '')
+    [ ! -d /var/lib/postgresql/tenure.d ] || exec "${0%/*}/machine.sh"
+    set -- "$default"
+    ;;
   -*) ;;
   *)
     if [ ! -e "$1" ] || { [ -x "$1" ] && [ ! -d "$1" ]; }; then

@@ -106,7 +106,7 @@ export const AREAS: readonly Area[] = [
     sources: [
       'src/machines',
       'src/machines/{postgres,system}',
-      'src/ctl/machines{,/setup,/leave}',
+      'src/ctl/machines{,/setup,/setup/container,/leave}',
       'src/machines/*/config.ts',
       'src/procedures/step-list.ts',
       'src/machine.ts',

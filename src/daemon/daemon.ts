@@ -485,7 +485,13 @@ export class Daemon {
   }
 
   #drains(): NonNullable<Operator['drains']> {
-    const voters = new SingleFlight(() => readVoters(this.#credentials.tls.store, this.#clock));
+    const voters = new SingleFlight(() =>
+      readVoters(
+        this.#credentials.tls.store,
+        this.#clock,
+        this.#config.postgresql.connect_address.host,
+      ),
+    );
     return {
       write: (name, drain) => this.#store.writeDrained(name, drain),
       etcdVoters: () => voters.run(),

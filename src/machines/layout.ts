@@ -119,6 +119,14 @@ export function localAddress(address: string): string {
   return address.startsWith('127.') ? address : '127.0.0.1';
 }
 
+/** The address on which the services listen for the other machines. */
+export function listenAddress(machine: {
+  readonly address: string;
+  readonly published?: boolean | undefined;
+}): string {
+  return machine.published ? '0.0.0.0' : machine.address;
+}
+
 export function layoutFrom({ root = '/' }: { readonly root?: string }): Layout {
   // The path goes into the files of five programs, each with its own quoting.
   if (root !== '' && /^[\w./@+-]+$/.test(resolve(root))) return layoutOf(resolve(root));

@@ -43,6 +43,8 @@ const settingsSchema = z.object({
   scope: z.string().regex(NAME),
   name: z.string().regex(NAME),
   address: addressSchema,
+  /** The address is that of a container's host, which forwards the ports. */
+  published: z.boolean().optional(),
   /** The machine on which `init` ran. */
   first: z.boolean(),
   witness: z.boolean(),

@@ -138,7 +138,7 @@ export function environmentVariables(): readonly (readonly [string, string])[] {
 
 /** Read by the loader, the launcher, the Compose file or the tests; not settings. */
 const NOT_SETTINGS =
-  /^(CONFIGURATION|NODE|VERSION|IMAGE|SECRETS|CHROMIUM|FUZZ|(TEST|LAB|SIM|FUZZ|CHAOS|CONTAINERS)_.+)$/;
+  /^(CONFIGURATION|NODE|VERSION|IMAGE|SECRETS|CHROMIUM|FUZZ|(TEST|LAB|SIM|FUZZ|CHAOS|CONTAINERS|SETUP)_.+)$/;
 
 const OURS = /^(PATRONI|TENURE)_(.+)$/;
 

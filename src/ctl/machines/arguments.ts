@@ -4,6 +4,7 @@ import { type ProcedureOptions, SETUP_TIMEOUT_SECONDS } from '../../procedures/p
 import { type Format, formatOption } from '../formats.ts';
 import { timeoutOption, withProcedureOptions } from '../maintenance/arguments.ts';
 import { type InitBackupOptions, withInitBackupOptions } from './setup/backups/arguments.ts';
+import { setupArguments } from './setup/container/variables.ts';
 
 export interface RootOption {
   readonly root?: string;
@@ -153,6 +154,9 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
     .command('__prepare-etcd', { hidden: true })
     .option('--root <directory>')
     .action(run('prepareEtcd'));
+  program.command('__setup-from-variables', { hidden: true }).action(async () => {
+    await program.parseAsync(setupArguments(program, process.env), { from: 'user' });
+  });
   program
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')

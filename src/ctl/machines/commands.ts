@@ -1,5 +1,6 @@
 /** The commands that set up and remove machines. */
 
+import { isContainerMachine } from '../../base/container.ts';
 import { become, isRoot, serviceAccount } from '../../base/users/account.ts';
 import { keepFiles } from '../../base/users/kept-files.ts';
 import { controllerOf } from '../../base/users/path-control.ts';
@@ -9,6 +10,7 @@ import { layoutFrom } from '../../machines/layout.ts';
 import { MAX_MACHINES } from '../../machines/registry.ts';
 import { explainLockout } from '../../machines/rotation/missed.ts';
 import { serveMachine } from '../../machines/service/service.ts';
+import { enableServices } from '../../machines/system/runit.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import type { MachineCommands, RootOption } from './arguments.ts';
 import { printConnection } from './connection/command.ts';
@@ -73,6 +75,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     setAddress: (address, options) => setAddress(address, options, terminal),
     leave: (options) => leave(options, terminal),
     updateServices: async () => {
+      if (isContainerMachine()) return await on({}, ({ machine }) => enableServices(machine));
       if (!isRoot()) throw new Error('run this with sudo');
       terminal.say(
         (await updateServices(layoutFrom({})))

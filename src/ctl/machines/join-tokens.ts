@@ -1,6 +1,7 @@
 /** `tenurectl join-token`. */
 import { readFile } from 'node:fs/promises';
 import { clock } from '../../base/clock.ts';
+import { isContainerMachine } from '../../base/container.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { hostPort } from '../../machines/layout.ts';
 import { newToken, tokenText, withToken } from '../../machines/registry.ts';
@@ -24,8 +25,12 @@ export async function createToken(
   const contact = settings.port_offset === 0 ? address : hostPort(address, ports.machine);
   const flags = settings.stop_postgresql ? ' --stop-postgresql' : '';
   const limits = `${uses} ${uses === 1 ? 'machine' : 'machines'}, until ${new Date(expires).toISOString()}`;
-  terminal.say(`To add a machine, run this on it (${limits}):`);
-  terminal.say(`  sudo tenurectl join ${contact} --token ${tokenText(token)}${flags}`);
+  const join = `join ${contact} --token ${tokenText(token)}${flags}`;
+  terminal.say(
+    isContainerMachine()
+      ? `To add a host, start its container with this command (${limits}):\n  ${join}`
+      : `To add a machine, run this on it (${limits}):\n  sudo tenurectl ${join}`,
+  );
 }
 
 export async function listTokens(

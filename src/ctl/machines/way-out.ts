@@ -1,12 +1,11 @@
 /** What to tell the operator of a machine on which a command finds no etcd or no primary. */
 import { messageOf } from '../../base/errors.ts';
 import { exists, readIfThere } from '../../base/files.ts';
-import { isReachable } from '../../base/net/accepts.ts';
 import { recoveryFiles } from '../../machines/recovery/files.ts';
 import { holdText, readHold } from '../../machines/recovery/hold.ts';
 import { whyLockedOut } from '../../machines/rotation/missed.ts';
 import { knownVoters, type Machine } from '../../machines/settings.ts';
-import { isOwnAddress } from '../../machines/system/network.ts';
+import { hasAddress, isListening } from '../../machines/system/own-address.ts';
 
 const RESTORE =
   'If no database machine is left with its data, run tenurectl init --restore-from on a new one.';
@@ -21,7 +20,7 @@ async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<st
   if (hold !== null) return `${holdText(hold)}.`;
   if (await exists(recoveryFiles(layout).record))
     return `${holdText({ command: 'recover', by: name })}.`;
-  if (!(await isOwnAddress(address)))
+  if (!(await hasAddress(machine, address)))
     return `This machine no longer has the address ${address}. Run tenurectl member set-address or, if etcd has no quorum, tenurectl recover --address.`;
   if (missing === 'primary')
     return `Start the members that are down, and an election follows. If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;
@@ -30,7 +29,7 @@ async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<st
     return `${TRY_AGAIN} Only if it is lost for good, follow "Replacing your own etcd" in docs/guide/restoring.md.`;
   const voters = knownVoters(machine);
   const listening = await Promise.all(
-    voters.map((one) => isReachable(one, machine.ports.etcdClient)),
+    voters.map((one) => isListening(machine, one, machine.ports.etcdClient)),
   );
   const down = voters.filter((_voter, index) => !listening[index]);
   if (2 * down.length < voters.length)

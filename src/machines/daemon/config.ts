@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { holdsSecret } from '../../config/shared-keys.ts';
 import { initialAccess } from '../client-networks.ts';
 import { NAMESPACE } from '../cluster.ts';
-import { hostPort, localAddress } from '../layout.ts';
+import { hostPort, listenAddress, localAddress } from '../layout.ts';
 import { PGBOUNCER_ROLE, poolerUrls } from '../pgbouncer/config.ts';
 import { type ClusterSettings, commented, type Machine, type Passwords } from '../settings.ts';
 import { diskBytes, diskSettings } from './disk-settings.ts';
@@ -142,7 +142,7 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
     sslrootcert: layout.caCert,
   });
   const hosts = [...new Set([address, localAddress(address)])];
-  const listen = adopted?.listen ?? hosts.join(',');
+  const listen = machine.published ? listenAddress(machine) : (adopted?.listen ?? hosts.join(','));
   return {
     listen: `${listen.replace(/[^,]*:[^,]*/g, '[$&]')}:${ports.postgres}`,
     connect_address: hostPort(address, ports.postgres),
@@ -172,15 +172,14 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
 
 export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: Adopted): string {
   const { address, cluster, layout, ports } = machine;
-  const rest = hostPort(address, ports.rest);
   const { backup_repository: repository } = cluster;
   const tree = {
     scope: machine.scope,
     namespace: NAMESPACE,
     name: machine.name,
     restapi: {
-      listen: rest,
-      connect_address: rest,
+      listen: hostPort(listenAddress(machine), ports.rest),
+      connect_address: hostPort(address, ports.rest),
       certfile: layout.cert,
       keyfile: layout.key,
       cafile: layout.caCert,

@@ -1,6 +1,6 @@
 /** Generates etcd.yml, for etcd 3.4 and later. */
 import { join } from 'node:path';
-import { httpsUrl } from '../layout.ts';
+import { httpsUrl, listenAddress } from '../layout.ts';
 import { commented, type Machine } from '../settings.ts';
 
 /**
@@ -14,7 +14,8 @@ export const ANY_SOURCE_ADDRESS = {
   peer: 'skip-client-san-verification',
 } as const;
 
-export function etcdConfig({ name, address, first, layout, ports }: Machine): string {
+export function etcdConfig(machine: Machine): string {
+  const { name, address, first, layout, ports } = machine;
   const client = httpsUrl(address, ports.etcdClient);
   const peer = httpsUrl(address, ports.etcdPeer);
   const security = {
@@ -25,9 +26,9 @@ export function etcdConfig({ name, address, first, layout, ports }: Machine): st
   };
   const tree = {
     name,
-    'listen-client-urls': client,
+    'listen-client-urls': httpsUrl(listenAddress(machine), ports.etcdClient),
     'advertise-client-urls': client,
-    'listen-peer-urls': peer,
+    'listen-peer-urls': httpsUrl(listenAddress(machine), ports.etcdPeer),
     'initial-advertise-peer-urls': peer,
     'client-transport-security': security,
     'peer-transport-security': { ...security, [ANY_SOURCE_ADDRESS.peer]: true },

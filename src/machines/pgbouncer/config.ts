@@ -1,10 +1,11 @@
 /** pgbouncer.ini, and the edits that tenure-machine makes to it. */
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
-import { hostPort, type Layout, localAddress, type Ports } from '../layout.ts';
+import { hostPort, type Layout, listenAddress, localAddress, type Ports } from '../layout.ts';
 
 interface Machine {
   readonly address: string;
+  readonly published?: boolean | undefined;
   readonly layout: Layout;
   readonly ports: Ports;
 }
@@ -39,7 +40,7 @@ export function poolerUrls({ layout, ports }: Machine, addresses: readonly strin
 export function pgbouncerConfig(machine: Machine, version: string): string {
   const [, major = 0, minor = 0] = /(\d+)\.(\d+)/.exec(version)?.map(Number) ?? [];
   const canTrack = major > 1 || minor >= 20;
-  const { address, layout, ports } = machine;
+  const { layout, ports } = machine;
   const route = routeOf(machine);
   return `; PgBouncer in front of this machine's HAProxy. After a change, run: systemctl reload tenure-pgbouncer
 
@@ -49,7 +50,7 @@ export function pgbouncerConfig(machine: Machine, version: string): string {
 tenure_probe = ${route} dbname=postgres
 
 [pgbouncer]
-listen_addr = ${address}
+listen_addr = ${listenAddress(machine)}
 listen_port = ${ports.pgbouncer}
 unix_socket_dir =
 

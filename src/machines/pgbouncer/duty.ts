@@ -1,7 +1,6 @@
 /** Turns this machine's PgBouncer on and off. bin/tenure-pgbouncer starts it, and its files stay while it is off. */
 import { clock, within } from '../../base/clock.ts';
 import { createEmpty, exists, removeIfThere, writeAtomically } from '../../base/files.ts';
-import { isReachable } from '../../base/net/accepts.ts';
 import { valueAt } from '../../base/objects.ts';
 import { installAdvice } from '../../base/packages.ts';
 import { allProcesses, processArguments } from '../../base/proc.ts';
@@ -13,6 +12,7 @@ import type { Duty, DutyContext } from '../duty.ts';
 import { hostPort } from '../layout.ts';
 import { remoteSql } from '../postgres/sql.ts';
 import { editYaml, type Machine, readDocument, readMachine, readPasswords } from '../settings.ts';
+import { isListening } from '../system/own-address.ts';
 import { processesOf, reload } from '../system/processes.ts';
 import { findProgram } from '../system/programs.ts';
 import { PGBOUNCER_ROLE, poolerUrls } from './config.ts';
@@ -126,10 +126,11 @@ async function awaitLogin(machine: Machine): Promise<void> {
   );
 }
 
-async function whyNotRunning({ layout, address, ports }: Machine): Promise<string> {
+async function whyNotRunning(machine: Machine): Promise<string> {
+  const { layout, address, ports } = machine;
   if (findProgram('pgbouncer') === null)
     return `pgbouncer is not installed: ${installAdvice('pgbouncer')}`;
-  if (await isReachable(address, ports.pgbouncer))
+  if (await isListening(machine, address, ports.pgbouncer))
     return `${hostPort(address, ports.pgbouncer)} is in use; if the system's own PgBouncer has it, run systemctl disable --now pgbouncer`;
   if (allProcesses().some(({ pid }) => processArguments(pid).includes(layout.pgbouncer)))
     return 'PgBouncer is starting';

@@ -6,7 +6,7 @@ import { readControlHeader } from '../../postgres/wal/controlfile.ts';
 import { findWalEnd } from '../../postgres/wal/wal-end.ts';
 import { applicantSchema } from '../registry.ts';
 import { addressSchema, type Machine } from '../settings.ts';
-import { isOwnAddress } from '../system/network.ts';
+import { hasAddress } from '../system/own-address.ts';
 import { holdSchema, readHold } from './hold.ts';
 import { keptKeysSchema, readKeptKeys } from './kept-keys.ts';
 import { daemonConfig, instanceOf } from './local-server.ts';
@@ -57,7 +57,7 @@ export async function ownReport(machine: Machine, moves: Moves): Promise<Survivo
     peers,
     request: await readFile(layout.request, 'utf8'),
     former: machine.address,
-    hasAddress: await isOwnAddress(address),
+    hasAddress: await hasAddress(machine, address),
     recoveredAt: machine.cluster.recovered_at ?? 0,
     hold: await readHold(layout),
     keys: await readKeptKeys(machine),

@@ -11,6 +11,7 @@ import { writeJson } from '../../base/json-file.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Log } from '../etcd/data-directory.ts';
 import type { Layout } from '../layout.ts';
+import { listenAddress } from '../layout.ts';
 import { Refusal } from '../registry.ts';
 import { type Machine, readMachine } from '../settings.ts';
 import { isOwnAddress } from '../system/network.ts';
@@ -105,7 +106,8 @@ export class RecoveryWatch {
 
   /** Exchanges notices, and restarts the service when the machine is held or its address comes or goes. */
   async run(isFinished: () => boolean): Promise<void> {
-    const { layout, address } = this.#machine;
+    const { layout } = this.#machine;
+    const address = listenAddress(this.#machine);
     const hadAddress = await isOwnAddress(address);
     if (!hadAddress)
       this.#log(

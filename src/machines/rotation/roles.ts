@@ -1,5 +1,3 @@
-/** A rotation's work in this machine's PostgreSQL. */
-import { isReachable } from '../../base/net/accepts.ts';
 import type { Member } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
 import { isHeldBack } from '../../core/model/replay-obstacle.ts';
@@ -7,6 +5,7 @@ import type { Snapshot } from '../cluster.ts';
 import { localAddress } from '../layout.ts';
 import { rolePasswords, rotationOfRoles, setRolePasswords } from '../postgres/role-passwords.ts';
 import { isStandby, literal, localSql } from '../postgres/sql.ts';
+import { isListening } from '../system/own-address.ts';
 import type { FollowerContext } from './context.ts';
 
 /** Whether a standby's replay is paused, delayed or fed from the archive, so that it gets new passwords late. */
@@ -80,7 +79,7 @@ async function passwordsInData({
   machine,
   state,
 }: FollowerContext): Promise<'new' | 'previous' | 'stopped'> {
-  if (!(await isReachable(machine.address, machine.ports.postgres))) return 'stopped';
+  if (!(await isListening(machine, machine.address, machine.ports.postgres))) return 'stopped';
   const found = await rotationOfRoles(machine, await localSql(machine));
   return found < (await state.read()).used ? 'previous' : 'new';
 }

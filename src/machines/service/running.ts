@@ -14,6 +14,7 @@ import { whyNotUpdated } from '../haproxy/rules-duty.ts';
 import { runsPresentRules } from '../haproxy/socket.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import type { Machine } from '../settings.ts';
+import { isListening } from '../system/own-address.ts';
 import { daemonRecord, etcdProcesses, processesOf } from '../system/processes.ts';
 import { findProgram } from '../system/programs.ts';
 import { shipped } from '../system/services.ts';
@@ -103,7 +104,7 @@ async function isReady(
   const { layout, address, ports } = cluster.machine;
   if (service === 'daemon') return (await daemonRecord(layout)).pid === pid;
   if (service === 'haproxy') return await isReachable(localAddress(address), ports.primary);
-  if (service === 'pgbouncer') return await isReachable(address, ports.pgbouncer);
+  if (service === 'pgbouncer') return await isListening(cluster.machine, address, ports.pgbouncer);
   if (service !== 'etcd') return true;
   const url = cluster.etcdUrl(address);
   const { learner, leaderId } = await cluster.etcd.status(url);

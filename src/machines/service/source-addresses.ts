@@ -7,6 +7,7 @@ import { LOOPBACK } from '../../config/access.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Duty, DutyContext } from '../duty.ts';
 import { OnChange } from '../system/on-change.ts';
+import { gatewayAddress } from '../system/own-address.ts';
 
 /** Connecting a UDP socket looks up the route, and sends nothing. Null: there is no route. */
 async function sourceAddressFor(host: string, port: number): Promise<string | null> {
@@ -29,8 +30,10 @@ export async function registerSources(
   before: readonly string[] = [],
   sourceFor = sourceAddressFor,
 ): Promise<void> {
-  const { address, ports } = cluster.machine;
-  const found = await Promise.all(hosts.map((host) => sourceFor(host, ports.postgres)));
+  const { address, ports, published } = cluster.machine;
+  const found = published
+    ? [await gatewayAddress()]
+    : await Promise.all(hosts.map((host) => sourceFor(host, ports.postgres)));
   const sources = [...new Set(found.flatMap((one) => one ?? before))]
     .filter((one) => !covers([address, ...LOOPBACK], one))
     .sort();

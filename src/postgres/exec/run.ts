@@ -12,6 +12,7 @@ import { allProcesses, identify, type ProcessEntry } from '../../base/proc.ts';
 import { type ProgressMark, whileProgressing } from '../../base/progress.ts';
 import { PostgresError } from '../postgres.ts';
 import { activityOf } from '../process/activity.ts';
+import { lowerPriority } from './priority.ts';
 
 /** How much of the end of each output stream is kept, bytes. */
 const KEPT_BYTES = 256 * 1024;
@@ -146,6 +147,7 @@ export async function run(request: RunRequest): Promise<RunResult> {
   const events = child.nodeChildProcess;
   if (pid !== undefined) {
     running.add(pid);
+    lowerPriority(pid);
     request.onStart?.(pid);
   }
   started += 1;

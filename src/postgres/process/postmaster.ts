@@ -10,6 +10,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isMissing } from '../../base/files.ts';
 import { identify, isAlive, type ProcessIdentity, readProcess } from '../../base/proc.ts';
 import type { PostmasterProcess } from '../../core/model/model.ts';
+import { lowerPriority } from '../exec/priority.ts';
 import { serverEnvironment } from '../exec/run.ts';
 import type { Places } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
@@ -121,6 +122,7 @@ export class Postmaster {
     ) as Promise<Exit>;
     const identity = child.pid === undefined ? null : identify(child.pid);
     if (child.pid === undefined) throw new PostgresError(`${file} could not be started`);
+    lowerPriority(child.pid);
     showMemoryOf(child.pid);
     child.nodeChildProcess.unref();
     // If the process has already exited, an identity that matches no process represents it correctly.

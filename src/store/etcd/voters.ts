@@ -13,14 +13,23 @@ const ANY_MACHINE = /^(localhost|127\..*|::1?|0\.0\.0\.0)$/;
 
 type Answer = EtcdStatus & EtcdProgress & { readonly url: string };
 
-/** @throws Error the voters are unknown */
-export function readVoters(options: EtcdOptions, clock: Clock): Promise<EtcdVoter[]> {
+/**
+ * @param ownHost where the others reach this member. With a container's published ports, no interface has it.
+ * @throws Error the voters are unknown
+ */
+export function readVoters(
+  options: EtcdOptions,
+  clock: Clock,
+  ownHost?: string,
+): Promise<EtcdVoter[]> {
   return withEtcd(options, clock, ({ voters, answers }) =>
     Promise.all(
       voters.map(async ({ id, name, peerUrls, clientUrls }) => {
         const answer = answers.find((one) => one.id === id);
         const hosts = hostsOf([peerUrls, clientUrls], answer?.url);
-        const local = await Promise.all(hosts.map((host) => isLocal(host, clock)));
+        const local = await Promise.all(
+          hosts.map((host) => host === ownHost || isLocal(host, clock)),
+        );
         const healthy = answer !== undefined && answer.leaderId !== null;
         const leader = answer?.leaderId === id;
         return { id, name, hosts, local: local.includes(true), healthy, leader };

@@ -29,11 +29,11 @@ import type { RecoverOptions } from '../arguments.ts';
 import { createToken } from '../join-tokens.ts';
 import { addressFrom, nameFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
-import { hostFrom } from '../setup/install.ts';
+import { hostFrom, startServices } from '../setup/install.ts';
 import { inspectArchive } from './archive.ts';
 import { openArchive } from './archive-access.ts';
 import { newKeys, noticeOf } from './new-keys.ts';
-import { holdOwnMachine, lockMachine, startUnits } from './own-machine.ts';
+import { holdOwnMachine, lockMachine } from './own-machine.ts';
 import { recoveryProblems, type Situation, type Survivor, situationOf, verdictOf } from './plan.ts';
 import { archiveRefusal, type Plan, planText } from './plan-text.ts';
 import { type RecoveryRecord, recordSchema } from './record.ts';
@@ -71,7 +71,7 @@ export async function recover(options: RecoverOptions, terminal: Terminal): Prom
     run: async () => {
       if (!('done' in plan)) await holdSurvivors(context, machine, plan, record.hold);
       await writeJson(file, record);
-      await startUnits(context, machine);
+      await startServices(context, machine);
     },
   };
   // The flag may be there only because an interrupted command is repeated, so the replay is always tried first.

@@ -7,7 +7,6 @@ import { type Hold, takeHold } from '../../../machines/recovery/hold.ts';
 import { sha256 } from '../../../machines/registry.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { commandProcesses } from '../../../machines/system/processes.ts';
-import type { Host } from '../setup/install.ts';
 
 /** An abstract socket ends with its process, so a killed command leaves no lock. Other users cannot guess its name. */
 export async function lockMachine({ layout, name }: Machine): Promise<void> {
@@ -24,12 +23,4 @@ export async function holdOwnMachine(machine: Machine, hold: Hold): Promise<void
   await takeHold(machine, hold);
   for (const found of commandProcesses(machine.layout, 'serve-machine'))
     signalProcess(found, 'SIGKILL');
-}
-
-/** The operator may have stopped some. */
-export async function startUnits(
-  { systemd, asRoot }: Host,
-  { witness, cluster }: Machine,
-): Promise<void> {
-  if (systemd) await asRoot('startServices', { witness, cluster });
 }

@@ -8,14 +8,14 @@ import { changeAddresses, replaceAddresses } from '../../../machines/recovery/ad
 import { holdText, readHold, releaseHold } from '../../../machines/recovery/hold.ts';
 import { runsPrimary } from '../../../machines/recovery/report.ts';
 import { readMachine } from '../../../machines/settings.ts';
-import { isOwnAddress } from '../../../machines/system/network.ts';
+import { hasAddress } from '../../../machines/system/own-address.ts';
 import { refuseProblems, runSteps, type Step } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { ProcedureFlags } from '../arguments.ts';
 import { addressFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
-import { hostFrom } from '../setup/install.ts';
-import { holdOwnMachine, lockMachine, startUnits } from './own-machine.ts';
+import { hostFrom, startServices } from '../setup/install.ts';
+import { holdOwnMachine, lockMachine } from './own-machine.ts';
 
 export async function setAddress(
   text: string,
@@ -65,7 +65,7 @@ export async function setAddress(
     ...(moves ? change : []),
     {
       title: 'Start the services',
-      run: () => releaseHold(layout, time).then(() => startUnits(host, machine)),
+      run: () => releaseHold(layout, time).then(() => startServices(host, machine)),
     },
     ready.waitStep(
       host,
@@ -101,7 +101,7 @@ async function problemsOf(
       `Warning: the dynamic configuration names ${former}; correct it with tenurectl edit-config.`,
     );
   return [
-    !(await isOwnAddress(address)) && `${address} is not an address of this machine`,
+    !(await hasAddress(cluster.machine, address)) && `${address} is not an address of this machine`,
     isIP(address) !== isIP(former) && `${name} cannot change between IPv4 and IPv6`,
     owner && `${owner.name} has the address ${address}`,
     (await runsPrimary(cluster.machine)) &&

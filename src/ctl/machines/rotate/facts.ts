@@ -1,6 +1,5 @@
 /** What `tenurectl rotate` observes. */
 import { messageOf } from '../../../base/errors.ts';
-import { isReachable } from '../../../base/net/accepts.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { upgradeProblem } from '../../../core/model/in-progress.ts';
 import { isHeldBack } from '../../../core/model/replay-obstacle.ts';
@@ -21,6 +20,7 @@ import {
 import { isPrepared, removedHolders } from '../../../machines/rotation/registry-changes.ts';
 import { UNKNOWN_REQUEST } from '../../../machines/services-client.ts';
 import type { Machine } from '../../../machines/settings.ts';
+import { isListening } from '../../../machines/system/own-address.ts';
 import { etcdFollows } from '../../../machines/tls/handshakes.ts';
 import { UPDATE_SERVICES } from '../../../protocol/machine-services.ts';
 
@@ -133,7 +133,7 @@ async function observeMachine(
     if (authority && authority.phase !== 'open' && !prepared) return { ...facts, report: 'off' };
     const { machine: own, rest, postgres, etcdClient } = machine.ports;
     const open = await Promise.all(
-      [own, rest, postgres, etcdClient].map((port) => isReachable(address, port)),
+      [own, rest, postgres, etcdClient].map((port) => isListening(machine, address, port)),
     );
     const error = `it runs, but its tenure-machine does not answer (${messageOf(cause)})`;
     return { ...facts, report: open.includes(true) ? { error } : 'off' };
@@ -175,7 +175,7 @@ async function tryLogins(
   if (rotation.passwords === 'prepare' || rotation.passwords === 'accept') return null;
   const { postgres, primary, pgbouncer } = machine.ports;
   const attempt = async (address: string, port: number): Promise<void> => {
-    if (port !== postgres && !(await isReachable(address, port))) return;
+    if (port !== postgres && !(await isListening(machine, address, port))) return;
     const sql = await remoteSql(machine, address, port);
     if (await isStandby(sql)) throw new Error('it leads to a standby');
     if (port === postgres && (await rotationOfRoles(machine, sql)) < rotation.id)

@@ -1,11 +1,11 @@
 /** The last step of a rotation of the passwords: it tries the previous and the new ones on every running machine. */
 import { messageOf } from '../../../base/errors.ts';
-import { isReachable } from '../../../base/net/accepts.ts';
 import { loadClientFile } from '../../../config/client.ts';
 import { httpsUrl } from '../../../machines/layout.ts';
 import { PGBOUNCER_ROLE } from '../../../machines/pgbouncer/config.ts';
 import { passwordsByRole } from '../../../machines/postgres/role-passwords.ts';
 import { type Machine, type Passwords, readPasswords } from '../../../machines/settings.ts';
+import { isListening } from '../../../machines/system/own-address.ts';
 import { HttpMemberApi } from '../../../peers/member-api.ts';
 import { refusalOf } from '../../../peers/member-status.ts';
 import { runUserQuery } from '../../../postgres/sql/user-query.ts';
@@ -77,16 +77,16 @@ async function checkMachine(
       attempt: (one) => sqlLogin(machine, address, port, user, one),
     }));
   const isLate = [...lateStandbys, ...archiveStandbys].includes(name);
-  const runs = await isReachable(address, postgres);
+  const runs = await isListening(machine, address, postgres);
   if (runs) await check('PostgreSQL', rolesAt(postgres));
   // The plan has announced this.
   const isBehind = isLate && failures.splice(0).length > 0;
-  if (await isReachable(address, rest)) {
+  if (await isListening(machine, address, rest)) {
     const attempt = (one: string): Promise<Outcome> => apiLogin(machine, address, one);
     const user = 'the REST API';
     await check('the daemon', [{ user, previous: previous?.api, present: present.api, attempt }]);
   }
-  if (machine.cluster.pgbouncer && (await isReachable(address, pgbouncer))) {
+  if (machine.cluster.pgbouncer && (await isListening(machine, address, pgbouncer))) {
     const own = machines.flatMap((one) => [one.address, ...(one.sources ?? [])]);
     const open = await endPoolerSessions(machine, address, own).then(
       (sessions) => sessions.length > 0 && `still has sessions of ${sessions.join(', ')}`,

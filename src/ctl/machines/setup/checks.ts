@@ -8,7 +8,7 @@ import { exists, isMissing } from '../../../base/files.ts';
 import { installAdvice } from '../../../base/packages.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { joinProblem, versionWarnings } from '../../../machines/etcd/versions.ts';
-import { hostPort, localAddress } from '../../../machines/layout.ts';
+import { hostPort, listenAddress, localAddress } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { occupy } from '../../../machines/system/network.ts';
 import { findProgram, output } from '../../../machines/system/programs.ts';
@@ -153,7 +153,8 @@ export async function occupyPorts(
   machine: Machine,
   withPostgres: boolean,
 ): Promise<{ servers: Server[]; listening: number[]; problems: string[] }> {
-  const { address, cluster, ports, witness } = machine;
+  const { cluster, ports, witness } = machine;
+  const address = listenAddress(machine);
   const local = localAddress(address);
   const anywhere = local === address ? address : '0.0.0.0';
   const wanted: [host: string, port: number][] = [[address, ports.machine]];
@@ -164,7 +165,8 @@ export async function occupyPorts(
     if (cluster.pgbouncer) wanted.push([address, ports.pgbouncer]);
     if (cluster.backup_repository !== undefined) wanted.push([address, ports.backup]);
     if (withPostgres)
-      for (const host of new Set([address, local])) wanted.push([host, ports.postgres]);
+      for (const host of new Set(machine.published ? [address] : [address, local]))
+        wanted.push([host, ports.postgres]);
   }
   const results = await Promise.all(wanted.map(([host, port]) => occupy(host, port)));
   const problems = wanted.flatMap(([host, port], index) => {

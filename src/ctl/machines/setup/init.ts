@@ -15,6 +15,7 @@ import {
   readPasswords,
   settingsText,
 } from '../../../machines/settings.ts';
+import { recordSetup } from '../../../machines/system/runit.ts';
 import { createAuthority, ensureRequest, issue } from '../../../machines/tls/certificates.ts';
 import { refuseProblems, runSteps, type Step } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
@@ -36,6 +37,7 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
+import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
 import { dataDirFrom, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, externalEtcdProblems } from './external-etcd.ts';
@@ -98,6 +100,7 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     terminal.say('');
     await createToken(terminal, cluster, token);
   });
+  if (host.container) await recordSetup(machine);
 }
 
 async function resume(host: Host, machine: Machine, options: InitOptions): Promise<Beginning> {
@@ -136,7 +139,7 @@ function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): Clu
       durationFrom('--certificate-lifetime', lifetime, MIN_CERTIFICATE_SECONDS) / 1000,
     own_etcd: options.etcd === undefined,
     pgbouncer: options.pgbouncer === true,
-    stop_postgresql: options.stopPostgresql ?? options.adopt,
+    stop_postgresql: host.container ? undefined : (options.stopPostgresql ?? options.adopt),
     roles: {
       superuser: host.owner.name,
       replication: `${prefix}replicator`,
@@ -149,7 +152,9 @@ function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): Clu
 async function begin(host: Host, options: InitOptions): Promise<Beginning> {
   const backups = await readBackupSetup(host, options);
   const scope = nameFrom('--scope', backups.scope);
-  const identity = identityFrom(options, onlyAddress);
+  const identity = host.container
+    ? await containerIdentity(options, requireAddress)
+    : identityFrom(options, onlyAddress);
   const external = await externalEtcdFrom(options);
   const adoption = options.adopt
     ? await inspectServer(host, identity.address, options.dsn)
@@ -179,6 +184,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ...(await programProblems(machine, null)),
     ...(options.stopPostgresql ? [] : debianProblems(debian, machine)),
     ...ports.problems,
+    ...(host.container ? await containerProblems(machine, options.backupRepository) : []),
     ...(await fileProblems(machine, host, false, backups.owns(machine))),
     ...(external ? await externalEtcdProblems(external, scope) : []),
   ]);

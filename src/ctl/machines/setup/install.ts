@@ -2,6 +2,7 @@
 
 import { chmod, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { isContainerMachine } from '../../../base/container.ts';
 import { exists, writeAtomically } from '../../../base/files.ts';
 import { type Account, become, isRoot } from '../../../base/users/account.ts';
 import { keepFiles } from '../../../base/users/kept-files.ts';
@@ -24,6 +25,7 @@ import {
 } from '../../../machines/settings.ts';
 import { processesOf } from '../../../machines/system/processes.ts';
 import { findOwner } from '../../../machines/system/programs.ts';
+import { createMachineFolders, enableServices } from '../../../machines/system/runit.ts';
 import { servicesOf } from '../../../machines/system/services.ts';
 import { ensureServerCertificate } from '../../../machines/tls/server-certificate.ts';
 import type { Step } from '../../../procedures/step-list.ts';
@@ -39,6 +41,8 @@ export interface Host {
   readonly layout: Layout;
   readonly owner: Account;
   readonly systemd: boolean;
+  /** Tenure's image, in which runit supervises the services and nothing needs root. */
+  readonly container: boolean;
   readonly hasRoot: boolean;
   /** Seconds that a wait may last without progress. */
   readonly timeout?: number | undefined;
@@ -56,17 +60,18 @@ export async function becomeOwner(
   files: readonly (string | undefined)[],
 ): Promise<Host> {
   const layout = layoutFrom(options);
-  if (layout.root === '/' && !isRoot())
+  const container = layout.root === '/' && isContainerMachine();
+  if (layout.root === '/' && !isRoot() && !container)
     throw new Error('run this with sudo, or name a directory of your own with --root');
   const owner = findOwner();
-  const hasRoot = isRoot();
+  const hasRoot = isRoot() && !container;
   const asRoot: AsRoot = hasRoot ? startRootWorker(layout) : async () => undefined;
   if (isRoot()) {
     keepFiles(files, owner);
     become(owner);
   }
   const systemd = layout.root === '/' && (await exists('/run/systemd/system'));
-  return { terminal, layout, systemd, owner, hasRoot, asRoot, timeout: options.timeout };
+  return { terminal, layout, systemd, container, owner, hasRoot, asRoot, timeout: options.timeout };
 }
 
 /** For `init` and `join`. */
@@ -102,10 +107,11 @@ export function stopDebianSteps(host: Host, clusters: readonly DebianCluster[]):
 }
 
 export async function createDirectories(
-  { layout, asRoot, systemd, terminal }: Host,
+  { layout, asRoot, systemd, container, terminal }: Host,
   machine: Machine,
 ): Promise<void> {
   const folder = machine.data_dir === undefined ? null : dirname(machine.data_dir);
+  if (container) await createMachineFolders();
   await asRoot('createDirectories');
   await asRoot('prepareDataFolder', { folder, systemd });
   await setFormerDataAside(machine, (line) => terminal.say(`      ${line}`));
@@ -181,20 +187,24 @@ export function writeFilesStep(host: Host, planned: Machine, adopted?: Adopted):
   };
 }
 
-export function startStep(
-  { layout, owner, systemd, terminal, asRoot }: Host,
-  machine: Machine,
-): Step {
+/** Enables and starts them. Does nothing if the operator supervises them. */
+export async function startServices(host: Host, machine: Machine): Promise<void> {
   const { witness, cluster } = machine;
+  if (host.container) await enableServices(machine);
+  else if (host.systemd) await host.asRoot('startServices', { witness, cluster });
+}
+
+export function startStep(host: Host, machine: Machine): Step {
+  const { layout, owner, systemd, container, terminal } = host;
   const services = servicesOf(machine);
   const units = services
     .map(({ unit }) => unit)
-    .filter((unit) => cluster.pgbouncer || unit !== 'tenure-pgbouncer');
-  if (systemd)
+    .filter((unit) => machine.cluster.pgbouncer || unit !== 'tenure-pgbouncer');
+  if (systemd || container)
     return {
       title: `Start ${units.join(', ')}`,
-      details: services.map(({ file }) => join(layout.units, file[0])),
-      run: () => asRoot('startServices', { witness, cluster }),
+      details: systemd ? services.map(({ file }) => join(layout.units, file[0])) : [],
+      run: () => startServices(host, machine),
     };
   const quoted = (word: string): string =>
     /^[\w./@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;

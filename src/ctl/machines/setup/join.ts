@@ -30,6 +30,7 @@ import {
   passwordsText,
   settingsText,
 } from '../../../machines/settings.ts';
+import { recordSetup } from '../../../machines/system/runit.ts';
 import { ensureRequest, fingerprintOf } from '../../../machines/tls/certificates.ts';
 import { refuseProblems, runSteps, type Step } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
@@ -45,6 +46,7 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
+import { containerIdentity, containerProblems } from './container/checks.ts';
 import { dataDirFrom, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import {
@@ -106,6 +108,7 @@ export async function join(
   ];
   if (!(await runSteps(terminal, all, options.dryRun))) return;
   await withCluster(host.layout, (cluster) => ready.report(terminal, cluster));
+  if (host.container) await recordSetup(machine);
   await warnOfRepository(terminal, machine);
 }
 
@@ -155,7 +158,10 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
   const { layout } = host;
   const { ca, ownAddress } = await fetchAuthority(address, token.fingerprint);
   const contact = { address, ca, secret: token.secret };
-  const identity = identityFrom(options, () => ownAddress);
+  const identity = await (host.container ? containerIdentity : identityFrom)(
+    options,
+    () => ownAddress,
+  );
   const witness = options.witness === true;
   const request = (await readIfThere(layout.request)) ?? '';
   const applicant = { name: identity.name, address: identity.address, witness, request };
@@ -176,6 +182,7 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
     etcd3: { hosts: [], protocol: 'https' },
     cluster: offer.cluster,
   });
+  if (host.container) refuseProblems(host.terminal, await containerProblems(machine));
   const debian = witness ? [] : await debianClusters(layout, machine.ports.postgres);
   const { servers, listening, problems } = await occupyPorts(
     withPresentBackup(machine, offer),
@@ -186,6 +193,15 @@ async function begin(host: Host, address: Address, token: Token, options: JoinOp
       for (const server of servers) server.close();
     },
   );
+  if (
+    host.container &&
+    options.address === undefined &&
+    tested.unreachable.length === listening.length &&
+    listening.length > 0
+  )
+    throw new Error(
+      `${address.host} cannot reach ${machine.address}; with published ports, add --address with the address of the host, and otherwise check the firewall`,
+    );
   refuseProblems(host.terminal, [
     ...(postgres?.problems ?? []),
     ...(await programProblems(withPresentBackup(machine, offer), offer.etcdVersion)),

@@ -1,0 +1,106 @@
+#!/bin/bash
+# machine.sh [init OPTION... | join HOST OPTION... | machine]: boots the container as a whole machine, and shuts it down
+# on SIGTERM. runit supervises the services. The arguments count only until the set-up has finished once.
+set -eu
+here=${0%/*}
+volume=/var/lib/postgresql
+state=$volume/tenure.d
+runtime=/var/local/tenure
+export SVDIR=$runtime/services
+others=(tenure-machine tenure-pgbouncer tenure-haproxy tenure-etcd)
+units=(tenure@main "${others[@]}")
+
+say() { echo "tenure: $*"; }
+fail() { echo "Error: $*" >&2; exit 1; }
+
+check() {
+  # These would override the files of init, and outlast a rotation or a new address.
+  local name sidecar='^(TENURE|PATRONI)_(SCOPE|NAME|NAMESPACE|CONFIGURATION|POOLERS|(ETCD3?|RESTAPI|POSTGRESQL|SUPERUSER|REPLICATION|REWIND|BACKUP|POOLER)_.*)$'
+  for name in $(compgen -e); do
+    [[ $name =~ $sidecar && -n ${!name} ]] || continue
+    fail "$name configures a container that runs only the daemon; init and join take options, or TENURE_SETUP_ variables"
+  done
+  [ -w $volume ] || fail "uid $(id -u) cannot write to the volume $volume, which belongs to uid $(stat -c %u $volume)"
+  for name in $runtime /run/postgresql /tmp; do
+    [ -w $name ] || fail "uid $(id -u) cannot write to $name; with --read-only, add --tmpfs $name:uid=999"
+  done
+  if mountpoint -q /etc/tenure/; then fail "nothing may be mounted at /etc/tenure, which is a part of the volume $volume"; fi
+  exec 9< $volume
+  flock --nonblock 9 || fail "another container uses this volume"
+}
+
+start_runit() {
+  local unit
+  # A container that starts again keeps its files, but its pids are new.
+  rm -rf $SVDIR /run/postgresql/.s.PGSQL.*
+  ln -sfn $state/etc $runtime/etc
+  for unit in "${units[@]}"; do
+    mkdir -p "$SVDIR/$unit/log"
+    : > "$SVDIR/$unit/down"
+    ln -s "$here/service.sh" "$SVDIR/$unit/run"
+    ln -s "$here/service.sh" "$SVDIR/$unit/finish"
+    ln -s "$here/service.sh" "$SVDIR/$unit/log/run"
+  done
+  (
+    # The services need neither the join token nor the first password.
+    unset "${!TENURE_SETUP_@}" "${!POSTGRES_@}"
+    # A shell's background process ignores SIGINT and SIGQUIT. In a session of its own, Ctrl-C does not reach it.
+    exec env --default-signal setsid runsvdir $SVDIR 9<&-
+  ) &
+  supervisor=$!
+  until sv status "${units[@]}" > /dev/null; do
+    kill -0 $supervisor
+    sleep 0.05
+  done
+}
+
+runs() { [ -s "$SVDIR/$1/supervise/pid" ]; }
+
+shut_down() {
+  trap '' TERM INT
+  set +e
+  [ -z "$setup" ] || { kill "$setup"; wait "$setup"; }
+  # The daemon switches over while etcd and the proxies still run.
+  sv down tenure@main
+  while runs tenure@main; do sleep 0.1; done
+  # In a pause, the daemon leaves PostgreSQL running.
+  pkill -INT --parent 1 --exact postgres
+  while pgrep --parent 1 --exact postgres > /dev/null; do sleep 0.1; done
+  # etcd hands over its leadership at once, and would then wait for its clients. So would PgBouncer.
+  sv -w 1 force-stop "${others[@]}" > /dev/null
+  exit "$1"
+}
+
+set_up() {
+  local status=0
+  [ "${1:-machine}" != machine ] || set -- __setup-from-variables
+  tenurectl "$@" <&0 9<&- &
+  setup=$!
+  wait $setup || status=$?
+  setup=
+  [ ! -e $state/set-up ] || return 0
+  [ -e $state/lib/services ] || shut_down $status
+  # The cluster may already depend on this machine's etcd member, and docker exec needs a running container.
+  say "the set-up has not finished. The services keep running; restart the container to continue"
+}
+
+umask 077
+check
+setup=
+start_runit
+trap 'shut_down 0' TERM INT
+trap 'sv hup tenure@main' HUP
+if [ -e $state/etc/left.json ]; then
+  say "this machine is out of service; to use it again, run tenurectl init or join with docker exec"
+elif [ -e $state/set-up ]; then
+  say "starting $(< $state/set-up); the volume is set up, so the options of init and join have no effect"
+  # The list is missing if the directory was lost, or if a set-up after leave was interrupted.
+  mkdir -p $state/lib
+  if [ -e $state/lib/services ]; then xargs sv up < $state/lib/services; else tenurectl update-services || true; fi
+else
+  set_up "$@"
+fi
+# A trapped signal also ends the wait.
+while kill -0 $supervisor 2> /dev/null; do wait $supervisor || true; done
+say "runsvdir has exited"
+shut_down 1

@@ -1,0 +1,12 @@
+/** Recognizes Tenure's image when it runs as a whole machine. deploy/containers/machine.sh names the same paths. */
+import { existsSync } from 'node:fs';
+
+/** runit's service directories. They do not exist in a container that runs only the daemon. */
+export const SERVICE_FOLDER = '/var/local/tenure/services';
+export const VOLUME = '/var/lib/postgresql';
+/** /etc/tenure and /var/lib/tenure are links into this directory. The name of no cluster has a dot. */
+export const MACHINE_FOLDER = `${VOLUME}/tenure.d`;
+
+export function isContainerMachine(): boolean {
+  return existsSync(SERVICE_FOLDER);
+}
