@@ -1,6 +1,7 @@
 # Images from Debian's packages. The last, tenure, is a whole machine, the daemon's sidecar, and every pod of the chart.
 # etcd, haproxy and pgbouncer are for docker-compose.yml.
 #   docker build -t tenure .      docs/guide/containers.md has the rest.
+# The context is a checkout or an installed package, which has a copy of this file in deploy/helm.
 # Works with the legacy builder too: no RUN --mount, COPY --chmod or heredocs.
 ARG DEBIAN=debian:trixie-slim
 ARG NODE=node:24-trixie-slim
@@ -46,34 +47,34 @@ CMD ["/usr/sbin/pgbouncer", "/etc/pgbouncer/pgbouncer.ini"]
 
 FROM ${NODE} AS build
 WORKDIR /build
-COPY package.json package-lock.json .npmrc ./
+# An installed package is already built, and has neither the optional files nor src.
+COPY package.json package-lock.jso[n] .npmr[c] ./
 # What scripts/env/setup.sh would do: the image's own Node takes the place of the package's.
-RUN npm ci --ignore-scripts --loglevel=error \
- && ln -sf /usr/local/bin/node node_modules/.bin/node
-COPY config.example.yaml ./
-COPY scripts scripts
-COPY bin bin
-COPY src src
+RUN [ ! -f package-lock.json ] \
+ || { npm ci --ignore-scripts --loglevel=error && ln -sf /usr/local/bin/node node_modules/.bin/node; }
+COPY . .
 # The code cache must be made by the Node that will load it.
-RUN TENURE_NODE=/usr/local/bin/node sh scripts/build/build.sh --no-setup
+RUN [ ! -d src ] || TENURE_NODE=/usr/local/bin/node sh scripts/build/build.sh --no-setup
 
 FROM ${DEBIAN} AS tenure
 # Numbers that stay the same in every build: a volume belongs to them.
 RUN groupadd --system --gid 999 postgres \
  && useradd --system --uid 999 --gid postgres --home-dir /var/lib/postgresql --shell /bin/bash postgres
+# PostgreSQL's major version for new clusters, and further packages such as extensions.
+ARG POSTGRES=17
+ARG PACKAGES=
+COPY deploy/containers/install-packages.sh /usr/lib/tenure/containers/
 # initdb is the daemon's business: no cluster is made at installation. Data of the official image need en_US.UTF-8.
 RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.d/tenure.conf \
  && echo 'en_US.UTF-8 UTF-8' > /etc/locale.gen \
- && apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      postgresql-17 pgbackrest pgbouncer etcd-server etcd-client haproxy \
-      ca-certificates curl locales nano openssl procps runit tini xz-utils zstd \
- && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/log/*.log /var/log/apt \
+ && sh /usr/lib/tenure/containers/install-packages.sh \
+      "postgresql-${POSTGRES}" pgbackrest pgbouncer etcd-server etcd-client haproxy \
+      ca-certificates curl locales nano openssl procps runit tini xz-utils zstd ${PACKAGES} \
  && install -d -o postgres -g postgres -m 2775 /run/postgresql \
  && install -d -o postgres -g postgres -m 0700 /var/lib/postgresql \
  && install -d -o postgres -g postgres -m 0750 /var/lib/pgbackrest
-ENV LANG=C.UTF-8 PATH=/usr/lib/postgresql/17/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+ENV LANG=C.UTF-8 PATH=/usr/lib/postgresql/${POSTGRES}/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /build/dist /usr/lib/tenure/dist
 COPY package.json config.example.yaml /usr/lib/tenure/

@@ -31,7 +31,6 @@ postgresql:
   listen: '*:5432'
   data_dir: /var/lib/postgresql/data
   pgpass: /var/lib/postgresql/pgpass
-  bin_dir: /usr/lib/postgresql/17/bin
   authentication:
     superuser:
       username: postgres
