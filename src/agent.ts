@@ -5,6 +5,7 @@ import { hideMemory } from './base/core-dumps.ts';
 import { messageOf } from './base/errors.ts';
 import type { Log } from './base/log/log.ts';
 import { createLogger, type LogOptions, logOptions, type RootLogger } from './base/log/log.ts';
+import { asPostgresExample } from './base/system-commands.ts';
 import { isRoot, withAccountHint } from './base/users/account.ts';
 import { TENURE_VERSION } from './base/version.ts';
 import {
@@ -34,8 +35,7 @@ const USAGE = `usage: tenure CONFIG.yml                               run the da
        tenure --version`;
 
 /** Root would create files that the PostgreSQL user cannot read, and later starts would fail on them. */
-const AS_ROOT =
-  'cannot run as root: start the daemon as the user who owns the data directory (sudo -u postgres tenure …)';
+const AS_ROOT = `cannot run as root: start the daemon as the user who owns the data directory (${asPostgresExample('tenure')})`;
 
 const OPTIONS = {
   version: { type: 'boolean' },

@@ -7,6 +7,7 @@ import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { readIfThere } from '../base/files.ts';
 import { installAdvice } from '../base/packages.ts';
+import { chownAdvice } from '../base/system-commands.ts';
 import { currentUserName } from '../base/users/account.ts';
 import { repositoryPath, shellLine } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
@@ -111,7 +112,7 @@ export async function whyUnwritable(task: Task, path: string): Promise<string | 
     return `${user} cannot write to ${path}, because it is mounted read-only`;
   const remedy = (await test('-O', path))
     ? 'check its mode'
-    : `run: ${shellLine(['sudo', 'chown', user, path])}`;
+    : chownAdvice(shellLine(['chown', user, path]));
   return `${user} cannot write to ${path}; ${remedy}`;
 }
 

@@ -10,3 +10,8 @@ export const MACHINE_FOLDER = `${VOLUME}/tenure.d`;
 export function isContainerMachine(): boolean {
   return existsSync(SERVICE_FOLDER);
 }
+
+/** True for a whole machine, the sidecar and the chart's pods. */
+export function isImage(): boolean {
+  return existsSync('/usr/lib/tenure/containers/entrypoint.sh');
+}

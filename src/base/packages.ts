@@ -1,5 +1,6 @@
 /** Names the command that installs something on this system. */
 import { readFileSync } from 'node:fs';
+import { isImage } from './container.ts';
 import { orElse } from './errors.ts';
 
 export type System = 'debian' | 'redhat' | 'other';
@@ -16,6 +17,11 @@ export function thisSystem(): System {
 
 /** @param redhat the package's name in Red Hat's or the PostgreSQL project's RPM repository */
 export function installAdvice(debian: string, redhat = debian, system = thisSystem()): string {
+  if (isImage()) return `rebuild the image with --build-arg PACKAGES='${debian}'`;
   if (system === 'other') return `install the equivalent of Debian's package ${debian}`;
   return system === 'debian' ? `apt install ${debian}` : `dnf install ${redhat}`;
+}
+
+export function pgloaderAdvice(): string {
+  return isImage() ? installAdvice('pgloader') : 'install it with: apt-get install pgloader';
 }

@@ -1,4 +1,6 @@
 /** `member remove` for a member that `init` and `join` did not set up: the cluster stops expecting it. */
+
+import { sudo } from '../base/system-commands.ts';
 import { pollUntil } from '../base/wait.ts';
 import { MAX_ABSENT_MEMBERS } from '../core/model/health-lists.ts';
 import { keeperWarning, switchProblem } from '../core/model/in-progress.ts';
@@ -65,7 +67,7 @@ function refuseObstacles(scope: string, view: ClusterView, name: string): void {
   // The REST API shows that there are machines, but not their names.
   if (view.databaseMachines?.some((one) => one.name === name) ?? view.machineAddresses)
     throw new CtlError(
-      `init set up cluster ${scope}; on one of its database machines, run: sudo tenurectl member remove ${name}`,
+      `init set up cluster ${scope}; on one of its database machines, run: ${sudo('tenurectl member remove')} ${name}`,
     );
   if (view.leader?.name === name)
     throw new CtlError(`${name} is the leader; run tenurectl switchover, or wait for the failover`);

@@ -1,4 +1,6 @@
 /** Builds commands for the operator to paste. Every name is quoted for SQL, libpq, YAML and the shell as needed. */
+
+import { asUser, sudo } from '../base/system-commands.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import { diagnosticsOf, type Facts, type Finding, type Step, statusOf, step } from './facts.ts';
 
@@ -25,18 +27,18 @@ export const literal = (text: string): string => `'${text.replaceAll("'", "''")}
 const needsSudo = ({ services, options }: Facts): boolean =>
   services !== undefined && options.length === 0;
 
-const PRIVILEGED = /^(?=(?:tenurectl|systemctl|journalctl|sed) )/;
+const PRIVILEGED = /^(tenurectl|systemctl|journalctl|sed) /;
 
 /** Adds sudo to the commands of a remedy that need it on this machine. */
 export function withSudo(facts: Facts, finding: Finding): Finding {
   if (!needsSudo(facts)) return finding;
   const remedy = finding.remedy.map(({ text, command }) =>
-    step(text, command?.replace(PRIVILEGED, 'sudo ')),
+    step(text, command && PRIVILEGED.test(command) ? sudo(command) : command),
   );
   return { ...finding, remedy };
 }
 
-const WITH_PASSWORD = `PGPASSWORD=$(sudo awk '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml)`;
+const WITH_PASSWORD = `PGPASSWORD=$(${sudo('awk')} '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml)`;
 
 export function tenurectl(
   facts: Facts,
@@ -49,7 +51,7 @@ export function tenurectl(
     ? [...flags, '--', ...names]
     : [...names, ...flags];
   const line = shell('tenurectl', ...facts.options, ...command.split(' '), ...rest);
-  return needsSudo(facts) ? `sudo ${line}` : line;
+  return needsSudo(facts) ? sudo(line) : line;
 }
 
 export function editConfig(facts: Facts, ...pairs: readonly string[]): string {
@@ -88,7 +90,7 @@ export function psql(
     ...(statements.length > 1 ? ['-v', 'ON_ERROR_STOP=1'] : []),
     ...statements.flatMap((statement) => ['-c', statement]),
   );
-  if (isLocal) return `sudo -u postgres ${line}`;
+  if (isLocal) return [...asUser('postgres'), line].join(' ');
   return needsSudo(facts) ? `${WITH_PASSWORD} ${line}` : line;
 }
 
@@ -110,7 +112,7 @@ export function removeMember(facts: Facts, name: string): Step {
   return facts.services
     ? step(
         `${text}, on another database machine`,
-        shell('sudo', 'tenurectl', 'member', 'remove', name),
+        sudo(shell('tenurectl', 'member', 'remove', name)),
       )
     : step(text, tenurectl(facts, 'member remove', [name]));
 }

@@ -1,4 +1,6 @@
 /** Whether writes would continue after the loss of any one machine. Machines are told apart by their addresses. Pure. */
+
+import { sudo } from '../base/system-commands.ts';
 import { parseTags } from '../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, HealthSummary } from '../protocol/health.ts';
@@ -24,8 +26,7 @@ const unknown = (why: string): Resilience => ({
 /** The other machines may have a quorum behind a broken network. */
 const NO_QUORUM: Resilience = {
   survivesMachineLoss: null,
-  resilience:
-    "etcd has lost its quorum, or this machine is cut off from it. Start or reconnect the voters' machines; if they are lost for good, run sudo tenurectl recover.",
+  resilience: `etcd has lost its quorum, or this machine is cut off from it. Start or reconnect the voters' machines; if they are lost for good, run ${sudo('tenurectl recover')}.`,
 };
 
 export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resilience {

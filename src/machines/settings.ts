@@ -5,6 +5,7 @@ import { Document, parseDocument } from 'yaml';
 import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
 import { valueAt } from '../base/objects.ts';
+import { withPrivileges } from '../base/system-commands.ts';
 import { hostOf, type Layout, layoutOf, type Ports, portsOf } from './layout.ts';
 import { hasOtherPoolers } from './pgbouncer/setting.ts';
 
@@ -178,7 +179,7 @@ const parsed = new Map<string, { readonly text: string; readonly document: Docum
 export async function readDocument(path: string): Promise<Document | null> {
   const text = await readIfThere(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EACCES') throw error;
-    throw new Error(`${path} cannot be read; run this with sudo, or as the file's owner`);
+    throw new Error(`${path} cannot be read; run this ${withPrivileges()}, or as the file's owner`);
   });
   if (text === null) return null;
   const known = parsed.get(path);

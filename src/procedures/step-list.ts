@@ -2,6 +2,7 @@
 
 import { clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
+import { logCommand } from '../base/system-commands.ts';
 import type { JobFailure } from './job-failures.ts';
 import { type Step as LoopStep, SETUP_TIMEOUT_SECONDS } from './procedure.ts';
 import { followSteps } from './step-loop.ts';
@@ -76,7 +77,7 @@ export async function waitFor(
   );
   if (kind !== 'done')
     throw new Error(
-      `${kind === 'stalled' ? reason : why}. See journalctl -u 'tenure*'; once the cause is removed, run this command again to continue`,
+      `${kind === 'stalled' ? reason : why}. See ${logCommand()}; once the cause is removed, run this command again to continue`,
     );
 }
 

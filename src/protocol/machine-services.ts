@@ -1,5 +1,6 @@
 /** The services of the machines that `init` and `join` set up, as `restart --rolling` and `doctor` see them. */
 import { z } from 'zod';
+import { sudo } from '../base/system-commands.ts';
 import type { Parsed } from './parsed.ts';
 import { disks } from './resources.ts';
 
@@ -116,7 +117,7 @@ export interface MachineServices {
   restart(address: string, request: RestartRequest): Promise<Obstacle | null>;
 }
 
-export const UPDATE_SERVICES = 'sudo tenurectl update-services';
+export const UPDATE_SERVICES = sudo('tenurectl update-services');
 
 /** How far the tenure-machine of a database machine has followed `/config`. */
 export interface MachineProgress {

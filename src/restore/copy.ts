@@ -11,6 +11,7 @@ import { watchRoom } from '../backup/room.ts';
 import type { Task } from '../backup/task.ts';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder, syncFolder, writeAtomically } from '../base/files.ts';
+import { asUser } from '../base/system-commands.ts';
 import { shellLine } from '../config/backup.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import type { RestorePoint, RestoreRequest } from '../core/model/restore.ts';
@@ -191,7 +192,7 @@ export async function servePreview(work: Work, request: RestoreRequest): Promise
     { folder, signalFile: 'standby.signal', overrides },
     async (_, host) => {
       const psql = shellLine([
-        ...['sudo', '-u', userInfo().username, 'psql', '-h', host, '-p', String(listen.port)],
+        ...[...asUser(userInfo().username), 'psql', '-h', host, '-p', String(listen.port)],
         ...['-U', options.superuser.username, databaseOf(options)],
       ]);
       await updateRequest(work, request, { psql, progress: undefined });

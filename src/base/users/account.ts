@@ -4,6 +4,7 @@ import { accessSync, closeSync, constants, openSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { delimiter } from 'node:path';
 import { messageOf, orElse } from '../errors.ts';
+import { withPrivileges } from '../system-commands.ts';
 
 export interface Account {
   readonly name: string;
@@ -125,7 +126,9 @@ export function withAccountHint(message: string): string {
 /** For tenurectl, whose configuration only root and its owner can read. */
 export function withSudoHint(message: string): string {
   const unreadable = /cannot be read: EACCES|EACCES.*\/etc\/tenure\//.test(message);
-  return unreadable && became === null && !isRoot() ? `${message}; run this with sudo` : message;
+  return unreadable && became === null && !isRoot()
+    ? `${message}; run this ${withPrivileges()}`
+    : message;
 }
 
 /** A container may run under a uid without a name. */

@@ -11,6 +11,7 @@ import type { Task } from '../../backup/task.ts';
 import { RealClock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
+import { asPostgresExample } from '../../base/system-commands.ts';
 import { type ClientOptions, loadClient } from '../../config/client.ts';
 import {
   cachedDynamic,
@@ -111,7 +112,7 @@ export class Commands implements BackupCommands {
     checkName('backup label', label);
     if (process.geteuid?.() === 0)
       throw new Error(
-        'cannot restore as root; run this as the user of the daemon (sudo -u postgres tenurectl …)',
+        `cannot restore as root; run this as the user of the daemon (${asPostgresExample('tenurectl')})`,
       );
     await this.#withRepository(async (tool, config) => {
       const [etcd, keys] = this.#etcd(config.scope);

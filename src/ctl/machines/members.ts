@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../base/errors.ts';
 import { isReachable } from '../../base/net/accepts.ts';
+import { sudo } from '../../base/system-commands.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
 import { keeperWarning, switchProblem } from '../../core/model/in-progress.ts';
 import { slotName } from '../../core/model/names.ts';
@@ -122,7 +123,7 @@ export async function removeMachine(
   const { layout, scope, witness, name: own } = cluster.machine;
   if (witness || name === own)
     throw new Error(
-      `run this on a database machine${witness ? '' : ` other than ${name}`}${name === own ? ', or run sudo tenurectl leave here' : ''}`,
+      `run this on a database machine${witness ? '' : ` other than ${name}`}${name === own ? `, or run ${sudo('tenurectl leave')} here` : ''}`,
     );
   const snapshot = await cluster.read();
   const { machines } = snapshot.registry;
@@ -160,7 +161,7 @@ async function summaryAfter(cluster: Cluster, removed: Entry | undefined): Promi
   const lines = [
     ready.etcdSummary(after),
     runsOn &&
-      `Warning: PostgreSQL still runs on ${removed.name}, and may serve old data. Run there: sudo tenurectl leave`,
+      `Warning: PostgreSQL still runs on ${removed.name}, and may serve old data. Run there: ${sudo('tenurectl leave')}`,
     (await liveStandbys(machine, after)).length === 0 && 'The primary now has no standby.',
   ];
   return lines.filter((one) => one !== false);

@@ -1,6 +1,7 @@
 /** The conditions that a command verifies before it reports success, and the report. */
 
 import { messageOf } from '../../base/errors.ts';
+import { sudo } from '../../base/system-commands.ts';
 import { RESTRICT_CLIENTS } from '../../config/access.ts';
 import { loadClientFile } from '../../config/client.ts';
 import { type Cluster, type Snapshot, withCluster } from '../../machines/cluster.ts';
@@ -179,7 +180,7 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   terminal.say(`\n${connectionSummary(cluster.machine, snapshot)}`);
   terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
   terminal.say(`  Passwords:  ${layout.passwords}`);
-  terminal.say('  Alerts:     sudo tenurectl secret set notify-webhook  (asks for the URL)');
+  terminal.say(`  Alerts:     ${sudo('tenurectl secret set notify-webhook')}  (asks for the URL)`);
   if (settings.pgbouncer) await warnOfOldPgBouncer(terminal);
   if (settings.adopted !== undefined)
     terminal.say(`

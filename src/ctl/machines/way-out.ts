@@ -1,6 +1,7 @@
 /** What to tell the operator of a machine on which a command finds no etcd or no primary. */
 import { messageOf } from '../../base/errors.ts';
 import { exists, readIfThere } from '../../base/files.ts';
+import { logCommand, serviceCommand } from '../../base/system-commands.ts';
 import { recoveryFiles } from '../../machines/recovery/files.ts';
 import { holdText, readHold } from '../../machines/recovery/hold.ts';
 import { whyLockedOut } from '../../machines/rotation/missed.ts';
@@ -33,8 +34,8 @@ async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<st
   );
   const down = voters.filter((_voter, index) => !listening[index]);
   if (2 * down.length < voters.length)
-    return `${TRY_AGAIN} Enough of its members run, so if this lasts, check the machines' load, disks and network, and journalctl -u tenure-etcd.`;
-  return `etcd is down or unreachable on ${down.join(', ')}: start the machines, or check systemctl status tenure-etcd there. If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine. ${RESTORE}`;
+    return `${TRY_AGAIN} Enough of its members run, so if this lasts, check the machines' load, disks and network, and ${logCommand('tenure-etcd')}.`;
+  return `etcd is down or unreachable on ${down.join(', ')}: start the machines, or check ${serviceCommand('status', 'tenure-etcd')} there. If etcd has lost its quorum for good, run tenurectl recover on a surviving database machine. ${RESTORE}`;
 }
 
 /** Adds the way out to an error message that is about etcd or the leader. Commands wrap these errors as text. */

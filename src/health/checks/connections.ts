@@ -1,4 +1,6 @@
 /** Connections near the limit of PostgreSQL, PgBouncer or HAProxy. */
+
+import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { MemberStatus } from '../../protocol/cluster-status.ts';
 import { type ProxyLoad, SERVICE_TITLES, SERVICE_UNITS } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, need, type Results, type Step, step } from '../facts.ts';
@@ -43,7 +45,7 @@ function* checkServer(facts: Facts, { name, server, resources, stale }: MemberSt
     const pids = resources.noConnection.pids.map(String);
     const makeRoom = step(
       `On ${name}, end a few sessions so that you can log in`,
-      pids.length > 0 ? shell('sudo', 'kill', '-TERM', ...pids) : null,
+      pids.length > 0 ? sudo(shell('kill', '-TERM', ...pids)) : null,
     );
     return yield {
       ...nearLimit(name, 'PostgreSQL', true),
@@ -97,7 +99,7 @@ function* checkProxy(member: string, { service, section, file, used, max }: Prox
     remedy: [
       step(
         `Make the applications' pools smaller, or raise ${setting} in ${file} on ${member} and reload`,
-        `sudo systemctl reload ${SERVICE_UNITS[service]}`,
+        sudo(serviceCommand('reload', SERVICE_UNITS[service])),
       ),
     ],
   };

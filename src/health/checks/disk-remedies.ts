@@ -1,4 +1,6 @@
 /** How to get back the space of each kind of holder. */
+
+import { sudo } from '../../base/system-commands.ts';
 import type { SpaceHolder } from '../../protocol/resources.ts';
 import { type Facts, leaderOf, type Step, statusOf, step } from '../facts.ts';
 import { literal, psql, shell, tenurectl } from '../remedies.ts';
@@ -56,14 +58,14 @@ function stepsFor(facts: Facts, member: string, { kind, name }: SpaceHolder): St
       return [
         step(
           `On ${member}, copy the logs that you need elsewhere, and empty them`,
-          `${shell('sudo', 'find', name)} -maxdepth 1 -type f -regex '.*/postgres[^/]*[.]\\(log\\|csv\\|json\\)' -exec truncate -s 0 {} +`,
+          `${sudo(shell('find', name))} -maxdepth 1 -type f -regex '.*/postgres[^/]*[.]\\(log\\|csv\\|json\\)' -exec truncate -s 0 {} +`,
         ),
       ];
     case 'aside':
       return [
         step(
           `Tenure does not use ${name}. If you need none of these former data, delete them on ${member}`,
-          shell('sudo', 'rm', '-r', name),
+          sudo(shell('rm', '-r', name)),
         ),
       ];
     case 'kept':
@@ -79,7 +81,7 @@ function stepsFor(facts: Facts, member: string, { kind, name }: SpaceHolder): St
       return [
         step(
           `On ${member}, find the largest directories, and delete or move the files that belong to neither PostgreSQL nor etcd`,
-          `${shell('sudo', 'du', '-xSh', name)} | sort -h | tail`,
+          `${sudo(shell('du', '-xSh', name))} | sort -h | tail`,
         ),
       ];
     case 'state':

@@ -1,5 +1,6 @@
 /** The free space and inodes of the file systems that hold the data, the WAL, tablespaces and etcd. */
 import { shortageOf } from '../../base/free-space.ts';
+import { sudo } from '../../base/system-commands.ts';
 import type { MemberStatus } from '../../protocol/cluster-status.ts';
 import { type Disk, holderText, type SpaceHolder, sizeText } from '../../protocol/resources.ts';
 import { type Facts, need, type Results, type Step, statusOf, step } from '../facts.ts';
@@ -137,7 +138,7 @@ function* checkInodes(member: string, disk: Disk): Results {
     remedy: [
       step(
         `On ${member}, find the directories with the most files, and delete those that belong to neither PostgreSQL nor etcd`,
-        `${shell('sudo', 'du', '-xS', '--inodes', mount)} | sort -n | tail`,
+        `${sudo(shell('du', '-xS', '--inodes', mount))} | sort -n | tail`,
       ),
     ],
   };

@@ -1,6 +1,7 @@
 /** Whether etcd answers in time and has room for the writes of a failover. */
 
 import { dirname, join } from 'node:path';
+import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import { renewalTimeoutMs } from '../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
 import {
@@ -53,7 +54,8 @@ function etcdctl(facts: Facts, url: string, ...words: string[]): string {
   const file = facts.options[0] === '-c' ? facts.options[1] : undefined;
   const tls = join(file ? dirname(file) : '/etc/tenure', 'tls');
   const login = [`--cacert=${tls}/ca.crt`, `--cert=${tls}/machine.crt`, `--key=${tls}/machine.key`];
-  return shell(...(file ? [] : ['sudo']), ...command, ...login, ...words);
+  const line = shell(...command, ...login, ...words);
+  return file ? line : sudo(line);
 }
 
 /** `init` needs only etcd's server. */
@@ -130,7 +132,7 @@ function* checkVoters(facts: Facts): Results {
           ? [
               step(
                 `Start or reconnect ${name}. If it runs, restart etcd there`,
-                'sudo systemctl restart tenure-etcd',
+                sudo(serviceCommand('restart', 'tenure-etcd')),
               ),
               removeMember(facts, name),
             ]

@@ -1,5 +1,6 @@
 /** Whether the cluster has a leader, and a standby that could replace it. */
 
+import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import { NOT_PROMOTABLE } from '../../core/model/promotion-obstacle.ts';
 import { parseTags } from '../../core/model/tags.ts';
 import { WAL_REMOVED } from '../../core/replica/standby-state.ts';
@@ -305,7 +306,7 @@ function* checkMember(
 function forSilentDaemon(facts: Facts, name: string): Step[] {
   const start = `Start the daemon on ${name} if it is not running`;
   return [
-    facts.services ? step(start, 'sudo systemctl start tenure@main') : step(`${start}.`),
+    facts.services ? step(start, sudo(serviceCommand('start', 'tenure@main'))) : step(`${start}.`),
     askWhy(facts),
     ...(name === leaderOf(facts) ? [] : [removeMember(facts, name)]),
   ];

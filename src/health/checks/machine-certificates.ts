@@ -1,5 +1,6 @@
 /** The certificates that `init` made, as each machine's tenure-machine reads them from its files. */
 import { EXPIRY_WARNING_MS } from '../../base/net/certificates.ts';
+import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { Validity } from '../../protocol/diagnostics.ts';
 import type { MachineReport } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, hasOwnEtcd, type Results, type Step, step } from '../facts.ts';
@@ -30,13 +31,13 @@ const lifetimeMs = ({ notBefore, notAfter }: Validity): number =>
 export const renewOn = (name: string): Step =>
   step(
     `tenure-machine renews it, and logs why it cannot. Check the clock of ${name}, and restart the service there`,
-    'sudo systemctl restart tenure-machine',
+    sudo(serviceCommand('restart', 'tenure-machine')),
   );
 
 export function* checkMachineCertificates(facts: Facts): Results {
   const rotate = step(
     'On a database machine, replace the CA, and finish as the command says',
-    'sudo tenurectl rotate',
+    sudo('tenurectl rotate'),
   );
   for (const { name, health, error } of machinesOf(facts)) {
     const fault = { severity: 'error', member: name, impact: IMPACT } as const;

@@ -1,11 +1,13 @@
 /** Whether the etcd that `init` set up has all its members, with the same data. */
+
+import { logCommand, serviceCommand, sudo } from '../../base/system-commands.ts';
 import { type OwnEtcdFacts, type Results, step } from '../facts.ts';
 
 const VOTERS = 3;
-const LOGS = 'journalctl -u tenure-etcd -u tenure-machine';
-const RESTART = 'systemctl restart tenure-etcd tenure-machine';
+const LOGS = logCommand('tenure-etcd', 'tenure-machine');
+const RESTART = serviceCommand('restart', 'tenure-etcd', 'tenure-machine');
 const REBUILD = step(
-  'If the quorum is lost for good, or the machines have new addresses, run sudo tenurectl recover on a surviving database machine. If none is left, run sudo tenurectl init --restore-from on a new one.',
+  `If the quorum is lost for good, or the machines have new addresses, run ${sudo('tenurectl recover')} on a surviving database machine. If none is left, run ${sudo('tenurectl init --restore-from')} on a new one.`,
 );
 
 type Machines = OwnEtcdFacts['machines'];
@@ -53,7 +55,7 @@ export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
       remedy: [
         step(
           'tenure-machine replaces a member that the majority contradicts. On every machine, run',
-          'systemctl restart tenure-machine',
+          serviceCommand('restart', 'tenure-machine'),
         ),
         step('If the difference stays, stop tenure@main on all machines but the primary.'),
         REBUILD,

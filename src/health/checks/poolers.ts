@@ -1,4 +1,6 @@
 /** Whether the PgBouncers in `tenure.poolers` admit their clients, and can hold them during a switchover. */
+
+import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { PoolerDiagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
@@ -179,7 +181,7 @@ function* checkVersion(facts: Facts, address: string, pooler: PoolerDiagnostics)
   );
   const restart = step(
     `With the settings of init a restart is enough, because tenure-machine edits the file. It disconnects the clients. Run on the machine of ${address}`,
-    'sudo systemctl restart tenure-pgbouncer',
+    sudo(serviceCommand('restart', 'tenure-pgbouncer')),
   );
   yield facts.services ? { ...finding, remedy: [restart, ...finding.remedy] } : finding;
 }

@@ -1,4 +1,11 @@
 /** Whether the services that `init` and `join` set up are running, with the installed files. */
+
+import {
+  logCommand,
+  type ServiceAction,
+  serviceCommand,
+  sudo,
+} from '../../base/system-commands.ts';
 import {
   type MachineHealth,
   type MachineReport,
@@ -93,7 +100,11 @@ function* checkStopped(
   facts: Facts,
   { name, address, health, error, older }: MachineReport,
 ): Results {
-  const stopped = (service: keyof typeof SERVICE_UNITS, state: string, action: string): Finding => {
+  const stopped = (
+    service: keyof typeof SERVICE_UNITS,
+    state: string,
+    action: ServiceAction,
+  ): Finding => {
     const unit = SERVICE_UNITS[service];
     return {
       id: 'services.stopped',
@@ -103,8 +114,8 @@ function* checkStopped(
       problem: `The service ${unit} ${state}.`,
       impact: IMPACTS[service],
       remedy: [
-        step(`Run on ${name}`, `sudo systemctl ${action} ${unit}`),
-        step(`If that does not help, sudo journalctl -u ${unit} shows the cause.`),
+        step(`Run on ${name}`, sudo(serviceCommand(action, unit))),
+        step(`If that does not help, ${sudo(logCommand(unit))} shows the cause.`),
       ],
     };
   };

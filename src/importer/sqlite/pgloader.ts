@@ -7,6 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { escapeIdentifier } from 'pg';
+import { pgloaderAdvice } from '../../base/packages.ts';
 import { failureOf, run } from '../../postgres/exec/run.ts';
 import { writePgpass } from '../../postgres/sql/conninfo.ts';
 import { type Digest, rowHash } from '../compare.ts';
@@ -37,8 +38,7 @@ export function stagingName(index: number): string {
 
 export async function checkPgloader({ clock, signal }: Job, { user }: Endpoint): Promise<void> {
   const result = await run({ file: 'pgloader', args: ['--version'], clock, signal });
-  if (result.exitCode !== 0)
-    throw new Error(`${failureOf(result)}; install it with: apt-get install pgloader`);
+  if (result.exitCode !== 0) throw new Error(`${failureOf(result)}; ${pgloaderAdvice()}`);
   if (user.sslmode?.startsWith('verify') || user.channel_binding === 'require')
     throw new Error(
       "pgloader cannot verify the server as the superuser's TLS settings demand; run the import on the leader with TENURE_SUPERUSER_SSLMODE=require and TENURE_SUPERUSER_CHANNEL_BINDING=prefer",

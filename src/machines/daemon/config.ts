@@ -1,6 +1,7 @@
 /** main.yml, the daemon's configuration. */
 
 import { join } from 'node:path';
+import { serviceCommand } from '../../base/system-commands.ts';
 import { holdsSecret } from '../../config/shared-keys.ts';
 import { initialAccess } from '../client-networks.ts';
 import { NAMESPACE } from '../cluster.ts';
@@ -202,7 +203,7 @@ export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: A
     },
   };
   return commented(tree, {
-    '': "Tenure's daemon. After a change, run: systemctl reload tenure@main\nThe manual's configuration reference lists all keys.",
+    '': `Tenure's daemon. After a change, run: ${serviceCommand('reload', 'tenure@main')}\nThe manual's configuration reference lists all keys.`,
     restapi: 'Health checks are open. Every other request needs this login or an API token.',
     etcd3: cluster.own_etcd ? 'tenure-machine keeps hosts current.' : 'The external etcd.',
     bootstrap:

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
+import { sudo } from '../../base/system-commands.ts';
 import { sharedBackup } from '../../config/cluster-backup.ts';
 import { type Loaded, loadConfig } from '../../config/load.ts';
 import type { Tree } from '../../config/merge.ts';
@@ -143,7 +144,7 @@ export async function gatherSettings(
         if (!(error instanceof Refusal))
           return `${name} does not answer (${messageOf(error)}); start it and its tenure-machine, or run tenurectl member remove ${name}`;
         return error.message.includes('no such request')
-          ? `${name} runs an older tenure-machine; install this release there, and run sudo tenurectl update-services`
+          ? `${name} runs an older tenure-machine; install this release there, and run ${sudo('tenurectl update-services')}`
           : `${name}: ${error.message}`;
       }
     });

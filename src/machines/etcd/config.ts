@@ -1,5 +1,6 @@
 /** Generates etcd.yml, for etcd 3.4 and later. */
 import { join } from 'node:path';
+import { serviceCommand } from '../../base/system-commands.ts';
 import { httpsUrl, listenAddress } from '../layout.ts';
 import { commented, type Machine } from '../settings.ts';
 
@@ -49,7 +50,7 @@ export function etcdConfig(machine: Machine): string {
     }),
   };
   return commented(tree, {
-    '': "This machine's etcd member. After a change, run: systemctl restart tenure-etcd",
+    '': `This machine's etcd member. After a change, run: ${serviceCommand('restart', 'tenure-etcd')}`,
     'client-transport-security': "Clients and peers need a certificate of the cluster's CA.",
     PeerTLSInfo: 'A peer with such a certificate may connect from any address.',
     'heartbeat-interval':

@@ -3,6 +3,7 @@
  * HAProxy needs no reload: after one, the old process stops its checks and would keep sessions on a lost primary.
  */
 import { readFile } from 'node:fs/promises';
+import { serviceCommand } from '../../base/system-commands.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { type Entry, MAX_MACHINES } from '../registry.ts';
 import type { Machine } from '../settings.ts';
@@ -111,7 +112,7 @@ export function haproxyConfig(machine: Machine): string {
     servers: (backend) => [...checks[backend], ...serverLines(machine, backend, [])],
   });
   return `# Port ${ports.primary} is the primary, port ${ports.replicas} any replica.
-# After a change, run: systemctl reload tenure-haproxy
+# After a change, run: ${serviceCommand('reload', 'tenure-haproxy')}
 
 ${text}`;
 }

@@ -1,6 +1,7 @@
 /** Reloads HAProxy, which also runs a newly installed program, and ends the processes that a reload leaves behind. */
 import { clock } from '../../base/clock.ts';
 import { type ProcessEntry, signalProcess } from '../../base/proc.ts';
+import { logCommand } from '../../base/system-commands.ts';
 import { pollUntil } from '../../base/wait.ts';
 import { waitUntilGone } from '../../postgres/process/wait-for-exit.ts';
 import type { Layout } from '../layout.ts';
@@ -34,7 +35,7 @@ export async function reloadHaproxy({ layout }: Pick<Machine, 'layout'>): Promis
   const hasNewWorker = (): boolean =>
     ![undefined, worker?.pid].includes(haproxyProcesses(layout).worker?.pid);
   if (await pollUntil(clock, { limitMs: RELOAD_MS }, hasNewWorker)) return;
-  throw new Error('HAProxy has not started a new process; see journalctl -u tenure-haproxy');
+  throw new Error(`HAProxy has not started a new process; see ${logCommand('tenure-haproxy')}`);
 }
 
 /** PgBouncer first moves its connections to the new process, between its clients' transactions. */

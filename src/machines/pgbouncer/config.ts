@@ -1,4 +1,6 @@
 /** pgbouncer.ini, and the edits that tenure-machine makes to it. */
+
+import { serviceCommand } from '../../base/system-commands.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import { hostPort, type Layout, listenAddress, localAddress, type Ports } from '../layout.ts';
@@ -42,7 +44,7 @@ export function pgbouncerConfig(machine: Machine, version: string): string {
   const canTrack = major > 1 || minor >= 20;
   const { layout, ports } = machine;
   const route = routeOf(machine);
-  return `; PgBouncer in front of this machine's HAProxy. After a change, run: systemctl reload tenure-pgbouncer
+  return `; PgBouncer in front of this machine's HAProxy. After a change, run: ${serviceCommand('reload', 'tenure-pgbouncer')}
 
 [databases]
 * = ${route}

@@ -4,6 +4,7 @@ import { createEmpty, exists, removeIfThere, writeAtomically } from '../../base/
 import { valueAt } from '../../base/objects.ts';
 import { installAdvice } from '../../base/packages.ts';
 import { allProcesses, processArguments } from '../../base/proc.ts';
+import { disableAdvice, logCommand } from '../../base/system-commands.ts';
 import { pollUntil } from '../../base/wait.ts';
 import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import { keysOf } from '../../store/codec/keys.ts';
@@ -131,8 +132,8 @@ async function whyNotRunning(machine: Machine): Promise<string> {
   if (findProgram('pgbouncer') === null)
     return `pgbouncer is not installed: ${installAdvice('pgbouncer')}`;
   if (await isListening(machine, address, ports.pgbouncer))
-    return `${hostPort(address, ports.pgbouncer)} is in use; if the system's own PgBouncer has it, run systemctl disable --now pgbouncer`;
+    return `${hostPort(address, ports.pgbouncer)} is in use; if the system's own PgBouncer has it, ${disableAdvice('pgbouncer')}`;
   if (allProcesses().some(({ pid }) => processArguments(pid).includes(layout.pgbouncer)))
     return 'PgBouncer is starting';
-  return `PgBouncer does not run; see journalctl -u tenure-pgbouncer, or run ${UPDATE_SERVICES} if that unit is missing or stopped`;
+  return `PgBouncer does not run; see ${logCommand('tenure-pgbouncer')}, or run ${UPDATE_SERVICES} if that unit is missing or stopped`;
 }

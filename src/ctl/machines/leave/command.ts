@@ -5,6 +5,7 @@ import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { exists, readIfThere, writeAtomically } from '../../../base/files.ts';
 import { valueAt } from '../../../base/objects.ts';
+import { asUser } from '../../../base/system-commands.ts';
 import { postgresqlInForce } from '../../../config/bin-dir.ts';
 import { shell } from '../../../health/remedies.ts';
 import { withCluster } from '../../../machines/cluster.ts';
@@ -214,7 +215,7 @@ async function report({ layout, owner }: Host, record: LeaveRecord): Promise<str
         `Warning: WAL from ${waiting.toSorted()[0]} on is not archived, so the backups may lack commits that ${dataDir} has.`,
       );
     const pgCtl = (...words: string[]): string =>
-      `  ${shell('sudo', '-u', owner.name, join(binDir, 'pg_ctl'), '-D', dataDir, ...words)}`;
+      `  ${shell(...asUser(owner.name), join(binDir, 'pg_ctl'), '-D', dataDir, ...words)}`;
     const config =
       configDir === dataDir ? [] : ['-o', shell(`--config-file=${configDir}/postgresql.conf`)];
     lines.push(

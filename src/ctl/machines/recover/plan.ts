@@ -1,5 +1,6 @@
 /** Decides whether this machine may recover the cluster, and whether it holds every acknowledged commit. Pure. */
 import { isIP } from 'node:net';
+import { serviceCommand } from '../../../base/system-commands.ts';
 import { isAhead } from '../../../core/model/history.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
@@ -94,7 +95,7 @@ export function recoveryProblems(situation: Situation, moves: Moves): string[] {
     return [`${own.name} was removed from the cluster; run this on ${namesOf(registry.machines)}`];
   const running = answers.flatMap((one) => {
     if (one.isPrimary)
-      return `${nameOf(one)} still runs as the primary. It stops within ttl (30 s) of the loss of the quorum. With failsafe_mode run systemctl stop tenure@main there, and in a pause pg_ctl stop`;
+      return `${nameOf(one)} still runs as the primary. It stops within ttl (30 s) of the loss of the quorum. With failsafe_mode run ${serviceCommand('stop', 'tenure@main')} there, and in a pause pg_ctl stop`;
     if (one.failure === null) return [];
     return `a machine of the cluster runs at ${one.address}, but its tenure-machine gives no report (${one.failure}). Install this version of Tenure there and restart tenure-machine, or switch that machine off`;
   });

@@ -2,6 +2,7 @@
 import { isIP } from 'node:net';
 import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
+import { serviceCommand } from '../../../base/system-commands.ts';
 import { type Cluster, withCluster } from '../../../machines/cluster.ts';
 import { httpsUrl } from '../../../machines/layout.ts';
 import { changeAddresses, replaceAddresses } from '../../../machines/recovery/addresses.ts';
@@ -105,7 +106,7 @@ async function problemsOf(
     isIP(address) !== isIP(former) && `${name} cannot change between IPv4 and IPv6`,
     owner && `${owner.name} has the address ${address}`,
     (await runsPrimary(cluster.machine)) &&
-      `${name} is the primary; run tenurectl switchover, or systemctl stop tenure@main`,
+      `${name} is the primary; run tenurectl switchover, or ${serviceCommand('stop', 'tenure@main')}`,
     voters.length > 0 &&
       2 * left.length <= voters.length &&
       `etcd has no quorum without ${name}; start its other voters or, if there are none, stop tenure-etcd and run ${recover}`,

@@ -4,6 +4,7 @@ import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { createEmpty, exists, fileMode, writeAtomically } from '../../../base/files.ts';
 import { writeJson } from '../../../base/json-file.ts';
+import { logCommand } from '../../../base/system-commands.ts';
 import { formatLsn, parseLsn } from '../../../core/model/lsn.ts';
 import { NAMESPACE } from '../../../machines/cluster.ts';
 import { rotationOfRoles, setRolePasswords } from '../../../machines/postgres/role-passwords.ts';
@@ -151,7 +152,7 @@ async function replay(
   const text = `the replay of the archive makes no progress: ${why}`;
   if (giveUp !== null) return giveUp(text);
   throw new Error(
-    `${text}. See journalctl -u tenure@main, and run this command again; --ignore-archive gives up the rest`,
+    `${text}. See ${logCommand('tenure@main')}, and run this command again; --ignore-archive gives up the rest`,
   );
 }
 

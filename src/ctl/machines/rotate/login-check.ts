@@ -1,5 +1,6 @@
 /** The last step of a rotation of the passwords: it tries the previous and the new ones on every running machine. */
 import { messageOf } from '../../../base/errors.ts';
+import { serviceCommand, sudo } from '../../../base/system-commands.ts';
 import { loadClientFile } from '../../../config/client.ts';
 import { httpsUrl } from '../../../machines/layout.ts';
 import { PGBOUNCER_ROLE } from '../../../machines/pgbouncer/config.ts';
@@ -94,7 +95,7 @@ async function checkMachine(
     );
     if (open)
       warnings.push(
-        `PgBouncer on ${name} ${open}, which may have logged in with a previous password. To end them with all its other sessions, run there: sudo systemctl restart tenure-pgbouncer`,
+        `PgBouncer on ${name} ${open}, which may have logged in with a previous password. To end them with all its other sessions, run there: ${sudo(serviceCommand('restart', 'tenure-pgbouncer'))}`,
       );
     await check('PgBouncer', rolesAt(pgbouncer));
   }

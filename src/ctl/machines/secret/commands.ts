@@ -1,6 +1,7 @@
 /** `tenurectl secret`. */
 import { backupProblem } from '../../../backup/access-check.ts';
 import { clock } from '../../../base/clock.ts';
+import { sudo } from '../../../base/system-commands.ts';
 import { pollUntil } from '../../../base/wait.ts';
 import { cachedDynamic, withClusterBackup } from '../../../config/cluster-backup.ts';
 import { loadConfig } from '../../../config/load.ts';
@@ -77,7 +78,7 @@ export async function changeSecrets(
   if (found.some(({ state }) => state === 'behind' || state === 'unable'))
     throw new Error('the change is stored, but has not reached every running machine');
   if (!removes && names.some((name) => name.startsWith(NOTIFY_PREFIX)))
-    terminal.say('Send a test message with: sudo tenurectl notify test');
+    terminal.say(`Send a test message with: ${sudo('tenurectl notify test')}`);
 }
 
 interface Request {
@@ -164,7 +165,7 @@ const BY_DAEMON = {
   },
   ignored: {
     state: 'unable',
-    text: 'has the files, but its daemon is of an earlier release and ignores them; run sudo tenurectl restart --rolling',
+    text: `has the files, but its daemon is of an earlier release and ignores them; run ${sudo('tenurectl restart --rolling')}`,
   },
 } as const;
 

@@ -6,6 +6,7 @@ import { whyUnwritable } from '../../../backup/access-check.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { exists, isMissing } from '../../../base/files.ts';
 import { installAdvice } from '../../../base/packages.ts';
+import { listenerAdvice } from '../../../base/system-commands.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { joinProblem, versionWarnings } from '../../../machines/etcd/versions.ts';
 import { hostPort, listenAddress, localAddress } from '../../../machines/layout.ts';
@@ -173,7 +174,7 @@ export async function occupyPorts(
     const result = results[index];
     if (typeof result !== 'string') return [];
     if (result === 'EADDRNOTAVAIL') return [`${address} is not an address of this machine`];
-    const why = result === 'EADDRINUSE' ? `is in use; see ss -ltnp 'sport = ${port}'` : result;
+    const why = result === 'EADDRINUSE' ? `is in use; ${listenerAdvice(port)}` : result;
     return [`${hostPort(host, port)} ${why}`];
   });
   const held = wanted.filter(

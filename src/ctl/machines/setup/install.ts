@@ -4,6 +4,7 @@ import { chmod, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isContainerMachine } from '../../../base/container.ts';
 import { exists, writeAtomically } from '../../../base/files.ts';
+import { sudo, withPrivileges } from '../../../base/system-commands.ts';
 import { type Account, become, isRoot } from '../../../base/users/account.ts';
 import { keepFiles } from '../../../base/users/kept-files.ts';
 import { onlyItself } from '../../../machines/client-networks.ts';
@@ -62,7 +63,7 @@ export async function becomeOwner(
   const layout = layoutFrom(options);
   const container = layout.root === '/' && isContainerMachine();
   if (layout.root === '/' && !isRoot() && !container)
-    throw new Error('run this with sudo, or name a directory of your own with --root');
+    throw new Error(`run this ${withPrivileges()}, or name a directory of your own with --root`);
   const owner = findOwner();
   const hasRoot = isRoot() && !container;
   const asRoot: AsRoot = hasRoot ? startRootWorker(layout) : async () => undefined;
@@ -79,7 +80,9 @@ export async function hostFrom(...args: Parameters<typeof becomeOwner>): Promise
   const host = await becomeOwner(...args);
   const record = await readLeaveRecord(host.layout);
   if (record === null ? await exists(host.layout.removed) : !record.finished)
-    throw new Error('this machine was removed from its cluster; run sudo tenurectl leave first');
+    throw new Error(
+      `this machine was removed from its cluster; run ${sudo('tenurectl leave')} first`,
+    );
   return host;
 }
 

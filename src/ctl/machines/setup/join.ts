@@ -7,6 +7,7 @@ import { clock } from '../../../base/clock.ts';
 import { invalid } from '../../../base/errors.ts';
 import { readIfThere, removeIfThere, writeAtomically } from '../../../base/files.ts';
 import { isReachable } from '../../../base/net/accepts.ts';
+import { clockAdvice } from '../../../base/system-commands.ts';
 import { readable } from '../../../base/users/kept-files.ts';
 import { type Address, parseAddress } from '../../../config/schema/address.ts';
 import { withCluster } from '../../../machines/cluster.ts';
@@ -222,7 +223,7 @@ export function clockProblems(theirs: number, sentAt: number, receivedAt: number
   const differenceMs = Math.max(sentAt - theirs, theirs - receivedAt);
   if (differenceMs <= MAX_CLOCK_DIFFERENCE_MS) return [];
   const how = `${Math.round(differenceMs / 1000)} s ${theirs < sentAt ? 'ahead of' : 'behind'}`;
-  return [`this machine's clock is ${how} the cluster's; see timedatectl set-ntp true`];
+  return [`this machine's clock is ${how} the cluster's; ${clockAdvice()}`];
 }
 
 async function networkProblems(offer: Offer, contact: string, own: string): Promise<string[]> {

@@ -1,4 +1,6 @@
 /** The next step of a rolling restart. It follows from the facts, so the command may be killed at any point. Pure. */
+
+import { sudo } from '../../../base/system-commands.ts';
 import { canRestart, outdatedText } from '../../../core/model/binaries.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { upgradeProblem } from '../../../core/model/in-progress.ts';
@@ -40,8 +42,7 @@ type Next = Step<State, Action>;
 export const PAUSED =
   'the cluster is paused, so PostgreSQL would not be started again; run tenurectl resume';
 
-const SERVICES_NEED_MACHINE =
-  "the services are renewed only by sudo tenurectl on one of the cluster's machines";
+const SERVICES_NEED_MACHINE = `the services are renewed only by ${sudo('tenurectl')} on one of the cluster's machines`;
 
 export function nextStep(facts: Facts, state: State, limits: Limits): Next {
   const { cluster } = facts;

@@ -6,6 +6,7 @@ import {
   programProblem,
 } from '../../../../backup/access-check.ts';
 import { clock } from '../../../../base/clock.ts';
+import { listenerAdvice } from '../../../../base/system-commands.ts';
 import { cachedDynamic, withClusterBackup } from '../../../../config/cluster-backup.ts';
 import { loadConfig } from '../../../../config/load.ts';
 import type { Tree } from '../../../../config/merge.ts';
@@ -31,7 +32,7 @@ export async function backupProblems(
     const server = await occupy(address, port);
     if (typeof server !== 'string') server.close();
     if (server === 'EADDRINUSE')
-      problems.push(`${hostPort(address, port)} is in use; see ss -ltnp 'sport = ${port}'`);
+      problems.push(`${hostPort(address, port)} is in use; ${listenerAdvice(port)}`);
   }
   return problems.filter((problem) => problem !== null);
 }

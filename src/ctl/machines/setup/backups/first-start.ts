@@ -1,6 +1,7 @@
 /** Hands what the journal holds to the daemon and to etcd, each once. */
 import { join } from 'node:path';
 import { exists, writeAtomically } from '../../../../base/files.ts';
+import { sudo } from '../../../../base/system-commands.ts';
 import { withSharedBackup } from '../../../../config/cluster-backup.ts';
 import { CACHE_FILE } from '../../../../config/dynamic.ts';
 import { shell } from '../../../../health/remedies.ts';
@@ -85,7 +86,7 @@ export async function reportRestore(
   const commands = { 'enable.sql': psql, 'left-out.yml': ['tenurectl', 'edit-config', '--apply'] };
   const lines: string[] = [];
   for (const [name, words] of Object.entries(commands))
-    if (await exists(file(name))) lines.push(`  ${shell('sudo', ...words, file(name))}`);
+    if (await exists(file(name))) lines.push(`  ${sudo(shell(...words, file(name)))}`);
   if (lines.length > 0)
     terminal.say(
       `If the source is gone, read these files and bring back what was disabled:\n${lines.join('\n')}`,
