@@ -20,7 +20,7 @@ check() {
     [[ $name =~ $sidecar && -n ${!name} ]] || continue
     fail "$name configures a container that runs only the daemon; init and join take options, or TENURE_SETUP_ variables"
   done
-  [ -w $volume ] || fail "uid $(id -u) cannot write to the volume $volume, which belongs to uid $(stat -c %u $volume)"
+  [ -w $volume ] || fail "uid $(id -u) cannot write to the volume $volume, which belongs to uid $(stat -c %u $volume); start the container once with --user root, which changes the owner"
   for name in $runtime /run/postgresql /tmp; do
     [ -w $name ] || fail "uid $(id -u) cannot write to $name; with --read-only, add --tmpfs $name:uid=999"
   done
@@ -85,6 +85,7 @@ set_up() {
   say "the set-up has not finished. The services keep running; restart the container to continue"
 }
 
+[ "$(id -u)" != 0 ] || exec "$here/change-owner.sh" "$@"
 umask 077
 check
 setup=

@@ -33,6 +33,7 @@ export interface InitOptions extends SetupOptions, InitBackupOptions {
   readonly clientNetworks?: string;
   readonly dnsName?: string;
   readonly adopt?: boolean;
+  readonly reindex?: boolean;
   readonly dsn?: string;
   readonly etcd?: string;
   readonly etcdCacert?: string;
@@ -285,8 +286,17 @@ function addInit(program: Command, run: Run): void {
       joined,
     )
     .option('--pgbouncer', 'run PgBouncer on every database machine')
-    .addOption(new Option('--adopt', 'take over the running server').conflicts('stopPostgresql'))
+    .addOption(
+      new Option(
+        '--adopt',
+        "take over the running server, or a stopped postgres container's volume",
+      ).conflicts('stopPostgresql'),
+    )
     .option('--dsn <dsn>', "with --adopt: its socket, as 'host=DIRECTORY port=PORT'")
+    .option(
+      '--reindex',
+      'with --adopt of a volume: rebuild the indexes if the sort order may differ',
+    )
     .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
     .addOption(external('--etcd-cacert <file>', 'its CA'))
     .addOption(external('--etcd-cert <file>', 'a client certificate'))

@@ -17,12 +17,18 @@ const QUIET = [
   'password_encryption=scram-sha-256',
 ];
 
-function sqlAt(host: string, port: number, username: string, env: NodeJS.ProcessEnv): Sql {
+function sqlAt(
+  host: string,
+  port: number,
+  username: string,
+  env: NodeJS.ProcessEnv,
+  timeoutMs = TIMEOUT_MS,
+): Sql {
   return async (sql, database = 'postgres') => {
     const request = { host, port, username, password: undefined, database, sql, inRecovery: null };
     const outcome = await within(
       clock,
-      TIMEOUT_MS,
+      timeoutMs,
       `PostgreSQL at ${host}`,
       runUserQuery(request, env),
     );
@@ -32,10 +38,14 @@ function sqlAt(host: string, port: number, username: string, env: NodeJS.Process
 }
 
 /** As the superuser, with peer authentication. */
-export function socketSql(directory: string, port: number, superuser: string): Sql {
-  return sqlAt(directory, port, superuser, {
-    PGOPTIONS: QUIET.map((one) => `-c ${one}`).join(' '),
-  });
+export function socketSql(
+  directory: string,
+  port: number,
+  superuser: string,
+  session?: { readonly settings: readonly string[]; readonly timeoutMs: number },
+): Sql {
+  const options = [...QUIET, ...(session?.settings ?? [])].map((one) => `-c ${one}`);
+  return sqlAt(directory, port, superuser, { PGOPTIONS: options.join(' ') }, session?.timeoutMs);
 }
 
 export async function localSql({ layout, ports, cluster }: Machine): Promise<Sql> {

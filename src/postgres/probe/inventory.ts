@@ -160,7 +160,7 @@ function serverFile(path: string | null | undefined, dataDir: string): string {
 }
 
 /** One line per rule, without comments and with quoted text intact. */
-function rulesIn(text: string, continues: boolean): readonly string[] {
+export function rulesIn(text: string, continues: boolean): readonly string[] {
   return (continues ? text.replace(/\\\r?\n/g, '') : text)
     .split('\n')
     .map((line) =>

@@ -66,23 +66,29 @@ const CONDITIONS = `conditions (description, id) AS (
       WHERE conislocal AND (SELECT oprname FROM pg_operator WHERE oid = m[1]::oid) IN ('<', '<=', '>', '>='))`;
 
 /** The columns for the locale differ between versions, and databases have no recorded version before 15. */
-const candidates = (version: number): string => `candidates AS (
+const candidates = (version: number, unversioned: boolean): string => `candidates AS (
     SELECT ${DEFAULT_OID}::oid AS id, NULL AS name, coalesce(j->>'datlocprovider', 'c') AS provider,
       coalesce(j->>'datlocale', j->>'daticulocale', j->>'datcollate') AS locale, j->>'datcollversion' AS recorded,
       ${version < 15 ? 'NULL' : 'pg_database_collation_actual_version(oid)'} AS actual
     FROM pg_database d, to_jsonb(d) j WHERE datname = current_database()
     UNION ALL SELECT oid, oid::regcollation::text, collprovider::text,
       coalesce(j->>'colllocale', j->>'colliculocale', j->>'collcollate'), collversion, pg_collation_actual_version(oid)
-    FROM pg_collation c, to_jsonb(c) j WHERE collversion IS NOT NULL AND (oid >= ${FIRST_USER_OID}
+    FROM pg_collation c, to_jsonb(c) j WHERE ${unversioned ? `oid <> ${DEFAULT_OID}` : 'collversion IS NOT NULL'} AND (oid >= ${FIRST_USER_OID}
       OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)
       OR oid < ${FIRST_UNPINNED_OID}))`;
+
+const FILTERS = {
+  all: 'recorded IS NOT NULL',
+  mismatched: 'recorded <> actual',
+  'also unversioned': 'true',
+};
 
 /**
  * One row, whose column `collations` lists {@link UsedCollation}s. It takes no lock on a user's table.
  * The session's search_path must be pg_catalog, so that names are qualified.
  */
-export function collationsQuery(version: number, which: 'all' | 'mismatched'): string {
-  return `WITH RECURSIVE ${TYPES}, ${INDEXES}, ${CONDITIONS}, ${candidates(version)}, used AS MATERIALIZED (
+export function collationsQuery(version: number, which: keyof typeof FILTERS): string {
+  return `WITH RECURSIVE ${TYPES}, ${INDEXES}, ${CONDITIONS}, ${candidates(version, which === 'also unversioned')}, used AS MATERIALIZED (
     SELECT k.*, name IS NOT NULL AND id < ${FIRST_USER_OID} AS "isPredefined",
       coalesce('ALTER COLLATION ' || name || ' REFRESH VERSION',
         format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())) AS refresh,
@@ -92,7 +98,7 @@ export function collationsQuery(version: number, which: 'all' | 'mismatched'): s
         WHERE i.id = k.id AND c.oid >= ${FIRST_USER_OID} AND relkind = 'i' AND relpersistence <> 't' AND indisvalid
         ORDER BY indisunique DESC, relname) AS indexes,
       ARRAY(SELECT description FROM conditions c WHERE c.id = k.id ORDER BY 1) AS conditions
-    FROM candidates k WHERE ${which === 'all' ? 'recorded IS NOT NULL' : 'recorded <> actual'})
+    FROM candidates k WHERE ${FILTERS[which]})
   SELECT ARRAY(SELECT to_json(u) FROM used u WHERE name IS NULL OR id >= ${FIRST_UNPINNED_OID}
     OR cardinality(indexes) + cardinality(conditions) > 0 ORDER BY name NULLS FIRST) AS collations`;
 }

@@ -15,6 +15,7 @@ import {
   identifier,
   isStandby,
   localSql,
+  type Sql,
   socketSql,
 } from '../../../machines/postgres/sql.ts';
 import { type Machine, readDocument, readPasswords } from '../../../machines/settings.ts';
@@ -82,7 +83,7 @@ async function binDirOf({ version }: Inventory): Promise<string | null> {
   return (await findPostgres(Number.parseInt(version, 10))).binDir ?? null;
 }
 
-function adoptedFrom(server: Inventory, address: string, socket: string): Adopted {
+export function adoptedFrom(server: Inventory, address: string, socket: string): Adopted {
   const { bootstrap, postgresql } = parse(configOf(server), { version: '1.1' }) as {
     bootstrap: { dcs: { postgresql: { parameters: object } } };
     postgresql: { parameters: object };
@@ -101,7 +102,7 @@ function adoptedFrom(server: Inventory, address: string, socket: string): Adopte
 }
 
 /** Keeps the server's rules before the daemon rewrites them. A repeated run leaves the first copy alone. */
-async function keepRules(layout: Layout): Promise<void> {
+export async function keepRules(layout: Layout): Promise<void> {
   const config = await readDocument(layout.tenure);
   const setting = (key: string): unknown => config?.getIn(['postgresql', key]);
   for (const name of ['pg_hba.conf', 'pg_ident.conf']) {
@@ -112,33 +113,34 @@ async function keepRules(layout: Layout): Promise<void> {
   }
 }
 
+export async function createRoles(machine: Machine, sql: Sql): Promise<void> {
+  const { roles } = machine.cluster;
+  const { superuser, replication, rewind } = await readPasswords(machine.layout);
+  if (superuser !== undefined) await ensureRole(sql, roles.superuser, superuser);
+  await ensureRole(sql, roles.replication, replication, 'REPLICATION');
+  await ensureRole(sql, roles.rewind, rewind);
+  await sql(
+    `GRANT EXECUTE ON FUNCTION ${REWIND_FUNCTIONS.join(', ')} TO ${identifier(roles.rewind)}`,
+  );
+}
+
 export function prepareStep(host: Host, machine: Machine): Step {
   const { roles } = machine.cluster;
-  const createRoles = async (): Promise<void> => {
-    const sql = await localSql(machine);
-    if (await isStandby(sql)) return;
-    const { superuser, replication, rewind } = await readPasswords(machine.layout);
-    if (superuser !== undefined) await ensureRole(sql, roles.superuser, superuser);
-    await ensureRole(sql, roles.replication, replication, 'REPLICATION');
-    await ensureRole(sql, roles.rewind, rewind);
-    await sql(
-      `GRANT EXECUTE ON FUNCTION ${REWIND_FUNCTIONS.join(', ')} TO ${identifier(roles.rewind)}`,
-    );
-  };
   return {
     title: `Create the roles ${roles.replication} and ${roles.rewind} in the running server`,
     run: async () => {
       if (await exists(markerOf(machine))) return;
       await keepRules(host.layout);
-      await createRoles();
+      const sql = await localSql(machine);
+      if (!(await isStandby(sql))) await createRoles(machine, sql);
       for (const cluster of await debianClusters(host.layout, machine.ports.postgres))
         await releaseDebianCluster(cluster, host);
     },
   };
 }
 
-/** Exists once the server has been restarted, so that running `init` again does not restart it again. */
-function markerOf({ layout }: Machine): string {
+/** Exists once the server has been prepared and restarted, so that running `init` again repeats neither. */
+export function markerOf({ layout }: Machine): string {
   return join(layout.lib, 'adopted');
 }
 

@@ -37,7 +37,9 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
+import { adoptsVolume, moveStep, recordStep, registersVolume } from './container/adopt-volume.ts';
 import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
+import { inspectVolume } from './container/inspect-volume.ts';
 import { dataDirFrom, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, externalEtcdProblems } from './external-etcd.ts';
@@ -73,17 +75,27 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
   files.push(...(await filesOfSecretsFile(options.secretsFile)));
   const host = await hostFrom(options, terminal, files);
   const existing = await findMachine(host.layout);
+  const isStopped = await adoptsVolume(host, options.dsn);
+  if (options.reindex && !existing && !(options.adopt && isStopped))
+    throw new Error('--reindex needs --adopt, and the volume of a stopped container');
   const { machine, steps, adoption } = existing
     ? await resume(host, existing, options)
     : await begin(host, options);
   const adopts = machine.cluster.adopted !== undefined;
   const all = [
     ...steps,
+    ...(adoption && isStopped ? [recordStep(host, adoption)] : []),
     withInitialSettings(writeFilesStep(host, machine, adoption?.adopted), host.layout),
-    ...(adopts ? [prepareStep(host, machine)] : []),
+    ...(adopts ? [isStopped ? moveStep(host, machine) : prepareStep(host, machine)] : []),
     startStep(host, machine),
-    ready.waitStep(host, 'Wait for etcd and PostgreSQL', registersRestore, ready.postgresRuns),
-    ...(adopts ? [restartStep(machine)] : []),
+    ready.waitStep(
+      host,
+      'Wait for etcd and PostgreSQL',
+      registersRestore,
+      registersVolume,
+      ready.postgresRuns,
+    ),
+    ...(adopts && !isStopped ? [restartStep(machine)] : []),
     ...(machine.cluster.pgbouncer && !options.restoreFrom ? [poolerStep(machine)] : []),
     ready.waitStep(
       host,
@@ -101,6 +113,16 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     await createToken(terminal, cluster, token);
   });
   if (host.container) await recordSetup(machine);
+}
+
+async function inspect(
+  host: Host,
+  machine: Pick<Machine, 'scope' | 'address'>,
+  options: InitOptions,
+): Promise<Adoption> {
+  return (await adoptsVolume(host, options.dsn))
+    ? await inspectVolume(host, machine, options)
+    : await inspectServer(host, machine.address, options.dsn);
 }
 
 async function resume(host: Host, machine: Machine, options: InitOptions): Promise<Beginning> {
@@ -123,7 +145,8 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
     '--adopt': [options.adopt, cluster.adopted !== undefined],
   });
   const unread = cluster.adopted !== undefined && !(await exists(host.layout.tenure));
-  const adoption = unread ? await inspectServer(host, machine.address, options.dsn) : undefined;
+  const adoption = unread ? await inspect(host, machine, options) : undefined;
+  refuseProblems(host.terminal, adoption?.problems ?? []);
   return { machine, steps: [], adoption };
 }
 
@@ -156,9 +179,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ? await containerIdentity(options, requireAddress)
     : identityFrom(options, onlyAddress);
   const external = await externalEtcdFrom(options);
-  const adoption = options.adopt
-    ? await inspectServer(host, identity.address, options.dsn)
-    : undefined;
+  const adoption = options.adopt ? await inspect(host, { scope, ...identity }, options) : undefined;
   const cluster = backups.withSource(clusterFrom(host, options, adoption));
   const postgres = adoption ? null : await findPostgres(backups.version);
   const ownHost = hostPort(identity.address, portsOf(cluster).etcdClient);
@@ -175,7 +196,10 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     cluster,
   });
   const debian = adoption ? [] : await debianClusters(host.layout, machine.ports.postgres);
-  const ports = await occupyPorts(machine, !adoption && !debian.some(({ online }) => online));
+  const serverRuns = adoption
+    ? !(await adoptsVolume(host, options.dsn))
+    : debian.some(({ online }) => online);
+  const ports = await occupyPorts(machine, !serverRuns);
   for (const server of ports.servers) server.close();
   refuseProblems(host.terminal, [
     ...(postgres?.problems ?? []),

@@ -12,6 +12,7 @@ import { nearestExisting } from '../../../../machines/system/folders.ts';
 import { isOwnAddress } from '../../../../machines/system/network.ts';
 import type { SetupOptions } from '../../arguments.ts';
 import { identityFrom } from '../../option-values.ts';
+import { otherDataProblems } from './volume.ts';
 
 const CONNECT_MS = 3000;
 /** etcd dials a missing peer every 100 ms. The kernel repeats an unanswered attempt after a second. */
@@ -123,6 +124,7 @@ export function volumeProblems(paths: readonly (string | undefined)[]): string[]
 export async function containerProblems(machine: Machine, repository?: string): Promise<string[]> {
   return [
     ...volumeProblems([VOLUME, machine.data_dir, repository]),
+    ...(await otherDataProblems(machine)),
     ...(await publishingProblems(machine)),
     ...(await formerClusterProblems(machine)),
   ];
