@@ -2,6 +2,7 @@
 # tenure-health [PATH [URL]]: succeeds if the REST API returns 200. The default is /liveness at
 # http://127.0.0.1:8008, or https if TENURE_RESTAPI_CERTFILE or PATRONI_RESTAPI_CERTFILE is set. A whole machine is healthy
 # when its services run, its etcd member serves, and it leads or streams. bash and openssl keep frequent checks cheap.
+# tenure-health --wait: waits until the container is healthy, or its set-up has failed.
 etc=/etc/tenure
 services=/var/local/tenure/services
 # A client certificate is needed with verify_client: required.
@@ -28,6 +29,15 @@ ask() {
 
 # value_after FILE FROM KEY: the first value of KEY, from the line that matches FROM on.
 value_after() { sed -En "/$2/,\$ { /^ *$3:/ { s/^ *$3: *[\"']?([^\"', ]*).*/\1/p; q } }" "$etc/$1"; }
+
+if [ "${1:-}" = --wait ]; then
+  until why=$("$0" 2>&1); do
+    [[ ! -e $services/.failed && ! -e $etc/removed ]] || fail "${why##*$'\n'}; see docker logs"
+    if ((SECONDS >= 10)); then echo "waiting: ${why##*$'\n'}" && SECONDS=0; fi
+    sleep 0.5
+  done
+  exit 0
+fi
 
 if [ ! -d $services ]; then
   scheme=http

@@ -82,6 +82,7 @@ set_up() {
   [ -e $state/lib/services ] || shut_down $status
   # The cluster may already depend on this machine's etcd member, and docker exec needs a running container.
   xargs sv up < $state/lib/services
+  : > $SVDIR/.failed
   say "the set-up has not finished. The services keep running; restart the container to continue"
 }
 

@@ -300,9 +300,14 @@ export const AREAS: readonly Area[] = [
   },
   {
     name: 'images',
-    sources: ['deploy/containers', 'Dockerfile', 'docker-compose*.yml'],
+    sources: [
+      'deploy/containers{,/host}',
+      'src/ctl/machines/setup/container',
+      'Dockerfile',
+      'docker-compose*.yml',
+    ],
     main: real('e2e/cluster/container'),
-    more: ['images'],
+    more: ['images', 'hosts'],
   },
   {
     name: 'the manual',

@@ -6,6 +6,8 @@
 #   bench        scripts/bench/setup on the tutorial's machines; ARGS: its options
 #   benchmark    scripts/bench/tutorial, likewise
 #   chaos        scripts/chaos/machines, likewise
+#   hosts        the tests of containers that are whole machines; ARGS: which files
+#   time_hosts   scripts/bench/setup/hosts.ts; ARGS: its options
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   --no-tutorial  the task tests without the tutorial, its image and the .deb
@@ -30,7 +32,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) release=${2:?--debian needs 12 or 13}; shift 2; continue ;;
-    tests | tutorial | bench | benchmark | chaos) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | bench | benchmark | chaos | hosts | time_hosts) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
     *) break ;;
@@ -40,7 +42,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos | hosts | time_hosts] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
 case $release in
   12) machine_suite=bookworm ;;
@@ -67,7 +69,7 @@ cleanup() {
   if [ -n "${own:-}" ]; then
     engine_stop
   else
-    for one in tenure etcd haproxy pgbouncer lab benchmark chaos machine "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
+    for one in tenure etcd haproxy pgbouncer lab benchmark chaos machine "$postgres" next docker-host; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
     for one in $fetched; do docker rmi "$one" > /dev/null 2>&1 || true; done
   fi
   [ -n "$cache" ] || rm -rf "$engine_work"
@@ -155,8 +157,8 @@ our_images() {
     # This builder makes every stage before its target, and what another build has not ended is not in its cache.
     for one in etcd haproxy pgbouncer tenure; do image "$one"; done
   fi
-  build lab --build-arg BASE="$images/tenure" -f test/e2e/containers/lab.Dockerfile
 }
+lab_image() { build lab --build-arg BASE="$images/tenure" -f test/e2e/containers/lab.Dockerfile; }
 
 # The tutorial's .deb, built beside the images, and as the owner of the checkout if sudo started this.
 packaging=
@@ -179,8 +181,16 @@ if [ -n "$postgres" ] && [ "$suite" != trixie ]; then
     -f test/e2e/containers/lab.Dockerfile
 fi
 case $tasks in
-  *tests*) our_images ;;
-  *postgres*) [ "$lab" != lab ] || our_images ;;
+  *tests*) our_images; lab_image ;;
+  *postgres*) [ "$lab" != lab ] || { our_images; lab_image; } ;;
+esac
+case $tasks in
+  *hosts*)
+    our_images
+    build docker-host --build-arg BASE="$debian" -f test/e2e/containers/docker-host.Dockerfile
+    docker save "$images/tenure" > "$engine_work/tenure.tar"
+    chmod a+r "$engine_work/tenure.tar"
+    ;;
 esac
 deb=
 rclone=
@@ -227,10 +237,17 @@ beside_containers() {
   env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
     TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
     TENURE_TEST_MACHINE="$images/machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
+    TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_IMAGE_FILE="$engine_work/tenure.tar" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.$task$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"
 }
-run_tests() { beside_containers vitest run --configLoader native --project containers ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
+run_vitest() { beside_containers vitest run --configLoader native --project containers "$@"; }
+run_tests() { run_vitest --exclude='**/hosts.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
+run_hosts() {
+  case ${1:--} in -*) set -- test/e2e/containers/hosts "$@" ;; esac
+  run_vitest --no-file-parallelism "$@"
+}
+run_time_hosts() { beside_containers node scripts/bench/setup/hosts.ts "$@"; }
 run_tutorial() {
   case ${1:--} in -*) set -- test/e2e/containers/tutorial "$@" ;; esac
   run_tests --no-file-parallelism "$@"

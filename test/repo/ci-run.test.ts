@@ -26,6 +26,7 @@ case $* in
   *test:install*) set -- ${filesOf('install')} ;;
   *test:upgrade*) set -- ${filesOf('upgrade')} ;;
   *--no-tutorial*) report=$report.tests; set -- ${filesOf('images')} ;;
+  *"containers.sh hosts"*) report=$report.hosts ;;
   *--debian*) report=$report.tutorial ;;
   *postgres17*) report=$report.postgres17; set -- ;;
 esac

@@ -102,6 +102,7 @@ export const MINUTES: Readonly<Record<string, number>> = {
   'test/health/one-cause.real.test.ts': 7,
   'test/machines/full-disk.real.test.ts': 5,
   'test/machines/recovery/recover.real.test.ts': 3,
+  'test/machines/rotation/rotation.real.test.ts': 4,
   'test/machines/rotation/rotation-again.real.test.ts': 3,
   [tutorial('health')]: 11,
   [tutorial('manual')]: 13,
@@ -123,8 +124,10 @@ const beside = (minutes: number, file: string): Job => ({
 const isRotated = (file: string): boolean => !CONSTANT_FILES.includes(file);
 
 const MACHINE_FILES = find('test/e2e/containers/tutorial.*container.test.ts');
+const HOST_FILES = find('test/e2e/containers/hosts.*container.test.ts');
 const IMAGE_FILES = ALL_FILES.filter(
-  (file) => file.endsWith('.container.test.ts') && !MACHINE_FILES.includes(file),
+  (file) =>
+    file.endsWith('.container.test.ts') && ![...MACHINE_FILES, ...HOST_FILES].includes(file),
 );
 
 const MUTANT_JOBS = [job('mutants', 2), beside(2, MUTANTS_FILE)];
@@ -141,7 +144,8 @@ const LONE_JOBS: readonly Job[] = [
   job('upgrade', 8, ...find('test/e2e/upgrade/*.install.test.ts')),
   job('install', 5, ...find('test/e2e/install/*.install.test.ts')),
   job('site', 1),
-  job('images', 10, ...IMAGE_FILES),
+  job('images', 15, ...IMAGE_FILES),
+  ...HOST_FILES.map((file) => job('hosts', 18, file)),
   job('postgres17', 10),
   ...MACHINE_FILES.filter((file) => file !== tutorial('release')).map((file) =>
     job('debian13', 9, file),

@@ -9,5 +9,3 @@ RUN apt-get update \
  && : > /etc/machine-id \
  && useradd --create-home --shell /bin/bash --groups docker dba \
  && echo 'dba ALL=(ALL:ALL) NOPASSWD: ALL' > /etc/sudoers.d/dba
-# An overlay file system cannot lie on another.
-VOLUME /var/lib/docker

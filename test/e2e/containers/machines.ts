@@ -55,15 +55,31 @@ interface MachineOptions {
   readonly flags: readonly string[];
   /** A script that runs at each boot, before systemd. */
   readonly beforeBoot: string;
+  /** The command that prints Tenure's recent log. */
+  readonly log?: string | undefined;
 }
+
+/** What the machines have installed. */
+interface System extends Pick<MachineOptions, 'image' | 'flags' | 'log'> {
+  /** A file for the user's home directory. */
+  readonly upload: string;
+  readonly beforeBoot?: string;
+  /** A command for a new machine. */
+  readonly prepare?: string;
+}
+
+const JOURNAL =
+  'sudo journalctl --no-pager -o short-precise -n 100 -u tenure@main -u tenure-machine -u tenure-haproxy';
 
 export class Machine {
   readonly name: string;
   readonly address: string;
   readonly #container: string;
   readonly #user: MachineOptions['user'];
+  readonly #log: string;
 
-  private constructor({ name, address, container, user }: MachineOptions) {
+  private constructor({ name, address, container, user, log = JOURNAL }: MachineOptions) {
+    this.#log = log;
     this.name = name;
     this.address = address;
     this.#container = container;
@@ -150,11 +166,7 @@ export class Machine {
   }
 
   async journal(): Promise<string> {
-    return (
-      await this.type(
-        'sudo journalctl --no-pager -o short-precise -n 100 -u tenure@main -u tenure-machine -u tenure-haproxy',
-      )
-    ).output;
+    return (await this.type(this.#log)).output;
   }
 }
 
@@ -162,10 +174,15 @@ export class Machines {
   readonly #network = `tenure-machines-${process.pid}`;
   readonly #machines = new Map<string, Machine>();
   readonly #ownDisks: boolean;
+  readonly #system: System | undefined;
   readonly subnet: string;
 
   /** @param subnet its own for each test file, because they may run side by side; 198.18.0.0/15 is for tests too */
-  constructor(subnet = SUBNET, { ownDisks = false } = {}) {
+  constructor(
+    subnet = SUBNET,
+    { ownDisks = false, system }: { ownDisks?: boolean; system?: System } = {},
+  ) {
+    this.#system = system;
     this.#ownDisks = ownDisks;
     this.subnet = subnet;
   }
@@ -190,11 +207,17 @@ export class Machines {
     await this.discard(name);
     const number = Number(name.slice('db'.length));
     const address = `${this.subnet}${10 + number}`;
+    const system: System = this.#system ?? {
+      image: told('TENURE_TEST_MACHINE'),
+      flags: [],
+      upload: told('TENURE_TEST_DEB'),
+    };
     const machine = await Machine.create({
       name,
       address,
       container: `${this.#network}-${name}`,
-      image: told('TENURE_TEST_MACHINE'),
+      image: system.image,
+      log: system.log,
       user: 'dba',
       flags: [
         `--network=${this.#network}`,
@@ -205,14 +228,17 @@ export class Machines {
         // needrestart reads the memory maps of other users' processes.
         '--cap-add=SYS_PTRACE',
         `--volume=${this.#network}:/mnt/backups`,
+        `--volume=${this.#network}-engines:/engines`,
         '--shm-size=1g',
+        ...system.flags,
         ...(this.#ownDisks ? LOOP_DEVICES : []),
       ],
-      beforeBoot: this.#ownDisks ? OWN_DISK : '',
+      beforeBoot: this.#ownDisks ? OWN_DISK : (system.beforeBoot ?? ''),
     });
     this.#machines.set(name, machine);
-    await machine.upload(told('TENURE_TEST_DEB'));
+    await machine.upload(system.upload);
     await machine.powerOn();
+    if (system.prepare) await machine.run(system.prepare);
     return machine;
   }
 
@@ -237,7 +263,7 @@ export class Machines {
 
   async remove(): Promise<void> {
     await this.#removeMachines();
-    await docker('volume', 'rm', '--force', this.#network);
+    await docker('volume', 'rm', '--force', this.#network, `${this.#network}-engines`);
     await docker('network', 'rm', this.#network);
   }
 }

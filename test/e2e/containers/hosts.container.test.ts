@@ -1,0 +1,165 @@
+/** Types "Three Docker hosts" under a writer. Each test builds on the previous one. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { guarantee, query, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { eventually, stopAtFirstFailure } from './cluster-checks.ts';
+import { dockerHosts, EXEC, leaderSeenBy, PAGE } from './docker-hosts.ts';
+import { Tutorial } from './tutorial.ts';
+
+const PASSWORD = 'of-the-single-database';
+/** No registry is reached, so this makes the volume as the official image does: the data at its root, in en_US.utf8. */
+const SINGLE_DATABASE = `docker run --rm -u root -v pgdata:/data tenure chown postgres: /data
+docker run -d --name postgres --stop-signal SIGINT -p 5432:5432 -v pgdata:/var/lib/postgresql/data \
+  -e LANG=en_US.utf8 -e PGDATA=/var/lib/postgresql/data tenure bash -ec '
+  initdb --no-sync --pwfile <(echo ${PASSWORD})
+  echo host all all all scram-sha-256 >> $PGDATA/pg_hba.conf
+  echo "listen_addresses = '"'*'"'" >> $PGDATA/postgresql.conf
+  exec postgres'`;
+const LONG = 600_000;
+
+const hosts = dockerHosts('198.18.20.');
+const tutorial = new Tutorial(hosts);
+const db = (number: number) => hosts.get(`db${number}`);
+const follow = (heading: string, adapt?: (command: string) => string) =>
+  tutorial.follow(heading, PAGE, adapt);
+/** Through the published ports. The CA changes during the test, and is verified in a test of its own. */
+const login = () => ({
+  host: db(3).address,
+  port: 5000,
+  password: PASSWORD,
+  ssl: { rejectUnauthorized: false },
+});
+let writer: SteadyWriter;
+
+async function startWriter(table: string) {
+  writer = await SteadyWriter.start({ ...login(), everyMs: 100, table });
+  await writer.acknowledges(10);
+}
+
+/** @param until a plan has announced the loss of later commits */
+async function expectRows(until?: string) {
+  if (until === undefined) await writer.acknowledges(10);
+  const wanted = writer.acknowledged.filter(
+    ({ at }) => until === undefined || performance.timeOrigin + at <= Date.parse(until),
+  );
+  expect(wanted.length).toBeGreaterThan(5);
+  const rows = await waitFor('the rows', 60_000, () =>
+    query<{ id: string }>(login(), `SELECT id FROM ${writer.table}`),
+  );
+  const present = new Set(rows.map(({ id }) => Number(id)));
+  await guarantee('lost commit', () =>
+    expect(wanted.filter(({ id }) => !present.has(id))).toEqual([]),
+  );
+}
+
+beforeAll(() => hosts.boot(4), LONG);
+afterAll(async () => {
+  await writer?.stop();
+  await hosts.remove();
+});
+stopAtFirstFailure(hosts, tutorial);
+
+it("adopts a single database's volume, and joins two hosts", { timeout: LONG }, async () => {
+  await db(1).run(SINGLE_DATABASE);
+  const single = { host: db(1).address, port: 5432, password: PASSWORD };
+  await waitFor('the single database', 120_000, () => query(single, 'SELECT'), 500);
+  await query(single, 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
+  await follow('Start the first host');
+  // A busy host must not move the primary.
+  await db(1).run(`${EXEC} tenurectl edit-config --force -s tenure.takeover_after=8s`);
+  await follow('Join the other hosts');
+  await follow('Connect');
+  const ssl = { ca: await db(2).run('cat ca.crt'), host: db(3).address };
+  for (const port of [5000, 6432])
+    expect(await query({ ...login(), port, ssl }, 'TABLE orders')).toHaveLength(100);
+  await startWriter('steady');
+});
+
+it('runs without root, logs every service, and keeps the daemon ahead of the backends', async () => {
+  expect(await db(3).run(`${EXEC} ps -eo uid= | sort -u`)).toBe('999');
+  expect(await db(3).run(`${EXEC} ps -C postgres -o ni= | sort -u`)).toBe('10');
+  expect(await db(3).run(`${EXEC} ps -eo ni,args`)).toMatch(/^ +0 .*agent\.js/m);
+  const units = await db(3).run("docker logs tenure 2>&1 | grep -o '^tenure[-@][a-z]*' | sort -u");
+  expect(units.split('\n')).toHaveLength(5);
+});
+
+it("replaces the primary's host after a power loss", { timeout: LONG }, async () => {
+  expect(await leaderSeenBy(db(2))).toBe('db1');
+  await db(1).cutPower();
+  await expectRows();
+  await follow('Replace a dead host');
+  await expectRows();
+});
+
+it('founds no second cluster on a host that has lost its volume', async () => {
+  await db(4).run('docker stop tenure');
+  const { code, output } = await db(4).type(
+    `timeout 60 docker run --rm --network host tenure init --scope shop --address ${db(4).address}`,
+  );
+  expect(output).toContain('this host belongs to a running cluster');
+  expect(code).toBe(1);
+});
+
+it('rolls out a new image, and the leader switches over as it stops', {
+  timeout: LONG,
+}, async () => {
+  const running = [db(2), db(3), db(4)];
+  for (const host of running)
+    await host.run("docker commit -c 'LABEL release=next' $(docker create tenure) tenure");
+  await follow('Roll out a new image');
+  for (const host of running)
+    expect(await host.run("docker inspect -f '{{.Config.Labels.release}}' tenure")).toBe('next');
+  await expectRows();
+  const leader = hosts.get((await leaderSeenBy(db(2))) ?? '');
+  await leader.run(`docker restart tenure && ${EXEC} tenure-health --wait`);
+  expect(await leader.run('docker logs tenure')).toContain('[leave.hand-over]');
+  expect(await leaderSeenBy(db(2))).not.toBe(leader.name);
+  await expectRows();
+});
+
+it('rotates the credentials', { timeout: LONG }, async () => {
+  await follow('Rotate the credentials');
+  await expectRows();
+  const verify = async (host: number) =>
+    query(
+      { ...login(), ssl: { ca: await db(host).run('cat ca.crt'), host: db(3).address } },
+      'SELECT',
+    );
+  expect(await verify(3)).toHaveLength(1);
+  await expect(verify(2)).rejects.toThrow(/certificate/);
+});
+
+it('restores in place, with every row up to the target', { timeout: LONG }, async () => {
+  await eventually(db(2), `${EXEC} tenurectl backup list`, /\d{8}-\d{6}F/);
+  await writer.acknowledges(20);
+  const target = new Date().toISOString();
+  await writer.acknowledges(5);
+  await query(login(), 'DELETE FROM orders');
+  await follow('Go back in time', (command) => command.replace('10 minutes ago', target));
+  await writer.acknowledges(5);
+  await writer.stop();
+  await expectRows(target);
+  expect(await query(login(), 'TABLE orders')).toHaveLength(100);
+});
+
+it('recovers from the loss of two hosts, and ends with a clean doctor', {
+  timeout: LONG,
+}, async () => {
+  await startWriter('before_loss');
+  const lost = [db(2), db(4)];
+  await Promise.all(lost.map((host) => host.cutPower()));
+  await writer.stop();
+  await eventually(db(3), `${EXEC} tenurectl recover --dry-run`, /dry run/);
+  await follow('Recover from the loss of two hosts');
+  await expectRows(/Any commit after (.* UTC)/.exec(tutorial.transcript.at(-1) ?? '')?.[1] ?? '');
+  await startWriter('after_recovery');
+  await Promise.all(lost.map((host) => host.powerOn()));
+  for (const host of lost)
+    await eventually(
+      host,
+      `! ${EXEC} tenure-health && ! ${EXEC} pgrep -x postgres`,
+      /was recovered on db3/,
+    );
+  await follow('Use a removed host again');
+  await expectRows();
+  expect(await query(login(), 'TABLE orders')).toHaveLength(100);
+});
