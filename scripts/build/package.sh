@@ -34,6 +34,8 @@ mkdir -p "$root/usr/share/bash-completion/completions" "$root/usr/share/zsh/vend
 mv "$lib/README.md" "$lib/CHANGELOG.md" "$lib/docs" "$lib/deploy" "$doc/"
 # init copies it, and a system may leave out /usr/share/doc.
 install -D -m 644 deploy/haproxy/tenure.lua "$lib/deploy/haproxy/tenure.lua"
+# $lib is the build context of the image.
+cp -R "$doc/deploy/containers" "$lib/deploy/"
 ln -s ../../../../lib/tenure/config.example.yaml "$doc/examples/"
 # The README and the manual link to it here.
 ln -s examples/config.example.yaml "$doc/"

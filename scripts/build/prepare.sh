@@ -38,5 +38,7 @@ if [ "$current" = yes ] && node_modules/.bin/node -e 'import("rolldown")' 2> /de
 else
   sh scripts/build/build.sh
 fi
+# The documented path for building the image from an installed package.
+cp Dockerfile deploy/helm/Dockerfile
 # The C headers of the bundled Node.js: thousands of files that nothing uses, and that `files` cannot leave out.
 rm -rf node_modules/node-linux-*/include
