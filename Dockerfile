@@ -82,14 +82,15 @@ COPY bin /usr/lib/tenure/bin
 COPY deploy/haproxy/tenure.lua /usr/lib/tenure/deploy/haproxy/
 COPY deploy/containers/*.sh /usr/lib/tenure/containers/
 COPY deploy/containers/tenure.yml /etc/tenure-sidecar/tenure.yml
-# A whole machine keeps all its files on the volume: machine.sh changes the link /var/local/tenure/etc.
+# A whole machine keeps all its files on the volume: machine.sh changes the links in /var/local/tenure.
 RUN ln -s /usr/lib/tenure/bin/tenure /usr/local/bin/tenure \
  && ln -s /usr/lib/tenure/bin/tenurectl /usr/local/bin/tenurectl \
  && ln -s /usr/lib/tenure/containers/health.sh /usr/local/bin/tenure-health \
- && install -d -o postgres -g postgres /var/local/tenure \
+ && install -d -o postgres -g postgres /var/local/tenure /var/lib/tenure-sidecar \
  && ln -s /etc/tenure-sidecar /var/local/tenure/etc \
  && ln -s /var/local/tenure/etc /etc/tenure \
- && ln -s postgresql/tenure.d/lib /var/lib/tenure
+ && ln -s /var/lib/tenure-sidecar /var/local/tenure/lib \
+ && ln -s /var/local/tenure/lib /var/lib/tenure
 # For tenurectl and sv under docker exec.
 ENV TENURECTL_CONFIG_FILE=/etc/tenure/tenure.yml SVDIR=/var/local/tenure/services
 # Raising the daemon's priority would need a capability, so the daemon lowers that of PostgreSQL.

@@ -34,6 +34,7 @@ start_runit() {
   # A container that starts again keeps its files, but its pids are new.
   rm -rf $SVDIR /run/postgresql/.s.PGSQL.*
   ln -sfn $state/etc $runtime/etc
+  ln -sfn $state/lib $runtime/lib
   for unit in "${units[@]}"; do
     mkdir -p "$SVDIR/$unit/log"
     : > "$SVDIR/$unit/down"
