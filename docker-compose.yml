@@ -2,7 +2,7 @@
 #   sh deploy/containers/secrets.sh     generates the passwords, once
 #   docker compose up --build -d        docker-compose 1.29 also works
 #   docker compose --profile monitoring up -d     adds Prometheus and Grafana
-# In production, run each node on a separate machine.
+# In production, use three hosts (docs/guide/docker-hosts.md).
 
 x-etcd: &etcd
   image: ${ETCD_IMAGE:-tenure-etcd}
@@ -17,6 +17,9 @@ x-etcd-environment: &etcd-environment
   ETCD_INITIAL_CLUSTER: etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
   ETCD_INITIAL_CLUSTER_TOKEN: tenure
   ETCD_INITIAL_CLUSTER_STATE: new
+
+# Not a secret of Compose, because a secrets folder may lack it.
+x-application: &application ${TENURE_SECRETS:-./deploy/containers/secrets}/application:/run/application:ro
 
 x-node: &node
   image: ${TENURE_IMAGE:-tenure}
@@ -37,6 +40,7 @@ x-node: &node
     TENURE_RESTAPI_PASSWORD_FILE: /run/secrets/restapi
     TENURE_POOLERS: postgresql://tenure@pgbouncer:6432/pgbouncer
     TENURE_POOLER_PASSWORD_FILE: /run/secrets/restapi
+    APPLICATION_PASSWORD_FILE: /run/application/password
   secrets: [superuser, replication, rewind, restapi]
   healthcheck:
     # A node is ready when it leads or streams. The image's default check is only /liveness.
@@ -89,15 +93,15 @@ services:
   node1:
     <<: *node
     hostname: node1
-    volumes: ["node1:/var/lib/postgresql", "backups:/var/lib/pgbackrest"]
+    volumes: ["node1:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application]
   node2:
     <<: *node
     hostname: node2
-    volumes: ["node2:/var/lib/postgresql", "backups:/var/lib/pgbackrest"]
+    volumes: ["node2:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application]
   node3:
     <<: *node
     hostname: node3
-    volumes: ["node3:/var/lib/postgresql", "backups:/var/lib/pgbackrest"]
+    volumes: ["node3:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application]
 
   haproxy:
     image: ${HAPROXY_IMAGE:-tenure-haproxy}
@@ -125,7 +129,7 @@ services:
     restart: unless-stopped
     networks: [cluster]
     command: ["sh", "/deploy/start-container.sh"]
-    volumes: ["./deploy/pgbouncer:/deploy:ro"]
+    volumes: ["./deploy/pgbouncer:/deploy:ro", *application]
     secrets: [superuser, restapi]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<> /dev/tcp/127.0.0.1/6432"]

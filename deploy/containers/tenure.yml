@@ -12,8 +12,10 @@ bootstrap:
     loop_wait: 10
     retry_timeout: 10
     maximum_lag_on_failover: 1048576
+    synchronous_mode: quorum
     tenure:
-      # With synchronous_mode, commits wait this long for the last lost standby.
+      takeover_after: 1s
+      # Commits wait this long for the last lost standby.
       standby_timeout: 2s
       # Fail over when the primary's PostgreSQL or disk has been unresponsive for this long.
       hang_timeout: 10s
@@ -23,6 +25,7 @@ bootstrap:
       parameters:
         max_connections: 100
         wal_log_hints: on
+  post_bootstrap: /usr/lib/tenure/containers/application.sh
   initdb:
     - encoding: UTF8
     - data-checksums

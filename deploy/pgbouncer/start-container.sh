@@ -2,12 +2,13 @@
 # Starts PgBouncer in docker-compose.yml, with an auth_file made from the secrets.
 set -eu
 entry() {
-  password=$(sed 's/"/""/g' "/run/secrets/$2")
+  password=$(sed 's/"/""/g' "/run/$2")
   printf '"%s" "%s"\n' "$1" "$password"
 }
 {
-  entry postgres superuser
-  entry tenure restapi
+  entry postgres secrets/superuser
+  entry tenure secrets/restapi
+  [ ! -s /run/application/password ] || entry app application/password
 } > /etc/pgbouncer/userlist.txt
 file=$(cd "$(dirname "$0")" && pwd)/pgbouncer.ini
 # Makes the change that pgbouncer.ini advises for the image's version, unless that part of the file was edited.

@@ -1,11 +1,13 @@
 /**
- * docker-compose.yml in real containers, under a steady writer in synchronous mode: writes go on after
+ * docker-compose.yml in real containers, under a steady writer with the default settings: writes go on after
  * each fault, and in the end every row that was acknowledged is there.
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import pg from 'pg';
 import { GenericContainer } from 'testcontainers';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { guarantee, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { CHECKOUT, guarantee, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { Composed, NODES, told } from './composed.ts';
 
 describe('docker-compose.yml', () => {
@@ -44,15 +46,12 @@ describe('docker-compose.yml', () => {
 
   it('forms a cluster that takes writes through HAProxy', async () => {
     const leader = await cluster.whole();
-    const changed = await cluster.rest(leader, '/config', 'PATCH', {
-      ttl: 10,
-      loop_wait: 1,
-      retry_timeout: 4,
-      synchronous_mode: true,
+    expect((await cluster.rest(leader, '/config')).json).toMatchObject({
+      synchronous_mode: 'quorum',
+      tenure: { takeover_after: '1s' },
     });
-    expect(changed.status).toBe(200);
     await waitFor('a synchronous standby', 30_000, async () => {
-      const statuses = await Promise.all(NODES.map((node) => cluster.rest(node, '/sync')));
+      const statuses = await Promise.all(NODES.map((node) => cluster.rest(node, '/quorum')));
       return statuses.some(({ status }) => status === 200);
     });
     writer = await SteadyWriter.start({
@@ -92,6 +91,24 @@ describe('docker-compose.yml', () => {
     expect(output).toMatch(/created on node\d \(a healthy replica\)/);
   });
 
+  it('passes doctor', async () => {
+    const { code, output } = await cluster.exec(await cluster.whole(), 'tenurectl', 'doctor');
+    expect(code, output).toBe(0);
+  });
+
+  it('lets the unprivileged application role write through PgBouncer', async () => {
+    const client = new pg.Client({
+      host: await cluster.address('pgbouncer'),
+      port: 6432,
+      user: 'app',
+      password: cluster.secret('application/password'),
+    });
+    await client.connect();
+    onTestFinished(() => client.end());
+    await client.query('CREATE TABLE orders (id int)');
+    await expect(client.query('CREATE ROLE other')).rejects.toThrow('permission denied');
+  });
+
   it('pauses PgBouncer for a switchover, and its client stays connected', async () => {
     const before = await cluster.whole();
     // PgBouncer refuses the statement_timeout that cluster.connect() sends.
@@ -122,9 +139,31 @@ describe('docker-compose.yml', () => {
 
   it('goes on when the primary loses its network, and that node takes no write', async () => {
     const before = await cluster.whole();
+    // A local session outlives the cut. It prints each id once the commit is acknowledged.
+    await cluster.exec(before, 'psql', '-c', 'CREATE TABLE connected (id serial)');
+    const session = cluster.exec(
+      before,
+      'sh',
+      '-c',
+      "yes 'INSERT INTO connected DEFAULT VALUES RETURNING id; SELECT pg_sleep(0.02);' | psql -qAt -v ON_ERROR_STOP=1",
+    );
+    const ids = ({ output }: { output: string }): string[] => output.match(/^\d+$/gm) ?? [];
+    const stored = async (node: string) =>
+      ids(await cluster.exec(node, 'psql', '-Atc', 'TABLE connected'));
+    await waitFor(
+      'rows of the local session',
+      30_000,
+      async () => (await stored(before)).length > 5,
+    );
     await cluster.cut(before);
     await cluster.primary(before);
     await writer.acknowledges(20);
+    const acknowledged = ids(await session);
+    expect(acknowledged).not.toEqual([]);
+    const kept = await stored(await cluster.primary(before));
+    await guarantee('lost commit', () =>
+      expect(acknowledged.filter((id) => !kept.includes(id))).toEqual([]),
+    );
     const written = await cluster.exec(before, 'psql', '-c', 'CREATE TABLE astray (id int)');
     expect(written.code).not.toBe(0);
     await cluster.join(before);
@@ -170,5 +209,23 @@ describe('docker-compose.yml', () => {
     await writer.acknowledges(20);
     await cluster.start(before);
     await nothingLost();
+  });
+
+  it('keeps an asynchronous cluster with earlier secrets as it is, until the guide’s command', async () => {
+    const config = async () => (await cluster.rest(await cluster.whole(), '/config')).json;
+    const earlier = { synchronous_mode: null, tenure: { takeover_after: null } };
+    await cluster.rest(await cluster.whole(), '/config', 'PATCH', earlier);
+    cluster.removeApplicationSecret();
+    const recreate = ['up', '-d', '--no-build', '--no-deps', '--force-recreate'];
+    await cluster.compose([...recreate, ...NODES, 'pgbouncer']);
+    expect(await config()).not.toHaveProperty('synchronous_mode');
+    expect(await cluster.logs('pgbouncer')).toContain('process up');
+
+    const guide = readFileSync(join(CHECKOUT, 'docs/guide/containers.md'), 'utf8');
+    const [command = ''] = /tenurectl edit-config .*/.exec(guide) ?? [];
+    await cluster.exec('node1', 'sh', '-c', command);
+    await expect
+      .poll(config, { timeout: 30_000 })
+      .toMatchObject({ synchronous_mode: 'quorum', tenure: { takeover_after: '1s' } });
   });
 });

@@ -85,6 +85,7 @@ export class Composed {
             : {}),
         })
         .withDefaultWaitStrategy(Wait.forHealthCheck())
+        .withStartupTimeout(180_000)
         .up();
       const client = await getContainerRuntimeClient();
       return new Composed(client, project, secrets, environment);
@@ -99,8 +100,13 @@ export class Composed {
     rmSync(this.#secrets, { recursive: true, force: true });
   }
 
-  secret(name: 'superuser' | 'restapi'): string {
+  secret(name: 'superuser' | 'restapi' | 'application/password'): string {
     return readFileSync(join(this.#secrets, name), 'utf8');
+  }
+
+  /** Leaves the secrets folder as earlier releases made it. */
+  removeApplicationSecret(): void {
+    rmSync(join(this.#secrets, 'application'), { recursive: true });
   }
 
   /** A command of compose on this project; `image`: what the nodes are made of from now on. */

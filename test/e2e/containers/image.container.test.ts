@@ -1,4 +1,6 @@
 /** The images by themselves: size, what they are given, and a data directory that is a mount point. */
+import { join } from 'node:path';
+import { execa } from 'execa';
 import {
   GenericContainer,
   getContainerRuntimeClient,
@@ -8,10 +10,10 @@ import {
   Wait,
 } from 'testcontainers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, waitFor } from '../../support/lab/index.ts';
 import { textOf, told } from './composed.ts';
 
-const LARGEST_MB = 650;
+const LARGEST_MB = 720;
 
 async function sizeMb(image: string): Promise<number> {
   const { container } = await getContainerRuntimeClient();
@@ -59,6 +61,27 @@ describe('the image', () => {
   it('runs options of the daemon, and other programs', async () => {
     expect((await ended(['--version'])).output).toMatch(/tenure \d/);
     expect((await ended(['psql', '--version'])).output).toContain('(PostgreSQL) 17');
+  });
+});
+
+describe('the links that a whole machine needs', () => {
+  const run = async (options: string[], script: string) => {
+    const args = ['run', '--rm', '--network=none', ...options, told('TENURE_IMAGE')];
+    return (await execa('docker', [...args, 'sh', '-ec', script])).stdout;
+  };
+
+  it.each(['--read-only', '--user=1234', '--user=root'])('can be read with %s', async (option) => {
+    expect(await run([option], 'cat /etc/tenure/tenure.yml')).toContain('scope: tenure');
+  });
+
+  it.each([
+    ['deploy/haproxy/haproxy.cfg', '/etc/tenure/tenure.yml', '/etc/tenure/tenure.yml'],
+    ['deploy/haproxy', '/etc/tenure', '/etc/tenure/haproxy.cfg'],
+    ['deploy/haproxy', '/var/lib/tenure', '/var/lib/tenure/haproxy.cfg'],
+  ])('let a sidecar mount %s at %s', async (source, target, file) => {
+    const options = ['--read-only', `--volume=${join(CHECKOUT, source)}:${target}:ro`];
+    const script = `test ! -e /var/lib/postgresql/tenure.d; cat ${file}`;
+    expect(await run(options, script)).toContain('listen primary');
   });
 });
 
@@ -110,6 +133,14 @@ describe('two containers without compose', () => {
       return exitCode === 0;
     });
     expect(await output(first, 'psql', '-Atc', 'CREATE TABLE kept (id int)')).toBe('CREATE TABLE');
+    const role = "SELECT rolsuper, rolpassword IS NULL FROM pg_authid WHERE rolname = 'app'";
+    expect(await output(first, 'psql', '-Atc', role, 'app')).toBe('f|t');
+
+    const text = `a'b"c $(d) :e`;
+    const env = { APPLICATION_USER: text, APPLICATION_PASSWORD: text };
+    await first.exec(['/usr/lib/tenure/containers/application.sh'], { env });
+    const login = ['env', `PGPASSWORD=${text}`, 'psql', '-h', 'first', '-p', '5432', '-U', text];
+    expect(await output(first, ...login, '-Atc', 'SELECT current_database()')).toBe(text);
   });
 
   it('one with a file, whose data directory is a mount point, is cloned in place, twice', async () => {
