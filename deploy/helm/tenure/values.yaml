@@ -1,6 +1,6 @@
 # docs/guide/kubernetes.md explains how to install and operate the chart.
 
-# Required: the image built from deploy/helm/Dockerfile, with its tag or digest.
+# Required: the image tenure, with its tag or digest.
 image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -38,10 +38,10 @@ config:
         standby_timeout: 2s
         # Fail over when the primary's PostgreSQL or disk has been unresponsive for this long.
         hang_timeout: 10s
-        # Has no effect without zoneTags.
-        synchronous_cross_zone: true
       postgresql:
         use_pg_rewind: true
+    # Creates the role and database app. APPLICATION_USER and APPLICATION_DB in extraEnv choose other names.
+    post_bootstrap: env APPLICATION_PASSWORD_FILE=/etc/passwords/application /usr/lib/tenure/containers/application.sh
     initdb:
       - encoding: UTF8
       - data-checksums
@@ -51,9 +51,19 @@ config:
       - host all all all scram-sha-256
       - host replication replicator all scram-sha-256
 
-# A Secret with the keys superuser, replication, rewind, restapi and, if enabled, pgbouncer.
+# A Secret with the keys superuser, replication, rewind, restapi, application (optional) and, if enabled, pgbouncer.
 # If empty, the chart generates the passwords.
 existingSecret: ""
+
+# TLS for the clients of PostgreSQL and PgBouncer.
+tls:
+  # true, false, or auto: on for a new release, unchanged for an existing one.
+  enabled: auto
+  # A Secret with the keys tls.crt and tls.key. If empty, the chart generates a CA and a certificate.
+  existingSecret: ""
+
+# An existing service account for the PostgreSQL pods, such as one with access to an object store.
+serviceAccountName: ""
 
 # These apply to all pods.
 # required: pods of one component never share a node. preferred: they may if nodes are short.
@@ -67,6 +77,7 @@ podAnnotations: {}
 clusterDomain: cluster.local
 
 # Set each member's zone tag from its node's label. Creates a ClusterRole that may get nodes.
+# A new cluster also gets tenure.synchronous_cross_zone.
 zoneTags: false
 
 # The read-write and read-only Services.

@@ -2,7 +2,7 @@
 import { execa } from 'execa';
 import pg from 'pg';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import {
   CHART,
   create,
@@ -24,10 +24,13 @@ import {
 
 const IMAGE = 'localhost/tenure:first';
 const NEXT_IMAGE = 'localhost/tenure:second';
+/** The last release without TLS and the application role. */
+const EARLIER_RELEASE = '9ce8cb05';
 const install = () => helm('install', 'db', CHART, `--set=image=${IMAGE},antiAffinity=preferred`);
 const upgrade = (...values: string[]) =>
   helm('upgrade', 'db', CHART, '--reset-then-reuse-values', `--set=${values.join()}`);
-const passwords = () => field('secret/db-passwords', '.data');
+const passwords = () =>
+  Promise.all(['passwords', 'generated-tls'].map((name) => field(`secret/db-${name}`, '.data')));
 const eventually = (what: string, probe: () => Promise<unknown>) =>
   waitFor(what, DEADLINE_MS, probe, 2000);
 
@@ -54,7 +57,7 @@ async function pooledClient(to: pg.ClientConfig): Promise<pg.Client> {
 beforeAll(async () => {
   await kubectl('create', 'namespace', 'databases');
   await kubectl('label', 'namespace/databases', 'pod-security.kubernetes.io/enforce=restricted');
-  for (let n = 0; n < 13; n++) await createVolume(`disk-${n}`, 'ReadWriteOnce');
+  for (let n = 0; n < 17; n++) await createVolume(`disk-${n}`, 'ReadWriteOnce');
 });
 
 afterEach(async ({ task }) => {
@@ -62,6 +65,28 @@ afterEach(async ({ task }) => {
 });
 
 afterAll(() => writer?.stop());
+
+it('runs the earlier chart with this image, and keeps its settings through an upgrade', async () => {
+  const archive = ['archive', EARLIER_RELEASE, 'deploy/helm/tenure'];
+  await execa('git', ['-c', `safe.directory=${CHECKOUT}`, ...archive], { cwd: CHECKOUT }).pipe(
+    'tar',
+    ['-xC', WORK],
+  );
+  const values = `--set=image=${IMAGE},antiAffinity=preferred,replicas=1,haproxy.replicas=1`;
+  await helm('install', 'old', `${WORK}/deploy/helm/tenure`, values);
+  const login = await endpoint('old-rw', 5432);
+  const state = "SELECT current_setting('ssl') AS ssl, to_regrole('app') AS role";
+  for (const [flag, ssl] of [
+    ['--reuse-values', 'off'],
+    ['--reset-then-reuse-values', 'off'],
+    [`${values},tls.enabled=true`, 'on'],
+  ] as const) {
+    await helm('upgrade', 'old', CHART, flag);
+    const { rows } = await withClient(login, (client) => client.query(state));
+    expect(rows).toEqual([{ ssl, role: null }]);
+  }
+  await helm('uninstall', 'old', '--cascade=foreground');
+});
 
 it('installs under the restricted profile, with a read-write and a read-only Service', async () => {
   await install();
@@ -74,6 +99,58 @@ it('installs under the restricted profile, with a read-write and a read-only Ser
   );
   expect(rows).toEqual([{ pg_is_in_recovery: true }]);
   expect(await tenurectl('show-config')).toContain('takeover_after: 1s');
+});
+
+it('lets the unprivileged application role write over verified TLS', async () => {
+  const secret = async (name: string, key: string) =>
+    Buffer.from(await field(`secret/${name}`, `.data.${key}`), 'base64').toString();
+  const client = new pg.Client({
+    ...(await endpoint('db-rw', 5432)),
+    user: 'app',
+    password: await secret('db-passwords', 'application'),
+    ssl: { ca: await secret('db-generated-tls', 'ca\\.crt'), servername: 'db-rw.databases.svc' },
+  });
+  await client.connect();
+  onTestFinished(() => client.end());
+  await client.query('CREATE TABLE orders (id int)');
+  await expect(client.query('CREATE ROLE other')).rejects.toThrow('permission denied');
+});
+
+it('passes doctor', async () => {
+  expect(await tenurectl('doctor')).toContain('would survive the loss of any one machine');
+});
+
+it('loses no row of a client that stays connected to a primary that is cut off', async () => {
+  const former = await leader();
+  const inPod = (script: string) => kubectl('exec', former, '--', 'sh', '-c', script);
+  const index = await inPod('cat /sys/class/net/eth0/iflink');
+  const links = await execa('ip', ['-oneline', 'link', 'show', 'type', 'veth']);
+  const link = new RegExp(`^${index}: (\\w+)`, 'm').exec(links.stdout)?.[1];
+  if (!link) throw new Error(`no interface leads to ${former}`);
+  const stored = async () => {
+    const { rows } = await withClient(await endpoint('db-rw', 5432), (client) =>
+      client.query('TABLE connected'),
+    );
+    return rows.map(({ id }) => String(id));
+  };
+  await inPod('psql -c "CREATE TABLE connected (id serial)"');
+  // A local session prints each acknowledged id, until the demotion ends it.
+  const session = inPod(
+    "yes 'INSERT INTO connected DEFAULT VALUES RETURNING id; SELECT pg_sleep(0.02);' | psql -qAt -v ON_ERROR_STOP=1 || true",
+  );
+  await eventually('rows of the local session', async () => (await stored()).length > 5);
+
+  await execa('ip', ['link', 'set', link, 'down']);
+  const [output] = await Promise.all([session, writer.acknowledges(20, DEADLINE_MS)]).finally(() =>
+    execa('ip', ['link', 'set', link, 'up']),
+  );
+
+  expect(await leader()).not.toBe(former);
+  const acknowledged = output.split('\n').filter(Boolean);
+  const kept = await stored();
+  expect(acknowledged).not.toEqual([]);
+  expect(acknowledged.filter((id) => !kept.includes(id))).toEqual([]);
+  await expectNoLostRow();
 });
 
 it("switches over when the leader's pod is deleted, and the pod rejoins with another address", async () => {
@@ -125,7 +202,7 @@ it('keeps its rows and passwords through a rolling update of every pod', async (
 
   const images = await field('pods', '.items[*].spec.containers[*].image');
   expect(new Set(images.split(' '))).toEqual(new Set([NEXT_IMAGE]));
-  expect(await passwords()).toBe(before);
+  expect(await passwords()).toEqual(before);
   await expectNoLostRow();
 });
 
@@ -219,7 +296,7 @@ it('keeps its rows and passwords when it is uninstalled and installed again', as
 
   await install();
 
-  expect(await passwords()).toBe(before);
+  expect(await passwords()).toEqual(before);
   const primary = await endpoint('db-rw', 5432);
   expect(await withClient(primary, (client) => writer.missing(client))).toEqual([]);
 });
@@ -277,7 +354,12 @@ it('uses an external etcd with TLS and a login, and passwords from an existing S
   );
 
   const host = await field('service/small-rw', '.spec.clusterIP');
-  const client = await pooledClient({ host, port: 6432, password });
+  const client = await pooledClient({
+    host,
+    port: 6432,
+    password,
+    ssl: { rejectUnauthorized: false },
+  });
   await client.query('CREATE TABLE t ()');
   const stored = await etcdctl(
     `--user=root:${password}`,

@@ -51,6 +51,28 @@ describe.each([
   });
 });
 
+it.each([
+  ['a new release', true, [], {}],
+  ['an upgrade', false, ['--is-upgrade'], {}],
+  ['reused values', false, ['--is-upgrade'], { tls: null, serviceAccountName: null }],
+  ['an upgrade that asks for it', true, ['--is-upgrade'], { tls: { enabled: true } }],
+  ['helm template', false, [], { existingSecret: 'own' }],
+  ['a given certificate', false, [], { tls: { existingSecret: 'own' } }],
+  ['given TLS parameters', false, [], { config: { postgresql: { parameters: { ssl: 'on' } } } }],
+])('generates a certificate for %s: %s', async (_, generated, flags, values) => {
+  const text = await helm(['template', 'db', ...flags], values);
+  expect(text.includes('db-generated-tls')).toBe(generated);
+});
+
+it('gives the members an existing service account, with access to the zones', async () => {
+  const manifests = await render({ serviceAccountName: 'own', zoneTags: true });
+  expect(manifests).not.toHaveProperty('ServiceAccount/db-postgres');
+  expect(manifests).toMatchObject({
+    'StatefulSet/db-postgres': { spec: { template: { spec: { serviceAccountName: 'own' } } } },
+    'ClusterRoleBinding/tenure:default:db': { subjects: [{ name: 'own' }] },
+  });
+});
+
 it('routes by the same rules as the shipped haproxy.cfg', async () => {
   const rules = (text: string) =>
     text
@@ -259,7 +281,7 @@ describe('huge pages', () => {
 it("mounts the guide's TLS key with a mode that PostgreSQL accepts", async () => {
   const example = /### TLS\n[^#]*?```yaml\n(.*?)```/s.exec(read('docs/guide/kubernetes.md'))?.[1];
   const manifests = await render(`${example}image: tenure:1`);
-  const volume = { name: 'tls', secret: { secretName: 'db-tls', defaultMode: 0o640 } };
+  const volume = { name: 'tenure-tls', secret: { secretName: 'db-tls', defaultMode: 0o640 } };
   // The key belongs to root, so PostgreSQL reads it through the group.
   expect(manifests['StatefulSet/db-postgres']?.spec?.template?.spec).toMatchObject({
     securityContext: { fsGroup: 999 },
@@ -267,7 +289,7 @@ it("mounts the guide's TLS key with a mode that PostgreSQL accepts", async () =>
   });
   expect(parse(file(manifests, 'tenure.yml')).postgresql.parameters).toMatchObject({
     ssl: 'on',
-    ssl_key_file: '/etc/tls/tls.key',
+    ssl_key_file: '/etc/tenure-tls/tls.key',
   });
 });
 

@@ -19,6 +19,9 @@
 scope: {{ quote .Release.Name }}
 # Releases with the same name in different namespaces may share an external etcd.
 namespace: /kubernetes/{{ .Release.Namespace }}
+{{- if and .Values.zoneTags .Values.config.bootstrap }}
+bootstrap: {dcs: {tenure: {synchronous_cross_zone: true}}}
+{{- end }}
 restapi:
   listen: 0.0.0.0:8008
 etcd3:
@@ -35,6 +38,11 @@ postgresql:
   pgpass: /run/postgresql/pgpass
   parameters:
     unix_socket_directories: /run/postgresql
+    {{- with include "tenure.tlsSecret" . }}
+    ssl: "on"
+    ssl_cert_file: /etc/tenure-tls/tls.crt
+    ssl_key_file: /etc/tenure-tls/tls.key
+    {{- end }}
 watchdog:
   mode: "off"
 tenure:

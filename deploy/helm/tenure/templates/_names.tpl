@@ -25,6 +25,10 @@ labels:
 {{ .Values.existingSecret | default (print .Release.Name "-passwords") | quote }}
 {{- end }}
 
+{{- define "tenure.serviceAccount" -}}
+{{ .Values.serviceAccountName | default (print .Release.Name "-postgres") | quote }}
+{{- end }}
+
 {{- define "tenure.etcdHosts" -}}
 {{- $hosts := .Values.etcd.external.hosts }}
 {{- if not $hosts }}

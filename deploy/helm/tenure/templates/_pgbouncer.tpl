@@ -12,6 +12,11 @@ auth_file = /run/pgbouncer/users.txt
 auth_user = pgbouncer_admin
 auth_dbname = postgres
 auth_query = SELECT * FROM pgbouncer.credentials($1)
+{{- with include "tenure.tlsSecret" . }}
+client_tls_sslmode = prefer
+client_tls_cert_file = /etc/tenure-tls/tls.crt
+client_tls_key_file = /etc/tenure-tls/tls.key
+{{- end }}
 {{- /* JDBC sends extra_float_digits. Ignoring it instead would meet the condition of CVE-2026-107349. */}}
 track_extra_parameters = {{ .Values.pgbouncer.settings.track_extra_parameters | default "IntervalStyle" }}, extra_float_digits
 {{- range $key, $value := omit .Values.pgbouncer.settings "track_extra_parameters" }}

@@ -3,8 +3,8 @@
 {{- $etcd := .Values.etcd.external -}}
 {{ include "tenure.statefulSet" (list . "postgres" .Values.replicas $files) }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-      {{- if .Values.zoneTags }}
-      serviceAccountName: {{ .Release.Name }}-postgres
+      {{- if or .Values.zoneTags .Values.serviceAccountName }}
+      serviceAccountName: {{ include "tenure.serviceAccount" . }}
       {{- end }}
       containers:
         - name: postgres
@@ -63,6 +63,9 @@
             - {name: run, mountPath: /run/postgresql}
             - {name: tmp, mountPath: /tmp}
             - {name: shm, mountPath: /dev/shm}
+            {{- with include "tenure.tlsSecret" . }}
+            - {name: tenure-tls, mountPath: /etc/tenure-tls}
+            {{- end }}
             {{- if $etcd.tlsSecret }}
             - {name: etcd-tls, mountPath: /etc/etcd-tls}
             {{- end }}
@@ -115,6 +118,9 @@
         - {name: replicas, configMap: {name: {{ .Release.Name }}-replicas, optional: true}}
         - {name: run, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}
+        {{- with include "tenure.tlsSecret" . }}
+        - {name: tenure-tls, secret: {secretName: {{ quote . }}, defaultMode: 0640}}
+        {{- end }}
         - {name: shm, emptyDir: {medium: Memory, sizeLimit: {{ quote .Values.sharedMemory }}}}
         {{- with $etcd.tlsSecret }}
         - {name: etcd-tls, secret: {secretName: {{ quote . }}}}

@@ -48,11 +48,17 @@
             - {name: config, mountPath: /etc/proxy}
             - {name: passwords, mountPath: /etc/passwords}
             - {name: run, mountPath: /run/pgbouncer}
+            {{- with include "tenure.tlsSecret" . }}
+            - {name: tenure-tls, mountPath: /etc/tenure-tls}
+            {{- end }}
         {{- end }}
       volumes:
         {{- include "tenure.configVolume" $files | nindent 8 }}
         {{- if .Values.pgbouncer.enabled }}
         - {name: run, emptyDir: {medium: Memory}}
+        {{- with include "tenure.tlsSecret" . }}
+        - {name: tenure-tls, secret: {secretName: {{ quote . }}, defaultMode: 0640}}
+        {{- end }}
         - name: passwords
           secret:
             secretName: {{ include "tenure.secretName" . }}

@@ -11,7 +11,7 @@ metadata:
     # The data volumes outlive the release, so their passwords must too.
     helm.sh/resource-policy: keep
 data:
-  {{- range list "superuser" "replication" "rewind" "restapi" "pgbouncer" }}
+  {{- range list "superuser" "replication" "rewind" "restapi" "pgbouncer" "application" }}
   {{ . }}: {{ get $current . | default (randAlphaNum 32 | b64enc) | quote }}
   {{- end }}
 {{- end }}
