@@ -139,8 +139,8 @@ export function prepareStep(host: Host, machine: Machine): Step {
   };
 }
 
-/** Exists once the server has been prepared and restarted, so that running `init` again repeats neither. */
-export function markerOf({ layout }: Machine): string {
+/** Exists once the server has been restarted, so that running `init` again does not restart it again. */
+function markerOf({ layout }: Machine): string {
   return join(layout.lib, 'adopted');
 }
 

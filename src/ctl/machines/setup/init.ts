@@ -37,7 +37,7 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
-import { adoptsVolume, moveStep, recordStep, registersVolume } from './container/adopt-volume.ts';
+import { adoptsVolume, moveStep, recordStep } from './container/adopt-volume.ts';
 import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
 import { inspectVolume } from './container/inspect-volume.ts';
 import { dataDirFrom, isChosen } from './data-directory.ts';
@@ -88,14 +88,8 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     withInitialSettings(writeFilesStep(host, machine, adoption?.adopted), host.layout),
     ...(adopts ? [isStopped ? moveStep(host, machine) : prepareStep(host, machine)] : []),
     startStep(host, machine),
-    ready.waitStep(
-      host,
-      'Wait for etcd and PostgreSQL',
-      registersRestore,
-      registersVolume,
-      ready.postgresRuns,
-    ),
-    ...(adopts && !isStopped ? [restartStep(machine)] : []),
+    ready.waitStep(host, 'Wait for etcd and PostgreSQL', registersRestore, ready.postgresRuns),
+    ...(adopts ? [restartStep(machine)] : []),
     ...(machine.cluster.pgbouncer && !options.restoreFrom ? [poolerStep(machine)] : []),
     ready.waitStep(
       host,

@@ -2,27 +2,21 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod';
-import {
-  createEmpty,
-  entriesOf,
-  exists,
-  removeIfThere,
-  writeAtomically,
-} from '../../../../base/files.ts';
-import { NAMESPACE } from '../../../../machines/cluster.ts';
+import { SERVICE_FOLDER } from '../../../../base/container.ts';
+import { entriesOf, exists, removeIfThere, writeAtomically } from '../../../../base/files.ts';
 import { dataDirOf } from '../../../../machines/daemon/config.ts';
+import { localAddress } from '../../../../machines/layout.ts';
 import { identifier, literal } from '../../../../machines/postgres/sql.ts';
-import { type Machine, readDocument } from '../../../../machines/settings.ts';
-import { readControlHeader } from '../../../../postgres/wal/controlfile.ts';
+import type { Machine } from '../../../../machines/settings.ts';
+import { output } from '../../../../machines/system/programs.ts';
 import type { Step } from '../../../../procedures/step-list.ts';
-import { keysOf } from '../../../../store/codec/keys.ts';
 import { serverProcesses } from '../../leave/processes.ts';
-import type { Condition } from '../../readiness.ts';
-import { type Adoption, createRoles, keepRules, markerOf } from '../adopt.ts';
+import { waitStep } from '../../readiness.ts';
+import { type Adoption, createRoles, keepRules } from '../adopt.ts';
 import type { Host } from '../install.ts';
-import { withPrivateServer } from './private-server.ts';
+import { startServer, stopServer, withPrivateServer } from './private-server.ts';
 import { rebuildIndexes } from './sort-order.ts';
-import { moveData } from './volume.ts';
+import { isManaged, moveData } from './volume.ts';
 
 /** What cannot be found out again once the move has begun. */
 const recordSchema = z.object({
@@ -33,8 +27,7 @@ const recordSchema = z.object({
   settings: z.record(z.string(), z.string()),
 });
 
-const recordOf = ({ layout }: Pick<Host, 'layout'>): string =>
-  join(layout.lib, 'adopted-volume.json');
+const recordOf = ({ layout }: Host): string => join(layout.lib, 'adopted-volume.json');
 
 /** A server that runs in this container, as after `leave`, is adopted as on any machine. */
 export async function adoptsVolume(host: Host, dsn: string | undefined): Promise<boolean> {
@@ -52,17 +45,24 @@ export function recordStep(host: Host, { server }: Adoption): Step {
   };
 }
 
+/** A daemon that finds a primary fences it, unless etcd answers within seconds. */
+async function startEtcd(host: Host, { cluster }: Machine): Promise<void> {
+  if (cluster.own_etcd) await output('sv', 'up', join(SERVICE_FOLDER, 'tenure-etcd'));
+  await waitStep(host, 'Wait for etcd').run();
+}
+
 export function moveStep(host: Host, machine: Machine): Step {
   const dataDir = dataDirOf(machine);
   const { roles, adopted } = machine.cluster;
   const run = async (): Promise<void> => {
-    if (await exists(markerOf(machine))) return;
+    if (await isManaged(dataDir)) return;
     const former = recordSchema.parse(JSON.parse(await readFile(recordOf(host), 'utf8')));
     await moveData(former.dataDir, dataDir);
     await keepRules(host.layout);
     await writeAtomically(join(dataDir, 'pg_hba.conf'), `${adopted?.hba.join('\n')}\n`, 0o600);
+    if (serverProcesses(dataDir).length > 0) await stopServer({ ...former, dataDir });
     // After a restart of the container, another process may have the pid of an interrupted attempt.
-    if (serverProcesses(dataDir).length === 0) await removeIfThere(join(dataDir, 'postmaster.pid'));
+    await removeIfThere(join(dataDir, 'postmaster.pid'));
     await withPrivateServer({ ...former, dataDir, superuser: former.user }, async (sql) => {
       await rebuildIndexes(sql, Number(former.version), (line) =>
         host.terminal.say(`      ${line}`),
@@ -72,20 +72,15 @@ export function moveStep(host: Host, machine: Machine): Step {
         await sql(`CREATE ROLE ${identifier(roles.superuser)} SUPERUSER LOGIN`);
       await createRoles(machine, sql);
     });
-    await createEmpty(markerOf(machine), 0o600);
+    await startEtcd(host, machine);
+    // The daemon takes over a running primary at once. With stopped data, it would wait for a former primary.
+    const settings = {
+      ...former.settings,
+      listen_addresses: localAddress(machine.address),
+      port: String(machine.ports.postgres),
+      unix_socket_directories: host.layout.sockets,
+    };
+    await startServer({ ...former, dataDir, settings }, join(host.layout.lib, 'adopted.log'));
   };
   return { title: `Move the data to ${dataDir}, and create Tenure's roles`, run };
 }
-
-/** A daemon that has stopped data and finds etcd empty would first wait for a former primary. */
-export const registersVolume: Condition = async ({ machine, etcd }, { view }) => {
-  if (!(await exists(recordOf(machine)))) return null;
-  const keys = keysOf(NAMESPACE, machine.scope);
-  const config = (await readDocument(machine.layout.tenure))?.getIn(['bootstrap', 'dcs']);
-  await etcd.replace(keys.initialize, 0, {
-    [keys.initialize]: (await readControlHeader(dataDirOf(machine))).systemIdentifier,
-    ...(view.config.kind === 'absent' && { [keys.config]: JSON.stringify(config) }),
-  });
-  await removeIfThere(recordOf(machine));
-  return null;
-};

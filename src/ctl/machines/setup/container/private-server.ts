@@ -1,4 +1,4 @@
-/** Runs PostgreSQL where no client reaches it: on a data directory, or on a temporary copy of its catalogs. */
+/** Runs PostgreSQL before the daemon does: on a data directory, or on a temporary copy of its catalogs. */
 import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
@@ -21,15 +21,15 @@ const EMPTY_FOLDERS =
 /** Nothing may use an index before it has been rebuilt, and no role's or database's setting may get in the way. */
 const SETTINGS = {
   listen_addresses: '',
-  port: DEFAULT_PORTS.postgres,
-  ssl: 'off',
+  port: String(DEFAULT_PORTS.postgres),
   autovacuum: 'off',
-  max_worker_processes: 0,
+  max_worker_processes: '0',
   logging_collector: 'off',
-  synchronous_standby_names: '',
 };
 const SESSION = [
   'search_path=pg_catalog',
+  // Compiling the query for collations takes seconds in each database.
+  'jit=off',
   'statement_timeout=0',
   'default_transaction_read_only=off',
 ];
@@ -46,32 +46,44 @@ async function withFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   return await work(folder).finally(() => rm(folder, { recursive: true, force: true }));
 }
 
+type Directories = Pick<Server, 'binDir' | 'dataDir'>;
+
+async function pgCtl({ binDir, dataDir }: Directories, ...words: string[]): Promise<void> {
+  const args = ['-D', dataDir, '-t', String(DAY_SECONDS), ...words];
+  await runOrThrow({ file: join(binDir, 'pg_ctl'), args, clock, cwd: '/', own: true });
+}
+
+export const stopServer = (server: Directories): Promise<void> => pgCtl(server, 'stop');
+
+export async function startServer(server: Omit<Server, 'superuser'>, log: string): Promise<void> {
+  // The former certificate and standbys may be gone.
+  const own = { data_directory: server.dataDir, ssl: 'off', synchronous_standby_names: '' };
+  const options = Object.entries({ ...server.settings, ...own }).map(
+    (pair) => `-c '${pair.join('=').replaceAll("'", "'\\''")}'`,
+  );
+  try {
+    await pgCtl(server, '-l', log, `--options=${options.join(' ')}`, 'start');
+  } catch (error) {
+    throw new Error(`PostgreSQL did not start: ${(await readIfThere(log)) ?? messageOf(error)}`, {
+      cause: error,
+    });
+  }
+}
+
 export function withPrivateServer<T>(server: Server, work: (sql: Sql) => Promise<T>): Promise<T> {
-  const pgCtl = (...words: string[]): Promise<unknown> => {
-    const args = ['-D', server.dataDir, '-t', String(DAY_SECONDS), ...words];
-    return runOrThrow({ file: join(server.binDir, 'pg_ctl'), args, clock, cwd: '/', own: true });
-  };
   return withFolder(async (folder) => {
-    const [hba, log] = [join(folder, 'pg_hba.conf'), join(folder, 'log')];
+    const hba = join(folder, 'pg_hba.conf');
     await writeFile(hba, 'local all all trust\n');
-    const places = {
-      data_directory: server.dataDir,
+    const settings = {
+      ...server.settings,
+      ...SETTINGS,
       hba_file: hba,
       unix_socket_directories: folder,
     };
-    const options = Object.entries({ ...server.settings, ...SETTINGS, ...places }).map(
-      (pair) => `-c '${pair.join('=').replaceAll("'", "'\\''")}'`,
-    );
-    await pgCtl('-l', log, `--options=${options.join(' ')}`, 'start').catch(
-      async (error: unknown) => {
-        throw new Error(
-          `PostgreSQL did not start: ${(await readIfThere(log)) ?? messageOf(error)}`,
-        );
-      },
-    );
+    await startServer({ ...server, settings }, join(folder, 'log'));
     const session = { settings: SESSION, timeoutMs: 7 * DAY_SECONDS * 1000 };
-    const sql = socketSql(folder, SETTINGS.port, server.superuser, session);
-    return await work(sql).finally(() => pgCtl('stop'));
+    const sql = socketSql(folder, DEFAULT_PORTS.postgres, server.superuser, session);
+    return await work(sql).finally(() => stopServer(server));
   });
 }
 
@@ -123,10 +135,7 @@ export function withCatalogCopy<T>(
     await cp(source, dataDir, { recursive: true, dereference: true, filter });
     for (const name of EMPTY_FOLDERS.split(' '))
       await mkdir(join(dataDir, `pg_${name}`), { recursive: true });
-    await writeFile(
-      join(dataDir, 'postgresql.conf'),
-      'fsync = off\nshared_buffers = 16MB\njit = off\n',
-    );
+    await writeFile(join(dataDir, 'postgresql.conf'), 'fsync = off\nshared_buffers = 16MB\n');
     await output(join(binDir, 'pg_resetwal'), dataDir);
     const superuser = await copyingMissed(source, dataDir, () =>
       bootstrapSuperuser(binDir, dataDir),
