@@ -1,4 +1,5 @@
 /** Types "Three Docker hosts" under a writer. Each test builds on the previous one. */
+import pg from 'pg';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { guarantee, query, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { eventually, stopAtFirstFailure } from './cluster-checks.ts';
@@ -31,7 +32,7 @@ const login = () => ({
 let writer: SteadyWriter;
 
 async function startWriter(table: string) {
-  writer = await SteadyWriter.start({ ...login(), everyMs: 100, table });
+  writer = await SteadyWriter.start({ ...login(), everyMs: 200, connectMs: 5000, table });
   await writer.acknowledges(10);
 }
 
@@ -69,9 +70,13 @@ it("adopts a single database's volume, and joins two hosts", { timeout: LONG }, 
   await follow('Join the other hosts');
   await follow('Connect');
   const ssl = { ca: await db(2).run('cat ca.crt'), host: db(3).address };
-  for (const port of [5000, 6432])
-    expect(await query({ ...login(), port, ssl }, 'TABLE orders')).toHaveLength(100);
   await startWriter('steady');
+  // The lab's statement_timeout is a startup parameter, which PgBouncer refuses.
+  for (const port of [5000, 6432]) {
+    const client = new pg.Client({ ...login(), port, ssl, user: 'postgres' });
+    await client.connect();
+    expect((await client.query('TABLE orders').finally(() => client.end())).rowCount).toBe(100);
+  }
 });
 
 it('runs without root, logs every service, and keeps the daemon ahead of the backends', async () => {

@@ -22,6 +22,8 @@ interface SteadyOptions {
   readonly ssl?: pg.ClientConfig['ssl'];
   /** Milliseconds between the starts of two inserts, default 5. */
   readonly everyMs?: number;
+  /** For a host on which a login with TLS takes longer than the default. */
+  readonly connectMs?: number;
   /** Default: steady */
   readonly table?: string;
 }
@@ -41,7 +43,7 @@ export class SteadyWriter extends Writer<pg.Client, Answer> {
       open: () =>
         connect({
           ...login,
-          connectMs: pooled ? POOLED_MS : CONNECT_MS,
+          connectMs: login.connectMs ?? (pooled ? POOLED_MS : CONNECT_MS),
           statementMs: pooled ? POOLED_MS : STATEMENT_MS,
           applicationName: 'steady-writer',
         }),
@@ -63,7 +65,7 @@ export class SteadyWriter extends Writer<pg.Client, Answer> {
     const { table = 'steady' } = options;
     await waitFor(`table ${table} through port ${options.port}`, 20_000, () =>
       query(
-        { ...options, connectMs: CONNECT_MS },
+        { connectMs: CONNECT_MS, ...options },
         `CREATE TABLE IF NOT EXISTS ${table} (id bigint PRIMARY KEY, at timestamptz NOT NULL DEFAULT clock_timestamp())`,
       ),
     );
