@@ -28,7 +28,7 @@ const COMPOSE: HaproxyOptions = {
   binds: { ...HAPROXY_DEFAULTS.binds, stats: '*:7000' },
   resolvers: {
     name: 'docker',
-    initAddr: 'libc,none',
+    initAddr: 'none',
     settings: [
       'nameserver dns 127.0.0.11:53',
       'resolve_retries 1',
