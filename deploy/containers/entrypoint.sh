@@ -23,10 +23,23 @@ esac
 # stable one (docker run --hostname, or hostname: in Compose).
 if [ "${1:-}" = "$default" ]; then
   given() { eval "[ -n \"\${TENURE_$1:-}\${PATRONI_$1:-}\" ]"; }
+  if ! given POSTGRESQL_DATA_DIR && [ ! -e /var/lib/postgresql/data.tenure ]; then
+    for file in /var/lib/postgresql/PG_VERSION /var/lib/postgresql/*/docker/PG_VERSION; do
+      [ -e "$file" ] || continue
+      echo "tenure: ${file%/*} holds a database; take it over with init --adopt, or use an empty volume" >&2
+      exit 1
+    done
+  fi
   here=$(hostname)
   given NAME || export TENURE_NAME="$here"
   given RESTAPI_CONNECT_ADDRESS || export TENURE_RESTAPI_CONNECT_ADDRESS="$here:8008"
   given POSTGRESQL_CONNECT_ADDRESS || export TENURE_POSTGRESQL_CONNECT_ADDRESS="$here:5432"
+  if [ "${POSTGRES_USER:-postgres}${POSTGRES_USER_FILE:-}" = postgres ] && ! given SUPERUSER_PASSWORD && ! given SUPERUSER_PASSWORD_FILE; then
+    [ -z "${POSTGRES_PASSWORD:-}" ] || export TENURE_SUPERUSER_PASSWORD="$POSTGRES_PASSWORD"
+    [ -z "${POSTGRES_PASSWORD_FILE:-}" ] || export TENURE_SUPERUSER_PASSWORD_FILE="$POSTGRES_PASSWORD_FILE"
+  fi
+  # A new start lets initdb.sh try again.
+  rm -f /var/local/tenure/initdb.failed
   for secret in SUPERUSER_PASSWORD REPLICATION_PASSWORD; do
     given "$secret" || given "${secret}_FILE" || {
       echo "tenure: neither TENURE_$secret nor TENURE_${secret}_FILE is set; this image's configuration needs a password" >&2

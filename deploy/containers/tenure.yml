@@ -25,7 +25,7 @@ bootstrap:
       parameters:
         max_connections: 100
         wal_log_hints: on
-  post_bootstrap: /usr/lib/tenure/containers/application.sh
+  post_bootstrap: /usr/lib/tenure/containers/initdb.sh sidecar
   initdb:
     - encoding: UTF8
     - data-checksums
@@ -41,7 +41,11 @@ postgresql:
       username: replicator
   parameters:
     unix_socket_directories: /run/postgresql
+  # The user postgres may log in as any role, as in docker exec … psql -U.
+  pg_ident:
+    - container /^(.*)$ \1
+    - container postgres all
   pg_hba:
-    - local all all peer
+    - local all all peer map=container
     - host all all all scram-sha-256
     - host replication replicator all scram-sha-256

@@ -63,7 +63,7 @@ const settingsSchema = z.object({
 });
 
 export const passwordsSchema = z.object({
-  /** Absent if an adopted server already had a password, which is left unchanged. */
+  /** Absent if an adopted server already had a password, or POSTGRES_PASSWORD gave one. It is left unchanged. */
   superuser: z.string().optional(),
   replication: z.string(),
   rewind: z.string(),

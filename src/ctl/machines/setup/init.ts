@@ -39,6 +39,7 @@ import {
 } from './checks.ts';
 import { adoptsVolume, moveStep, recordStep } from './container/adopt-volume.ts';
 import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
+import { checkInitdb, forgetInitdb, runsInitdb, withInitdb } from './container/initdb.ts';
 import { inspectVolume } from './container/inspect-volume.ts';
 import { dataDirFrom, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
@@ -82,10 +83,14 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     ? await resume(host, existing, options)
     : await begin(host, options);
   const adopts = machine.cluster.adopted !== undefined;
+  const writeFiles = withInitialSettings(
+    writeFilesStep(host, machine, adoption?.adopted),
+    host.layout,
+  );
   const all = [
     ...steps,
     ...(adoption && isStopped ? [recordStep(host, adoption)] : []),
-    withInitialSettings(writeFilesStep(host, machine, adoption?.adopted), host.layout),
+    !adopts && runsInitdb(host, options) ? withInitdb(writeFiles, machine) : writeFiles,
     ...(adopts ? [isStopped ? moveStep(host, machine) : prepareStep(host, machine)] : []),
     startStep(host, machine),
     ready.waitStep(host, 'Wait for etcd and PostgreSQL', registersRestore, ready.postgresRuns),
@@ -106,7 +111,9 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     terminal.say('');
     await createToken(terminal, cluster, token);
   });
-  if (host.container) await recordSetup(machine);
+  if (!host.container) return;
+  await recordSetup(machine);
+  await forgetInitdb();
 }
 
 async function inspect(
@@ -174,6 +181,9 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     : identityFrom(options, onlyAddress);
   const external = await externalEtcdFrom(options);
   const adoption = options.adopt ? await inspect(host, { scope, ...identity }, options) : undefined;
+  const keepsPassword = runsInitdb(host, options)
+    ? (await checkInitdb()) === host.owner.name
+    : adoption?.hasPassword === true;
   const cluster = backups.withSource(clusterFrom(host, options, adoption));
   const postgres = adoption ? null : await findPostgres(backups.version);
   const ownHost = hostPort(identity.address, portsOf(cluster).etcdClient);
@@ -210,7 +220,7 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
   const steps = [
     ...(await backups.approve(machine)),
     ...stopDebianSteps(host, debian),
-    secretsStep(host, machine, external, adoption, backups),
+    secretsStep(host, machine, external, keepsPassword, backups),
   ];
   return { machine, steps, adoption };
 }
@@ -219,7 +229,7 @@ function secretsStep(
   host: Host,
   machine: Machine,
   external: ExternalEtcd | null,
-  adoption: Adoption | undefined,
+  keepsPassword: boolean,
   backups: BackupSetup,
 ): Step {
   const { layout, scope, cluster } = machine;
@@ -231,7 +241,7 @@ function secretsStep(
     const restored = await backups.save();
     const passwords = restored ?? {
       ...newPasswords(),
-      ...(adoption?.hasPassword && { superuser: undefined }),
+      ...(keepsPassword && { superuser: undefined }),
     };
     await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
     const etcd3 = await installEtcdFiles(machine, machine.etcd3, external?.files ?? {});

@@ -83,7 +83,11 @@ export function withPrivateServer<T>(server: Server, work: (sql: Sql) => Promise
     await startServer({ ...server, settings }, join(folder, 'log'));
     const session = { settings: SESSION, timeoutMs: 7 * DAY_SECONDS * 1000 };
     const sql = socketSql(folder, DEFAULT_PORTS.postgres, server.superuser, session);
-    return await work(sql).finally(() => stopServer(server));
+    try {
+      return await work(sql);
+    } finally {
+      await stopServer(server);
+    }
   });
 }
 
