@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { clock } from '../../../base/clock.ts';
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf, orElse } from '../../../base/errors.ts';
 import { exists, readIfThere, writeAtomically } from '../../../base/files.ts';
 import { valueAt } from '../../../base/objects.ts';
 import { asUser } from '../../../base/system-commands.ts';
@@ -13,6 +13,7 @@ import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { isRemoved, vacated } from '../../../machines/registry.ts';
 import { type Machine, readDocument, readMachine } from '../../../machines/settings.ts';
 import { marked } from '../../../postgres/archive/wal-files.ts';
+import { readVersions, recordedBinDir } from '../../../postgres/exec/versions.ts';
 import { confirmName } from '../../../procedures/runner.ts';
 import { refuseProblems, runSteps, type Step, waitFor } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
@@ -72,11 +73,15 @@ async function serverOf(machine: Machine): Promise<Server> {
   const config: unknown = (await readDocument(machine.layout.tenure))?.toJS();
   const setting = (key: string): unknown => valueAt(postgresqlInForce(config), [key]);
   const dataDir = resolve(String(setting('data_dir') ?? dataDirOf(machine)));
+  const stateDir = String(valueAt(config, ['tenure', 'state_dir']) ?? `${dataDir}.tenure`);
+  const binDir = String(setting('bin_dir') ?? '');
+  // An upgrade leaves bin_dir unchanged. Only the printed commands depend on its record.
+  const versions = orElse(() => readVersions(stateDir), null);
   return {
     dataDir,
     configDir: String(setting('config_dir') ?? dataDir),
-    stateDir: String(valueAt(config, ['tenure', 'state_dir']) ?? `${dataDir}.tenure`),
-    binDir: String(setting('bin_dir') ?? ''),
+    stateDir,
+    binDir: recordedBinDir(versions, binDir, null) ?? binDir,
   };
 }
 
