@@ -56,6 +56,7 @@ import { resumeReplay } from './replication/resume-replay.ts';
 import { awaitSlotCopies } from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
+import { imageLacks } from './requirements/packages.ts';
 import { abandonRecovery } from './rewind/crash-recovery.ts';
 import { rewindServer } from './rewind/rewind.ts';
 import { dataVersion } from './sql/connect.ts';
@@ -208,9 +209,11 @@ export class LocalPostgres implements Postgres {
   async missingTools(wanted: readonly ToolName[]): Promise<readonly string[]> {
     const version = await dataVersion(this.#parts.places).catch(() => null);
     const missing = this.#parts.tools.missing(wanted, version);
-    if (version === null || missing.length > 0) return missing;
+    if (version === null) return missing;
+    const lacking = imageLacks(version);
+    if (missing.length > 0) return lacking === null ? missing : [lacking];
     const wrong = await wrongVersion(this.#parts, version);
-    return wrong === null ? [] : [wrong];
+    return wrong === null ? [] : [lacking ?? wrong];
   }
 
   async askUpstream(

@@ -1,9 +1,11 @@
 import { dirname, resolve } from 'node:path';
+import { isImage } from '../base/container.ts';
 import { failureOf, type RunRequest, type RunResult, run } from '../postgres/exec/run.ts';
 import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
 import { readVersions } from '../postgres/exec/versions.ts';
 import { type Parts, timeoutsOf } from '../postgres/parts.ts';
 import { activityOf } from '../postgres/process/activity.ts';
+import { serverAdvice } from '../postgres/requirements/packages.ts';
 import { processesIn } from '../replacement/processes.ts';
 
 const VERSION_MS = 10_000;
@@ -54,8 +56,9 @@ export async function findBinDir(
     if (missing !== undefined) throw new Error(missing.replace(' (postgresql.bin_dir)', ''));
     return resolve(folder);
   }
+  const install = isImage() ? serverAdvice(version) : 'install it';
   throw new Error(
-    `PostgreSQL ${version} is not in ${candidates.join(' or ')}${others.join('')}; install it, or give --bin-dir the directory that holds the program postgres`,
+    `PostgreSQL ${version} is not in ${candidates.join(' or ')}${others.join('')}; ${install}, or give --bin-dir the directory that holds the program postgres`,
   );
 }
 

@@ -1,6 +1,7 @@
 /** Which executables to run: the configured folder, PATH, or Debian's or Red Hat's folder for the right version. */
 import { accessSync, constants, readdirSync, realpathSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
+import { isImage } from '../../base/container.ts';
 import { PostgresError } from '../postgres.ts';
 import { readVersions, recordedBinDir, type Versions } from './versions.ts';
 
@@ -72,6 +73,8 @@ export class Tools {
     const named = recordedBinDir(this.#versions, this.#binDir, version) ?? this.#binDir;
     if (named !== '') return [named];
     const path = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '');
+    // The image's PATH names the version for new clusters, also if the image has a second one.
+    if (isImage() && version !== null) return [...packagedBinDirs(version), ...path];
     return [...path, ...packagedBinDirs(version)];
   }
 }

@@ -1,6 +1,10 @@
 /** The packages that provide PostgreSQL, its extensions and locales. */
+
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { isImage } from '../../base/container.ts';
 import { installAdvice, thisSystem } from '../../base/packages.ts';
-import { NEWEST_VERSION } from '../exec/tools.ts';
+import { NEWEST_VERSION, packagedBinDirs } from '../exec/tools.ts';
 
 const CONTRIB =
   `adminpack amcheck auth_delay auto_explain autoinc basic_archive bloom btree_gin btree_gist citext cube
@@ -12,6 +16,13 @@ const CONTRIB =
 export function serverAdvice(version: number | null, system = thisSystem()): string {
   const debian = version === null ? 'postgresql' : `postgresql-${version}`;
   return installAdvice(debian, `postgresql${version ?? NEWEST_VERSION}-server`, system);
+}
+
+/** Null: this is not Tenure's image, or it has the version. */
+export function imageLacks(version: number): string | null {
+  if (!isImage()) return null;
+  if (packagedBinDirs(version).some((folder) => existsSync(join(folder, 'postgres')))) return null;
+  return `this image lacks PostgreSQL ${version}, the version of the data; use the previous image, or ${serverAdvice(version)}`;
 }
 
 /** For an extension or a library. An unknown one gets the name that the repositories' convention suggests. */
@@ -35,5 +46,7 @@ export function localeAdvice(locale: string, system = thisSystem()): string {
     `glibc-langpack-${/^[a-z]+/.exec(locale)?.[0] ?? 'en'}`,
     system,
   );
-  return system === 'debian' ? `${install}, or add it with dpkg-reconfigure locales` : install;
+  return system === 'debian' && !isImage()
+    ? `${install}, or add it with dpkg-reconfigure locales`
+    : install;
 }
