@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
+import { isContainerMachine, notOnVolume } from '../base/container.ts';
 import { messageOf } from '../base/errors.ts';
 import { readIfThere } from '../base/files.ts';
 import { installAdvice } from '../base/packages.ts';
@@ -54,7 +55,8 @@ async function examine(task: Task, config: Config, expectsStanza: boolean): Prom
   const major = await readIfThere(join(dataDir, 'PG_VERSION'));
   const local =
     (await programProblem(task, major === null ? null : Number(major))) ??
-    (await directoryProblem(task, config));
+    (await directoryProblem(task, config)) ??
+    (await volumeProblem(task, config));
   if (local !== null) return local;
   return await withTool(withIoTimeout(config, IO_TIMEOUT), async (tool) => {
     const catalog = await readCatalog(task, tool);
@@ -88,6 +90,14 @@ export function isDirectoryRepository(config: Config): boolean {
 export async function directoryProblem(task: Task, config: Config): Promise<string | null> {
   if (!isDirectoryRepository(config)) return null;
   return await whyUnwritable(task, repositoryPath(sectionOf(config)));
+}
+
+async function volumeProblem(task: Task, config: Config): Promise<string | null> {
+  if (!isContainerMachine() || !isDirectoryRepository(config)) return null;
+  const path = repositoryPath(sectionOf(config));
+  const { stdout } = await runChild(task, { file: 'stat', args: ['-Lc', '%d', '--', '/', path] });
+  const [root, repository] = stdout.split('\n');
+  return root === repository ? notOnVolume(path) : null;
 }
 
 /**

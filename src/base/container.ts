@@ -15,3 +15,7 @@ export function isContainerMachine(): boolean {
 export function isImage(): boolean {
   return existsSync('/usr/lib/tenure/containers/entrypoint.sh');
 }
+
+export function notOnVolume(path: string): string {
+  return `${path} would be deleted with the container; mount a volume there`;
+}

@@ -39,6 +39,8 @@ const disk = () =>
   z.object({
     mount: z.string(),
     uses: z.array(z.enum(['data', 'wal', 'tablespace', 'etcd'])),
+    /** The container's own file system, which is deleted with it. */
+    ephemeral: z.boolean().optional(),
     /** Neither this nor `usedBytes` includes the blocks that are reserved for root. */
     freeBytes: z.number(),
     usedBytes: z.number(),

@@ -10,6 +10,7 @@ import { freeingSteps } from './disk-remedies.ts';
 import { checkReserve } from './disk-reserve.ts';
 
 export const DISK_FINDINGS: FindingKinds = {
+  'disk.ephemeral': {},
   'disk.full': {},
   'disk.inodes': {},
   'disk.space': {},
@@ -38,6 +39,7 @@ export function* checkDisks(facts: Facts): Results {
       yield* checkReserve(facts, name, disk, () => spaceCause(facts, name, disk));
       yield* checkSpace(facts, name, disk);
       yield* checkInodes(name, disk);
+      yield* checkEphemeral(name, disk);
     }
 }
 
@@ -139,6 +141,25 @@ function* checkInodes(member: string, disk: Disk): Results {
       step(
         `On ${member}, find the directories with the most files, and delete those that belong to neither PostgreSQL nor etcd`,
         `${sudo(shell('du', '-xS', '--inodes', mount))} | sort -n | tail`,
+      ),
+    ],
+  };
+}
+
+function* checkEphemeral(member: string, disk: Disk): Results {
+  if (!disk.ephemeral) return;
+  yield {
+    id: 'disk.ephemeral',
+    severity: 'error',
+    member,
+    subject: disk.mount,
+    problem: `${titleOf(disk)} belongs to the container, and is not a volume.`,
+    impact: 'Its files are deleted when the container is recreated, as for a new image.',
+    remedy: [
+      step(
+        disk.uses.every((use) => use === 'tablespace')
+          ? 'Move the tables, indexes and databases to a tablespace on a volume with ALTER … SET TABLESPACE, and drop the old one.'
+          : `Stop the container of ${member}, copy the directories to a volume with docker cp, and mount it at the same path.`,
       ),
     ],
   };

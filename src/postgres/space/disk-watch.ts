@@ -6,6 +6,7 @@ import { realpath, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { attempt } from '../../base/attempt.ts';
 import type { Clock } from '../../base/clock.ts';
+import { isImage } from '../../base/container.ts';
 import { isMissing } from '../../base/files.ts';
 import { growthOf, type Sample, shortageOf, withSample } from '../../base/free-space.ts';
 import type { Known } from '../../core/model/known.ts';
@@ -102,6 +103,7 @@ export class DiskWatch {
     return {
       mount,
       uses: [],
+      ...(mount === '/' && isImage() && { ephemeral: true }),
       freeBytes: bavail * bsize,
       usedBytes: sample.usedBytes,
       inodes: files > 0 ? { free: ffree, total: files } : null,

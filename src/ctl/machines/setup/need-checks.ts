@@ -1,6 +1,7 @@
 /** Compares a joining machine with what the cluster has reported as its needs. */
 import { constants, existsSync } from 'node:fs';
 import { clock } from '../../../base/clock.ts';
+import { isContainerMachine } from '../../../base/container.ts';
 import { mayAccess } from '../../../base/users/account.ts';
 import { shell } from '../../../health/remedies.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
@@ -10,6 +11,7 @@ import { isEmpty, nearestExisting } from '../../../machines/system/folders.ts';
 import { findProgram } from '../../../machines/system/programs.ts';
 import { requirementProblems } from '../../../postgres/requirements/check.ts';
 import { pathsToSetAside } from '../leave/former-data.ts';
+import { volumeProblems } from './container/checks.ts';
 import { spaceProblems } from './disk-space.ts';
 import type { Host } from './install.ts';
 
@@ -44,7 +46,9 @@ export async function needProblems(
   );
   const vacated = await pathsToSetAside(machine);
   for (const { name, path } of needs.tablespaces) {
-    if (!mayAccess(nearestExisting(path)))
+    const [unmounted] = isContainerMachine() ? volumeProblems([path]) : [];
+    if (unmounted !== undefined) problems.push(`the tablespace ${name} in ${unmounted}`);
+    else if (!mayAccess(nearestExisting(path)))
       problems.push(
         `the tablespace ${name} needs a directory: ${shell('install', '-d', '-o', owner.name, '-m', '700', path)}`,
       );

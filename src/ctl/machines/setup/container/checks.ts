@@ -5,7 +5,7 @@ import { statSync } from 'node:fs';
 import { connect, createServer, isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { clock } from '../../../../base/clock.ts';
-import { VOLUME } from '../../../../base/container.ts';
+import { notOnVolume, VOLUME } from '../../../../base/container.ts';
 import { listenAddress } from '../../../../machines/layout.ts';
 import type { Machine, Settings } from '../../../../machines/settings.ts';
 import { nearestExisting } from '../../../../machines/system/folders.ts';
@@ -116,7 +116,7 @@ export async function formerClusterProblems(machine: Machine): Promise<string[]>
 export function volumeProblems(paths: readonly (string | undefined)[]): string[] {
   return paths.flatMap((path) =>
     path?.startsWith('/') && statSync(nearestExisting(path)).dev === statSync('/').dev
-      ? `${path} would be deleted with the container; mount a volume there`
+      ? notOnVolume(path)
       : [],
   );
 }
