@@ -8,6 +8,7 @@
 #   chaos        scripts/chaos/machines, likewise
 #   hosts        the tests of containers that are whole machines; ARGS: which files
 #   time_hosts   scripts/bench/setup/hosts.ts; ARGS: its options
+#   time_compose scripts/bench/setup/compose.ts, likewise
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   --no-tutorial  the task tests without the tutorial, its image and the .deb
@@ -32,7 +33,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) release=${2:?--debian needs 12 or 13}; shift 2; continue ;;
-    tests | tutorial | bench | benchmark | chaos | hosts | time_hosts) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | bench | benchmark | chaos | hosts | time_hosts | time_compose) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
     *) break ;;
@@ -42,7 +43,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos | hosts | time_hosts] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos | hosts | time_hosts | time_compose] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
 case $release in
   12) machine_suite=bookworm ;;
@@ -185,6 +186,7 @@ case $tasks in
   *postgres*) [ "$lab" != lab ] || { our_images; lab_image; } ;;
 esac
 case $tasks in
+  *time_compose*) our_images ;;
   *hosts*)
     our_images
     build docker-host --build-arg BASE="$debian" -f test/e2e/containers/docker-host.Dockerfile
@@ -248,6 +250,7 @@ run_hosts() {
   run_vitest --no-file-parallelism "$@"
 }
 run_time_hosts() { beside_containers node scripts/bench/setup/hosts.ts "$@"; }
+run_time_compose() { beside_containers node scripts/bench/setup/compose.ts "$@"; }
 run_tutorial() {
   case ${1:--} in -*) set -- test/e2e/containers/tutorial "$@" ;; esac
   run_tests --no-file-parallelism "$@"
