@@ -66,7 +66,9 @@ it("adopts a single database's volume, and joins two hosts", { timeout: LONG }, 
   await query(single, 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
   await follow('Start the first host');
   // A busy host must not move the primary.
-  await db(1).run(`${EXEC} tenurectl edit-config --force -s tenure.takeover_after=8s`);
+  await db(1).run(
+    `${EXEC} tenurectl edit-config --force -s tenure.takeover_after=8s -s tenure.standby_timeout=9s`,
+  );
   await follow('Join the other hosts');
   await follow('Connect');
   const ssl = { ca: await db(2).run('cat ca.crt'), host: db(3).address };
