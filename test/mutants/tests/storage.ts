@@ -66,7 +66,7 @@ export const storageMutants: readonly Mutant[] = [
     rule: 'start: one message, and nothing is touched',
     test: 'test/e2e/daemon/refusals.real.test.ts',
     name: ': nothing is removed',
-    find: 'return wrong === null ? [] : [wrong];',
+    find: 'return wrong === null ? [] : [lacking ?? wrong];',
     replace: 'return wrong === null ? [] : [];',
     real: true,
   },
