@@ -117,6 +117,7 @@ async function open(
       import('./store/etcd/etcd.ts'),
       import('./ctl/api-store.ts'),
     ]);
+  const { withoutSecrets } = await import('./config/withheld-secrets.ts');
   const path = configFile(globals);
   await leaveRoot(path, inputs);
   const variables = globals.otherSite
@@ -147,7 +148,8 @@ async function open(
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
     const inspectEtcd: Session['inspectEtcd'] = async () =>
       (await import('./store/etcd/inspect.ts')).inspectEtcd(config.store, options);
-    const store = new ClusterStore(etcd, options);
+    const warn = (text: string): void => terminal.warn(`Warning: ${text}`);
+    const store = new ClusterStore(etcd, { ...options, configHistory: { withoutSecrets, warn } });
     return {
       clock,
       scope,

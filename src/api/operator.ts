@@ -14,6 +14,7 @@ import type { ProcedureWrite } from '../core/model/procedure.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { ConfigChange, ConfigCheck } from '../protocol/config-check.ts';
+import type { ConfigVersion } from '../protocol/config-history.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { EtcdVoter } from '../protocol/etcd-voters.ts';
 import type { TestReply } from '../protocol/notifications.ts';
@@ -91,6 +92,7 @@ export interface Operator {
   readonly silences?: Pick<NonNullable<Operator['upgrade']>, 'replace'>;
   /** Reads etcd after the call. */
   readonly publicKeys?: () => Promise<PublicKeys>;
+  readonly configHistory?: () => Promise<readonly ConfigVersion[]>;
   readonly peers: {
     ask(
       members: readonly { readonly name: string; readonly apiUrl: string | null }[],

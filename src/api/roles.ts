@@ -71,6 +71,8 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/members/:name/reinitialize': 'admin',
   // Shows pg_hba.conf and this member's own settings.
   'POST /api/db/diagnostics': 'admin',
+  // Shows values that were removed from the configuration.
+  'POST /api/db/config/history': 'admin',
   // Runs the notification command, and shows its output.
   'POST /api/db/notifications/test': 'admin',
   'GET /api/db/tokens': 'admin',

@@ -10,6 +10,7 @@ import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
 import { STATUS_ROUTES } from './cluster-status.ts';
 import { CONFIG_CHECK_ROUTE } from './config-check.ts';
+import { CONFIG_HISTORY_ROUTE } from './config-history.ts';
 import { dashboardRoutes } from './dashboard/routes.ts';
 import { SESSION_ROUTES } from './dashboard/session.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
@@ -285,6 +286,7 @@ export const ROUTES: readonly Route[] = [
     responses: CONFIG_CHANGE,
   },
   CONFIG_CHECK_ROUTE,
+  CONFIG_HISTORY_ROUTE,
   DIAGNOSTICS_ROUTE,
   ...NOTIFICATION_ROUTES,
   ...TOKEN_ROUTES,

@@ -19,7 +19,8 @@ export function secretFaults(before: Tree, after: Tree): string[] {
   return ['tenure', 'backup'].flatMap((key) => below(after[key], [key]));
 }
 
-function secretAt(path: readonly string[], text: string): string | null {
+/** The name of the secret that a value below `backup` holds, or null. */
+export function secretAt(path: readonly string[], text: string): string | null {
   if (!path.includes('backup')) return null;
   const name = (path.at(-1) ?? '').toLowerCase().replaceAll('_', '-');
   if (/^\w+:\/\/.*:.*@/.test(text)) return 'repo1-s3-key repo1-s3-key-secret';

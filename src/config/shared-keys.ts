@@ -12,7 +12,7 @@ import { settingText } from './schema/values.ts';
 /** These maps are merged entry by entry. The name of an entry may contain dots. */
 const PARAMETER_KEY =
   /^(postgresql|tenure)\.(parameters\w*|recovery_conf|default_parameters)\.(.+)$/s;
-const SECRET =
+export const SECRET =
   /(?:passw(?:or)?d|passphrase|[_-]pass|secrets?|token|access[_-]key)\\?["']?\s*[=:]|--password\s|:\/\/[^\s/@]+:[^\s/@]+@/i;
 
 export function pathOf(key: string): string[] {

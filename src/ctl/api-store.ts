@@ -1,9 +1,11 @@
 /** Accesses etcd through the members' REST API, so that roles and the audit log apply. */
+
 import { messageOf } from '../base/errors.ts';
 import type { MemberApi } from '../peers/member-api.ts';
 import { ANSWER_MS, fieldsOf, refusalOf, stateOf } from '../peers/member-status.ts';
 import { CtlError, Unconfirmed } from '../procedures/errors.ts';
 import type { Session } from '../procedures/session.ts';
+import { configHistorySchema } from '../protocol/config-history.ts';
 import { type PublicKeys, publicKeysSchema } from '../protocol/public-keys.ts';
 import { keysOf } from '../store/codec/keys.ts';
 import { decodeView } from '../store/codec/view.ts';
@@ -113,7 +115,20 @@ export function withWritesThroughApi(reads: Reads, members: MemberApi): Store {
       const { name, answer } = await put('drained', { name: member, drain });
       if (answer.status !== 200) throw new CtlError(refusalOf(name, answer));
     },
-    replaceConfig: (config, modRevision) => replace('config', { config, modRevision }),
+    replaceConfig: (config, modRevision, author) =>
+      replace('config', { config, modRevision, command: author?.via }),
+    readConfigHistory: async () => {
+      const candidates = leaderFirst(await reads.read());
+      const { name, answer } = await sendToAny(
+        members,
+        candidates,
+        'POST',
+        'api/db/config/history',
+      );
+      const { data } = configHistorySchema().safeParse(fieldsOf(answer.text));
+      if (data === undefined) throw new CtlError(refusalOf(name, answer));
+      return data.versions;
+    },
     writeList: (list, record, modRevision) => replace(list, { record, modRevision }),
   };
 }

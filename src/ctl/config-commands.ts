@@ -1,4 +1,4 @@
-/** `show-config` and `edit-config`. An edit is written only if `/config` has not changed since it was read. */
+/** `show-config`, `edit-config` and `revert-config`. A change is written only if `/config` has not changed since it was read. */
 
 import { createReadStream } from 'node:fs';
 import { structuredPatch } from 'diff';
@@ -14,6 +14,7 @@ import { CtlError } from '../procedures/errors.ts';
 import type { Done, Session } from '../procedures/session.ts';
 import { limitedText } from '../procedures/terminal.ts';
 import { merge } from '../protocol/merge-patch.ts';
+import { commandAuthor } from './config/author.ts';
 import { type ParseRules, shadowWarnings, withParameterHint } from './config/change-warnings.ts';
 import { editedList, LIST_EDITS } from './config/list-edits.ts';
 import { yamlText } from './formats.ts';
@@ -41,8 +42,27 @@ export interface EditTools {
   readonly keep: (text: string, name: string) => string;
 }
 
-export interface EditOptions {
+interface WriteOptions {
   readonly quiet?: boolean;
+  /** False: a failed check on a member is only a warning. */
+  readonly check?: boolean;
+  readonly wait?: boolean;
+  readonly force: boolean;
+}
+
+/** A change that has not been checked yet. */
+interface Proposal {
+  /** For the configuration history. */
+  readonly command: string;
+  readonly view: ClusterView;
+  readonly before: Fields;
+  readonly wanted: Fields;
+  readonly notes: readonly string[];
+  /** Standard input held the change, and so cannot confirm it. */
+  readonly usedInput?: boolean;
+}
+
+export interface EditOptions extends WriteOptions {
   /** KEY=VALUE */
   readonly set: readonly string[];
   /** KEY=VALUE, for a parameter of PostgreSQL. */
@@ -55,10 +75,6 @@ export interface EditOptions {
   readonly add?: readonly string[];
   readonly append?: readonly string[];
   readonly remove?: readonly string[];
-  /** False: a failed check on a member is only a warning. */
-  readonly check?: boolean;
-  readonly wait?: boolean;
-  readonly force: boolean;
 }
 
 export async function showConfig({ store, terminal }: Session): Promise<void> {
@@ -88,7 +104,8 @@ export async function editConfig(
     return typed;
   };
   try {
-    return await replaceConfig(session, { ...tools, edit }, options);
+    const proposal = await proposedEdit(session, { ...tools, edit }, options);
+    return await replaceConfig(session, tools, proposal, options);
   } catch (error) {
     if (typed.trim() === '') throw error;
     const file = tools.keep(typed, session.scope);
@@ -97,26 +114,65 @@ export async function editConfig(
   }
 }
 
-async function replaceConfig(
+async function proposedEdit(
   session: Session,
   tools: EditTools,
   options: EditOptions,
-): Promise<Done> {
-  const { store, terminal } = session;
-  const view = await store.read();
+): Promise<Proposal> {
+  const view = await session.store.read();
   const before =
     options.replace !== undefined && view.config.kind === 'garbage' ? {} : valuesOf(view);
+  const notes: string[] = [];
+  const parse: EditTools['parse'] = (yaml, source) => tools.parse(yaml, source, notes);
+  const wanted = await changed(session, { ...tools, parse }, options, before);
+  const { hasWithheld, WITHHELD } = await import('../config/withheld-secrets.ts');
+  if (hasWithheld(wanted) && !hasWithheld(before))
+    throw new CtlError(`a value contains "${WITHHELD}" from config-history; put in the real value`);
+  const usedInput = options.apply === '-' || options.replace === '-';
+  return { command: 'edit-config', view, before, wanted, notes, usedInput };
+}
+
+/** Without `to`, returns to the version before the present one. */
+export async function revertConfig(
+  session: Session,
+  tools: EditTools,
+  options: WriteOptions & { readonly to?: number },
+): Promise<Done> {
+  const [{ readVersions }, { planRevert }] = await Promise.all([
+    import('./config/history.ts'),
+    import('./config/revert-plan.ts'),
+  ]);
+  const { view, versions, current } = await readVersions(session);
+  const to = options.to ?? versions.find(({ revision }) => revision !== current)?.revision;
+  if (to === undefined) throw new CtlError('no earlier version of the configuration is recorded');
+  const before = view.config.kind === 'garbage' ? {} : valuesOf(view);
+  const { config, warnings } = planRevert(
+    versions,
+    to,
+    view.config.kind === 'valid' ? before : null,
+  );
+  if (!options.quiet) session.terminal.say(`Returning to revision ${to}`);
+  const command = `revert-config --to ${to}`;
+  const proposal = { command, view, before, wanted: config, notes: warnings };
+  return await replaceConfig(session, tools, proposal, options);
+}
+
+async function replaceConfig(
+  session: Session,
+  tools: EditTools,
+  { command, view, before, wanted, notes, usedInput }: Proposal,
+  options: WriteOptions,
+): Promise<Done> {
+  const { store, terminal } = session;
   const text = yamlText(before);
   const warn = (lines: readonly string[] = []): void => {
     for (const line of lines) terminal.warn(`Warning: ${line}`);
   };
-  const misread: string[] = [];
-  const parse: EditTools['parse'] = (yaml, source) => tools.parse(yaml, source, misread);
-  const after = tools.plain(await changed(session, { ...tools, parse }, options, before));
+  const after = tools.plain(wanted);
   // Checked first, because later messages could repeat a secret.
   const secrets = (await import('../config/secret-faults.ts')).secretFaults(before, after);
   if (secrets.length > 0) throw new CtlError(secrets.join('; '));
-  warn(misread);
+  warn(notes);
   const newText = yamlText(after);
   if (text === newText) {
     if (!options.quiet) terminal.say('Not changed');
@@ -144,13 +200,13 @@ async function replaceConfig(
     ...shadowWarnings(change, tools.parseRules),
   ];
   warn(warnings);
-  if ((options.apply === '-' || options.replace === '-') && !options.force) {
+  if (usedInput && !options.force) {
     terminal.say('Use --force option to apply changes');
     return false;
   }
   if (!options.force && !(await terminal.confirm('Apply these changes?'))) return true;
   const modRevision = view.config.kind === 'absent' ? 0 : view.config.modRevision;
-  if (!(await store.replaceConfig(after, modRevision)))
+  if (!(await store.replaceConfig(after, modRevision, commandAuthor(command))))
     throw new CtlError('Config modification aborted due to concurrent changes');
   terminal.say('Configuration changed');
   if (checks !== null && options.wait !== false)

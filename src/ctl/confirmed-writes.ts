@@ -39,12 +39,18 @@ export function withConfirmedWrites(session: Session): Session {
     read: () => store.read(),
     leaseRemaining: (leaseId) => store.leaseRemaining(leaseId),
     ...(store.failovers && { failovers: store.failovers }),
-    replaceConfig: (values, revision) =>
-      confirmed(session, store.replaceConfig(values, revision), 'tenurectl show-config', (view) => {
-        const { config } = view;
-        if (config.kind === 'absent' || config.modRevision === revision) return undefined;
-        return config.kind === 'valid' && isStoredAs(config.values, values);
-      }),
+    readConfigHistory: () => store.readConfigHistory(),
+    replaceConfig: (values, revision, author) =>
+      confirmed(
+        session,
+        store.replaceConfig(values, revision, author),
+        'tenurectl show-config',
+        (view) => {
+          const { config } = view;
+          if (config.kind === 'absent' || config.modRevision === revision) return undefined;
+          return config.kind === 'valid' && isStoredAs(config.values, values);
+        },
+      ),
     writeList: (list, value, revision) =>
       confirmed(session, store.writeList(list, value, revision), 'tenurectl doctor', (view) => {
         const { modRevision = revision, ...stored } = view[list] ?? {};

@@ -19,6 +19,8 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Configure:': [
     'show-config',
     'edit-config',
+    'config-history',
+    'revert-config',
     'migrate-config',
     'reload',
     'secret',

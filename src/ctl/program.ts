@@ -8,7 +8,8 @@ import type { Done, Session } from '../procedures/session.ts';
 import type { Terminal } from '../procedures/terminal.ts';
 import { addBackup, type BackupCommands } from './backup/arguments.ts';
 import { addCompletion } from './completion/arguments.ts';
-import { type EditTools, editConfig, showConfig } from './config-commands.ts';
+import type { HistoryOptions } from './config/history.ts';
+import { type EditTools, editConfig, revertConfig, showConfig } from './config-commands.ts';
 import { withConfirmedWrites } from './confirmed-writes.ts';
 import { FORMATS, type Format, formatOption } from './formats.ts';
 import { groupCommands } from './help-groups.ts';
@@ -93,6 +94,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addLeaderChanges(program, commands);
   addMemberCommands(program, commands);
   addConfiguration(program, commands);
+  addConfigHistory(program, commands);
   addQuery(program, commands);
   addBackup(program, commands, async () => {
     if (wiring.backup === undefined) throw new CtlError('the backup commands are not available');
@@ -494,6 +496,41 @@ function addMemberCommands(program: Command, commands: Commands): void {
         );
       return commands.on(cluster, (session) => flush(session, words.slice(0, -1), target, options));
     });
+}
+
+function addConfigHistory(program: Command, commands: Commands): void {
+  const revision = (text: string): number => {
+    if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
+    throw new InvalidArgumentError('Expected a revision that config-history lists.');
+  };
+  program
+    .command('config-history')
+    .description('list the last 50 changes of the dynamic configuration')
+    .argument(CLUSTER)
+    .option('--show <revision>', 'print the whole configuration of that revision', revision)
+    .addOption(formatOption().choices(['pretty', 'json', 'yaml']))
+    .action(async (cluster: string | undefined, options: HistoryOptions) => {
+      const { configHistory } = await import('./config/history.ts');
+      await commands.on(cluster, (session) => configHistory(session, options));
+    });
+  program
+    .command('revert-config')
+    .description('return to an earlier dynamic configuration')
+    .argument(CLUSTER)
+    .option(
+      '--to <revision>',
+      'a revision from config-history (default: the previous one)',
+      revision,
+    )
+    .option('-q, --quiet', 'do not show the diff')
+    .option('--no-check', "store the change even if a member's check fails")
+    .option('--no-wait', 'do not wait for the members to apply the change')
+    .option(...FORCE)
+    .action((cluster: string | undefined, options: Parameters<typeof revertConfig>[2]) =>
+      commands.on(cluster, async (session) =>
+        revertConfig(session, await commands.wiring.editTools(), options),
+      ),
+    );
 }
 
 function addConfiguration(program: Command, commands: Commands): void {

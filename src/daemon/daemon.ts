@@ -28,6 +28,7 @@ import {
 } from '../config/index.ts';
 import { loadedCredentials } from '../config/loaded-credentials.ts';
 import { addressText } from '../config/schema/address.ts';
+import { withoutSecrets } from '../config/withheld-secrets.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { type Guard, GuardError, noGuard } from '../fence/guard.ts';
@@ -160,14 +161,7 @@ export class Daemon {
     const members = new EtcdMembersFile(join(state, 'etcd.json'));
     this.#etcdMembers = members;
     this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
-    this.#store = new ClusterStore(this.#etcd, {
-      namespace: config.namespace,
-      scope: config.scope,
-      clock,
-      retryTimeoutMs: this.#policy.settings.retryTimeoutMs,
-      written: this.#nodeState.sync,
-      apiUrl: apiUrl(config),
-    });
+    this.#store = this.#newStore();
     this.#callbacks = new Callbacks({
       commands: () => this.#policy.scripts.callbacks,
       scope: config.scope,
@@ -206,6 +200,25 @@ export class Daemon {
     [this.#tokens, this.#fullDisk] = [this.#newTokens(), this.#newFullDisk()];
     this.#replacements = this.#newReplacements();
     this.#health = this.#newHealth(machines);
+  }
+
+  #newStore(): ClusterStore {
+    const { namespace, scope, name } = this.#config;
+    const connect = (): EtcdKeyValueStore =>
+      new EtcdKeyValueStore({ ...this.#credentials.tls.store, shortLived: true }, this.#clock);
+    return new ClusterStore(this.#etcd, {
+      namespace,
+      scope,
+      clock: this.#clock,
+      retryTimeoutMs: this.#policy.settings.retryTimeoutMs,
+      written: this.#nodeState.sync,
+      apiUrl: apiUrl(this.#config),
+      configHistory: {
+        withoutSecrets,
+        warn: (text) => named('config', this.#log)('warning', text),
+        daemon: { name, connect },
+      },
+    });
   }
 
   #newReplacements(): Replacements {
@@ -514,6 +527,7 @@ export class Daemon {
       () => readPublicKeys(this.#etcd, this.#config),
       () => this.#clock.wait(KEYS_INTERVAL_MS),
     );
+    const history = new SingleFlight(() => this.#store.readConfigHistory());
     return {
       clock: this.#clock,
       store: this.#store,
@@ -525,6 +539,7 @@ export class Daemon {
       upgrade: this.#replacements.upgrade,
       restore: this.#replacements.restore,
       publicKeys: () => keys.run(),
+      configHistory: () => history.run(),
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,
       requests: this.#runtime.requests,

@@ -18,6 +18,7 @@ export interface Session {
     | 'writeFailover'
     | 'deleteFailover'
     | 'replaceConfig'
+    | 'readConfigHistory'
     | 'removeCluster'
     | 'writeProcedure'
     | 'writeDrained'

@@ -14,6 +14,7 @@ import type {
 } from '../core/model/model.ts';
 import type { ProcedureWrite } from '../core/model/procedure.ts';
 import type { Takeover } from '../core/model/takeover.ts';
+import type { ConfigAuthor, ConfigVersion } from '../protocol/config-history.ts';
 import * as winning from './acquire-leader.ts';
 import { Calls } from './calls.ts';
 import { encodeHistory, encodeStatus, NO_FAILOVER, type StatusContent } from './codec/codecs.ts';
@@ -23,6 +24,7 @@ import { keysOf, memberKey } from './codec/keys.ts';
 import { encodeMember, type PublishedMember } from './codec/members.ts';
 import { encodeHandover, encodeUnconfirmed } from './codec/tenure-keys.ts';
 import { decodeView, ViewCache } from './codec/view.ts';
+import { ConfigHistory, type Recording } from './config-history.ts';
 import { writeDrained } from './drained.ts';
 import { FailoversKey } from './failovers-key.ts';
 import { Hints } from './hints.ts';
@@ -64,6 +66,8 @@ export interface ClusterStoreOptions {
   readonly before?: ViewCache;
   /** Saves the last known `/sync` for the next run of the daemon. Without it, nothing is saved. */
   readonly written?: SavedSync;
+  /** Without it, changes of `/config` are not recorded. */
+  readonly configHistory?: Recording;
 }
 
 /** A daemon uses two leases at most, while `ttl` changes; a few more may be granted and dropped. */
@@ -76,6 +80,7 @@ export class ClusterStore implements Store {
   readonly restore: RestoreKey;
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
+  readonly #configHistory: ConfigHistory;
   readonly #written = new WriteCache();
   readonly #viewCache: ViewCache;
   readonly #reservations = new FormerReservations();
@@ -88,6 +93,7 @@ export class ClusterStore implements Store {
     const keys = keysOf(options.namespace, options.scope);
     this.#store = store;
     this.failovers = new FailoversKey(store, keys, options.clock);
+    this.#configHistory = new ConfigHistory(store, keys, options.clock, options.configHistory);
     this.#apiUrl = options.apiUrl ?? null;
     this.#lastElection = new LastElection(keys.elected);
     this.#viewCache = options.before ?? new ViewCache();
@@ -97,6 +103,7 @@ export class ClusterStore implements Store {
       this.#sync.replaced();
       this.#lastElection.forget();
       this.#reservations.replaced();
+      this.#configHistory.forget();
     });
     this.tokens = new TokensKey(this.#calls);
     this.upgrade = new UpgradeKey(this.#calls);
@@ -130,6 +137,7 @@ export class ClusterStore implements Store {
     const { kvs, revision } = await this.#calls.range(this.#calls.budget());
     onRead(kvs);
     onTokens(kvs);
+    this.#configHistory.onRead(kvs);
     this.#written.verify(kvs, revision);
     const found = this.#lastElection.among(kvs);
     const view = decodeView(
@@ -256,6 +264,7 @@ export class ClusterStore implements Store {
   ): Promise<CampaignResult> {
     const contender = this.#contender(name, leaseId);
     const text = compactJson(config);
+    this.#configHistory.expectOwnWrite(text, 'the bootstrap');
     const budget = this.#calls.budget();
     return winning.finishBootstrap(this.#calls, contender, systemIdentifier, text, budget);
   }
@@ -361,7 +370,9 @@ export class ClusterStore implements Store {
   }
 
   writeConfig(leadership: Leadership, config: Readonly<Record<string, unknown>>): Promise<boolean> {
-    return this.#writeAsLeader(leadership, this.#calls.keys.config, compactJson(config));
+    const text = compactJson(config);
+    this.#configHistory.expectOwnWrite(text, 'the replacement of a lost /config');
+    return this.#writeAsLeader(leadership, this.#calls.keys.config, text);
   }
 
   writeFailsafe(
@@ -415,10 +426,21 @@ export class ClusterStore implements Store {
     return operators.deleteFailover(this.#calls, modRevision, this.#calls.budget());
   }
 
-  replaceConfig(config: Readonly<Record<string, unknown>>, modRevision: number): Promise<boolean> {
+  async replaceConfig(
+    config: Readonly<Record<string, unknown>>,
+    modRevision: number,
+    author?: ConfigAuthor,
+  ): Promise<boolean> {
     // The cached value of the leader's last write no longer describes the key.
     this.#written.forget(this.#calls.keys.config);
-    return operators.replaceConfig(this.#calls, config, modRevision, this.#calls.budget());
+    const budget = this.#calls.budget();
+    const change = await operators.replaceConfig(this.#calls, config, modRevision, budget);
+    if (change && author) await this.#configHistory.wrote(change.before, change.after, author);
+    return change !== null;
+  }
+
+  readConfigHistory(): Promise<readonly ConfigVersion[]> {
+    return this.#configHistory.read();
   }
 
   writeDrained(name: string, drain: Drain | null): Promise<void> {
@@ -450,6 +472,7 @@ export class ClusterStore implements Store {
       (changes) => {
         this.#lastElection.onWatchEvents(changes);
         this.failovers.onWatchEvents(changes);
+        this.#configHistory.onWatchEvents(changes);
         const why = hints.of(changes);
         if (why !== null) onHint(why);
       },
@@ -461,6 +484,7 @@ export class ClusterStore implements Store {
   }
 
   close(): void {
+    this.#configHistory.close();
     this.#store.close();
   }
 

@@ -4,7 +4,10 @@ import { isRequestFinished } from '../core/election/requested-candidate.ts';
 import type { FailoverRequest } from '../core/model/model.ts';
 import type { Budget, Calls } from './calls.ts';
 import { decodeFailover, encodeFailover, NO_FAILOVER } from './codec/codecs.ts';
+import { configHistoryPrefix } from './codec/config-versions.ts';
 import { compactJson } from './codec/json.ts';
+import { isDenied } from './config-history.ts';
+import type { KeyValue } from './keyvalue.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 
 /** etcd allows at most 128 operations in one transaction. */
@@ -54,25 +57,38 @@ export async function deleteFailover(
   });
 }
 
-/** Writes `/config` if it still has `modRevision` (0 for an absent key). */
+/**
+ * Writes `/config` if it still has `modRevision` (0 for an absent key), and returns null otherwise.
+ * `before` is null if the key was absent, or the first response was lost.
+ */
 export async function replaceConfig(
   calls: Calls,
   config: Readonly<Record<string, unknown>>,
   modRevision: number,
   budget: Budget,
-): Promise<boolean> {
+): Promise<{ before: KeyValue | null; after: Pick<KeyValue, 'value' | 'modRevision'> } | null> {
   const { config: key } = calls.keys;
   const value = compactJson(config);
   return repeatIfOutcomeUnknown(budget, async (repeated) => {
     const compare = [{ key, modRevision }];
-    const answer = await calls.transact(compare, [{ put: key, value }], [{ get: key }], budget);
-    return answer.succeeded || (repeated && answer.reads[0]?.value === value);
+    const get = { get: key };
+    const answer = await calls.transact(compare, [get, { put: key, value }], [get], budget);
+    const found = answer.reads[0] ?? null;
+    if (answer.succeeded) return { before: found, after: { value, modRevision: answer.revision } };
+    return repeated && found?.value === value ? { before: null, after: found } : null;
   });
 }
 
 /** Deletes all current keys of the cluster. Running daemons may write new ones afterwards. */
 export async function removeCluster(calls: Calls, budget: Budget): Promise<void> {
-  const { kvs } = await calls.range(budget);
+  const history = await calls.store
+    .range(configHistoryPrefix(calls.keys), calls.options(budget))
+    .catch((error: unknown) => {
+      // An etcd user without this permission has recorded nothing.
+      if (isDenied(error)) return { kvs: [] };
+      throw error;
+    });
+  const kvs = [...(await calls.range(budget)).kvs, ...history.kvs];
   for (let from = 0; from < kvs.length; from += KEYS_AT_ONCE) {
     const some = kvs.slice(from, from + KEYS_AT_ONCE).map(({ key }) => ({ delete: key }));
     await calls.transact([], some, [], budget);

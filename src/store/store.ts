@@ -12,6 +12,7 @@ import type {
   Unconfirmed,
 } from '../core/model/model.ts';
 import type { Takeover, Vote } from '../core/model/takeover.ts';
+import type { ConfigAuthor } from '../protocol/config-history.ts';
 import type { StatusContent } from './codec/codecs.ts';
 import type { PublishedMember } from './codec/members.ts';
 import type { NewFailover } from './operators.ts';
@@ -180,7 +181,11 @@ export interface Store {
   /** Withdraws the request with this mod_revision. False if the key has changed. */
   deleteFailover(modRevision: number): Promise<boolean>;
   /** Replaces `/config`. False if the key no longer has `modRevision` (0 for an absent key). */
-  replaceConfig(config: Readonly<Record<string, unknown>>, modRevision: number): Promise<boolean>;
+  replaceConfig(
+    config: Readonly<Record<string, unknown>>,
+    modRevision: number,
+    author?: ConfigAuthor,
+  ): Promise<boolean>;
   /** Calls `onHint` when a change is worth an early HA cycle. See {@link KeyValueStore.watch}. */
   watch(onHint: (why: string) => void): { stop(): void };
   close(): void;

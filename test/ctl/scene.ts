@@ -1,9 +1,11 @@
 /** The commands of `tenurectl` over a store in memory, members that answer as told, and a person who types. */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { dynamicFaults } from '../../src/config/dynamic-validation.ts';
 import { parseYaml } from '../../src/config/input/yaml.ts';
 import { plainly } from '../../src/config/unit-conversion.ts';
+import { withoutSecrets } from '../../src/config/withheld-secrets.ts';
 import { run } from '../../src/ctl/program.ts';
 import type { RunSql } from '../../src/ctl/query.ts';
 import type { Answer } from '../../src/peers/member-api.ts';
@@ -81,6 +83,7 @@ export class Scene {
     scope: SCOPE,
     clock: this.clock,
     retryTimeoutMs: 1000,
+    configHistory: { withoutSecrets, warn: (text) => this.person.warn(text) },
   });
 
   /** A real cluster's keys: `etcd-sync-failsafe.txt` (n1 leads) or `etcd-after-switchover.txt` (n3 leads). */

@@ -4,10 +4,12 @@ import { z } from 'zod';
 import { isObject } from '../../base/objects.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { SLOT_KEYS } from '../../core/model/settings.ts';
+import type { ConfigAuthor } from '../../protocol/config-history.ts';
 import { merge } from '../../protocol/merge-patch.ts';
 import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
-import { type Fields, withSchema } from '../route.ts';
+import { type Fields, type WriteContext, withSchema } from '../route.ts';
+import { configAuthorOf } from './requester.ts';
 import { writeFailure } from './write-failure.ts';
 
 const ATTEMPTS = 3;
@@ -19,31 +21,43 @@ const ConfigBody = z.custom<Fields>(isObject).meta({
   description: 'Dynamic configuration; see docs/reference/configuration.md.',
 });
 
-export const patchConfig = withSchema(ConfigBody, retried(applyPatch));
-export const putConfig = withSchema(ConfigBody, retried(replace));
+export const patchConfig = withSchema(ConfigBody, retried('PATCH /config', applyPatch));
+export const putConfig = withSchema(ConfigBody, retried('PUT /config', replace));
 
 const SwapBody = z.object({
   config: z.record(z.string(), z.unknown(), 'config must be an object'),
   modRevision: z.int('modRevision must be the revision of the key, or 0 if it is absent'),
+  command: z
+    .string('command must be text')
+    .max(64, 'command is longer than 64 characters')
+    .optional()
+    .describe('For the configuration history.'),
 });
 
-export const swapConfig = withSchema(SwapBody, (operator: Operator, { config, modRevision }) =>
-  replace(operator, config, modRevision),
-);
+export const swapConfig = withSchema(SwapBody, (context: WriteContext, body) => {
+  const request = `PUT /api/db/keys/config${body.command ? ` (${body.command})` : ''}`;
+  return replace(writerOf(context, request), body.config, body.modRevision);
+});
 
-type Change = (operator: Operator, body: Fields) => Promise<Reply>;
+type Writer = Operator & { readonly author: ConfigAuthor };
+
+function writerOf(context: WriteContext, request: string): Writer {
+  return { ...context, author: configAuthorOf(context, request) };
+}
+
+type Change<Context> = (context: Context, body: Fields) => Promise<Reply>;
 
 /** Another write may come in while the members check this one, as when a script runs on all machines at once. */
-function retried(change: Change): Change {
-  return async (operator, body) => {
+function retried(request: string, change: Change<Writer>): Change<WriteContext> {
+  return async (context, body) => {
     for (let attempt = 1; ; attempt++) {
-      const answer = await change(operator, body);
+      const answer = await change(writerOf(context, request), body);
       if (answer.status !== 409 || attempt === ATTEMPTS) return answer;
     }
   };
 }
 
-async function applyPatch(operator: Operator, patch: Fields): Promise<Reply> {
+async function applyPatch(operator: Writer, patch: Fields): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
   // The members still apply the lost `/config`. If etcd is empty and has no leader key, only this can end a pause.
@@ -61,7 +75,7 @@ function patched(before: Fields, patch: Fields): Fields {
 }
 
 /** Replaces the whole configuration. @param expected the revision that the caller has read */
-async function replace(operator: Operator, values: Fields, expected?: number): Promise<Reply> {
+async function replace(operator: Writer, values: Fields, expected?: number): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
   const before = config.kind === 'valid' ? config.values : {};
@@ -72,7 +86,7 @@ async function replace(operator: Operator, values: Fields, expected?: number): P
 
 /** @param askMembers false if the caller is `tenurectl`, which has asked them */
 async function write(
-  operator: Operator,
+  operator: Writer,
   cluster: ClusterView,
   before: Fields,
   wanted: Fields,
@@ -89,7 +103,7 @@ async function write(
     return reply(400, { error: 'invalid_config', message: faults.join('\n'), faults });
   let written: boolean;
   try {
-    written = await operator.store.replaceConfig(after, modRevision);
+    written = await operator.store.replaceConfig(after, modRevision, operator.author);
   } catch (error) {
     return failed('config_not_written', writeFailure(error));
   }

@@ -1,9 +1,24 @@
+/** Names the sender of a request for the histories. The part that the daemon has verified comes first. */
+import type { ConfigAuthor } from '../../protocol/config-history.ts';
 import type { WriteContext } from '../route.ts';
 
-/** Names the sender of a request for the failover history. The part that the daemon has verified comes first. */
-export function requesterOf({ caller, login }: Pick<WriteContext, 'caller' | 'login'>): string {
+type Sender = Pick<WriteContext, 'caller' | 'login'>;
+
+function partsOf({ caller, login }: Sender): Record<'name' | 'address' | 'tool', string> {
   const { commonName, address, ctlUser } = caller;
-  const name = login?.user ?? (commonName ? `certificate:${commonName}` : 'an anonymous caller');
-  const tool = ctlUser ? ` (tenurectl run by ${ctlUser})` : '';
-  return `${name} at ${address.replace(/^::ffff:(?=\d+\.)/i, '')}${tool}`;
+  return {
+    name: login?.user ?? (commonName ? `certificate:${commonName}` : 'an anonymous caller'),
+    address: address.replace(/^::ffff:(?=\d+\.)/i, ''),
+    tool: ctlUser ? ` (tenurectl run by ${ctlUser})` : '',
+  };
+}
+
+export function requesterOf(sender: Sender): string {
+  const { name, address, tool } = partsOf(sender);
+  return `${name} at ${address}${tool}`;
+}
+
+export function configAuthorOf(context: WriteContext, request: string): ConfigAuthor {
+  const { name, address, tool } = partsOf(context);
+  return { user: name + tool, from: address, via: `${request} on ${context.snapshot().name}` };
 }

@@ -1,7 +1,9 @@
 /** A session of `tenurectl` for the commands that find their cluster through machine.yml. */
+
 import { statSync } from 'node:fs';
 import { clock } from '../../base/clock.ts';
 import { loadClientFile } from '../../config/client.ts';
+import { withoutSecrets } from '../../config/withheld-secrets.ts';
 import { machineConfigFile } from '../../machines/layout.ts';
 import type { Machine } from '../../machines/settings.ts';
 import { HttpMemberApi } from '../../peers/member-api.ts';
@@ -38,7 +40,8 @@ export async function withSession<T>(
     const config = loadClientFile(path);
     const etcd = new EtcdKeyValueStore({ ...config.store, shortLived: true }, clock);
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
-    const store = new ClusterStore(etcd, options);
+    const warn = (text: string): void => terminal.warn(`Warning: ${text}`);
+    const store = new ClusterStore(etcd, { ...options, configHistory: { withoutSecrets, warn } });
     const clients = { stamp, etcd, store, members: new HttpMemberApi(config) };
     open.unshift(clients);
     for (const former of open.splice(2)) former.etcd.close();
@@ -49,6 +52,7 @@ export async function withSession<T>(
     writeFailover: async (...args) => await current().store.writeFailover(...args),
     deleteFailover: async (...args) => await current().store.deleteFailover(...args),
     replaceConfig: async (...args) => await current().store.replaceConfig(...args),
+    readConfigHistory: async () => await current().store.readConfigHistory(),
     removeCluster: async (...args) => await current().store.removeCluster(...args),
     writeProcedure: async (...args) => await current().store.writeProcedure(...args),
     writeDrained: async (...args) => await current().store.writeDrained(...args),

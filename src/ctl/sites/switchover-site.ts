@@ -4,6 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
 import { followSteps } from '../../procedures/step-loop.ts';
+import { commandAuthor } from '../config/author.ts';
 import type { EditTools } from '../config-commands.ts';
 import { printMembers } from '../member-table.ts';
 import { type RemoteOptions, sectionOf } from './cluster-role.ts';
@@ -195,6 +196,7 @@ async function promote(sessions: Sessions, { source, target }: Sites): Promise<b
 /** @returns false if the configuration has changed since it was observed */
 async function replaceConfig({ store }: Session, { view }: Site, values: Fields): Promise<boolean> {
   return (
-    view.config.kind === 'valid' && (await store.replaceConfig(values, view.config.modRevision))
+    view.config.kind === 'valid' &&
+    (await store.replaceConfig(values, view.config.modRevision, commandAuthor('switchover-site')))
   );
 }

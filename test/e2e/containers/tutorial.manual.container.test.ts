@@ -51,6 +51,7 @@ describe('the manual', { timeout: 600_000 }, () => {
   types(
     'operations',
     'Changing settings',
+    'Listing and undoing changes',
     'Where a change applies',
     'Rolling restart',
     "Moving settings out of the machines' files",

@@ -1,4 +1,5 @@
 /** `tenurectl migrate-config`. */
+
 import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { dynamicFaults } from '../../../config/dynamic-validation.ts';
@@ -16,6 +17,7 @@ import type { Plan } from '../../../procedures/procedure.ts';
 import { runProcedure } from '../../../procedures/runner.ts';
 import type { Session } from '../../../procedures/session.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
+import { commandAuthor } from '../../config/author.ts';
 import { checkMembers } from '../../config/rollout.ts';
 import type { MigrateOptions } from '../arguments.ts';
 import { withSession } from '../session.ts';
@@ -130,7 +132,8 @@ async function act({ store }: Session, cluster: Cluster, action: Action): Promis
       withChanges(secrets, action.secrets, clock.wall().getTime()),
     );
   // After a concurrent change, the next step plans anew.
-  else if (action.do === 'storeConfig') await store.replaceConfig(action.config, action.revision);
+  else if (action.do === 'storeConfig')
+    await store.replaceConfig(action.config, action.revision, commandAuthor('migrate-config'));
   else {
     const entry = (await cluster.read()).registry.machines.find(({ name }) => name === action.name);
     if (entry === undefined) return;
