@@ -19,9 +19,13 @@ export function thisSystem(): System {
 export function installAdvice(debian: string, redhat = debian, system = thisSystem()): string {
   if (isImage()) return `rebuild the image with --build-arg PACKAGES='${debian}'`;
   if (system === 'other') return `install the equivalent of Debian's package ${debian}`;
-  return system === 'debian' ? `apt install ${debian}` : `dnf install ${redhat}`;
+  if (system === 'debian') return `apt install ${debian}`;
+  // RHEL has no etcd, and the HAProxy of RHEL 9 is too old.
+  const isExtra = redhat === 'etcd' || redhat === 'haproxy';
+  return `dnf install ${redhat}${isExtra ? " (on RHEL, with --enablerepo='pgdg-rhel*-extras')" : ''}`;
 }
 
-export function pgloaderAdvice(): string {
-  return isImage() ? installAdvice('pgloader') : 'install it with: apt-get install pgloader';
+export function pgloaderAdvice(system = thisSystem()): string {
+  if (system === 'debian' && !isImage()) return 'install it with: apt-get install pgloader';
+  return installAdvice('pgloader', 'pgloader', system);
 }

@@ -116,6 +116,6 @@ export async function startGuard(target: GuardTarget, clock: Clock): Promise<Pro
   if (pid !== undefined) events.kill('SIGKILL');
   const why = errorText.trim() || 'the process exited immediately';
   throw new GuardError(
-    `the guard cannot be started: ${why}. It needs perl (Debian: perl-base); to run without this fencing process, set tenure.guard: off`,
+    `the guard cannot be started: ${why}. It needs perl (Debian: perl-base; RHEL: perl-interpreter); to run without this fencing process, set tenure.guard: off`,
   );
 }

@@ -61,6 +61,12 @@ export function layoutOf(root: string) {
   };
 }
 
+/** The folder for a new machine's data. Red Hat's packages have their own, but earlier releases used Debian's there too. */
+export function newDataFolder({ root, databases }: Layout): string {
+  const redHat = join(root, 'var/lib/pgsql');
+  return existsSync(redHat) && !existsSync(databases) ? redHat : databases;
+}
+
 /** The file for `tenurectl` on a machine that `init` or `join` set up. A witness has no main.yml. */
 export function machineConfigFile({ machine, tenure }: Layout): string | undefined {
   if (!existsSync(machine)) return undefined;

@@ -351,7 +351,7 @@ function setup(program: Command, name: string, description: string): Command {
     .addOption(
       new Option(
         '--data-dir <directory>',
-        "PostgreSQL's data directory (default: /var/lib/postgresql/SCOPE)",
+        "PostgreSQL's data directory (default: /var/lib/postgresql/SCOPE; on RHEL, /var/lib/pgsql/SCOPE)",
       ).conflicts(['adopt', 'witness']),
     )
     .option('--zone <zone>', 'the tag zone')

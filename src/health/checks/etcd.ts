@@ -60,7 +60,9 @@ function etcdctl(facts: Facts, url: string, ...words: string[]): string {
 
 /** `init` needs only etcd's server. */
 const installEtcdctl = (facts: Facts): Step[] =>
-  hasOwnEtcd(facts) ? [step("If etcdctl is missing, install Debian's package etcd-client.")] : [];
+  hasOwnEtcd(facts)
+    ? [step("If etcdctl is missing, install Debian's package etcd-client, or etcd on RHEL.")]
+    : [];
 
 export function* checkEtcd(facts: Facts): Results {
   yield* checkVoters(facts);

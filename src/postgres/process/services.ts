@@ -1,8 +1,9 @@
 /**
- * Detects conflicts with Debian's service (`postgresql@15-main`), which may start this daemon's PostgreSQL or another
- * one on the same port. The messages name the service, because the symptoms are otherwise hard to explain.
+ * Detects conflicts with Debian's service (`postgresql@15-main`) or Red Hat's (`postgresql-15`), which may start this
+ * daemon's PostgreSQL or another one on the same port.
+ * The messages name the service, because the symptoms are otherwise hard to explain.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { orElse } from '../../base/errors.ts';
 import { allProcesses, processArguments } from '../../base/proc.ts';
@@ -13,20 +14,44 @@ export function debianService(cgroups: string): string | null {
   return /\/(postgresql@[^/\s]+)\.service/.exec(cgroups)?.[1]?.replaceAll('\\x2d', '-') ?? null;
 }
 
+export function redHatService(cgroups: string): string | null {
+  return /\/(postgresql(?:-\d+)?)\.service/.exec(cgroups)?.[1] ?? null;
+}
+
+const cgroupsOf = (pid: number): string =>
+  orElse(() => readFileSync(`/proc/${pid}/cgroup`, 'utf8'), '');
+
 function serviceOf(pid: number): string | null {
-  return orElse(() => debianService(readFileSync(`/proc/${pid}/cgroup`, 'utf8')), null);
+  const cgroups = cgroupsOf(pid);
+  return debianService(cgroups) ?? redHatService(cgroups);
 }
 
 /** Returns the remedy, worded to end a message. */
 function advice(service: string): string {
+  const disable = `disable the service: run systemctl disable --now ${service}`;
+  if (!service.includes('@')) return disable;
   const folder = service.replace('postgresql@', '').replace('-', '/');
-  return `disable the service: run systemctl disable --now ${service}, and set "manual" in /etc/postgresql/${folder}/start.conf`;
+  return `${disable}, and set "manual" in /etc/postgresql/${folder}/start.conf`;
 }
 
-/** Returns a warning if Debian's service started this postmaster, else null. */
+/** Returns a warning if such a service started this postmaster, else null. */
 export function startedByService(pid: number, service = serviceOf(pid)): string | null {
   if (service === null) return null;
   return `PostgreSQL, process ${pid}, was started by the service ${service}, which may stop it or start it at any time; ${advice(service)}`;
+}
+
+/**
+ * Refuses the adoption of a server whose Red Hat service is enabled. Debian's has a start.conf, which Tenure changes itself.
+ * @param units the folder /etc/systemd/system
+ */
+export function enabledServiceProblems(dataDir: string, units: string): string[] {
+  const lock = orElse(() => readFileSync(join(dataDir, 'postmaster.pid'), 'utf8'), '');
+  const service = redHatService(cgroupsOf(Number.parseInt(lock, 10)));
+  if (service === null || !existsSync(join(units, `multi-user.target.wants/${service}.service`)))
+    return [];
+  return [
+    `${service}.service would start this server at boot, even if another member is the primary; run systemctl disable ${service}, which leaves it running`,
+  ];
 }
 
 /** Looks for another PostgreSQL of this OS user on the port. Returns `; …` to append to a message, or ''. */

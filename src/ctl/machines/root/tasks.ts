@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { packageFile } from '../../../base/assets.ts';
 import { exists, writeAtomically } from '../../../base/files.ts';
 import { controlOf, isOperator } from '../../../base/users/path-control.ts';
-import type { Layout } from '../../../machines/layout.ts';
+import { type Layout, newDataFolder } from '../../../machines/layout.ts';
 import { isEmpty, PLAIN_PATH } from '../../../machines/system/folders.ts';
 import { findOwner, output } from '../../../machines/system/programs.ts';
 import { type ServiceChoice, servicesOf } from '../../../machines/system/services.ts';
@@ -25,7 +25,7 @@ export const ROOT_TASKS = {
   async createDirectories(layout: Layout): Promise<void> {
     const { uid, gid } = findOwner();
     const ours = [layout.tls, layout.etc, layout.lib];
-    for (const path of [...ours, layout.databases, layout.sockets]) {
+    for (const path of [...ours, newDataFolder(layout), layout.sockets]) {
       if (controlOf(path).uids.includes(uid)) continue;
       const created = (await mkdir(path, { recursive: true })) !== undefined;
       if (created || ours.includes(path)) await chown(path, uid, gid);

@@ -15,6 +15,7 @@ import { isStandby, localSql, socketSql } from '../../../machines/postgres/sql.t
 import { type Machine, readDocument } from '../../../machines/settings.ts';
 import { HttpMemberApi } from '../../../peers/member-api.ts';
 import { type Inventory, takeInventory } from '../../../postgres/probe/inventory.ts';
+import { enabledServiceProblems } from '../../../postgres/process/services.ts';
 import { formatConninfo, parseConninfo } from '../../../postgres/sql/conninfo.ts';
 import type { Step } from '../../../procedures/step-list.ts';
 import { findPostgres } from './checks.ts';
@@ -63,6 +64,7 @@ export async function inspectServer(
             `Patroni or Tenure already manages ${server.dataDir}; to adopt its cluster, leave out --dsn, and let systemd run the daemon as ${owner.name}`,
           ]
         : []),
+      ...enabledServiceProblems(server.dataDir, layout.units),
       ...trustProblems(server.hba),
     ],
   };

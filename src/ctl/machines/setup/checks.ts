@@ -136,7 +136,9 @@ export async function fileProblems(
   if (unwritable !== null) problems.push(unwritable);
   if (systemd && !witness)
     await asRoot('findDaemonUnit').catch(() =>
-      problems.push('the unit tenure@.service is missing; install the .deb, or copy the unit'),
+      problems.push(
+        'the unit tenure@.service is missing; install the .deb or the .rpm, or copy the unit',
+      ),
     );
   return problems;
 }

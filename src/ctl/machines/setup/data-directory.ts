@@ -7,7 +7,7 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { invalid } from '../../../base/errors.ts';
 import { mayAccess } from '../../../base/users/account.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
-import type { Layout } from '../../../machines/layout.ts';
+import { type Layout, newDataFolder } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import {
   canRename,
@@ -34,6 +34,12 @@ export function dataDirFrom(
   // Another server's directory is named as a problem, and gets no subdirectory.
   const holdsData = existsSync(join(path, 'PG_VERSION'));
   return getsParent || canRename(path) || holdsData ? path : join(path, scope);
+}
+
+/** Without the option. Undefined stands for Debian's folder; machine.yml records any other, so that it never changes. */
+export function defaultDataDir(layout: Layout, scope: string): string | undefined {
+  const folder = newDataFolder(layout);
+  return folder === layout.databases ? undefined : join(folder, scope);
 }
 
 /** @param hasRoot root creates a missing directory, and gives an empty one to the owner */

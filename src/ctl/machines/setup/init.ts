@@ -41,7 +41,7 @@ import { adoptsVolume, moveStep, recordStep } from './container/adopt-volume.ts'
 import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
 import { checkInitdb, forgetInitdb, runsInitdb, withInitdb } from './container/initdb.ts';
 import { inspectVolume } from './container/inspect-volume.ts';
-import { dataDirFrom, isChosen } from './data-directory.ts';
+import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { externalEtcdFrom, inspectExternalEtcd } from './external-etcd.ts';
 import { secretsStep } from './first-secrets.ts';
@@ -210,7 +210,9 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ...identity,
     first: true,
     witness: false,
-    data_dir: dataDirFrom(options.dataDir, host.layout, scope),
+    data_dir:
+      dataDirFrom(options.dataDir, host.layout, scope) ??
+      (adoption ? undefined : defaultDataDir(host.layout, scope)),
     bin_dir: postgres?.binDir ?? adoption?.server.binDir ?? undefined,
     access: accessFrom(options),
     peers: [],

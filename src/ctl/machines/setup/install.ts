@@ -13,7 +13,7 @@ import { withInheritance } from '../../../machines/daemon/inheritance.ts';
 import { etcdConfig } from '../../../machines/etcd/config.ts';
 import { haproxyClientsText } from '../../../machines/haproxy/clients.ts';
 import { haproxyConfig, haproxyScript } from '../../../machines/haproxy/config.ts';
-import { type Layout, layoutFrom } from '../../../machines/layout.ts';
+import { type Layout, layoutFrom, newDataFolder } from '../../../machines/layout.ts';
 import { firstMethod, pgbouncerHbaText } from '../../../machines/pgbouncer/clients.ts';
 import { PGBOUNCER_ROLE } from '../../../machines/pgbouncer/config.ts';
 import { newPgBouncerConfig } from '../../../machines/pgbouncer/new-config.ts';
@@ -119,7 +119,7 @@ export async function createDirectories(
   await asRoot('prepareDataFolder', { folder, systemd });
   await setFormerDataAside(machine, (line) => terminal.say(`      ${line}`));
   process.umask(0o022);
-  for (const path of [layout.tls, layout.lib, folder ?? layout.databases, layout.sockets])
+  for (const path of [layout.tls, layout.lib, folder ?? newDataFolder(layout), layout.sockets])
     await mkdir(path, { recursive: true });
   await chmod(layout.lib, 0o700);
 }

@@ -57,7 +57,7 @@ import {
   warnAboutEtcd,
 } from './checks.ts';
 import { containerIdentity, containerProblems } from './container/checks.ts';
-import { dataDirFrom, isChosen } from './data-directory.ts';
+import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import {
   createDirectories,
@@ -209,7 +209,9 @@ async function begin(
     scope: offer.scope,
     first: false,
     witness,
-    data_dir: dataDirFrom(options.dataDir, host.layout, offer.scope),
+    data_dir:
+      dataDirFrom(options.dataDir, layout, offer.scope) ??
+      (clones ? defaultDataDir(layout, offer.scope) : undefined),
     bin_dir: postgres?.binDir,
     ...identity,
     peers: [],
