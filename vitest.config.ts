@@ -20,7 +20,10 @@ const leftOut = part === 'rest' ? [...MAIN_PATHS, ...ROTATED_FILES] : [];
 const unit: Project = {
   name: 'unit',
   include: part === 'rest' ? [] : ['test/**/*.test.ts'],
-  exclude: ['test/**/*.{real,sim,install,container,kubernetes}.test.ts', '**/node_modules/**'],
+  exclude: [
+    'test/**/*.{real,sim,install,container,kubernetes,release}.test.ts',
+    '**/node_modules/**',
+  ],
   maxWorkers: 3,
   testTimeout: 60_000,
   sequence: { groupOrder: 0 },
@@ -90,7 +93,15 @@ const kubernetes: Project = {
   hookTimeout: 900_000,
 };
 
-const prepared = [install, containers, kubernetes].filter(({ name }) =>
+/** Needs the files of `npm run release`, and the images that scripts/build/release-test.sh builds. */
+const release: Project = {
+  ...containers,
+  name: 'release',
+  include: ['test/**/*.release.test.ts'],
+  testTimeout: 900_000,
+};
+
+const prepared = [install, containers, kubernetes, release].filter(({ name }) =>
   process.argv.includes(String(name)),
 );
 

@@ -29,8 +29,8 @@ const script = new Script(readFileSync(file, 'latin1'), {
   importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
 });
 if (making) {
-  // Opened now, because a program that root starts may become another user.
-  const output = openSync(compiled, 'w');
+  // Opened now, because a program that root starts may become another user. bin/tenure-code-cache renames it.
+  const output = openSync(`${compiled}.new`, 'w');
   // At the end of a run, so that it has the functions that a start needs.
   process.on('exit', () => writeFileSync(output, script.createCachedData()));
 }

@@ -21,12 +21,7 @@ node_modules/.bin/node scripts/build/client.mjs "$folder/client"
 # etcd3 looks for it beside the folder of its sources, which is lib now.
 mkdir "$folder/proto"
 cp node_modules/etcd3/proto/*.proto "$folder/proto/"
-# The sample's passwords cause a warning, which is shown only with an error.
-said=$(BUILDING_TENURE=$folder bin/tenure --validate-config config.example.yaml 2>&1) || { echo "$said" >&2; exit 1; }
-# It gets as far as having everything loaded that talks to etcd.
-BUILDING_TENURE=$folder bin/tenurectl -d 127.0.0.1 dsn any --role any --member any 2> /dev/null || true
-# It loads its modules, and finds no machine there.
-BUILDING_TENURE=$folder bin/tenurectl serve-machine --root "$folder" 2> /dev/null || true
+bin/tenure-code-cache "$folder"
 # Builds of long ago, but for those that programs start from until the next line. Others may remove the same.
 for old in dist/build-*; do
   grep -qsF "'${old#dist/}'" dist/*.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
@@ -37,7 +32,7 @@ install -d dist/dashboard
 mv -f "$folder"/dashboard/* dist/dashboard/
 rmdir "$folder/dashboard"
 # npm packs this build only.
-printf '%s\n' '/packages' '/build-*' "!/${folder#dist/}" > "$folder/ready/.npmignore"
+printf '%s\n' '/packages' '/release' '/build-*' "!/${folder#dist/}" > "$folder/ready/.npmignore"
 mv -f "$folder/ready/.npmignore" "$folder"/ready/* dist/
 trap - EXIT
 rm -r "$folder/ready" "$folder"/*.js

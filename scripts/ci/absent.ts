@@ -29,6 +29,7 @@ function filesIn(report: string): string[] {
 function reasonFor(file: string): string | null {
   const obstacle = read('containers.unavailable').trim();
   if (file.endsWith('.kubernetes.test.ts')) return 'only npm run test:kubernetes runs it';
+  if (file.endsWith('.release.test.ts')) return 'only npm run test:release runs it';
   if (file.endsWith('.container.test.ts') && obstacle) return `Docker cannot run here: ${obstacle}`;
   const has = ({ files }: Job): boolean => files.includes(file);
   const isDue = ROTATED_FILES.includes(file) ? plan.started.some(has) : hasCommonPart(plan);

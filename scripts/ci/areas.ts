@@ -307,7 +307,7 @@ export const AREAS: readonly Area[] = [
   },
   {
     name: 'packages',
-    sources: ['deploy/{debian,systemd}', 'scripts/build', 'package{,-lock}.json'],
+    sources: ['deploy/{debian,rpm,systemd}', 'scripts/build', 'package{,-lock}.json'],
     more: ['install', systemd('{system,release}'), 'upgrade', 'images'],
   },
   {

@@ -11,7 +11,7 @@ const checkout = mkdtempSync(join(tmpdir(), 'tenure-build-'));
 
 /** A checkout whose daemon says only which of its files was started. */
 beforeAll(async () => {
-  const files = ['bin/tenure', 'bin/tenurectl', 'package.json'];
+  const files = ['bin/tenure', 'bin/tenurectl', 'bin/tenure-code-cache', 'package.json'];
   const build = ['sh', 'config.mjs', 'dashboard.mjs', 'entry.mjs', 'notices.mjs'].map(
     (end) => `scripts/build/build.${end}`,
   );

@@ -78,10 +78,10 @@ describe('the npm package', () => {
     const cwd = installed(`${name}/lib/node_modules/tenure`);
     const files = (pattern: string): string => globSync(pattern, { cwd }).sort().join(' ');
     expect(files('*')).toBe(
-      'CHANGELOG.md LICENSE README.md bin config.example.yaml deploy dist docs node_modules package.json',
+      'CHANGELOG.md LICENSE README.md SECURITY.md bin config.example.yaml deploy dist docs node_modules package.json',
     );
     expect(files('bin/tenure-*')).toBe(
-      'bin/tenure-etcd bin/tenure-guard bin/tenure-notify bin/tenure-pgbouncer bin/tenure-watchdog',
+      'bin/tenure-code-cache bin/tenure-etcd bin/tenure-guard bin/tenure-notify bin/tenure-pgbouncer bin/tenure-watchdog',
     );
     expect(files('node_modules/node-linux-*/include')).toBe('');
     expect(files('dist/*')).toMatch(

@@ -1,0 +1,10 @@
+# The tutorial's machine, able to install and run the arm64 .deb. PostgreSQL, etcd, HAProxy and Perl stay native.
+ARG BASE
+FROM ${BASE}
+RUN dpkg --add-architecture arm64 \
+ && apt-get update \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends libc6:arm64 libgcc-s1:arm64 libstdc++6:arm64 \
+ && apt-get download qemu-user \
+ && dpkg-deb --fsys-tarfile qemu-user_*.deb | tar -x ./usr/bin/qemu-aarch64 \
+ && apt-get clean \
+ && rm -rf /var/lib/apt/lists/* qemu-user_*.deb
