@@ -2,13 +2,15 @@
 # unprivileged.sh CMD...: runs CMD from the checkout as an unprivileged user, as PostgreSQL refuses to run as root.
 # As root: user postgres (or nobody), with HOME and TMPDIR in a folder made for it and removed afterwards.
 # Not root: CMD as it is. The exit code is CMD's; SIGINT and SIGTERM are passed on to it.
+# TENURE_LAB_PATH: folders whose programs take the place of the installed ones.
 set -eu
 cd "$(dirname "$0")/../.."
 root=$PWD
 checkout=$root
+first=${TENURE_LAB_PATH:+$TENURE_LAB_PATH:}
 [ $# -gt 0 ] || { echo "usage: unprivileged.sh CMD..." >&2; exit 2; }
 if [ "$(id -u)" != 0 ]; then
-  PATH=$root/node_modules/.bin:$PATH:/usr/sbin:/sbin exec "$@"
+  PATH=$first$root/node_modules/.bin:$PATH:/usr/sbin:/sbin exec "$@"
 fi
 
 user=nobody
@@ -39,7 +41,7 @@ chmod 711 "$work"
 as_user() {
   set -- setpriv --pdeathsig=TERM "--reuid=$user" "--regid=$group" --init-groups --reset-env -- \
     env --default-signal=INT,QUIT "TMPDIR=$work" "HOME=$work" "USER=$user" "LOGNAME=$user" \
-    "PATH=$checkout/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" "$@"
+    "PATH=$first$checkout/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" "$@"
   exec "$@"
 }
 if ! (cd / && as_user sh -c "cd '$root' && test -r package.json && test -x node_modules/.bin/node") 2> /dev/null; then

@@ -1,7 +1,9 @@
 /** HAProxy for a lab, with the very settings of a file in deploy/haproxy; only addresses differ. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { findProgram } from '../../../src/machines/system/programs.ts';
 import { fixture } from './failures.ts';
 import { CHECKOUT, type Lab, type LabProcess } from './lab.ts';
 import { LOOPBACK } from './place.ts';
@@ -15,7 +17,7 @@ const SCRIPT = join(CHECKOUT, 'deploy', 'haproxy', 'tenure.lua');
 const SERVING = /^(UP|no check)/;
 
 /** Debian installs it in /usr/sbin, which is not in every user's PATH. */
-const INSTALLED = existsSync('/usr/sbin/haproxy') ? '/usr/sbin/haproxy' : 'haproxy';
+const INSTALLED = findProgram('haproxy') ?? 'haproxy';
 const OTHER_FOLDERS = process.env.TENURE_LAB_OTHER_HAPROXY_DIRS?.split(':').filter(Boolean) ?? [];
 /** The installed HAProxy, and those of scripts/env/other-haproxies.sh. */
 export const HAPROXY_PROGRAMS = [INSTALLED, ...OTHER_FOLDERS.map((one) => join(one, 'haproxy'))];

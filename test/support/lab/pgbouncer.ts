@@ -1,13 +1,15 @@
 /** PgBouncer for a lab, with the settings of deploy/pgbouncer/pgbouncer.ini. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findProgram } from '../../../src/machines/system/programs.ts';
 import { CHECKOUT, type Lab, type LabProcess } from './lab.ts';
 import { ACCOUNTS, query } from './postgres.ts';
 import { waitFor } from './wait.ts';
 
 const DEPLOYED_CONFIG = join(CHECKOUT, 'deploy', 'pgbouncer', 'pgbouncer.ini');
 /** /usr/sbin is not in every user's PATH. */
-const PROGRAM = existsSync('/usr/sbin/pgbouncer') ? '/usr/sbin/pgbouncer' : 'pgbouncer';
+const PROGRAM = findProgram('pgbouncer') ?? 'pgbouncer';
 
 export const POOLER_ADMIN = { username: 'tenure', password: 'pooler-admin-secret' } as const;
 
