@@ -40,7 +40,7 @@ const TEXT_SEARCH = {
 /** Extend this with each new major version. */
 const CHANGES: readonly Change[] = [
   // These update the Snowball stemmers. 14 also parses queries differently, and 18 folds case with the database's provider.
-  { versions: [14, 15, 18], ...TEXT_SEARCH },
+  { versions: [14, 15, 18, 19], ...TEXT_SEARCH },
   { versions: [14], functions: 'regex' },
   // Each version has newer Unicode tables, from which the rules of unaccent are generated too.
   { functions: '^unaccent|^(is_)?normalize|^unicode_' },

@@ -1,5 +1,6 @@
 /** The output of pg_controldata for a server that was shut down. */
-export const CONTROL = `Database cluster state: shut down
+export const CONTROL = `pg_control version number: 1300
+Database cluster state: shut down
 Database system identifier: 7
 Latest checkpoint's TimeLineID: 1
 Latest checkpoint location: 0/2000060

@@ -28,7 +28,14 @@ const LIMITS: readonly Limit[] = [
     setting: 'wal_level',
     allows: (value) => (value === 'logical' ? Number.POSITIVE_INFINITY : 0),
     objects: 'logical replication slots',
-    sql: `${SLOTS} AND slot_type = 'logical'`,
+    sql: `${SLOTS} AND slot_type = 'logical' AND ${VERSION} < 190000`,
+  },
+  {
+    setting: 'wal_level',
+    allows: (value) => (value === 'logical' ? Number.POSITIVE_INFINITY : 0),
+    objects: 'logical replication slots',
+    sql: `${SLOTS} AND slot_type = 'logical' AND ${VERSION} >= 190000`,
+    effect: 'a failover could lose slots',
   },
   { setting: 'max_replication_slots', allows: Number, objects: 'replication slots', sql: SLOTS },
   {

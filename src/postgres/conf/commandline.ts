@@ -43,6 +43,11 @@ const RULES: readonly Rule[] = [
   { name: 'wal_log_hints', kind: 'boolean', fallback: 'on', onlyOn: false },
 ];
 
+/** The defaults that differ from those in RULES. PostgreSQL 19 needs twice the value for the same number of locks. */
+export function versionDefaults(majorVersion: number): Readonly<Record<string, string>> {
+  return majorVersion >= 19 ? { max_locks_per_transaction: '128' } : {};
+}
+
 /** PostgreSQL's limit on the number of processes. It does not start with a higher value. */
 const MAX_PROCESSES = 262_143;
 

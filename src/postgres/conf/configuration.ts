@@ -25,6 +25,7 @@ import {
   controlledSettings,
   isControlled,
   postmasterArguments,
+  versionDefaults,
 } from './commandline.ts';
 import {
   followedBy,
@@ -119,6 +120,8 @@ export class Configuration {
   #required: RequiredSettings | null = null;
   /** Values above the configured ones, without which the server could not have started. */
   #held: Readonly<Record<string, string>> = {};
+  /** For the version of the data, as of the last write. */
+  #versionDefaults: Values = {};
   /** See {@link controlledSettings}. */
   #closed = false;
   /** See {@link revalidateAll}. */
@@ -229,7 +232,7 @@ export class Configuration {
     const identity = { listenAddresses: addresses.join(','), port, scope: this.#options.scope };
     const { parameters } = this.#settings;
     const controlled = controlledSettings(
-      { ...parameters, ...exceeding(this.#held, parameters) },
+      { ...this.#versionDefaults, ...parameters, ...exceeding(this.#held, parameters) },
       identity,
       this.#required,
       this.#closed,
@@ -265,8 +268,10 @@ export class Configuration {
       this.#asStandbyLeader(as.role === 'standby' ? as.upstream : null),
     );
     await keepOriginal(this.#places);
+    const version = await dataVersion(this.#places);
+    this.#versionDefaults = versionDefaults(version);
     const defaults = {
-      ...(await this.#defaults(as, before)),
+      ...(await this.#defaults(as, before, version)),
       ...(await this.#archiveDefaults(settings, before)),
     };
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
@@ -377,8 +382,7 @@ export class Configuration {
   }
 
   /** @param before the text of the file that is being replaced */
-  async #defaults({ role }: RunsAs, before: string): Promise<Values> {
-    const version = await dataVersion(this.#places);
+  async #defaults({ role }: RunsAs, before: string, version: number): Promise<Values> {
     if (role !== 'primary') return ownDefaults(version, release(), 'standby');
     const running = await exists(this.#places.postmasterPid);
     return {

@@ -24,13 +24,16 @@ export async function readHeldValues(places: Places): Promise<Values> {
   // PostgreSQL drops the temporary slots at its start.
   const slots = states.filter((state) => state.readUInt32LE(PERSISTENCY_AT) === 0);
   const file = await stat(join(dataDir, 'pg_logical/replorigin_checkpoint')).catch(() => null);
+  const version = await dataVersion(places);
+  // From version 19 on, a logical slot works with wal_level = replica.
+  const needsLogical = version < 19 && slots.some((state) => state.readUInt32LE(DATABASE_AT) !== 0);
   // From version 18 on, the origins have a setting of their own.
   const origins =
-    file !== null && (await dataVersion(places)) < 18
+    file !== null && version < 18
       ? Math.floor((file.size - ORIGINS.frameBytes) / ORIGINS.entryBytes)
       : 0;
   return {
-    ...(slots.some((state) => state.readUInt32LE(DATABASE_AT) !== 0) && { wal_level: 'logical' }),
+    ...(needsLogical && { wal_level: 'logical' }),
     max_replication_slots: String(Math.max(slots.length, origins)),
     max_prepared_transactions: String((await readdir(join(dataDir, 'pg_twophase'))).length),
   };

@@ -496,7 +496,13 @@ export class ServerProbe {
 }
 
 function withoutRequired(control: ControlData): ControlFile {
-  const { required: _required, walSegmentSize: _size, backupStartLsn: _start, ...plain } = control;
+  const {
+    controlVersion: _version,
+    required: _required,
+    walSegmentSize: _size,
+    backupStartLsn: _start,
+    ...plain
+  } = control;
   return plain;
 }
 

@@ -57,7 +57,7 @@ export function shutdownLsnReporter(
       );
       if (control.state !== 'shut down')
         throw new PostgresError(`the state in pg_control is "${control.state}"`);
-      const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
+      const lsn = shutdownCheckpointEnd(control);
       onShutDown({ timeline: control.timeline, lsn });
       return true;
     } catch (error) {

@@ -4,9 +4,10 @@ import { ACTIVITY } from '../sql/lock-free-views.ts';
 
 const QUERY_MS = 2000;
 
-/** An SQL condition: the startup process waits for a query. */
+/** An SQL condition: the startup process waits for a query. PostgreSQL 19 calls the wait for a pin BufferCleanup. */
 export const REPLAY_BLOCKED = `EXISTS (SELECT FROM ${ACTIVITY} AS startup WHERE startup.backend_type = 'startup'
-  AND (startup.wait_event LIKE 'RecoveryConflict%' OR startup.wait_event_type IN ('Lock', 'BufferPin')))`;
+  AND (startup.wait_event LIKE 'RecoveryConflict%' OR startup.wait_event_type IN ('Lock', 'BufferPin')
+    OR startup.wait_event = 'BufferCleanup'))`;
 
 /**
  * max_standby_streaming_delay lets queries block replay, without a limit if it is -1. A session outside a transaction,

@@ -4,7 +4,7 @@
  */
 import { crc32c } from '../wal/controlbytes.ts';
 
-/** ReplicationSlotOnDisk of PostgreSQL 17 and 18, on little-endian machines with 8-byte alignment. */
+/** ReplicationSlotOnDisk of PostgreSQL 17 to 19, on little-endian machines with 8-byte alignment. */
 const MAGIC = 0x1051ca1;
 const VERSION = 5;
 const SIZE = 200;

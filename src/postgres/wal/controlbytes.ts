@@ -5,14 +5,25 @@ import { join } from 'node:path';
 import type { Position } from '../../core/model/history.ts';
 import { CONTROL_STATES, type ControlData } from './controlfile.ts';
 
-/**
- * The checksum's offset by pg_control version (PostgreSQL 13 to 16, 17, 18). The fields read here precede it, at
- * the same offsets in all versions.
- */
-const CHECKSUM_AT: Readonly<Record<number, number>> = { 1300: 288, 1700: 288, 1800: 292 };
+/** The offsets that differ between versions. */
+interface Layout {
+  /** minRecoveryPoint, from which the fields up to the standby's limits keep their distances. */
+  readonly minimum: number;
+  readonly segmentSize: number;
+  readonly dataChecksums: number;
+  readonly checksum: number;
+}
+
+const UP_TO_17: Layout = { minimum: 136, segmentSize: 228, dataChecksums: 252, checksum: 288 };
+/** By pg_control version: PostgreSQL 13 to 16, 17, 18 and 19. */
+const LAYOUTS: Readonly<Record<number, Layout>> = {
+  1300: UP_TO_17,
+  1700: UP_TO_17,
+  1800: { ...UP_TO_17, checksum: 292 },
+  1905: { minimum: 144, segmentSize: 240, dataChecksums: 268, checksum: 308 },
+};
 const VERSION_AT = 8;
 const TIMELINE_AT = 48;
-const MINIMUM_AT = { lsn: 136, timeline: 144 };
 /** The file has the byte order of the machine that wrote it. A foreign one shows as an unknown version. */
 const LITTLE = endianness() === 'LE';
 const WRITE_WORD = LITTLE ? 'writeUInt32LE' : 'writeUInt32BE';
@@ -30,29 +41,32 @@ export async function readControlBytes(dataDir: string): Promise<ControlData | n
 }
 
 export function parseControlBytes(bytes: Buffer): ControlData | null {
-  if (checksumPlace(bytes) === null) return null;
+  const layout = layoutOf(bytes);
+  if (layout === null) return null;
+  const { minimum } = layout;
   const word = (at: number): number => wordOf(bytes, at);
   const long = (at: number): bigint =>
     LITTLE ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
   return {
+    controlVersion: word(VERSION_AT),
     systemIdentifier: String(long(0)),
     state: CONTROL_STATES[word(16)] ?? 'unrecognized',
     checkpointLsn: Number(long(32)),
     redoLsn: Number(long(40)),
     timeline: word(TIMELINE_AT),
-    minRecoveryEndLsn: Number(long(MINIMUM_AT.lsn)),
-    minRecoveryEndTimeline: word(MINIMUM_AT.timeline),
-    backupStartLsn: Number(long(152)),
-    walLogHints: bytes[176] !== 0,
+    minRecoveryEndLsn: Number(long(minimum)),
+    minRecoveryEndTimeline: word(minimum + 8),
+    backupStartLsn: Number(long(minimum + 16)),
+    walLogHints: bytes[minimum + 40] !== 0,
     required: {
-      max_connections: word(180),
-      max_worker_processes: word(184),
-      max_wal_senders: word(188),
-      max_prepared_transactions: word(192),
-      max_locks_per_transaction: word(196),
+      max_connections: word(minimum + 44),
+      max_worker_processes: word(minimum + 48),
+      max_wal_senders: word(minimum + 52),
+      max_prepared_transactions: word(minimum + 56),
+      max_locks_per_transaction: word(minimum + 60),
     },
-    walSegmentSize: word(228),
-    dataChecksums: word(252) > 0,
+    walSegmentSize: word(layout.segmentSize),
+    dataChecksums: word(layout.dataChecksums) > 0,
   };
 }
 
@@ -63,25 +77,27 @@ export function withTimeline(bytes: Buffer, timeline: number): Buffer | null {
 
 /** A copy with another minimum recovery point. Null: as for {@link readControlBytes}. */
 export function withMinimumRecovery(bytes: Buffer, { lsn, timeline }: Position): Buffer | null {
-  return edited(bytes, (copy) => {
-    copy[LITTLE ? 'writeBigUInt64LE' : 'writeBigUInt64BE'](BigInt(lsn), MINIMUM_AT.lsn);
-    copy[WRITE_WORD](timeline, MINIMUM_AT.timeline);
+  return edited(bytes, (copy, { minimum }) => {
+    copy[LITTLE ? 'writeBigUInt64LE' : 'writeBigUInt64BE'](BigInt(lsn), minimum);
+    copy[WRITE_WORD](timeline, minimum + 8);
   });
 }
 
-function edited(bytes: Buffer, edit: (copy: Buffer) => void): Buffer | null {
-  const checksumAt = checksumPlace(bytes);
-  if (checksumAt === null) return null;
+function edited(bytes: Buffer, edit: (copy: Buffer, layout: Layout) => void): Buffer | null {
+  const layout = layoutOf(bytes);
+  if (layout === null) return null;
   const copy = Buffer.from(bytes);
-  edit(copy);
-  copy[WRITE_WORD](crc32c(copy.subarray(0, checksumAt)), checksumAt);
+  edit(copy, layout);
+  copy[WRITE_WORD](crc32c(copy.subarray(0, layout.checksum)), layout.checksum);
   return copy;
 }
 
-/** The checksum's offset, or null if the version is unknown or the checksum is wrong. */
-function checksumPlace(bytes: Buffer): number | null {
-  const at = bytes.length < 512 ? undefined : CHECKSUM_AT[wordOf(bytes, VERSION_AT)];
-  return at !== undefined && crc32c(bytes.subarray(0, at)) === wordOf(bytes, at) ? at : null;
+/** Null: the version is unknown, or the checksum is wrong. */
+function layoutOf(bytes: Buffer): Layout | null {
+  const layout = bytes.length < 512 ? undefined : LAYOUTS[wordOf(bytes, VERSION_AT)];
+  if (layout === undefined) return null;
+  const { checksum } = layout;
+  return crc32c(bytes.subarray(0, checksum)) === wordOf(bytes, checksum) ? layout : null;
 }
 
 function wordOf(bytes: Buffer, at: number): number {

@@ -9,6 +9,8 @@ import { PostgresError } from '../postgres.ts';
 export type RequiredSettings = Readonly<Record<string, number>>;
 
 export interface ControlData extends ControlFile {
+  /** The version of the file's format, such as 1800. */
+  readonly controlVersion: number;
   readonly required: RequiredSettings;
   /** Bytes. */
   readonly walSegmentSize: number;
@@ -64,6 +66,7 @@ export function parseControlData(text: string): ControlData {
   const required: Record<string, number> = {};
   for (const [name, setting] of Object.entries(REQUIRED)) required[setting] = number(name);
   return {
+    controlVersion: number('pg_control version number'),
     systemIdentifier: field('Database system identifier'),
     state: CONTROL_STATES.includes(state) ? state : 'unrecognized',
     timeline: number("Latest checkpoint's TimeLineID"),
@@ -84,7 +87,7 @@ export function recoveryTimeline(control: ControlFile): number {
   return Math.max(control.timeline, control.minRecoveryEndTimeline);
 }
 
-/** What changes while a server shuts down; the layout is the same from PostgreSQL 13 to 18. */
+/** What changes while a server shuts down; the layout is the same from PostgreSQL 13 to 19. */
 export interface ControlHeader {
   readonly systemIdentifier: string;
   readonly state: ControlState;

@@ -44,7 +44,7 @@ export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
   const { control } = search;
   // After a clean stop of a primary nothing follows the shutdown checkpoint.
   if (control.state === 'shut down') {
-    const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
+    const lsn = shutdownCheckpointEnd(control);
     return { timeline: control.timeline, lsn };
   }
   const start = startOf(control);

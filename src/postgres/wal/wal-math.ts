@@ -1,12 +1,13 @@
 /** Arithmetic on WAL records, pages and segments. All sizes are in bytes. */
 import { endianness } from 'node:os';
+import type { ControlData } from './controlfile.ts';
 
 export const WAL_PAGE = 8192;
 export const PAGE_HEADER = 24;
 /** The first page of a segment has a longer header. */
 const SEGMENT_HEADER = 40;
-/** A shutdown checkpoint: record header 24, data header 2, CheckPoint 88 (PostgreSQL 13 to 18). */
-const SHUTDOWN_CHECKPOINT = 114;
+/** Of a checkpoint record: the record header and the data header. */
+const CHECKPOINT_HEADERS = 24 + 2;
 
 function aligned(bytes: number): number {
   return Math.ceil(bytes / 8) * 8;
@@ -28,9 +29,13 @@ export function recordEnd(start: number, length: number, segmentSize: number): n
   }
 }
 
-/** End of a shutdown checkpoint record that starts at `start`: what a candidate must hold (F4). */
-export function shutdownCheckpointEnd(start: number, segmentSize: number): number {
-  return recordEnd(start, SHUTDOWN_CHECKPOINT, segmentSize);
+/** End of the shutdown checkpoint record: what a candidate must hold (F4). */
+export function shutdownCheckpointEnd(
+  control: Pick<ControlData, 'controlVersion' | 'checkpointLsn' | 'walSegmentSize'>,
+): number {
+  // The size of the struct CheckPoint, which grew in PostgreSQL 19.
+  const content = control.controlVersion >= 1900 ? 96 : 88;
+  return recordEnd(control.checkpointLsn, CHECKPOINT_HEADERS + content, control.walSegmentSize);
 }
 
 /** Moves an LSN that points just past a page header back to the page boundary, as that page may not be written yet. */
@@ -50,7 +55,7 @@ export function segmentName(timeline: number, lsn: number, segmentSize: number):
 
 /**
  * Whether `bytes` begin with the WAL page for `lsn`, written on `timeline` if given. The header has magic (2
- * bytes), info (2), timeline (4) and address (8) in PostgreSQL 13 to 18.
+ * bytes), info (2), timeline (4) and address (8) in PostgreSQL 13 to 19.
  */
 export function isPageAt(bytes: Buffer, lsn: number, timeline?: number): boolean {
   if (bytes.length < PAGE_HEADER) return false;

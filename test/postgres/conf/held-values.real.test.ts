@@ -25,18 +25,25 @@ test('keeps each setting as high as the data need, and only while they do', asyn
     "BEGIN; PREPARE TRANSACTION 'open'",
   ])
     await lab.ask(node, sql);
+  const [{ version } = {}] = await lab.ask(
+    node,
+    "SELECT current_setting('server_version_num')::int AS version",
+  );
+  const needsLogical = Number(version) < 190_000;
   const lowered = { max_replication_slots: '4' };
-  expect(await restartWith(lowered)).toBe('logical 5 1');
-  expect(node.said).toContainEqual(expect.stringMatching(/^warning: .*wal_level = logical/));
+  expect(await restartWith(lowered)).toBe(`${needsLogical ? 'logical' : 'replica'} 5 1`);
+  expect(node.said.some((line) => /^warning: .*wal_level = logical/.test(line))).toBe(needsLogical);
   for (const sql of [
     "ROLLBACK PREPARED 'open'",
     'SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots',
     "SELECT pg_replication_origin_create('o' || n), pg_replication_origin_advance('o' || n, '0/1') FROM generate_series(1, 5) n",
   ])
     await lab.ask(node, sql);
-  const [{ version } = {}] = await lab.ask(
-    node,
-    "SELECT current_setting('server_version_num')::int AS version",
-  );
   expect(await restartWith(lowered)).toBe(`replica ${Number(version) < 180_000 ? 5 : 4} 0`);
 }, 180_000);
+
+test("the default size of the lock table is that of the server's version", async () => {
+  const sql = "SELECT setting, boot_val FROM pg_settings WHERE name = 'max_locks_per_transaction'";
+  const [row] = await lab.ask(await primary(lab, 'b'), sql);
+  expect(row?.setting).toBe(String(row?.boot_val));
+});

@@ -32,3 +32,27 @@ test('a promotion ends the queries that its replay waits for', async () => {
   await expect(report.query('SELECT 1')).rejects.toThrow();
   await idle.query('SELECT 1');
 });
+
+test('a promotion ends a cursor whose buffer pin its replay waits for', async () => {
+  const c = await primary(lab, 'c');
+  const d = await standby(lab, 'd', c);
+  await d.postgres.configure(settings({ parameters: { max_standby_streaming_delay: '-1' } }));
+  await lab.ask(
+    c,
+    'CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 10) AS x',
+  );
+  // No snapshot sees an aborted row, so only the pin conflicts with its removal.
+  await lab.ask(c, 'BEGIN; INSERT INTO t VALUES (0); ROLLBACK');
+  await lab.ask(c, 'CREATE TABLE flushed ()');
+  await caughtUp(d, c);
+  const report = await lab.sql(d);
+  await report.query('BEGIN; DECLARE held CURSOR FOR TABLE t; FETCH held');
+  await lab.ask(c, 'VACUUM t');
+  await lab.ask(c, 'DROP TABLE flushed');
+  const waiting =
+    "SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event_type ~ '^Buffer'";
+  await until('replay waits for the pin', async () => (await lab.ask(d, waiting)).length > 0);
+
+  expect(await d.postgres.promote(2, 20_000, granted)).toBe(2);
+  await expect(report.query('SELECT 1')).rejects.toThrow();
+});

@@ -37,6 +37,7 @@ vi.mock('../../../src/postgres/wal/controlbytes.ts', async (original) => ({
     return {
       state: pgControl.state,
       timeline: 1,
+      controlVersion: 1300,
       checkpointLsn: 0x2000028,
       walSegmentSize: 2 ** 24,
     };

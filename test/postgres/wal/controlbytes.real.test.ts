@@ -1,11 +1,14 @@
 /** Reading pg_control directly agrees with pg_controldata, on whichever version runs the tests. */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import { parseLsn } from '../../../src/core/model/lsn.ts';
 import { runOrThrow } from '../../../src/postgres/exec/run.ts';
 import { Tools } from '../../../src/postgres/exec/tools.ts';
-import { parseControlBytes } from '../../../src/postgres/wal/controlbytes.ts';
+import { parseControlBytes, withMinimumRecovery } from '../../../src/postgres/wal/controlbytes.ts';
 import { type ControlData, parseControlData } from '../../../src/postgres/wal/controlfile.ts';
+import { shutdownCheckpointEnd } from '../../../src/postgres/wal/wal-math.ts';
 import { caughtUp, clock, Lab, type Node, primary, standby } from '../lab.ts';
 
 const lab = new Lab();
@@ -50,4 +53,20 @@ test('matches for stopped and crashed servers, and falls back to pg_controldata 
     known: true,
     value: { state: 'in production' },
   });
+});
+
+test('the shutdown checkpoint ends where a standby stops receiving, and an edited file stays valid', async () => {
+  const c = await primary(lab, 'c');
+  const d = await standby(lab, 'd', c);
+  await caughtUp(d, c);
+  await c.postgres.stop('fast', { becomeStandby: false, timeoutMs: 60_000 });
+  const control = await byProgram(c);
+  const [row] = await lab.ask(d, 'SELECT pg_last_wal_receive_lsn()::text AS lsn');
+  expect(shutdownCheckpointEnd(control)).toBe(parseLsn(String(row?.lsn)));
+
+  const edited =
+    withMinimumRecovery(readFileSync(fileOf(c)), { lsn: 2 ** 33, timeline: 7 }) ?? Buffer.alloc(0);
+  writeFileSync(fileOf(c), edited);
+  const expected = { ...control, minRecoveryEndLsn: 2 ** 33, minRecoveryEndTimeline: 7 };
+  expect([await byProgram(c), parseControlBytes(edited)]).toEqual([expected, expected]);
 });

@@ -24,17 +24,24 @@ const SEGMENT = 16 * 1024 * 1024;
 const PAGE = 8192;
 
 describe('positions', () => {
+  const checkpointEnd = (checkpointLsn: number, controlVersion = 1800): number =>
+    shutdownCheckpointEnd({ controlVersion, checkpointLsn, walSegmentSize: SEGMENT });
+
+  test('the checkpoint of PostgreSQL 19 is longer', () => {
+    expect(checkpointEnd(0x3000028, 1905)).toBe(0x3000028 + 128);
+  });
+
   test('a record within its page', () => {
-    expect(shutdownCheckpointEnd(0x3000028, SEGMENT)).toBe(0x3000028 + 120);
+    expect(checkpointEnd(0x3000028)).toBe(0x3000028 + 120);
   });
 
   test('a record that fills its page ends where the next page begins', () => {
-    expect(shutdownCheckpointEnd(2 * PAGE - 120, SEGMENT)).toBe(2 * PAGE);
+    expect(checkpointEnd(2 * PAGE - 120)).toBe(2 * PAGE);
   });
 
   test('a record that crosses a page has its header in it, a longer one at a segment', () => {
-    expect(shutdownCheckpointEnd(2 * PAGE - 112, SEGMENT)).toBe(2 * PAGE - 112 + 120 + 24);
-    expect(shutdownCheckpointEnd(SEGMENT - 112, SEGMENT)).toBe(SEGMENT - 112 + 120 + 40);
+    expect(checkpointEnd(2 * PAGE - 112)).toBe(2 * PAGE - 112 + 120 + 24);
+    expect(checkpointEnd(SEGMENT - 112)).toBe(SEGMENT - 112 + 120 + 40);
   });
 
   /** Byte by byte: skip headers, take the record's bytes, round up. */
@@ -217,6 +224,7 @@ Data page checksum version:           0
       max_prepared_transactions: 0,
       max_locks_per_transaction: 64,
     },
+    controlVersion: 1300,
     walSegmentSize: SEGMENT,
     backupStartLsn: 0x1_0200_0028,
   });
