@@ -1,10 +1,12 @@
 /** Writes pgBackRest's configuration file and runs its commands. */
+
 import { readdir, readFile } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { isMissing, makePrivateFolder, writeIfChanged } from '../base/files.ts';
 import { Redactor } from '../base/log/redact.ts';
+import { hasBehavior } from '../base/program-versions.ts';
 import { pgbackrestFile, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import {
@@ -50,11 +52,13 @@ export class PgBackRest {
   readonly file: string;
   readonly stanza: string;
   readonly #redactor: Redactor;
+  readonly #section: BackupSection;
 
-  private constructor(file: string, stanza: string, redactor: Redactor) {
+  private constructor(file: string, stanza: string, redactor: Redactor, section: BackupSection) {
     this.file = file;
     this.stanza = stanza;
     this.#redactor = redactor;
+    this.#section = section;
   }
 
   /** Writes the configuration, secrets included, into a private `folder` that also gets the locks and the spool. */
@@ -97,11 +101,11 @@ export class PgBackRest {
     );
     const redactor = new Redactor();
     redactor.add([...Object.values(secrets), ...secretVariables()]);
-    return new PgBackRest(file, stanza, redactor);
+    return new PgBackRest(file, stanza, redactor, section);
   }
 
   withStanza(stanza: string): PgBackRest {
-    return new PgBackRest(this.file, stanza, this.#redactor);
+    return new PgBackRest(this.file, stanza, this.#redactor, this.#section);
   }
 
   arguments(words: readonly string[], options: Options): string[] {
@@ -120,7 +124,7 @@ export class PgBackRest {
     options: Options,
     extras: Extras = {},
   ): Promise<string> {
-    const args = this.arguments(words, options);
+    const args = this.arguments([...words, ...(await this.#pageErrorFlags(task, words))], options);
     const onLine = (line: string): void => {
       const warning = pgbackrestWarning(line);
       if (warning !== undefined)
@@ -140,6 +144,15 @@ export class PgBackRest {
       this.mask(`pgbackrest ${words[0]}: ${errorText(result)}`),
       result.exitCode,
     );
+  }
+
+  /** A backup with one bad page may be the only one to restore, and must not stop the expiry of WAL. */
+  async #pageErrorFlags(task: Task, [command]: readonly string[]): Promise<string[]> {
+    if (command !== 'restore' && command !== 'expire') return [];
+    if (optionOf(this.#section, 'checksum-page-error') !== undefined) return [];
+    return hasBehavior('stopsAtPageErrors', await installedVersion(task))
+      ? ['--no-checksum-page-error']
+      : [];
   }
 
   /** Runs a backup or a restore, and reports its progress as `phase`. */
@@ -163,19 +176,18 @@ export class PgBackRest {
     );
   }
 
-  /** Annotations need pgBackRest 2.41. */
   async hasAnnotations(task: Task): Promise<boolean> {
-    const { stdout } = await runChild(task, {
-      file: 'pgbackrest',
-      args: ['version'],
-      stallMs: STALL_MS,
-    });
-    return !/ 2\.([0-3]\d|40)\b/.test(stdout);
+    return !hasBehavior('lacksAnnotations', await installedVersion(task));
   }
 
   mask(text: string): string {
     return this.#redactor.text(text);
   }
+}
+
+async function installedVersion(task: Task): Promise<string> {
+  return (await runChild(task, { file: 'pgbackrest', args: ['version'], stallMs: STALL_MS }))
+    .stdout;
 }
 
 export class PgBackRestError extends Error {

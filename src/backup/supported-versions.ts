@@ -1,18 +1,9 @@
 /** Which versions of PostgreSQL a member's pgBackRest can archive and back up. */
+
 import { messageOf } from '../base/errors.ts';
+import { isAtLeast, postgresVersion } from '../base/program-versions.ts';
 import type { Config } from '../config/config.ts';
 import { runChild, type Task } from './task.ts';
-
-/** The first release of pgBackRest for each major version, according to its release notes. */
-const FIRST_RELEASE: Readonly<Record<number, string>> = {
-  13: '2.30',
-  14: '2.34',
-  15: '2.39',
-  16: '2.46',
-  17: '2.53.1',
-  18: '2.55',
-  19: '2.59',
-};
 
 /** Null: this member's pgBackRest supports the major version, or the member has no `tenure.backup`. */
 export async function whyUnsupported(
@@ -38,9 +29,9 @@ export async function whyUnsupported(
 export function compareRelease(output: string, major: number): string | null {
   const installed = /^pgBackRest (\d+(?:\.\d+)+)/.exec(output)?.[1];
   if (installed === undefined) return '"pgbackrest version" does not print a version';
-  const needed = FIRST_RELEASE[major];
+  const needed = postgresVersion(major)?.pgbackrest;
   if (needed === undefined)
     return `Tenure does not know which release of pgBackRest supports PostgreSQL ${major}`;
-  if (installed.localeCompare(needed, 'en', { numeric: true }) >= 0) return null;
+  if (isAtLeast(installed, needed)) return null;
   return `pgBackRest ${installed} cannot archive or back up PostgreSQL ${major}; install pgBackRest ${needed} or later, the same release on all members`;
 }

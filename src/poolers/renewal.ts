@@ -3,12 +3,12 @@
  * first server connection had, until RECONNECT. From version 1.26 on, PgBouncer also sets a client's value on every
  * server connection that the client uses, and no setting turns that off. Such a client must log in again.
  */
+import { hasBehavior } from '../base/program-versions.ts';
 import { type Row, sqlState } from '../postgres/sql/session.ts';
 import type { Context } from './context.ts';
 import type { Discovery } from './discovery.ts';
 import type { PgBouncer } from './pgbouncer.ts';
 import { noLoginInProgress } from './server-logins.ts';
-import { isAtLeast } from './versions.ts';
 
 export class Renewal {
   readonly isReadOnly: boolean;
@@ -94,6 +94,7 @@ export class Renewal {
 async function tracksMode(pooler: PgBouncer): Promise<boolean> {
   const extra = (await pooler.config()).track_extra_parameters ?? '';
   return (
-    /\bdefault_transaction_read_only\b/i.test(extra) || isAtLeast(await pooler.version(), '1.26')
+    /\bdefault_transaction_read_only\b/i.test(extra) ||
+    hasBehavior('tracksReadOnly', await pooler.version())
   );
 }

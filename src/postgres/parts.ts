@@ -1,17 +1,12 @@
 /** The objects that all operations on the local server share. LocalPostgres creates them once. */
+
 import { type Clock, TimeoutError, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
+import { OLDEST_VERSION } from '../base/program-versions.ts';
 import { DEFAULT_STALL_MS } from '../base/progress.ts';
 import type { Configuration } from './conf/configuration.ts';
 import { run, runOrThrow } from './exec/run.ts';
-import {
-  OLDEST_VERSION,
-  parseVersion,
-  refuseOld,
-  type ToolName,
-  type Tools,
-  tooOld,
-} from './exec/tools.ts';
+import { parseVersion, refuseOld, type ToolName, type Tools, tooOld } from './exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from './options.ts';
 import { PostgresError, type Timeouts } from './postgres.ts';
 import type { Instance } from './process/instance.ts';

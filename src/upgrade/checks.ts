@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { exists, readIfThere } from '../base/files.ts';
+import { NEWEST_VERSION } from '../base/program-versions.ts';
 import { readSetting, settingLine } from '../postgres/conf/conftext.ts';
 import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
 import { runOrThrow } from '../postgres/exec/run.ts';
-import { NEWEST_VERSION } from '../postgres/exec/tools.ts';
 import { ctlTimeout, type Parts } from '../postgres/parts.ts';
 import { unreadableOwnFile } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
@@ -99,6 +99,12 @@ async function checkUpgrade(
     ...(await directoryProblems(parts, dataDir, inventory, databases)),
     ...installed.missing,
     ...(await rejectedSettings(parts, newBinDir, version, inventory)),
+    // pg_upgrade does not read the member's pg_hba.conf, so the server would fail only after the commit.
+    ...(version >= 19 && inventory.usesRadius
+      ? [
+          `PostgreSQL ${version} does not start with the method radius in pg_hba.conf; remove those rules`,
+        ]
+      : []),
     ...(inventory.isPrimary && inventory.archives && inventory.archiverFails
       ? ['WAL archiving is failing']
       : []),

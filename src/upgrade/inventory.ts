@@ -35,6 +35,7 @@ export interface ClusterInventory {
   readonly idlePhysicalSlots: readonly string[];
   readonly subscriptions: readonly string[];
   readonly readers: readonly string[];
+  readonly usesRadius: boolean;
   readonly archives: boolean;
   readonly archiverFails: boolean;
 }
@@ -66,6 +67,7 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
     || ',' || (SELECT reset_val FROM pg_settings WHERE name = 'session_preload_libraries') AS preloaded,
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
   ${REPLICATION},
+  EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method = 'radius') AS "usesRadius",
   current_setting('archive_mode') <> 'off'
     AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> '' AS archives,
   (SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false) FROM pg_stat_archiver) AS "archiverFails"

@@ -146,6 +146,11 @@ beforeAll(async () => {
   lab = Lab.open();
   repository = join(lab.folder, 'repository');
   const backup = { repository, retention: 9, schedule: { full: 0, incremental: 0, verify: 0 } };
+  // From version 18 on, initdb turns checksums on.
+  const hasChecksums = (await run([join(binDir(), 'initdb'), '--help'])).includes(
+    '--no-data-checksums',
+  );
+  const initdb = [{ 'wal-segsize': 1 }, ...(hasChecksums ? ['no-data-checksums'] : [])];
   const cluster = await Cluster.create(lab, {
     nodes: 1,
     haproxy: false,
@@ -154,7 +159,7 @@ beforeAll(async () => {
       retry_timeout: 20,
       postgresql: { parameters: { max_prepared_transactions: 1 } },
     },
-    config: { bootstrap: { initdb: [{ 'wal-segsize': 1 }] }, tenure: { backup } },
+    config: { bootstrap: { initdb }, tenure: { backup } },
   });
   node = cluster.node('n1');
   await start();

@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
+import { isAtLeast } from '../../src/base/program-versions.ts';
 import { PgBouncer as Console, type Endpoint } from '../../src/poolers/pgbouncer.ts';
 import { Renewal } from '../../src/poolers/renewal.ts';
-import { isAtLeast } from '../../src/poolers/versions.ts';
 import { connect, Lab, PostgresServer } from '../support/lab/index.ts';
 import { PgBouncer, POOLER_ADMIN } from '../support/lab/pgbouncer.ts';
 import { needs } from '../support/needs.ts';

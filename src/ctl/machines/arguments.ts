@@ -28,6 +28,7 @@ export interface InitOptions extends SetupOptions, InitBackupOptions {
   readonly tokenTtl: string;
   readonly certificateLifetime: string;
   readonly portOffset: string;
+  readonly postgresVersion?: string;
   readonly pgbouncer?: boolean;
   /** This option and `dnsName` are comma-separated lists. */
   readonly clientNetworks?: string;
@@ -293,6 +294,12 @@ function addInit(program: Command, run: Run): void {
     .option(
       '--scope <name>',
       'name of the cluster, unless --adopt finds one; with --restore-from, another name makes a copy',
+    )
+    .addOption(
+      new Option(
+        '--postgres-version <major>',
+        'version of PostgreSQL (default: the newest supported one that is installed)',
+      ).conflicts('adopt'),
     )
     .option('--token-uses <number>', 'how many machines the printed token admits', '2')
     .option('--token-ttl <duration>', 'how long that token is valid', '1h')

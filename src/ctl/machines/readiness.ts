@@ -1,6 +1,7 @@
 /** The conditions that a command verifies before it reports success, and the report. */
 
 import { messageOf } from '../../base/errors.ts';
+import { fixedIn, hasBehavior } from '../../base/program-versions.ts';
 import { sudo } from '../../base/system-commands.ts';
 import { RESTRICT_CLIENTS } from '../../config/access.ts';
 import { loadClientFile } from '../../config/client.ts';
@@ -194,9 +195,8 @@ async function warnOfOldPgBouncer(terminal: Terminal): Promise<void> {
   const version = await output(findProgram('pgbouncer') ?? 'pgbouncer', '--version').catch(
     () => '',
   );
-  const minor = Number(/^PgBouncer 1\.(\d+)/.exec(version)?.[1]);
-  if (minor < 21)
+  if (hasBehavior('lacksPreparedStatements', version))
     terminal.warn(
-      `\nWarning: PgBouncer 1.${minor} does not support prepared statements, which psycopg and asyncpg use by default. Turn them off in the driver, or install 1.21 or later.`,
+      `\nWarning: PgBouncer ${/\d+\.\d+/.exec(version)?.[0]} does not support prepared statements, which psycopg and asyncpg use by default. Turn them off in the driver, or install ${fixedIn('lacksPreparedStatements')} or later.`,
     );
 }

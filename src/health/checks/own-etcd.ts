@@ -1,5 +1,6 @@
 /** Whether the etcd that `init` set up has all its members, with the same data. */
 
+import { fixedIn } from '../../base/program-versions.ts';
 import { logCommand, serviceCommand, sudo } from '../../base/system-commands.ts';
 import { type OwnEtcdFacts, type Results, step } from '../facts.ts';
 
@@ -69,7 +70,9 @@ export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
       member: null,
       problem: `etcd ${unsafe[0]?.unsafeVersion} on ${names(unsafe)} can revoke live leases after a member was frozen.`,
       impact: 'A second primary can be elected if the first does not answer over REST.',
-      remedy: [step('Upgrade to etcd 3.4.31, 3.5.13 or later, on one machine at a time.')],
+      remedy: [
+        step(`Upgrade to etcd ${fixedIn('revokesLiveLeases')} or later, on one machine at a time.`),
+      ],
     };
 }
 

@@ -1,5 +1,6 @@
 /** Whether the PgBouncers in `tenure.poolers` admit their clients, and can hold them during a switchover. */
 
+import { fixedIn } from '../../base/program-versions.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { PoolerDiagnostics } from '../../protocol/diagnostics.ts';
 import {
@@ -176,7 +177,7 @@ function* checkVersion(facts: Facts, address: string, pooler: PoolerDiagnostics)
   const finding = warningsOn(address)(
     'poolers.startup-hang',
     `PgBouncer ${pooler.hangingVersion} runs with ignore_startup_parameters, which is the condition of CVE-2026-107349`,
-    'Unless the package has the fix of 1.26.1, a client without a password can make PgBouncer hang.',
+    `Unless the package has the fix of ${fixedIn('hangsBeforeLogin')}, a client without a password can make PgBouncer hang.`,
     'Update PgBouncer. Or move the names from ignore_startup_parameters to track_extra_parameters in pgbouncer.ini, and restart it',
   );
   const restart = step(

@@ -1,5 +1,6 @@
 /** pgbouncer.ini, and the edits that tenure-machine makes to it. */
 
+import { hasBehavior } from '../../base/program-versions.ts';
 import { serviceCommand } from '../../base/system-commands.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
@@ -47,8 +48,7 @@ export function pgbouncerConfig(
   version: string,
   serverCa: string | null = machine.layout.caCert,
 ): string {
-  const [, major = 0, minor = 0] = /(\d+)\.(\d+)/.exec(version)?.map(Number) ?? [];
-  const canTrack = major > 1 || minor >= 20;
+  const canTrack = hasBehavior('tracksExtraParameters', version);
   const { layout, ports } = machine;
   const route = routeOf(machine);
   return `; PgBouncer in front of this machine's HAProxy. After a change, run: ${serviceCommand('reload', 'tenure-pgbouncer')}

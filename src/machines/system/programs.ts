@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { clock } from '../../base/clock.ts';
 import { installAdvice } from '../../base/packages.ts';
+import { ADVISED_VERSION } from '../../base/program-versions.ts';
 import {
   type Account,
   currentAccount,
@@ -11,7 +12,6 @@ import {
   mayAccess,
 } from '../../base/users/account.ts';
 import { runOrThrow } from '../../postgres/exec/run.ts';
-import { NEWEST_VERSION } from '../../postgres/exec/tools.ts';
 
 /** Long enough for systemctl to stop a PostgreSQL server. */
 const TIMEOUT_MS = 300_000;
@@ -32,6 +32,6 @@ export function findOwner(): Account {
   const owner = isRoot() ? findAccount('postgres') : currentAccount();
   if (owner !== null) return owner;
   throw new Error(
-    `the user postgres does not exist: ${installAdvice('postgresql-common', `postgresql${NEWEST_VERSION}-server`)}`,
+    `the user postgres does not exist: ${installAdvice('postgresql-common', `postgresql${ADVISED_VERSION}-server`)}`,
   );
 }

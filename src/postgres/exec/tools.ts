@@ -1,7 +1,9 @@
 /** Which executables to run: the configured folder, PATH, or Debian's or Red Hat's folder for the right version. */
+
 import { accessSync, constants, readdirSync, realpathSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { isImage } from '../../base/container.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../base/program-versions.ts';
 import { PostgresError } from '../postgres.ts';
 import { readVersions, recordedBinDir, type Versions } from './versions.ts';
 
@@ -20,9 +22,6 @@ export type ToolName =
   | 'pg_upgrade'
   | 'pg_waldump'
   | 'vacuumdb';
-
-export const OLDEST_VERSION = 13;
-export const NEWEST_VERSION = 18;
 
 export class Tools {
   readonly #binDir: string;
@@ -54,6 +53,13 @@ export class Tools {
       if (executable(path)) return path;
     }
     throw new PostgresError(`${name} was not found in ${folders.join(', ')} (postgresql.bin_dir)`);
+  }
+
+  /** Every executable of that name in the folders that {@link find} searches, in its order. */
+  findAll(tool: ToolName, version: number | null): string[] {
+    return this.#folders(version)
+      .map((folder) => join(folder, this.nameOf(tool)))
+      .filter(executable);
   }
 
   /** Returns one error message for each tool that is not found. */

@@ -4,7 +4,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isImage } from '../../base/container.ts';
 import { installAdvice, thisSystem } from '../../base/packages.ts';
-import { NEWEST_VERSION, packagedBinDirs } from '../exec/tools.ts';
+import { ADVISED_VERSION } from '../../base/program-versions.ts';
+import { packagedBinDirs } from '../exec/tools.ts';
 
 const CONTRIB =
   `adminpack amcheck auth_delay auto_explain autoinc basic_archive bloom btree_gin btree_gist citext cube
@@ -15,7 +16,7 @@ const CONTRIB =
 
 export function serverAdvice(version: number | null, system = thisSystem()): string {
   const debian = version === null ? 'postgresql' : `postgresql-${version}`;
-  return installAdvice(debian, `postgresql${version ?? NEWEST_VERSION}-server`, system);
+  return installAdvice(debian, `postgresql${version ?? ADVISED_VERSION}-server`, system);
 }
 
 /** Null: this is not Tenure's image, or it has the version. */

@@ -214,7 +214,7 @@ test('what is refused', async () => {
   mkdirSync(old.dataDir);
   writeFileSync(join(old.dataDir, 'PG_VERSION'), '12\n');
   await expect(old.postgres.start('primary', null, 1000, noProgress, never)).rejects.toThrow(
-    '13 to 18',
+    '13 to 19',
   );
   const backup = await lab.node('p', { basebackup: [{ host: 'x' }] });
   await expect(backup.postgres.clone(foreign.upstream, noProgress, never)).rejects.toThrow(

@@ -2,12 +2,12 @@
 import { isIP } from 'node:net';
 import { isAbsolute, join } from 'node:path';
 import { valueAt } from '../../../base/objects.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../../base/program-versions.ts';
 import { isWildcard } from '../../../config/schema/address.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { asksForStandbyCluster } from '../../../core/model/settings.ts';
 import { MAX_MACHINES } from '../../../machines/registry.ts';
 import { type Machine, NAME } from '../../../machines/settings.ts';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../../postgres/exec/tools.ts';
 import { trustProblems } from '../setup/adopt.ts';
 import {
   hasOwnCertificate,

@@ -18,9 +18,9 @@ import { type Inventory, takeInventory } from '../../../postgres/probe/inventory
 import { enabledServiceProblems } from '../../../postgres/process/services.ts';
 import { formatConninfo, parseConninfo } from '../../../postgres/sql/conninfo.ts';
 import type { Step } from '../../../procedures/step-list.ts';
-import { findPostgres } from './checks.ts';
 import { debianClusters, releaseDebianCluster } from './debian.ts';
 import type { Host } from './install.ts';
+import { findPostgres } from './postgres-version.ts';
 
 const RESTART_MS = 3_600_000;
 /** Settings that main.yml sets itself, or that name a path of the adopted server's machine. */

@@ -1,11 +1,12 @@
 /** What must hold before a machine is set up. Every check returns its problems, so that all are named at once. */
-import { readdir, realpath } from 'node:fs/promises';
+
+import { readdir } from 'node:fs/promises';
 import type { Server } from 'node:net';
-import { dirname } from 'node:path';
 import { whyUnwritable } from '../../../backup/access-check.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { exists, isMissing } from '../../../base/files.ts';
 import { installAdvice } from '../../../base/packages.ts';
+import { isAtLeast, PROGRAMS, type ProgramName } from '../../../base/program-versions.ts';
 import { listenerAdvice } from '../../../base/system-commands.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { joinProblem, versionWarnings } from '../../../machines/etcd/versions.ts';
@@ -13,13 +14,6 @@ import { hostPort, listenAddress, localAddress } from '../../../machines/layout.
 import type { Machine } from '../../../machines/settings.ts';
 import { occupy } from '../../../machines/system/network.ts';
 import { findProgram, output } from '../../../machines/system/programs.ts';
-import {
-  NEWEST_VERSION,
-  OLDEST_VERSION,
-  parseVersion,
-  Tools,
-} from '../../../postgres/exec/tools.ts';
-import { serverAdvice } from '../../../postgres/requirements/packages.ts';
 import { isAside } from '../leave/files.ts';
 import { formerServerProblems, pathsToSetAside } from '../leave/former-data.ts';
 import { QUIET } from './backups/repository.ts';
@@ -27,21 +21,13 @@ import { dataDirProblems } from './data-directory.ts';
 import type { DebianCluster } from './debian.ts';
 import type { Host } from './install.ts';
 
-const PROGRAMS = {
-  openssl: { package: 'openssl', flag: 'version', least: [1, 1] },
-  etcd: { package: 'etcd-server', flag: '--version', least: [3, 4] },
-  haproxy: { package: 'haproxy', flag: '-v', least: [2, 6] },
-  pgbouncer: { package: 'pgbouncer', flag: '--version', least: [1, 16] },
-  pgbackrest: { package: 'pgbackrest', flag: 'version', least: [2, 41] },
-} as const;
-
-const POSTGRES_TOOLS = [
-  'initdb',
-  'pg_controldata',
-  'pg_waldump',
-  'pg_basebackup',
-  'pg_rewind',
-] as const;
+const VERSION_FLAGS: Readonly<Record<ProgramName, string>> = {
+  openssl: 'version',
+  etcd: '--version',
+  haproxy: '-v',
+  pgbouncer: '--version',
+  pgbackrest: 'version',
+};
 
 const minorOf = (text: string): string => /\d+\.\d+/.exec(text)?.[0] ?? 'of an unknown version';
 
@@ -50,22 +36,22 @@ export async function programProblems(
   { cluster, witness }: Machine,
   etcdVersion: string | null,
 ): Promise<string[]> {
-  const needed: Record<keyof typeof PROGRAMS, boolean> = {
+  const needed: Record<ProgramName, boolean> = {
     openssl: true,
     etcd: cluster.own_etcd,
     haproxy: !witness,
     pgbouncer: !witness && cluster.pgbouncer,
     pgbackrest: !witness && cluster.backup_repository !== undefined,
   };
-  const names = (Object.keys(needed) as (keyof typeof PROGRAMS)[]).filter((name) => needed[name]);
+  const names = (Object.keys(needed) as ProgramName[]).filter((name) => needed[name]);
   const checks = names.map(async (name) => {
-    const { package: source, flag, least } = PROGRAMS[name];
+    const { oldest } = PROGRAMS[name];
+    const source = name === 'etcd' ? 'etcd-server' : name;
     const path = findProgram(name);
     if (path === null) return `${name} is not installed: ${installAdvice(source, name)}`;
-    const version = minorOf(await output(path, flag).catch(() => ''));
-    const [major = 0, minor = 0] = version.split('.').map(Number);
-    if (!(major > least[0] || (major === least[0] && minor >= least[1])))
-      return `${path} is ${name} ${version}, but ${least.join('.')} or later is needed`;
+    const version = minorOf(await output(path, VERSION_FLAGS[name]).catch(() => ''));
+    if (!isAtLeast(version, oldest))
+      return `${path} is ${name} ${version}, but ${oldest} or later is needed`;
     const mismatch = name === 'etcd' && etcdVersion !== null && joinProblem(version, etcdVersion);
     return mismatch ? `${path} is ${mismatch}` : null;
   });
@@ -78,24 +64,6 @@ export async function warnAboutEtcd({ cluster }: Machine, { terminal }: Host): P
   if (path === null) return;
   const version = /\d+\.\d+\.\d+/.exec(await output(path, '--version'))?.[0] ?? '';
   for (const warning of versionWarnings(version)) terminal.warn(`Warning: ${warning}.`);
-}
-
-/** @param wanted the cluster's major version; null for the newest that is installed */
-export async function findPostgres(
-  wanted: number | null,
-): Promise<{ readonly binDir?: string; readonly problems: string[] }> {
-  const install = serverAdvice(wanted);
-  const tools = new Tools();
-  if (tools.missing(['postgres'], wanted).length > 0)
-    return { problems: [`PostgreSQL${wanted ? ` ${wanted}` : ''} is not installed: ${install}`] };
-  const path = await realpath(tools.find('postgres', wanted));
-  const version = parseVersion(await output(path, '--version')) ?? 0;
-  const [least, most] = wanted === null ? [OLDEST_VERSION, NEWEST_VERSION] : [wanted, wanted];
-  const binDir = dirname(path);
-  if (version >= least && version <= most)
-    return { binDir, problems: new Tools(binDir).missing(POSTGRES_TOOLS, version) };
-  const range = wanted ?? `${least} to ${most}`;
-  return { problems: [`${path} is PostgreSQL ${version}, but ${range} is needed: ${install}`] };
 }
 
 async function hasEntries(path: string): Promise<boolean> {

@@ -1,4 +1,5 @@
 /** `tenurectl init`: makes this machine the first of a new cluster. */
+
 import { exists } from '../../../base/files.ts';
 import { withCluster } from '../../../machines/cluster.ts';
 import { hostPort, portsOf } from '../../../machines/layout.ts';
@@ -32,7 +33,6 @@ import { readBackupSetup } from './backups/setup.ts';
 import {
   debianProblems,
   fileProblems,
-  findPostgres,
   occupyPorts,
   programProblems,
   warnAboutEtcd,
@@ -53,6 +53,7 @@ import {
   stopDebianSteps,
   writeFilesStep,
 } from './install.ts';
+import { findPostgres, majorVersionIn, wantedVersion } from './postgres-version.ts';
 
 const MAX_PORT_OFFSET = 57_000;
 const MIN_CERTIFICATE_SECONDS = 20;
@@ -144,6 +145,7 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
   const { cluster } = machine;
   const wanted = clusterFrom(host, options, undefined);
   const access = accessFrom(options);
+  const version = wantedVersion(options.postgresVersion, null) ?? undefined;
   await refuseOtherBackups(machine, options);
   refuseOtherOptions(machine, 'init', {
     '--scope': [options.scope, machine.scope],
@@ -151,6 +153,10 @@ async function resume(host: Host, machine: Machine, options: InitOptions): Promi
     '--address': [options.address, machine.address],
     '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
     '--zone': [options.zone, machine.zone],
+    '--postgres-version': [
+      version,
+      version && machine.bin_dir && (await majorVersionIn(machine.bin_dir)),
+    ],
     '--pgbouncer': [options.pgbouncer, cluster.pgbouncer],
     '--client-networks': [access.client_networks?.join(), machine.access?.client_networks?.join()],
     '--dns-name': [access.dns_names?.join(), machine.access?.dns_names?.join()],
@@ -203,7 +209,10 @@ async function begin(host: Host, options: InitOptions): Promise<Beginning> {
     ? (await checkInitdb()) === host.owner.name
     : adoption?.hasPassword === true;
   const cluster = backups.withSource(clusterFrom(host, options, adoption));
-  const postgres = adoption ? null : await findPostgres(backups.version);
+  const postgres = adoption
+    ? null
+    : await findPostgres(wantedVersion(options.postgresVersion, backups.version));
+  if (postgres?.notice) host.terminal.say(postgres.notice);
   const ownHost = hostPort(identity.address, portsOf(cluster).etcdClient);
   const machine = machineOf(host.layout, {
     scope,

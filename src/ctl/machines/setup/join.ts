@@ -51,7 +51,6 @@ import { warnOfRepository } from './backups/checks.ts';
 import {
   debianProblems,
   fileProblems,
-  findPostgres,
   occupyPorts,
   programProblems,
   warnAboutEtcd,
@@ -70,6 +69,7 @@ import {
   writeFilesStep,
 } from './install.ts';
 import { needProblems, withPresentBackup } from './need-checks.ts';
+import { findPostgres } from './postgres-version.ts';
 
 const MAX_CLOCK_DIFFERENCE_MS = 5000;
 

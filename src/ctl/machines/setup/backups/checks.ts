@@ -1,5 +1,5 @@
 /** What must hold before a machine uses a repository. */
-import { join } from 'node:path';
+
 import {
   backupProblem,
   directoryProblem,
@@ -14,9 +14,8 @@ import { shell } from '../../../../health/remedies.ts';
 import { hostPort } from '../../../../machines/layout.ts';
 import type { Machine } from '../../../../machines/settings.ts';
 import { occupy } from '../../../../machines/system/network.ts';
-import { output } from '../../../../machines/system/programs.ts';
-import { parseVersion } from '../../../../postgres/exec/tools.ts';
 import type { Terminal } from '../../../../procedures/terminal.ts';
+import { majorVersionIn } from '../postgres-version.ts';
 import { QUIET, repositoryConfig, type Stanza, unusedStanza } from './repository.ts';
 
 /** @param section undefined: the machine only restores, and takes no backups */
@@ -25,7 +24,7 @@ export async function backupProblems(
   section: Tree | undefined,
   restoredVersion: number | null,
 ): Promise<string[]> {
-  const version = binDir ? parseVersion(await output(join(binDir, 'postgres'), '--version')) : null;
+  const version = binDir ? await majorVersionIn(binDir) : null;
   const problems = [await programProblem(QUIET, restoredVersion ?? version)];
   if (section !== undefined) {
     problems.push(await directoryProblem(QUIET, repositoryConfig(section)));

@@ -14,8 +14,8 @@ import { requirementProblems } from '../../../../postgres/requirements/check.ts'
 import { readRequirements } from '../../../../postgres/requirements/read.ts';
 import type { InitOptions } from '../../arguments.ts';
 import { type Adoption, adoptedFrom, trustProblems } from '../adopt.ts';
-import { findPostgres } from '../checks.ts';
 import type { Host } from '../install.ts';
+import { findPostgres } from '../postgres-version.ts';
 import { readFormerSettings } from './former-settings.ts';
 import { withCatalogCopy } from './private-server.ts';
 import { changedCollations, dependentConditions, describeChanges } from './sort-order.ts';

@@ -1,0 +1,60 @@
+/** A cluster of `init` on machines with two versions of PostgreSQL. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
+import { Lab } from '../../support/lab/index.ts';
+import { needs } from '../../support/needs.ts';
+import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+
+const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
+const MAJOR = "SELECT current_setting('server_version_num')::int / 10000";
+
+describe(
+  'two versions',
+  needs(NEW > OLD, 'a newer PostgreSQL in TENURE_LAB_NEWER_BIN_DIR', { timeout: 400_000 }),
+  () => {
+    let lab: Lab;
+    let [db1, db2] = [] as unknown as [TestMachine, TestMachine];
+
+    beforeAll(() => {
+      vi.stubEnv('PATH', `${NEW_BIN_DIR}:${process.env.PATH}`);
+      lab = Lab.open();
+      const machine = siteIn(lab);
+      [db1, db2] = [machine('db1'), machine('db2')];
+    });
+    afterAll(async () => {
+      vi.unstubAllEnvs();
+      await lab.close();
+    });
+
+    it('init names the version that it would take', async () => {
+      expect(succeeded(await db1.run(...INIT, ...db1.identity, '--dry-run'))).toContain(
+        `Using PostgreSQL ${NEW} `,
+      );
+    });
+
+    it('init takes the version of its option, and join follows', async () => {
+      await db2.join(db1, tokenIn(await db1.setUp(...INIT, '--postgres-version', String(OLD))));
+      expect([await db1.values(MAJOR), await db2.values(MAJOR)]).toEqual([[OLD], [OLD]]);
+      const again = await db1.run(...INIT, ...db1.identity, '--postgres-version', String(NEW));
+      expect(again.text).toContain('was set up with another --postgres-version');
+    });
+
+    it(
+      'an upgrade names a rule for RADIUS',
+      needs(NEW >= 19, 'an upgrade to PostgreSQL 19'),
+      async () => {
+        const file = String((await db1.values('SHOW hba_file'))[0]);
+        const rules = readFileSync(file, 'utf8');
+        writeFileSync(
+          file,
+          `${rules}host all nobody 127.0.0.1/32 radius radiusservers=127.0.0.1 radiussecrets=x\n`,
+        );
+        const { text } = await db1
+          .ctl(...UPGRADE, '--dry-run')
+          .finally(() => writeFileSync(file, rules));
+        expect(text).toContain('does not start with the method radius');
+      },
+    );
+  },
+);
