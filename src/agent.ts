@@ -18,12 +18,13 @@ import {
   secretsOf,
   securityWarnings,
 } from './config/index.ts';
-import { Daemon, type MachineHooks } from './daemon/daemon.ts';
+import { Daemon, type DaemonHooks, type MachineHooks } from './daemon/daemon.ts';
 import { startAgain, takeLauncherVariables } from './daemon/launcher.ts';
 import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
 import { layoutWithDaemonFile } from './machines/layout.ts';
+import { runReportPart } from './postgres/exec/report-part.ts';
 import { PostgresError } from './postgres/postgres.ts';
 import { leaveRoot, validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
 
@@ -156,7 +157,7 @@ async function serve(
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
     { event: 'daemon.started' },
   );
-  const daemon = createDaemon(config, log, logger.mask, hooks);
+  const daemon = createDaemon(config, log, logger.mask, { ...hooks, ...reportHook(path, logger) });
   if (daemon === null) {
     await logger.close();
     return 1;
@@ -199,6 +200,18 @@ async function serve(
   return exit.code;
 }
 
+function reportHook(configFile: string | undefined, logger: RootLogger): DaemonHooks {
+  return {
+    report: (queryText) =>
+      runReportPart({
+        configFile,
+        environment: process.env,
+        queryText,
+        daemonLog: logger.recent(),
+      }),
+  };
+}
+
 /** The scope and the name are public, so masking one would reveal that it is also a password. */
 function secretsToMask(config: Config): readonly string[] {
   return secretsOf(config).filter((secret) => secret !== config.scope && secret !== config.name);
@@ -224,7 +237,7 @@ function createDaemon(
   config: Config,
   log: Log,
   mask: (text: string) => string,
-  hooks: MachineHooks,
+  hooks: DaemonHooks,
 ): Daemon | null {
   try {
     return new Daemon(config, log, mask, hooks);

@@ -48,6 +48,7 @@ let usedFile: string | undefined;
 const wiring: Wiring = {
   terminal,
   open,
+  configFile,
   runSql: async (request) =>
     (await import('./postgres/sql/user-query.ts')).runUserQuery(request, env),
   backup: async (globals) => {

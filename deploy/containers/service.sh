@@ -7,7 +7,15 @@ unit=${service##*/}
 
 if [ "$unit" = log ]; then
   service=${service%/log}
-  exec perl -pe 'BEGIN { $unit = shift; $| = 1 } s/^/$unit: /' "${service##*/}"
+  # A container cannot read its own output, so tenurectl report gets a copy. A failure to write it is ignored.
+  exec perl -pe '
+    BEGIN { ($unit, $folder) = splice @ARGV; $| = 1; umask 077; mkdir $folder; $path = "$folder/$unit" }
+    rename $path, "$path.1" if -s $path > 1e6;
+    if (open my $copy, ">>", $path) {
+      my @time = gmtime;
+      syswrite $copy, sprintf "%d-%02d-%02dT%02d:%02d:%02dZ %s", $time[5] + 1900, $time[4] + 1, @time[3, 2, 1, 0], $_;
+    }
+    s/^/$unit: /' "${service##*/}" "${service%/*/*}/logs"
 fi
 exec 2>&1
 

@@ -229,6 +229,16 @@ export const AREAS: readonly Area[] = [
     ],
   },
   {
+    name: 'tenurectl report',
+    sources: [
+      'src/ctl/report',
+      'src/machines/system/journal.ts',
+      'src/postgres/exec/report-part.ts',
+    ],
+    main: real('ctl/report/machines'),
+    more: [real('ctl/report/*'), systemd('report')],
+  },
+  {
     name: 'the REST API and metrics',
     sources: [
       'src/{api,monitor,protocol,status}',

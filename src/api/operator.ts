@@ -143,6 +143,8 @@ export interface Operator {
     readonly ttlMs: number | null;
     readonly slots: Readonly<Record<string, number>>;
   }) => Promise<{ readonly status: number; readonly text: string } | null>;
+  /** This member's part of `tenurectl report`. */
+  readonly report?: ((queryText: boolean) => Promise<{ gzip: string }>) | undefined;
   readonly diagnose?: () => Promise<Diagnostics>;
   /** The last collection. Null: there is none, or the key is not that of a member. */
   readonly diagnosticsFor?: (memberKey: string) => Promise<Diagnostics | null>;

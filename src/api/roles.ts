@@ -73,6 +73,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/diagnostics': 'admin',
   // Shows values that were removed from the configuration.
   'POST /api/db/config/history': 'admin',
+  'POST /api/db/report': 'admin',
   // Runs the notification command, and shows its output.
   'POST /api/db/notifications/test': 'admin',
   'GET /api/db/tokens': 'admin',

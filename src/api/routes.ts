@@ -25,6 +25,7 @@ import * as schemas from './openapi/schemas.ts';
 import { type Reply, reply } from './operator.ts';
 import { patroniBody } from './patroni.ts';
 import { REPLACEMENT_ROUTES } from './replacements.ts';
+import { REPORT_ROUTE } from './report.ts';
 import type { LazySchema, Route } from './route.ts';
 import { switchoverPlanRoute } from './switchover-plan.ts';
 import { TOKEN_ROUTES } from './tokens.ts';
@@ -288,6 +289,7 @@ export const ROUTES: readonly Route[] = [
   CONFIG_CHECK_ROUTE,
   CONFIG_HISTORY_ROUTE,
   DIAGNOSTICS_ROUTE,
+  REPORT_ROUTE,
   ...NOTIFICATION_ROUTES,
   ...TOKEN_ROUTES,
   ...KEY_ROUTES,

@@ -3,6 +3,8 @@ import { existsSync } from 'node:fs';
 
 /** runit's service directories. They do not exist in a container that runs only the daemon. */
 export const SERVICE_FOLDER = '/var/local/tenure/services';
+/** The newest output of each service, which deploy/containers/service.sh copies here. */
+export const LOG_FOLDER = '/var/local/tenure/logs';
 export const VOLUME = '/var/lib/postgresql';
 /** /etc/tenure and /var/lib/tenure are links into this directory. The name of no cluster has a dot. */
 export const MACHINE_FOLDER = `${VOLUME}/tenure.d`;

@@ -37,6 +37,7 @@ import { ROLES, type Role } from './member-selection.ts';
 import { setPause } from './pause.ts';
 import { type QueryOptions, query, type RunSql } from './query.ts';
 import { remove } from './remove.ts';
+import { addReport } from './report/arguments.ts';
 import { addSilences } from './silences/arguments.ts';
 import { demoteCluster, promoteCluster } from './sites/cluster-role.ts';
 import type { SiteOptions } from './sites/switchover-site.ts';
@@ -54,6 +55,8 @@ export interface Wiring {
   readonly machines?: () => Promise<MachineCommands>;
   /** Whether `init` or `join` set up this machine. */
   readonly isMachine?: () => boolean;
+  /** The configuration that `open` will read. Undefined: the environment alone. */
+  readonly configFile?: (globals: Globals) => string | undefined;
   readonly runImport?: RunImport;
   readonly editTools: () => Promise<EditTools>;
   /** Opens a session for each cluster, or for the configured one if none is named. */
@@ -91,6 +94,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   const commands = new Commands(program, wiring);
   addViews(program, commands);
   addDoctor(program, commands);
+  addReport(program, commands);
   addLeaderChanges(program, commands);
   addMemberCommands(program, commands);
   addConfiguration(program, commands);

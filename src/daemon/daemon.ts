@@ -89,7 +89,10 @@ export interface MachineHooks {
   readonly machines?: MachineSource;
 }
 
+export type DaemonHooks = MachineHooks & Pick<Operator, 'report'>;
+
 export class Daemon {
+  readonly #report: Operator['report'];
   readonly #config: Config;
   readonly #log: Log;
   readonly #policy: Policy;
@@ -129,7 +132,7 @@ export class Daemon {
     config: Config,
     baseLog: Log,
     mask?: (text: string) => string,
-    { beforeCycle, machines }: MachineHooks = {},
+    { beforeCycle, machines, report }: DaemonHooks = {},
   ) {
     const log = this.#withPosition(baseLog);
     const clock = this.#clock;
@@ -144,7 +147,7 @@ export class Daemon {
       useStoreUrls: (urls) => this.#etcd.useUrls(urls),
       renewUsers: (users) => this.#postgres.changeUsers(users),
     });
-    this.#log = log;
+    [this.#log, this.#report] = [log, report];
     for (const warning of this.#credentials.tls.warnings) named('config', log)('warning', warning);
     this.#policy = new Policy(config, named('config', log));
     this.#postgres = new LocalPostgres({
@@ -571,6 +574,7 @@ export class Daemon {
       agree: (request) => this.#runtime.failsafe.agree(request),
       pools: () => this.#poolerLoader.poolers?.pools(),
       diagnose: () => this.#health.diagnose(),
+      report: this.#report,
       diagnosticsFor: (key) => this.#health.diagnosticsFor(key),
       notifications: this.#notifications,
       reload: () => process.kill(process.pid, 'SIGHUP'),

@@ -87,6 +87,7 @@ test.each([
   ['POST', '/failover/trigger', {}, 403],
   ['POST', '/api/db/notifications/test', undefined, 403],
   ['POST', '/api/db/diagnostics', undefined, 403],
+  ['POST', '/api/db/report', undefined, 403],
   ['POST', '/api/db/tokens', { name: 'more', role: 'admin' }, 403],
   ['GET', '/api/db/tokens', undefined, 403],
 ])('an operator: %s %s %j gives %i', async (method, path, body, expected) => {

@@ -19,6 +19,7 @@ const EXEMPT = [
   // These concern root, or Debian's own service.
   'base/users/path-control.ts',
   'ctl/machines/root/',
+  'machines/system/journal.ts',
   'postgres/conf/start-conf.ts',
   'postgres/process/services.ts',
   // These have a branch for containers.

@@ -41,6 +41,8 @@ export interface RootLogger extends Logger {
   hide(secrets: readonly string[]): void;
   /** `text` without secrets, as the log would show it. */
   mask(text: string): string;
+  /** The newest lines, for `tenurectl report`: standard output cannot be read back. */
+  recent(): string;
   /** Flushes buffered lines for at most `ms` (default 200). Returns false if some were not written. */
   close(ms?: number): Promise<boolean>;
 }
@@ -69,6 +71,7 @@ export interface LogOptions {
 }
 
 const FLUSH_MS = 200;
+const RECENT_CHARACTERS = 128 * 1024;
 const MAXIMUM_WAITING = 1024 * 1024;
 
 const PINO_LEVEL = {
@@ -106,8 +109,15 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     options.file === undefined
       ? openSink(fd, maximum, onRecovered)
       : openFileSink(options.file, maximum, onRecovered);
+  const recent: string[] = [];
+  let recentLength = 0;
   const writer = pino(pinoOptions(options, redactor), {
-    write: writeAs(options, (line) => sink.write(line)),
+    write: writeAs(options, (line) => {
+      sink.write(line);
+      recent.push(line);
+      recentLength += line.length;
+      while (recentLength > RECENT_CHARACTERS) recentLength -= recent.shift()?.length ?? 0;
+    }),
   });
   const at =
     (level: 'debug' | 'info' | 'warn' | 'error' | 'fatal') =>
@@ -124,6 +134,7 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     writes: (level) => writer.isLevelEnabled(PINO_LEVEL[level]),
     hide: (secrets) => redactor.add(secrets),
     mask: (text) => redactor.text(text),
+    recent: () => recent.join(''),
     close: (ms = FLUSH_MS) => sink.close(ms),
   };
   return log;

@@ -13,6 +13,7 @@ export async function serveWhileHeld(layout: Layout, log: Log): Promise<void> {
   const machine = await readMachine(layout);
   const watch = new RecoveryWatch(machine, log);
   const server = await listen(machine, {
+    layout: machine.layout,
     recovery: watch,
     log,
     status: async () => ({ ready: false, applied: null, problems: [holdText(hold)] }),

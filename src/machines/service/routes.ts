@@ -1,10 +1,12 @@
 /** The requests that tenure-machine answers. callers.ts says what each kind of caller must prove. */
 import * as z from 'zod';
+import { runReportPart } from '../../postgres/exec/report-part.ts';
 import { restartRequestSchema } from '../../protocol/machine-services.ts';
 import { adoptionReport } from '../adoption/report.ts';
 import type { Cluster } from '../cluster.ts';
 import { answerEditSettings, answerOwnSettings, fileEditSchema } from '../daemon/requests.ts';
 import type { Overview } from '../health/overview.ts';
+import { type Layout, machineConfigFile } from '../layout.ts';
 import {
   applicationSchema,
   introductionSchema,
@@ -32,6 +34,7 @@ export interface Rounds {
 }
 
 export interface Backend {
+  readonly layout: Layout;
   readonly recovery: RecoveryWatch;
   /** @throws Error a recovery holds this machine */
   rounds(): Rounds;
@@ -95,6 +98,10 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     ...(await adoptionReport(databaseCluster(on).machine)),
     problems: (await on.rounds().overview()).problems,
   })),
+  // It never has query text, because a removed machine's certificate is enough.
+  '/report': route('database', z.object({}), ({ layout }) =>
+    runReportPart({ configFile: machineConfigFile(layout), environment: {}, queryText: false }),
+  ),
   '/recovery/report': route('database', movesSchema, (on, moves) => on.recovery.report(moves)),
   '/recovery/hold': route('database', holdSchema, (on, hold) => on.recovery.hold(hold)),
   '/recovery/release': route('database', releaseSchema, (on, { time }) =>

@@ -84,6 +84,7 @@ class MachineService implements Backend, Rounds {
   readonly #monitor: EtcdMonitor;
   readonly #schedule: RoundSchedule;
   readonly #watch: KeyWatch;
+  readonly layout: Layout;
   readonly recovery: RecoveryWatch;
   readonly healthReport: HealthReport;
   #lastRead: Snapshot | null = null;
@@ -101,6 +102,7 @@ class MachineService implements Backend, Rounds {
 
   constructor(machine: Machine, log: (line: string) => void) {
     this.#machine = machine;
+    this.layout = machine.layout;
     this.rotation = new RotationFollower(machine, {
       cluster: () => this.cluster,
       log,

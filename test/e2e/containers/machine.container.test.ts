@@ -78,6 +78,17 @@ it.each([
   await exec('tenure-health --wait 30');
 });
 
+it("puts the services' output into a report, without query text", async () => {
+  await exec(
+    "! psql -h /run/postgresql -p 5442 -U shop -c 'planted_statement'; tenurectl --strict report -o /tmp/r.tar.gz",
+  );
+  expect(await docker('logs', name)).toContain('planted_statement');
+  const logs = await exec("tar -xzOf /tmp/r.tar.gz --wildcards '*/logs/*'");
+  expect(logs).toContain('database system is ready');
+  expect(logs).toContain('PgBouncer');
+  expect(logs).not.toContain('planted_statement');
+});
+
 it('logs nothing for a health check', async () => {
   const logins = async () =>
     (await docker('logs', name)).match(/rewinder|tenure_pgbouncer|SSL/g)?.length;

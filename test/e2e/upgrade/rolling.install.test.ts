@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { RecordFile } from '../../../src/base/record-file.ts';
+import { extract } from '../../ctl/report/reports.ts';
 import {
   CHECKOUT,
   Cluster,
@@ -117,6 +118,15 @@ it.each(CASES)(
     // Each version leads the other, and obeys the other's tenurectl.
     await restartWith(CHECKOUT, first);
     await expectLeader(second);
+    const archive = join(lab.path('reports'), 'mixed.tar.gz');
+    await tenurectl(CHECKOUT, second, 'report', '-o', archive);
+    const report = extract(archive);
+    for (const { name } of [first, second])
+      expect(report[`members/${name}/decisions.jsonl`]).toContain('"observation"');
+    expect(report[`members/${third.name}/api/patroni.json`]).toContain('"rule"');
+    expect(report['README.txt']).toContain(
+      `${third.name}, configuration and logs: its daemon: it runs Patroni or an older Tenure`,
+    );
     await switchOver(CHECKOUT, first);
     await switchOver(previous, third);
     await restartWith(CHECKOUT, second);

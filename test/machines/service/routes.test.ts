@@ -62,7 +62,7 @@ const ADMITTED = [
     ['database', 'removed', 'witness'],
   ],
   [
-    ['/adoption', '/recovery/report', '/recovery/hold', '/recovery/release'],
+    ['/adoption', '/report', '/recovery/report', '/recovery/hold', '/recovery/release'],
     ['database', 'removed'],
   ],
   [['/own-settings', '/edit-settings'], ['database']],

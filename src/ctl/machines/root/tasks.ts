@@ -3,16 +3,22 @@
  * only choose among fixed texts, or are checked here.
  */
 import { chown, mkdir, readFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { packageFile } from '../../../base/assets.ts';
-import { exists, writeAtomically } from '../../../base/files.ts';
+import { exists } from '../../../base/files.ts';
 import { controlOf, isOperator } from '../../../base/users/path-control.ts';
 import { type Layout, newDataFolder } from '../../../machines/layout.ts';
 import { isEmpty, PLAIN_PATH } from '../../../machines/system/folders.ts';
 import { findOwner, output } from '../../../machines/system/programs.ts';
 import { type ServiceChoice, servicesOf } from '../../../machines/system/services.ts';
 import { prepareFormerUnit, renameDaemon, restoreFormerUnit } from './former-unit.ts';
-import { disableServices, updatePgBouncerUnit, writeDataDropIn } from './units.ts';
+import {
+  disableServices,
+  updatePgBouncerUnit,
+  writeDataDropIn,
+  writeJournalUnits,
+  writeUnlessThere,
+} from './units.ts';
 
 /** The .deb installs these itself, and lacks the sources. */
 const PACKAGE_RULES = [
@@ -75,6 +81,7 @@ export const ROOT_TASKS = {
       if (file !== null) await writeUnlessThere(path, await readFile(file, 'utf8'));
     }
     await updatePgBouncerUnit(layout);
+    await writeJournalUnits(layout);
     await output('systemctl', 'daemon-reload');
     await output('systemctl', 'enable', '--now', ...services.map(({ unit }) => unit));
   },
@@ -84,9 +91,4 @@ export const ROOT_TASKS = {
 function debianUnit(instance: string): string {
   if (/^[\d.]+-[\w.-]+$/.test(instance)) return `postgresql@${instance}.service`;
   throw new Error(`${JSON.stringify(instance)} is not a valid name of a Debian cluster`);
-}
-
-async function writeUnlessThere(path: string, text: string): Promise<void> {
-  await mkdir(dirname(path), { recursive: true });
-  if (!(await exists(path))) await writeAtomically(path, text, 0o644);
 }

@@ -3,6 +3,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { exists, readIfThere, writeAtomically, writeIfChanged } from '../../../base/files.ts';
 import type { Layout } from '../../../machines/layout.ts';
+import { JOURNAL_UNITS } from '../../../machines/system/journal.ts';
 import { output } from '../../../machines/system/programs.ts';
 import { servicesOf, withLauncher } from '../../../machines/system/services.ts';
 
@@ -22,6 +23,16 @@ export async function updatePgBouncerUnit(layout: Layout): Promise<void> {
   if (text !== null) await writeIfChanged(path, withLauncher(text, layout), 0o644);
 }
 
+export async function writeUnlessThere(path: string, text: string): Promise<void> {
+  await mkdir(dirname(path), { recursive: true });
+  if (!(await exists(path))) await writeAtomically(path, text, 0o644);
+}
+
+export async function writeJournalUnits(layout: Layout): Promise<void> {
+  for (const [path, text] of Object.entries(JOURNAL_UNITS))
+    await writeUnlessThere(join(layout.units, path), text);
+}
+
 /** After an upgrade of Tenure. It stops nothing that serves clients. @returns false if the machine is not in service */
 export async function updateServices(layout: Layout): Promise<boolean> {
   if ((await stateOf('tenure-machine', 'UnitFileState')) !== 'enabled') return false;
@@ -31,6 +42,7 @@ export async function updateServices(layout: Layout): Promise<boolean> {
   const isNew = isDatabase && !(await exists(join(layout.units, name)));
   if (isNew) await writeAtomically(join(layout.units, name), text, 0o644);
   await updatePgBouncerUnit(layout);
+  await writeJournalUnits(layout);
   await output('systemctl', 'daemon-reload');
   if (isNew || (await stateOf(PGBOUNCER, 'UnitFileState')) === 'enabled')
     await output('systemctl', 'enable', '--now', PGBOUNCER);
