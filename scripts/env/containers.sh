@@ -17,6 +17,7 @@
 #   --debian N   the release on the systemd machines: 13 (default) or 12
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
+#   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one
 # Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FOLDER/NAME the reason is in
 # FOLDER/NAME.unavailable and results are in FOLDER/NAME.TASK. Installs what is missing from Debian
 # (docker.io, debootstrap, docker-compose) and removes everything else that it made; with
@@ -30,8 +31,10 @@ buildkit=
 no_tutorial=
 postgres=
 release=13
+from=d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7
 while [ $# -gt 0 ]; do
   case $1 in
+    --from) from=${2:?--from needs a commit}; shift 2; continue ;;
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) release=${2:?--debian needs 12 or 13}; shift 2; continue ;;
@@ -45,7 +48,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in
-  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos | hosts | time_hosts | time_compose | adoption | time_adoption] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos | hosts | time_hosts | time_compose | adoption | time_adoption] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
 case $release in
   12) machine_suite=bookworm ;;
@@ -86,7 +89,7 @@ if ! docker info > /dev/null 2>&1; then
     say "starting again as root, for an engine of its own"
     [ -n "$cache" ] || rm -rf "$engine_work"
     exec sudo -n env PATH="$PATH" TENURE_TEST_REPORT="$report" TENURE_CONTAINERS_CACHE="$cache" \
-      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" --debian "$release" $buildkit $no_tutorial $tasks "$@"
+      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" --debian "$release" --from "$from" $buildkit $no_tutorial $tasks "$@"
   fi
   why=$(engine_obstacle)
   if [ -n "$why" ]; then
@@ -230,13 +233,13 @@ if [ -n "$packaging" ]; then
   deb=$PWD/$(tail -n 1 "$engine_work/package.log")
   say "built ${deb##*/}"
 fi
-# The first release with init, from which tutorial.release and tutorial.system upgrade.
+# The release from which tutorial.release and tutorial.system upgrade.
 previous_deb=
 case $no_tutorial$tasks:$* in
   --no-tutorial*) ;;
   *tests*:* | *tutorial: | *tutorial:-* | *tutorial:*release* | *tutorial:*system*)
     previous=$engine_work/previous
-    checkout d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7 "$previous"
+    checkout "$from" "$previous"
     (cd "$previous" && npm run --silent --prefer-offline package) > "$previous.log" 2>&1 || { cat "$previous.log" >&2; exit 1; }
     previous_deb=$previous/$(tail -n 1 "$previous.log")
     say "built the earlier release's ${previous_deb##*/}"
@@ -259,7 +262,7 @@ beside_containers() {
     TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
     TENURE_TEST_MACHINE="$images/machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
     TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni" TENURE_TEST_IMAGE_FILE="$engine_work/tenure.tar" \
-    TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" \
+    TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_PREVIOUS_COMMIT="$from" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.$task$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"
 }

@@ -215,7 +215,8 @@ describe('docker-compose.yml', () => {
     const config = async () => (await cluster.rest(await cluster.whole(), '/config')).json;
     const psql = async (sql: string) =>
       (await cluster.exec(await cluster.whole(), 'psql', '-Atc', sql)).output.trim();
-    await writer.stop();
+    // `npm run test:upgrade` runs this test alone, and selects it by its title.
+    await writer?.stop();
     await cluster.compose(['down', '--volumes', '--timeout', '0']);
     cluster.removeApplicationSecret();
     await cluster.compose(['up', '-d', '--no-build'], told('TENURE_TEST_PREVIOUS_IMAGE'));

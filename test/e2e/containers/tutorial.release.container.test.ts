@@ -1,4 +1,4 @@
-/** A cluster from the .deb of release d07aee3a, with edited files, is upgraded and moves its settings into /config. */
+/** A cluster from the .deb of an earlier release, with edited files, is upgraded and moves its settings into /config. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SteadyWriter } from '../../support/lab/index.ts';
 import {
@@ -15,13 +15,17 @@ import { Machines } from './machines.ts';
 import { loginAt, Tutorial } from './tutorial.ts';
 
 const machines = new Machines('198.18.3.');
+const tutorial = new Tutorial(machines);
 const db = (number: number) => machines.get(`db${number}`);
 const ctl = (number: number, args: string) => db(number).run(`sudo tenurectl ${args}`);
 const onAll = (sql: string) => Promise.all(machines.all.map((one) => psql(one, sql)));
 
+/** Later releases have migrate-config, and keep pg_hba in /config and work_mem in tenure.default_parameters. */
+const FIRST_WITH_INIT = told('TENURE_TEST_PREVIOUS_COMMIT').startsWith('d07aee3a');
+const OWN_WORK_MEM = FIRST_WITH_INIT ? 's/^    work_mem: .*/' : 's/^  parameters:$/&\\n';
 const EDITS = `cd /etc/tenure
   sed -i 's/^  pg_hba:$/&\\n    - host all bob all reject # Bob has left/; s/^  parameters:$/&\\n    random_page_cost: 1.1/' main.yml
-  test $HOSTNAME != db2 || sed -i 's/^    work_mem: .*/    work_mem: 32MB # for reports/' main.yml
+  test $HOSTNAME != db2 || sed -i '${OWN_WORK_MEM}    work_mem: 32MB # for reports/' main.yml
   sed -i 's/^global$/&\\n    description edited/' haproxy.cfg
   systemctl reload tenure@main`;
 const IN_FORCE = `SELECT setting FROM pg_settings WHERE name IN ('archive_command', 'archive_mode', 'random_page_cost', 'shared_buffers', 'work_mem') ORDER BY name;
@@ -41,6 +45,8 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     }
     await ctl(1, 'init --scope shop --stop-postgresql --backup-repository /mnt/backups');
     for (const number of [2, 3]) await joinThrough(db(1), db(number));
+    if (!FIRST_WITH_INIT)
+      await ctl(1, "edit-config --force --add postgresql.pg_hba='host all bob all reject'");
     for (const one of machines.all) await one.run(asRoot(EDITS));
     for (const one of machines.all)
       await eventually(one, "sudo -iu postgres psql -Atc 'SHOW random_page_cost'", /^1\.1$/);
@@ -51,9 +57,9 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     await writer?.stop();
     await machines.remove();
   });
-  stopAtFirstFailure(machines, new Tutorial(machines));
+  stopAtFirstFailure(machines, tutorial);
 
-  it('is not migrated while a machine has that release', async () => {
+  it.runIf(FIRST_WITH_INIT)('is not migrated while a machine has that release', async () => {
     await db(1).run('sudo dpkg -i new.deb');
     await expect(ctl(1, 'migrate-config --force')).rejects.toThrow(
       /db2.*db3.*Nothing was changed/s,
@@ -61,7 +67,8 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
   });
 
   it('runs the new release after one rolling restart, with the same settings', async () => {
-    for (const number of [2, 3]) await db(number).run('sudo dpkg -i new.deb');
+    for (const number of FIRST_WITH_INIT ? [2, 3] : [1, 2, 3])
+      await db(number).run('sudo dpkg -i new.deb');
     await eventually(db(1), 'sudo tenurectl doctor || true', /services\.outdated/);
     await ctl(1, 'restart --rolling --pending --force');
     expect((await db(1).type('sudo tenurectl doctor')).output).not.toContain('services.outdated');
@@ -82,7 +89,14 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
       /random_page_cost.*bob all reject.*\/mnt\/backups/s,
     );
     const file = await db(2).run('sudo cat /etc/tenure/main.yml');
-    for (const edit of ['32MB # for reports', 'Bob has left']) expect(file).toContain(edit);
+    expect(file).toContain('32MB # for reports');
+    if (FIRST_WITH_INIT) expect(file).toContain('Bob has left');
+    await expect(ctl(1, 'revert-config --force')).rejects.toThrow('migrate-config moved');
+  });
+
+  it('lists and undoes a change, as the manual shows', async () => {
+    await tutorial.follow('Listing and undoing changes', 'operations');
+    expect(await onAll('SHOW lock_timeout')).toEqual(['0', '0', '0']);
   });
 
   it('is then changed by edit-config', async () => {

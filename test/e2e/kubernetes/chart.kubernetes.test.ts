@@ -68,6 +68,7 @@ afterEach(async ({ task }) => {
 
 afterAll(() => writer?.stop());
 
+// `npm run test:upgrade` runs this test alone, and selects it by its title.
 it('runs the earlier chart with this image, and keeps its settings through an upgrade', async () => {
   const archive = ['archive', EARLIER_RELEASE, 'deploy/helm/tenure'];
   await execa('git', ['-c', `safe.directory=${CHECKOUT}`, ...archive], { cwd: CHECKOUT }).pipe(
