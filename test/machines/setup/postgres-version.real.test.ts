@@ -1,10 +1,10 @@
-/** A cluster of `init` on machines with two versions of PostgreSQL. */
+/** A cluster of `init` on machines with two versions of PostgreSQL, from its set-up to a switchover after an upgrade. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
-import { Lab } from '../../support/lab/index.ts';
+import { Lab, waitFor } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
-import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 
 const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
 const MAJOR = "SELECT current_setting('server_version_num')::int / 10000";
@@ -56,5 +56,23 @@ describe(
         expect(text).toContain('does not start with the method radius');
       },
     );
+
+    it('the upgraded cluster has its rows and its defaults, and switches over', async () => {
+      await db1.values('CREATE TABLE t AS SELECT 7 AS n');
+      succeeded(await db1.ctl(...UPGRADE));
+      succeeded(await db1.ctl('upgrade', '--finish', '--force'));
+      const unsettled = `SELECT name FROM pg_settings
+      WHERE pending_restart OR name = 'max_locks_per_transaction' AND setting <> boot_val`;
+      expect([await db1.values(unsettled), await db2.values(unsettled)]).toEqual([[], []]);
+      await waitFor(
+        'a switchover',
+        120_000,
+        async () => succeeded(await db1.ctl('switchover', '--candidate', 'db2', '--force')),
+        1000,
+      );
+      expect(
+        await db1.values(`${MAJOR} AS major, n, host(inet_server_addr()) FROM t`, PORTS.primary),
+      ).toEqual([NEW, 7, db2.address]);
+    });
   },
 );
