@@ -14,7 +14,8 @@
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   --no-tutorial  the task tests without the tutorial, its image and the .deb
-#   --debian N   the release on the systemd machines: 13 (default) or 12
+#   --debian N   the release on the systemd machines: 13 (default) or 12; or unstable-MAJOR, Debian unstable with that
+#                PostgreSQL, which may come from experimental
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
 #   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one
@@ -37,7 +38,7 @@ while [ $# -gt 0 ]; do
     --from) from=${2:?--from needs a commit}; shift 2; continue ;;
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
-    --debian) release=${2:?--debian needs 12 or 13}; shift 2; continue ;;
+    --debian) release=${2:?--debian needs 12, 13 or unstable-MAJOR}; shift 2; continue ;;
     tests | tutorial | bench | benchmark | chaos | hosts | time_hosts | time_compose | adoption | time_adoption) tasks="$tasks $1"; shift; continue ;;
     postgres) shift; postgres=postgres${1:-} ;;
     postgres[0-9]*) postgres=$1 ;;
@@ -50,10 +51,12 @@ done
 case $tasks in
   '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | bench | benchmark | chaos | hosts | time_hosts | time_compose | adoption | time_adoption] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
 esac
+machine_postgres=
 case $release in
   12) machine_suite=bookworm ;;
   13) machine_suite=trixie ;;
-  *) echo "--debian: found \"$release\"; allowed: 12, 13" >&2; exit 2 ;;
+  unstable-[1-9][0-9]) machine_suite=sid machine_postgres=${release#unstable-} ;;
+  *) echo "--debian: found \"$release\"; allowed: 12, 13, unstable-MAJOR" >&2; exit 2 ;;
 esac
 last=${tasks##* }
 report=${TENURE_TEST_REPORT:-}
@@ -223,7 +226,7 @@ rclone=
 if [ -n "$packaging" ]; then
   rclone=$(sh scripts/env/rclone.sh)
   debian_image "$machine_suite"
-  build machine --build-arg BASE="$debian" -f test/e2e/containers/machine.Dockerfile
+  build machine --build-arg BASE="$debian" --build-arg POSTGRES="$machine_postgres" -f test/e2e/containers/machine.Dockerfile
   case $tasks in
     *benchmark*) build benchmark --build-arg BASE="$images/machine" -f scripts/bench/tutorial/machine.Dockerfile ;;
     *adoption*) build patroni --build-arg BASE="$images/machine" -f test/e2e/containers/patroni.Dockerfile ;;

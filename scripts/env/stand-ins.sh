@@ -18,7 +18,7 @@ stand_in_debian() {
   # As the public image has it: what is thrown away when it breaks need not be on the disk at every step.
   mkdir -p "$root/etc/dpkg/dpkg.cfg.d"
   echo force-unsafe-io > "$root/etc/dpkg/dpkg.cfg.d/docker-apt-speedup"
-  if [ "$2" = forky ]; then
+  if [ "$2" = forky ] || [ "$2" = sid ]; then
     # Not released: its index is valid for a week, and a mirror may be further behind. Signatures are checked all the same.
     mkdir -p "$root/etc/apt/apt.conf.d"
     echo 'Acquire::Check-Valid-Until "false";' > "$root/etc/apt/apt.conf.d/lagging-mirror"

@@ -3,11 +3,18 @@
 ARG BASE
 FROM ${BASE}
 ENV LANG=C.UTF-8
-RUN apt-get update \
+# On Debian unstable: the major version. One that is still in experimental needs the libpq of that suite, and has no pg_cron.
+ARG POSTGRES=
+RUN if [ -n "$POSTGRES" ]; then \
+      echo 'deb http://deb.debian.org/debian experimental main' > /etc/apt/sources.list.d/experimental.list \
+      && printf 'Package: libpq5\nPin: release a=experimental\nPin-Priority: 500\n' > /etc/apt/preferences.d/libpq; \
+    fi \
+ && apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      systemd dbus sudo curl iproute2 procps postgresql etcd-server etcd-client haproxy \
+      systemd dbus sudo curl iproute2 procps "postgresql${POSTGRES:+-$POSTGRES}" etcd-server etcd-client haproxy \
  && apt-get clean \
- && apt-get install -y --no-install-recommends --download-only pgbouncer pgbackrest needrestart "postgresql-$(ls /usr/lib/postgresql)-cron" \
+ && apt-get install -y --no-install-recommends --download-only pgbouncer pgbackrest needrestart \
+      $(apt-cache pkgnames "postgresql-$(ls /usr/lib/postgresql)-cron") \
  && mkdir /var/cache/optional && mv /var/cache/apt/archives/*.deb /var/cache/optional/ \
  && rm -rf /var/lib/apt/lists/* /usr/sbin/policy-rc.d \
  && : > /etc/machine-id \
