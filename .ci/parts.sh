@@ -20,6 +20,14 @@ suite() {
 # Runs test files with the programs that test.sh provides, on the build that exists.
 files() { TENURE_TEST_PART=files sh scripts/env/test.sh "$@"; }
 
+# unstable NAME VERSIONS FILE...
+# Runs test files on Debian's newest programs. The second try of `suite` would use the installed ones.
+unstable() {
+  title "$1"
+  reports+=("$folder/$1")
+  TENURE_TEST_REPORT=$folder/$1 sh scripts/env/test-unstable.sh "${@:2}" || status=1
+}
+
 # The exit code of a run that failed but broke no guarantee (test/support/lab/failures.ts).
 HARMLESS=75
 

@@ -179,6 +179,11 @@ export const AREAS: readonly Area[] = [
     ],
   },
   {
+    name: 'the versions of the programs',
+    sources: ['src/base/program-versions.ts', 'src/postgres/wal', 'scripts/env/*unstable*'],
+    more: ['unstable-*'],
+  },
+  {
     name: 'rolling restart and drain',
     sources: ['src/procedures', 'src/ctl/maintenance', 'src/ctl/maintenance/{drain,rolling}'],
     main: real('ctl/maintenance/rolling/rolling'),

@@ -48,7 +48,7 @@ it('each job fits into the 20 minutes that the common part leaves', () => {
   expect(JOBS.filter(({ minutes }) => minutes > 20)).toEqual([]);
 });
 
-it.each(sharesOf(10))('the part %s of a release fits into 45 minutes', (share) => {
+it.each(sharesOf(12))('the part %s of a release fits into 45 minutes', (share) => {
   // The files that run side by side take about seven.
   expect(minutesOf(jobsOf(share).filter(({ alone }) => alone))).toBeLessThanOrEqual(38);
 });

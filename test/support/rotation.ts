@@ -154,6 +154,10 @@ const LONE_JOBS: readonly Job[] = [
   // Debian 12 has Patroni 3.
   job('adoption12', 14, 'test/e2e/containers/adoption.etcd.container.test.ts'),
   job('postgres17', 10),
+  ...['18', '19'].map((major) => job(`unstable-${major}`, 4)),
+  ...['17-18', '17-19', '18-19'].map((majors) => job(`unstable-upgrade-${majors}`, 3)),
+  ...['18', '19'].map((major) => job(`unstable-disk-${major}`, 6)),
+  ...['18', '19'].map((major) => job(`unstable-tutorial-${major}`, 9)),
   ...MACHINE_FILES.filter((file) => file !== tutorial('release')).map((file) =>
     job('debian13', 9, file),
   ),
