@@ -24,7 +24,7 @@ import {
   missingFromRepository,
   readArchiver,
 } from './primary-archiver.ts';
-import { PromotionPause } from './promotion-pause.ts';
+import { PromotionDelay } from './promotion-delay.ts';
 import { gapText, isInHistory } from './restore-window.ts';
 import { isFormerSystem } from './stanza.ts';
 import { type State, shortened } from './state.ts';
@@ -107,7 +107,7 @@ async function backupsOfPrimary(
 export class RecoveryWatch {
   readonly #options: WatchOptions;
   readonly #task: Task;
-  readonly #pause = new PromotionPause();
+  readonly #promotionDelay = new PromotionDelay();
   #last = { at: Number.NEGATIVE_INFINITY, jobs: '', archiverMs: 0 };
   #listedAt = Number.NEGATIVE_INFINITY;
   #listing: { readonly directory: string; readonly segments: ArchiveListing } | null = null;
@@ -140,7 +140,7 @@ export class RecoveryWatch {
     const { name, role, state, cluster } = snapshot();
     const status = this.#options.status();
     const leads = cluster?.leader?.name === name && role === 'primary' && state === 'running';
-    if (this.#pause.holds(clock, { role }) || !status || !leads) {
+    if (this.#promotionDelay.holds(clock, { role }) || !status || !leads) {
       this.#last.jobs = '';
       return;
     }

@@ -8,7 +8,7 @@ import type { BackupStatus } from '../protocol/backup-status.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type AttemptContext, RunningAttempt } from './attempt.ts';
 import { Coordinator, type LeaderFacts } from './coordinator.ts';
-import { PromotionPause } from './promotion-pause.ts';
+import { PromotionDelay } from './promotion-delay.ts';
 import { statusOf } from './schedule.ts';
 import { type Attempt, changeAttempt, failAttempt, type State, turnedOff } from './state.ts';
 
@@ -31,7 +31,7 @@ interface Activity {
 export class BackupService {
   readonly #options: ServiceOptions;
   readonly #closed = new AbortController();
-  readonly #pause = new PromotionPause();
+  readonly #promotionDelay = new PromotionDelay();
   #wake = new AbortController();
   #state: State | null = null;
   #readAt = Number.NEGATIVE_INFINITY;
@@ -120,9 +120,10 @@ export class BackupService {
     if (this.#closed.signal.aborted) return;
     await this.#takePart();
     const facts = this.#leaderFacts();
-    const pauses = this.#pause.holds(clock, this.#options.snapshot()) && this.#state?.job === null;
+    const isDelayed =
+      this.#promotionDelay.holds(clock, this.#options.snapshot()) && this.#state?.job === null;
     if (facts === null) this.#coordinator = null;
-    else if (!pauses) {
+    else if (!isDelayed) {
       this.#coordinator ??= new Coordinator(this.#options, this.#closed.signal);
       await this.#coordinator.step(this.#state, facts);
     }

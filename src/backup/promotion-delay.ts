@@ -1,15 +1,15 @@
 import type { Clock } from '../base/clock.ts';
 import type { Snapshot } from '../status/status.ts';
 
-const PAUSE_MS = 5000;
+const DELAY_MS = 5000;
 
 /** Keeps a new primary's routine runs of pgBackRest out of the seconds in which all clients reconnect. */
-export class PromotionPause {
+export class PromotionDelay {
   #standbyAt = Number.NEGATIVE_INFINITY;
 
   /** To be called in every cycle, also on a standby. */
   holds(clock: Pick<Clock, 'now'>, { role }: Pick<Snapshot, 'role'>): boolean {
     if (role === 'replica') this.#standbyAt = clock.now();
-    return clock.now() - this.#standbyAt < PAUSE_MS;
+    return clock.now() - this.#standbyAt < DELAY_MS;
   }
 }
