@@ -12,6 +12,9 @@ const contexts = new WeakMap<PeerTls, SecureContext>();
 /** Largest answer that is read, bytes. A cluster of hundreds of members stays far below. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
 
+/** A request may wait for an hour. Ten failed probes after this time end it, if the server's machine is lost. */
+const KEEPALIVE_MS = 20_000;
+
 /** Basic authentication for requests that change something, or null for none. */
 export type Credentials = { readonly username: string; readonly password: string } | null;
 
@@ -84,6 +87,7 @@ export function sendRequest<T>(
   return new Promise((resolve, reject) => {
     const open = options.protocol === 'https:' ? httpsRequest : httpRequest;
     const request = open({ agent: false, ...options });
+    request.setSocketKeepAlive(true, KEEPALIVE_MS);
     // One timer covers the DNS lookup, the connection and the body, so a slow response cannot extend it.
     const timer =
       timeoutMs === undefined
