@@ -8,6 +8,7 @@ import { settingLine } from '../postgres/conf/conftext.ts';
 import type { RunResult } from '../postgres/exec/run.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
 import { withSyncfs } from '../postgres/provision/syncfs.ts';
+import { dataVersion } from '../postgres/sql/connect.ts';
 import { writePgpass } from '../postgres/sql/conninfo.ts';
 import { deleteFile, deleteTree } from '../replacement/logged-files.ts';
 import { emptyFolder, workFolder } from './directories.ts';
@@ -64,6 +65,16 @@ export function initdbOptions(
   ];
 }
 
+/** From PostgreSQL 19 on, the same `max_locks_per_transaction` gives half as many locks. */
+export function restoreSettings(
+  { restoreSettings: old }: Pick<ClusterInventory, 'restoreSettings'>,
+  from: number,
+  to: number,
+): Readonly<Record<string, string>> {
+  if (from >= 19 || to < 19) return old;
+  return { ...old, max_locks_per_transaction: String(2 * Number(old.max_locks_per_transaction)) };
+}
+
 /** The cluster listens only on pg_upgrade's private socket until it gets the member's configuration files. */
 export async function createCluster(conversion: Conversion): Promise<string> {
   const { parts, dataDir, folder, inventory, version, newBinDir } = conversion;
@@ -75,7 +86,11 @@ export async function createCluster(conversion: Conversion): Promise<string> {
     // The directory is synced after pg_upgrade.
     args: ['-D', folder, '--no-sync', '--auth=trust', ...options],
   });
-  const settings = Object.entries({ ...inventory.restoreSettings, listen_addresses: '' });
+  const from = await dataVersion({ ...parts.places, dataDir });
+  const settings = Object.entries({
+    ...restoreSettings(inventory, from, version),
+    listen_addresses: '',
+  });
   await appendFile(join(folder, 'postgresql.conf'), settingLines(settings));
   return (
     await readControl(

@@ -31,7 +31,7 @@ import {
   moveIntoPlace,
   takeOverWalDirectory,
 } from '../../src/upgrade/directories.ts';
-import { initdbOptions } from '../../src/upgrade/pg-upgrade.ts';
+import { initdbOptions, restoreSettings } from '../../src/upgrade/pg-upgrade.ts';
 import { needs } from '../support/needs.ts';
 
 const SEGMENT = '000000010000000000000001';
@@ -207,4 +207,13 @@ it('turns off the checksums that PostgreSQL 18 would add, and keeps an ICU local
   expect(initdbOptions({ owner: 'dba', encoding: 'UTF8', template }, old, 18).join(' ')).toBe(
     '--username=dba --encoding=UTF8 --lc-collate=C --lc-ctype=C --locale-provider=icu --icu-locale=de-DE --wal-segsize=16 --no-data-checksums --allow-group-access',
   );
+});
+
+it.each([
+  [17, 18, '64'],
+  [18, 19, '128'],
+  [19, 20, '64'],
+])('restores the schema of %i on %i with max_locks_per_transaction = %s', (from, to, locks) => {
+  const inventory = { restoreSettings: { max_locks_per_transaction: '64' } };
+  expect(restoreSettings(inventory, from, to)).toEqual({ max_locks_per_transaction: locks });
 });
