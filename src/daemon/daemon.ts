@@ -302,7 +302,7 @@ export class Daemon {
         log: named('ha', this.#log),
         status: this.#runtime.status,
         peerTls: () => this.#credentials.access.peers.tls,
-        proxiesHold: () => this.#loginHold.hasProxies,
+        proxyHolds: (address) => this.#loginHold.hasProxyAt(address),
         backends: () => this.#postgres.diagnostics.backends(),
         readOnly: () => this.#fullDisk.readOnly,
         logins: () => this.#postgres.diagnostics.logins(),

@@ -25,8 +25,8 @@ export interface Context {
   readonly settings: () => PoolerSettings;
   readonly status: StatusSource;
   readonly peerTls: () => PeerTls;
-  /** The proxies run Tenure's own rules. */
-  readonly proxiesHold?: () => boolean;
+  /** Whether the proxy at this address runs Tenure's own rules. */
+  readonly proxyHolds?: (address: string) => boolean;
   /** `pid`, `usename` and `datname` of the local server's client sessions. */
   readonly backends: () => Promise<readonly Row[]>;
   /** The mode for a full disk, and whether a new server connection has it already. */

@@ -30,7 +30,7 @@ export async function leadsToPrimary(
   check: Exclude<RouteCheck, 'delay'>,
 ): Promise<boolean> {
   const answers = await (check === 'probe'
-    ? sampleProbe(pooler, route, samplesFor(context, route))
+    ? sampleProbe(pooler, route, samplesFor(context, pooler, route))
     : sampleDirectly(context, pooler, route));
   const { cluster, systemIdentifier: local } = context.status.snapshot();
   const { initialize } = cluster ?? {};
@@ -41,8 +41,12 @@ export async function leadsToPrimary(
 }
 
 /** The HAProxy of `init` never alternates, and each sample costs the paused clients two logins. */
-function samplesFor({ status, proxiesHold }: Context, { host }: Target): number {
-  return status.snapshot().cluster?.machineAddresses && isLocal(host) && proxiesHold?.()
+function samplesFor(
+  { status, proxyHolds }: Context,
+  { endpoint }: PgBouncer,
+  { host }: Target,
+): number {
+  return status.snapshot().cluster?.machineAddresses && isLocal(host) && proxyHolds?.(endpoint.host)
     ? 1
     : SAMPLES;
 }

@@ -60,9 +60,17 @@ it.each([
   async (count, _what, machineAddresses, host, holds) => {
     const route = { name: 'tenure_probe', host, port: 5000 };
     const queryThrough = vi.fn(async () => [{ standby: 'f', system_identifier: '7' }]);
-    const pooler = { databases: async () => [route], reconnect: vi.fn(), queryThrough };
+    const pooler = {
+      databases: async () => [route],
+      reconnect: vi.fn(),
+      queryThrough,
+      endpoint: { host: '10.0.0.11' },
+    };
     const snapshot = () => ({ cluster: { machineAddresses }, systemIdentifier: '7' });
-    const context = { status: { snapshot }, proxiesHold: () => holds };
+    const context = {
+      status: { snapshot },
+      proxyHolds: (at: string) => holds === (at === '10.0.0.11'),
+    };
     expect(await leadsToPrimary(context as never, pooler as never, route, 'probe')).toBe(true);
     expect(queryThrough).toHaveBeenCalledTimes(count);
   },

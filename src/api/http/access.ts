@@ -3,6 +3,7 @@
 import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
 import querystring from 'node:querystring';
+import { unmapped } from '../../base/net/networks.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { MEMBER_KEY_HEADER } from '../../protocol/health-schemas.ts';
 import { CTL_USER_HEADER } from '../../protocol/identity.ts';
@@ -88,8 +89,7 @@ function isListed(access: Access, address: string, view: ClusterView | null): bo
     if (bits === undefined) list.addAddress(base, family);
     else list.addSubnet(base, Number(bits), family);
   }
-  // A dual-stack socket reports an IPv4 client with an IPv4-mapped IPv6 address.
-  const plain = address.replace(/^::ffff:(?=\d+\.)/i, '');
+  const plain = unmapped(address);
   return list.check(plain, isIP(plain) === 6 ? 'ipv6' : 'ipv4');
 }
 

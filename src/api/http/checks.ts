@@ -169,7 +169,8 @@ export class HealthChecks {
     const send = (): void => {
       const answer = current();
       // "UP 1/3" is the last state before DOWN.
-      if (answer.status === 200 || /^UP(?! 1\/)/.test(state)) logins?.answered(holdMs > 0);
+      if (answer.status === 200 || /^UP(?! 1\/)/.test(state))
+        logins?.answered(holdMs > 0, addressOf(request.socket));
       this.#send(response, answer);
     };
     if (isRoutedTo(request)) logins?.arrived();

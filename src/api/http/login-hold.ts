@@ -3,6 +3,7 @@
  * PostgreSQL still runs. Only primary checks with the parameter `hold` take part.
  */
 import type { Clock } from '../../base/clock.ts';
+import { unmapped } from '../../base/net/networks.ts';
 
 /** A proxy that has not checked again after this long is not waited for, ms. */
 const RETURN_MS = 1300;
@@ -25,8 +26,7 @@ export class LoginHold {
   #absent: AbsentProxy[] = [];
   readonly #listeners = new Set<() => void>();
   #active = false;
-  /** A proxy with these checks has routed to this node. Its rules choose one primary at a time. */
-  hasProxies = false;
+  readonly #addresses = new Set<string>();
 
   /** @param watchLogins returns a test for whether one of the present logins is still in progress */
   constructor(clock: Clock, watchLogins?: LoginWatch) {
@@ -38,6 +38,11 @@ export class LoginHold {
     return this.#active;
   }
 
+  /** Whether a proxy with these checks has routed to this node from there. Its rules choose one primary at a time. */
+  hasProxyAt(address: string): boolean {
+    return this.#addresses.has(address);
+  }
+
   /** A check has come from a proxy that routes to this node. */
   arrived(): void {
     this.#expected().shift();
@@ -47,8 +52,8 @@ export class LoginHold {
    * A proxy has its answer, and routes to this node until its next check.
    * @param waits that check can be delayed
    */
-  answered(waits: boolean): void {
-    this.hasProxies = true;
+  answered(waits: boolean, address: string): void {
+    if (this.#addresses.size < MOST_PROXIES) this.#addresses.add(unmapped(address));
     if (this.#expected().length < MOST_PROXIES)
       this.#absent.push({ until: this.#clock.now() + RETURN_MS, waits });
   }

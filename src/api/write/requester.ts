@@ -1,4 +1,6 @@
 /** Names the sender of a request for the histories. The part that the daemon has verified comes first. */
+
+import { unmapped } from '../../base/net/networks.ts';
 import type { ConfigAuthor } from '../../protocol/config-history.ts';
 import type { WriteContext } from '../route.ts';
 
@@ -8,7 +10,7 @@ function partsOf({ caller, login }: Sender): Record<'name' | 'address' | 'tool',
   const { commonName, address, ctlUser } = caller;
   return {
     name: login?.user ?? (commonName ? `certificate:${commonName}` : 'an anonymous caller'),
-    address: address.replace(/^::ffff:(?=\d+\.)/i, ''),
+    address: unmapped(address),
     tool: ctlUser ? ` (tenurectl run by ${ctlUser})` : '',
   };
 }

@@ -4,6 +4,9 @@ import { isIP } from 'node:net';
 export const ALL_NETWORKS: readonly string[] = ['0.0.0.0/0', '::/0'];
 export const IPV4_MAPPED = '::ffff:0:0/96';
 
+/** A dual-stack socket reports an IPv4 client with an IPv4-mapped IPv6 address. */
+export const unmapped = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i, '');
+
 interface Network {
   readonly width: number;
   /** The leading bits that its addresses share, as zeros and ones. */

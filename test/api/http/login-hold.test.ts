@@ -82,11 +82,19 @@ it('refuses all proxies together, and waits until each has this node down', asyn
   expect(await next).toBe(200);
 });
 
+it('knows which machines have a proxy that holds logins', async () => {
+  const { loginHold, check } = await daemon();
+  await check('DOWN', '/primary');
+  expect(loginHold.hasProxyAt('127.0.0.1')).toBe(false);
+  await check('DOWN');
+  expect(['127.0.0.1', '127.0.0.2'].map((at) => loginHold.hasProxyAt(at))).toEqual([true, false]);
+});
+
 it('waits for a slow login', async () => {
   const { clock, pass } = await daemon();
   const loggedInAt = clock.now() + 1000;
   const hold = new LoginHold(clock, () => () => clock.now() < loggedInAt);
-  hold.answered(false);
+  hold.answered(false, '127.0.0.1');
   const begunAt = hold.begin(signal).then(() => clock.now());
   await pass(0);
   hold.arrived();
