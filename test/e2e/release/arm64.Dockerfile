@@ -8,3 +8,6 @@ RUN dpkg --add-architecture arm64 \
  && dpkg-deb --fsys-tarfile qemu-user_*.deb | tar -x ./usr/bin/qemu-aarch64 \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* qemu-user_*.deb
+# With their usual priority, two emulated daemons leave no processor time for join and tenure-machine.
+RUN mkdir /etc/systemd/system/tenure@.service.d \
+ && printf '[Service]\nNice=0\n' > /etc/systemd/system/tenure@.service.d/emulation.conf

@@ -22,6 +22,10 @@ it('installs, and makes its code caches', async () => {
 
 it('runs init and join', async () => {
   await tutorial.follow('Start the first machine');
+  // Under emulation, the default rate of probes keeps a processor busy.
+  await db(1).run(
+    'sudo tenurectl edit-config --force --no-check --no-wait -s tenure.takeover_after=9s -s tenure.standby_timeout=20s',
+  );
   expect(await joinThrough(db(1), db(2))).toContain('db2 is a streaming standby');
   expect(await primaryBehind(db(2))).toBe(db(1).address);
   const daemon = '/proc/$(systemctl show --value -p MainPID tenure@main)';
