@@ -18,17 +18,21 @@ export const anyOf = (answers: readonly Answer[]): Answer =>
 
 /** The first matching rule decides. A rule that may match matters only if it would decide otherwise. */
 export function admits(rules: readonly HbaRule[], connection: Connection): Answer {
-  return rules.reduceRight<Answer>((later, rule) => {
+  const possible = new Set<boolean>();
+  const verdict = (admitted: boolean): Answer => (possible.has(!admitted) ? null : admitted);
+  for (const rule of rules) {
     if (rule.type === 'unparsed') return null;
     const fields = matches(rule, connection);
-    if (fields.includes(false)) return later;
+    if (fields.includes(false)) continue;
     const admitted = rule.method !== 'reject';
-    return fields.includes(null) && later !== admitted ? null : admitted;
-  }, false);
+    if (!fields.includes(null)) return verdict(admitted);
+    possible.add(admitted);
+  }
+  return verdict(false);
 }
 
 function matches({ type, databases, users, address }: HbaRule, connection: Connection): Answer[] {
-  return [
+  const fields = [
     type === 'hostgssenc'
       ? null
       : ['host', 'hostnogssenc', connection.ssl ? 'hostssl' : 'hostnossl'].includes(type),
@@ -36,8 +40,10 @@ function matches({ type, databases, users, address }: HbaRule, connection: Conne
     anyOf(
       users.map((name) => (/^[+/]/.test(name) ? null : name === 'all' || name === connection.user)),
     ),
-    matchesAddress(address, connection.address),
   ];
+  // The address is by far the most costly field, and the leader judges the rules again and again.
+  if (fields.includes(false)) return fields;
+  return [...fields, matchesAddress(address, connection.address)];
 }
 
 function matchesDatabase(name: string, { database, user }: Connection): Answer {

@@ -1,4 +1,3 @@
--- Copied from deploy/haproxy by npm run docs.
 -- Routes HAProxy's clients to the primary of a Tenure cluster. haproxy.cfg loads this script.
 --
 -- A task reads the health checks of the backend "leader", chooses the primary, and closes the sessions
@@ -18,6 +17,7 @@ local CRASH_NOTICE_MS = 200
 -- A recreated cluster starts on a lower timeline, so the highest is forgotten after this time without a primary.
 local FORGET_TIMELINE_MS = 3000
 
+local leader = nil -- The backend. From HAProxy 2.8 on, each lookup in core.backends builds a new object.
 local primary = nil -- The name of the last primary. It keeps its sessions until another node replaces it.
 local usable = false -- The primary passes its check, and gets new connections.
 local changed_at = 0 -- When `primary` or `usable` last changed
@@ -33,7 +33,7 @@ local function now()
 end
 
 -- A node is a server in two backends, under the same name.
-local function daemon(name) return core.backends.leader.servers[name] end
+local function daemon(name) return leader.servers[name] end
 local function postgres(name) return core.backends.primary.servers[name] end
 
 local function hold_clients(why)
@@ -55,7 +55,7 @@ end
 -- A primary that was cut off and replaced passes its check until its lease ends, but on a lower timeline.
 local function find_primary()
   local best, best_timeline = nil, -1
-  for name, server in pairs(core.backends.leader.servers) do
+  for name, server in pairs(leader.servers) do
     local in_use = usable and name == primary
     local timeline = not in_use and reported_timeline(server)
     if timeline and timeline > best_timeline and (timeline >= highest_timeline or timeline == 0) then
@@ -81,12 +81,13 @@ local function replace_primary(name)
 end
 
 local function follow_checks()
+  leader = leader or core.backends.leader
   if now() < unreachable_at + CRASH_NOTICE_MS then daemon(primary):check_force_down() end
   if usable and not daemon(primary):get_stats().status:match("^UP") then hold_clients("fails its check") end
   if not usable and now() > changed_at + FORGET_TIMELINE_MS then highest_timeline = 0 end
 
-  -- Reading every server is costly, and needless while no other one is up.
-  local servers_up = core.backends.leader:get_stats().act
+  -- Reading every server is costly, and needless while no other one is up. HAProxy 2.6 lacks get_srv_act.
+  local servers_up = leader.get_srv_act and leader:get_srv_act() or leader:get_stats().act
   if servers_up <= (usable and 1 or 0) then return end
   local name, timeline = find_primary()
   if not name then return end
