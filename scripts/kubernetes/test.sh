@@ -33,19 +33,34 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM HUP
 
-say "building the image"
-mkdir -p "$engine_work"
-npm pack --ignore-scripts=false --loglevel=error --pack-destination "$work" > /dev/null
-tar -xzf "$work"/tenure-*.tgz -C "$work"
+# unpack_package CHECKOUT FOLDER
+unpack_package() {
+  (cd "$1" && npm pack --ignore-scripts=false --prefer-offline --loglevel=error --pack-destination "$2" > /dev/null)
+  tar -xzf "$2"/tenure-*.tgz -C "$2"
+}
+# build_image FOLDER TAG
+build_image() {
+  docker build -q --network=host --build-arg DEBIAN=$debian --build-arg NODE=$node \
+    -f "$1/package/deploy/helm/Dockerfile" -t "$image:$2" "$1/package" > /dev/null
+}
+
+say "building the images"
+mkdir -p "$engine_work" "$work/earlier/source"
+unpack_package . "$work"
+# The last release without TLS and the application role.
+git -c safe.directory="$PWD" archive -o "$work/earlier.tar" 9ce8cb059bd32dd12858372caf087131afd17e4f
+tar -xf "$work/earlier.tar" -C "$work/earlier/source"
+unpack_package "$work/earlier/source" "$work/earlier"
 export DOCKER_BUILDKIT=0
 engine_start shared
 debian=tenure-test/trixie node=tenure-test/node image=localhost/tenure
 docker image inspect $debian > /dev/null 2>&1 || stand_in_debian $debian trixie
 docker image inspect $node > /dev/null 2>&1 || stand_in_node $node $debian
-docker build -q --network=host --build-arg DEBIAN=$debian --build-arg NODE=$node \
-  -f "$work/package/deploy/helm/Dockerfile" -t $image:first -t $image:second "$work/package" > /dev/null
+build_image "$work" first
+docker tag $image:first $image:second
+build_image "$work/earlier" earlier
 printf 'FROM %s\nENTRYPOINT ["sleep", "infinity"]\n' $debian | docker build -q -t localhost/pause:1 - > /dev/null
-docker save -o "$work/images.tar" $image:first $image:second localhost/pause:1
+docker save -o "$work/images.tar" $image:first $image:second $image:earlier localhost/pause:1
 engine_stop
 
 say "starting the cluster"

@@ -2,7 +2,8 @@
 import { execa } from 'execa';
 import pg from 'pg';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { CHECKOUT, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { TENURE_VERSION } from '../../../src/base/version.ts';
+import { SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import {
   CHART,
   create,
@@ -24,8 +25,6 @@ import {
 
 const IMAGE = 'localhost/tenure:first';
 const NEXT_IMAGE = 'localhost/tenure:second';
-/** The last release without TLS and the application role. */
-const EARLIER_RELEASE = '9ce8cb05';
 const DATABASE = '--set=extraEnv[0].name=POSTGRES_DB,extraEnv[0].value=shop';
 const install = () =>
   helm('install', 'db', CHART, `--set=image=${IMAGE},antiAffinity=preferred`, DATABASE);
@@ -40,10 +39,10 @@ let writer: SteadyWriter;
 /** A time after the backup at which the table `dropped` existed. */
 let beforeDrop: string;
 
-async function expectNoLostRow(): Promise<void> {
+async function expectNoLostRow(service = 'db-rw'): Promise<void> {
   await writer.acknowledges(20, DEADLINE_MS);
   const acknowledged = writer.acknowledged.map(({ id }) => id);
-  const stored = await withClient(await endpoint('db-rw', 5432), (client) => writer.ids(client));
+  const stored = await withClient(await endpoint(service, 5432), (client) => writer.ids(client));
   expect(acknowledged.filter((id) => !stored.has(id))).toEqual([]);
 }
 
@@ -59,7 +58,7 @@ async function pooledClient(to: pg.ClientConfig): Promise<pg.Client> {
 beforeAll(async () => {
   await kubectl('create', 'namespace', 'databases');
   await kubectl('label', 'namespace/databases', 'pod-security.kubernetes.io/enforce=restricted');
-  for (let n = 0; n < 17; n++) await createVolume(`disk-${n}`, 'ReadWriteOnce');
+  for (let n = 0; n < 18; n++) await createVolume(`disk-${n}`, 'ReadWriteOnce');
 });
 
 afterEach(async ({ task }) => {
@@ -69,25 +68,29 @@ afterEach(async ({ task }) => {
 afterAll(() => writer?.stop());
 
 // `npm run test:upgrade` runs this test alone, and selects it by its title.
-it('runs the earlier chart with this image, and keeps its settings through an upgrade', async () => {
-  const archive = ['archive', EARLIER_RELEASE, 'deploy/helm/tenure'];
-  await execa('git', ['-c', `safe.directory=${CHECKOUT}`, ...archive], { cwd: CHECKOUT }).pipe(
-    'tar',
-    ['-xC', WORK],
-  );
-  const values = `--set=image=${IMAGE},antiAffinity=preferred,replicas=1,haproxy.replicas=1`;
-  await helm('install', 'old', `${WORK}/deploy/helm/tenure`, values);
+it('upgrades the earlier chart and its image, and keeps the rows and the settings', async () => {
+  const values = '--set=antiAffinity=preferred,replicas=2,haproxy.replicas=1';
+  const earlier = `${WORK}/earlier/package/deploy/helm/tenure`;
+  await helm('install', 'old', earlier, `${values},image=localhost/tenure:earlier`);
+  const version = () => kubectl('exec', 'old-postgres-0', '--', 'tenure', '--version');
+  expect(await version()).toContain('0.3.0');
   const login = await endpoint('old-rw', 5432);
+  await withClient(login, (client) => client.query('SELECT'));
+  writer = await SteadyWriter.start({ ...login, everyMs: 50 });
+  await writer.acknowledges(20, DEADLINE_MS);
   const state = "SELECT current_setting('ssl') AS ssl, to_regrole('app') AS role";
   for (const [flag, ssl] of [
     ['--reuse-values', 'off'],
     ['--reset-then-reuse-values', 'off'],
     [`${values},tls.enabled=true`, 'on'],
   ] as const) {
-    await helm('upgrade', 'old', CHART, flag);
+    await helm('upgrade', 'old', CHART, flag, `--set=image=${IMAGE}`);
+    await expectNoLostRow('old-rw');
     const { rows } = await withClient(login, (client) => client.query(state));
     expect(rows).toEqual([{ ssl, role: null }]);
   }
+  expect(await version()).toContain(TENURE_VERSION);
+  await writer.stop();
   await helm('uninstall', 'old', '--cascade=foreground');
 });
 
