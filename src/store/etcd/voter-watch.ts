@@ -41,6 +41,7 @@ export class VoterWatch {
   /** Runs until the signal. Never rejects. */
   async run(signal: AbortSignal, onChange?: () => void): Promise<void> {
     let failures = 0;
+    let evenCounts = 0;
     // The daemon's first HA cycles go first.
     await this.#clock.wait(CONFIRM_MS, signal);
     while (!signal.aborted) {
@@ -53,7 +54,10 @@ export class VoterWatch {
         this.#voters = found;
         onChange?.();
       }
-      const due = this.#clock.now() + (!sound && failures <= QUICK_SURVEYS ? 0 : INTERVAL_MS);
+      // Voters are added one at a time, so an even number is most likely a join in progress.
+      evenCounts = found !== undefined && found.length % 2 === 0 ? evenCounts + 1 : 0;
+      const soon = [failures, evenCounts].some((count) => count > 0 && count <= QUICK_SURVEYS);
+      const due = this.#clock.now() + (soon ? 0 : INTERVAL_MS);
       do await this.#clock.wait(CONFIRM_MS, signal);
       while (!signal.aborted && this.#clock.now() < due && answering === this.#answering);
     }
