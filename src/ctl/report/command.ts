@@ -1,4 +1,6 @@
 /** `report`: writes one archive from which a fault can be understood afterwards. A source that fails is listed in it. */
+import { PassThrough, Readable } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
 import { clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { readJson } from '../../base/json-file.ts';
@@ -11,11 +13,13 @@ import type { Machine } from '../../machines/settings.ts';
 import type { MemberAddress } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Done, Session } from '../../procedures/session.ts';
-import type { Terminal } from '../../procedures/terminal.ts';
+import { StreamTerminal, type Terminal } from '../../procedures/terminal.ts';
 import { reportText } from '../doctor/command.ts';
 import { gather } from '../doctor/gather.ts';
 import { examineWithHistory } from '../doctor/with-history.ts';
 import { listMembers } from '../member-list.ts';
+import { history } from '../status-commands.ts';
+import { why } from '../why.ts';
 import { safeName, tarGzip } from './archive.ts';
 import { Collection, type Folder, READ_MS } from './collection.ts';
 import { readJournal } from './journal.ts';
@@ -51,8 +55,8 @@ export async function report(
   try {
     const { scope, folders } = await collect(source, queryText);
     const missing = [...folders].flatMap(([path, folder]) =>
-      Object.entries(folder.missing).map(([what, why]) =>
-        `  ${path.replace('members/', '')}, ${what}: ${why}`.replace(/\p{Cc}/gu, hexEscape),
+      Object.entries(folder.missing).map(([what, cause]) =>
+        `  ${path.replace('members/', '')}, ${what}: ${cause}`.replace(/\p{Cc}/gu, hexEscape),
       ),
     );
     const gaps =
@@ -63,7 +67,8 @@ export async function report(
     const readme = [
       heading,
       notice,
-      'Begin with cluster/doctor.txt. The logs have only their newest lines.',
+      'Begin in cluster/: why.txt has the present roles, history.txt the failovers, and doctor.txt the findings.',
+      'The logs have only their newest lines.',
       '',
       ...gaps,
       '',
@@ -132,9 +137,13 @@ async function addCluster(
 ): Promise<MemberAddress[]> {
   const [view, facts, list] = [session.store.read(), gather(session, []), listMembers(session)];
   const changes = session.store.readConfigHistory();
-  await Promise.allSettled([view, facts, list, changes]);
+  const decisions = outputOf(session, (one) => why(async () => [one], [], 'pretty'));
+  const failovers = outputOf(session, (one) => history(one, 'pretty'));
+  await Promise.allSettled([view, facts, list, changes, decisions, failovers]);
   const seen = await view.catch(() => null);
   mask.learn(seen?.config);
+  await into.add('why.txt', () => decisions);
+  await into.add('history.txt', () => failovers);
   await into.add('etcd.json', () => view);
   await into.add('config-history.json', () => changes);
   await into.add('doctor.txt', async () => reportText(examineWithHistory(await facts)));
@@ -146,6 +155,17 @@ async function addCluster(
     ...(seen?.expected?.members ?? []),
     ...(status?.known ? status.value.members : []),
   ];
+}
+
+/** What a command that asks no question would print. */
+async function outputOf(
+  session: Session,
+  command: (session: Session) => Promise<unknown>,
+): Promise<string> {
+  const output = new PassThrough();
+  const terminal = new StreamTerminal({ input: Readable.from([]), output, errors: output });
+  await command({ ...session, terminal });
+  return await readText(output.end());
 }
 
 /** By address, from this machine's copy of the registry. */

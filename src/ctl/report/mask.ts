@@ -18,11 +18,13 @@ const PLAIN_VALUE = /^(on|off|true|false|-?[\d.]{1,7} ?([kMGT]?B|ms|s|min|h|d)?|
 
 const SECRET_WORD =
   '(?:passw(?:or)?d|passphrase|secrets?|token|authorization|pwd|sshpass|[_-]pass|(?:[_-]|api)key(?:[_-]id)?)';
+/** As in the remedies that use etcdctl. */
+const KEY_FILE = String.raw`-key=/[\w/.-]{1,200}\.(?:key|pem)\s`;
 const ASSIGNED = new RegExp(String.raw`${SECRET_WORD}=["']?([^\s"']+)`, 'gi');
 /** The rest of the line is hidden, because each program has its own quoting. */
 const BEFORE_SECRET = new RegExp(
   [
-    String.raw`${SECRET_WORD}\\?["']?\s?[=:] ?`,
+    String.raw`(?!${KEY_FILE})${SECRET_WORD}\\?["']?\s?[=:] ?`,
     String.raw`${SECRET_WORD}\s+= ?`,
     String.raw`--[\w-]{0,40}${SECRET_WORD} `,
     String.raw`\bpassword\s*(?=(?:E|U&)?'|\$)`,

@@ -30,6 +30,7 @@ const SERVER_MESSAGES = [
   'standby "[^"]*" (is now|has now)|(invalidating (obsolete )?)?(replication )?slot "|all replication slots',
   'number of requested standby|unexpected EOF on|starting logical decoding|logical decoding found|slot sync worker',
   'canceling (the )?wait for synchronous|The transaction has already committed|streaming replication receiver',
+  'WAL receiver process shutdown',
   // Settings and logins
   'parameter "[\\w.]+" (changed to|cannot be changed|removed from)|configuration file "|syntax error in file',
   'line \\d+ of configuration file|invalid (authentication method|connection type|IP mask)|\\S+ was not reloaded',

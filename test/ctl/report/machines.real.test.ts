@@ -98,6 +98,8 @@ describe('the report of three machines', { timeout: 300_000 }, () => {
   it("has each machine's files, and no secret or query text", async () => {
     const files = await report(db2);
     expect(files['cluster/doctor.txt']).toContain('Cluster shop: ');
+    expect(files['cluster/why.txt']).toMatch(/db1.*leader/is);
+    expect(files['cluster/history.txt']).toContain('New Leader');
     expect(files['cluster/etcd.json']).toContain('"archive_command": "true ***"');
     expect(files['cluster/config-history.json']).toContain('"app.signing": "***"');
     for (const member of ['members/db1', 'members/db2']) {

@@ -175,3 +175,9 @@ it('writes an archive that tar reads, with no path that leaves it', () => {
   writeFileSync(path, tarGzip(new Map(Object.entries(files)), new Date(0)));
   expect(extract(path)).toEqual({ '_./a_b': 'é', empty: '', [long]: 'x'.repeat(512) });
 });
+
+it("keeps the path of a key file in a remedy, but no key's value", () => {
+  const remedy = 'etcdctl --key=/etc/tenure/tls/machine.key member list';
+  expect(new Mask(false).text(remedy)).toBe(remedy);
+  expect(new Mask(false).text('upload --key=/9j4AAQ/SkZJRg now')).toBe('upload --key=***');
+});
