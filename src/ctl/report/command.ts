@@ -61,7 +61,9 @@ export async function report(
     );
     const gaps =
       missing.length === 0 ? ['Everything was collected.'] : ['Not collected:', ...missing];
-    const queries = queryText ? 'Query text is included' : 'Query text is omitted';
+    const queries = queryText
+      ? 'Query text is included'
+      : 'Query text is omitted, as are log lines of unknown form';
     const notice = `Secrets are hidden. ${queries}. Look through the files before you share them.`;
     const heading = `Cluster ${scope} at ${time.toISOString()}, by tenurectl ${TENURE_VERSION}`;
     const readme = [

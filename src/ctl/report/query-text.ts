@@ -54,6 +54,7 @@ const ANY_SEVERITY = /[^\s\d]\s?: {2}/;
 /** The lines of the daemon, the guard, systemd, a stack trace, and the tools that write to the server's output. */
 const OTHER_PROGRAM =
   /^([\d-]{10} [\d:,.]+ (P\d\d +)?[A-Z]+: |\{"level":"[A-Z]+","time":|(tenure[\w-]*|systemd|pg_\w+|postgres|cp|sh): |(ERROR|WARN): \[\d{3}\]|FATAL ERROR: | {4}at .*:\d+:\d+\)?$)/;
+const BACKUP_ERROR = /^([\d-]{10} [\d:.]+ )?(P\d\d +)?(ERROR|WARN): \S/;
 
 /** Also for a message of Tenure that quotes PostgreSQL. */
 export function withoutQueryText(line: string): string {
@@ -72,11 +73,19 @@ export function withoutQueryText(line: string): string {
  * origin may be a part of a long statement, or a translated message.
  */
 export function serverLogFilter(queryText: boolean): (line: string) => string | null {
-  if (queryText) return passwordFilter();
+  const filter = queryText ? passwordFilter() : knownLine;
+  let inBackupError = false;
   return (line) => {
-    if (line === '' || line.startsWith('\t')) return null;
-    return isKnown(line) ? withoutQueryText(line) : OMITTED;
+    // pgBackRest indents the cause of its error with spaces, and PostgreSQL a statement's lines with a tab.
+    if (inBackupError && line.startsWith('      ')) return withoutQueryText(line);
+    inBackupError = BACKUP_ERROR.test(line);
+    return filter(line);
   };
+}
+
+function knownLine(line: string): string | null {
+  if (line === '' || line.startsWith('\t')) return null;
+  return isKnown(line) ? withoutQueryText(line) : OMITTED;
 }
 
 function isKnown(line: string): boolean {
@@ -94,7 +103,7 @@ function passwordFilter(): (line: string) => string | null {
     const begins = !line.startsWith('\t') && ANY_SEVERITY.test(line);
     if (begins) isCut = false;
     if (!line.startsWith('\t') && isKnown(line) && withoutQueryText(line) === line) return line;
-    if (isCut) return null;
+    if (isCut) return line === '' || line.startsWith('\t') ? null : OMITTED;
     const found = /password|at or near(?= "E?['$])/i.exec(line);
     isCut = found !== null;
     return found ? `${line.slice(0, found.index + found[0].length)} ***` : line;

@@ -131,6 +131,21 @@ describe("the journal of the daemon's unit", () => {
     expect(await shown(messages.toSpliced(1, 1), true)).toContain(QUERY);
   });
 
+  it.each([false, true])(
+    "keeps the cause below pgBackRest's error (query text: %s)",
+    async (on) => {
+      const cause = '       repo1: [FileMissingError] unable to load info file';
+      const error = [
+        '2026-07-01 12:00:00.123 P00  ERROR: [103]: no valid repository:',
+        cause,
+        cause,
+      ];
+      const statement = [`${PREFIX}STATEMENT:  ALTER ROLE a PASSWORD`, `       '${SECRET}'`];
+      const lines = (await shown([...error, ...statement], on))?.replace(/^\S+ /gm, '').split('\n');
+      expect(lines).toEqual([...error, expect.stringContaining('STATEMENT'), '[omitted]', '']);
+    },
+  );
+
   it('hides a password on a later line, even after a line of the daemon', async () => {
     const lines = [`${PREFIX}STATEMENT:  ALTER ROLE a PASSWORD`, `${DAEMON}x`, `\t'${SECRET}'`];
     expect(await shown(lines, true)).not.toContain(SECRET);
