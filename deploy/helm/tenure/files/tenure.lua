@@ -1,3 +1,4 @@
+-- Copied from deploy/haproxy by npm run docs.
 -- Routes HAProxy's clients to the primary of a Tenure cluster. haproxy.cfg loads this script.
 --
 -- A task reads the health checks of the backend "leader", chooses the primary, and closes the sessions
