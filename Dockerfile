@@ -54,7 +54,8 @@ RUN [ ! -f package-lock.json ] \
  || { npm ci --ignore-scripts --loglevel=error && ln -sf /usr/local/bin/node node_modules/.bin/node; }
 COPY . .
 # The code cache must be made by the Node that will load it.
-RUN [ ! -d src ] || TENURE_NODE=/usr/local/bin/node sh scripts/build/build.sh --no-setup
+RUN export TENURE_NODE=/usr/local/bin/node \
+ && if [ -d src ]; then sh scripts/build/build.sh --no-setup; else bin/tenure-code-cache; fi
 
 FROM ${DEBIAN} AS tenure
 # Numbers that stay the same in every build: a volume belongs to them.

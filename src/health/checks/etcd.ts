@@ -1,6 +1,7 @@
 /** Whether etcd answers in time and has room for the writes of a failover. */
 
 import { dirname, join } from 'node:path';
+import { isImage } from '../../base/container.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import { renewalTimeoutMs } from '../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
@@ -58,9 +59,9 @@ function etcdctl(facts: Facts, url: string, ...words: string[]): string {
   return file ? line : sudo(line);
 }
 
-/** `init` needs only etcd's server. */
+/** `init` needs only etcd's server. The image has the client too. */
 const installEtcdctl = (facts: Facts): Step[] =>
-  hasOwnEtcd(facts)
+  hasOwnEtcd(facts) && !isImage()
     ? [step("If etcdctl is missing, install Debian's package etcd-client, or etcd on RHEL.")]
     : [];
 
