@@ -265,7 +265,7 @@ beside_containers() {
     TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
     TENURE_TEST_MACHINE="$images/machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
     TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni" TENURE_TEST_IMAGE_FILE="$engine_work/tenure.tar" \
-    TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_PREVIOUS_COMMIT="$from" \
+    TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.$task$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"
 }

@@ -40,9 +40,11 @@ export class Tutorial {
 
   /** The page shows the installation once, for every machine. */
   async install(): Promise<void> {
+    const major = process.env.TENURE_TEST_POSTGRES;
     for (const step of this.#steps('Install the packages')) {
+      const command = step.command.replace(' postgresql ', major ? ` postgresql-${major} ` : '$&');
       await Promise.all(
-        this.#machines.all.map(({ name }) => this.#type({ ...step, machine: name })),
+        this.#machines.all.map(({ name }) => this.#type({ ...step, command, machine: name })),
       );
     }
   }
