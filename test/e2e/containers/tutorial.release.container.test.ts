@@ -59,7 +59,8 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
   });
   stopAtFirstFailure(machines, tutorial);
 
-  it.runIf(FIRST_WITH_INIT)('is not migrated while a machine has that release', async () => {
+  it('is not migrated while a machine has that release', async (context) => {
+    context.skip(!FIRST_WITH_INIT, 'that release already has migrate-config');
     await db(1).run('sudo dpkg -i new.deb');
     await expect(ctl(1, 'migrate-config --force')).rejects.toThrow(
       /db2.*db3.*Nothing was changed/s,
