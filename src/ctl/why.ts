@@ -173,7 +173,14 @@ function summary({ caveat }: MemberList, status: ClusterStatus | null): string[]
     `Failover candidate: ${failoverCandidate ?? 'none'}`,
     ...others.map(({ name }) => `  ${name} is ${failoverChance(status, name)}`),
     ...takeoverLine(status),
+    ...machineLossLine(status),
   ];
+}
+
+/** The forecast assumes that etcd keeps its quorum, and that only the leader fails. */
+function machineLossLine({ health, failoverCandidate }: ClusterStatus): string[] {
+  if (failoverCandidate === null || health?.summary.survivesMachineLoss !== false) return [];
+  return [`Warning: ${health.summary.resilience}`];
 }
 
 function takeoverLine({ takeover }: ClusterStatus): string[] {

@@ -213,6 +213,27 @@ describe('why', () => {
     expect(await scene.said('why', 'n1')).toMatch(/candidate: unknown\n$/);
   });
 
+  it.each([
+    [false, 'Takeover: possible (takeover_after 1000 ms)\nWarning: No quorum would be left.\n'],
+    [true, 'Takeover: possible (takeover_after 1000 ms)\n'],
+  ])('ends with a warning unless the loss of a machine is survived: %s', async (survives, end) => {
+    const scene = await Scene.of();
+    const status = {
+      scope: 'bench',
+      etcd: { reachable: true },
+      failoverCandidate: 'n2',
+      members: [],
+      takeover: { afterMs: 1000, obstacle: null },
+      health: {
+        summary: { survivesMachineLoss: survives, resilience: 'No quorum would be left.' },
+      },
+    };
+    scene.reply = (_, request) => ({
+      text: JSON.stringify(request === 'GET patroni' ? { tenure: {} } : status),
+    });
+    expect((await scene.said('why')).split('Failover candidate: n2\n')[1]).toBe(end);
+  });
+
   it('says of a job that failed what has not been said', async () => {
     const scene = await Scene.of();
     const job = { kind: 'start', outcome: { ok: false, why: 'no memory' } };
