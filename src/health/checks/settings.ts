@@ -1,4 +1,6 @@
 /** Whether a standby would run with the primary's settings after its promotion. */
+
+import { NEWEST_VERSION } from '../../base/program-versions.ts';
 import { type Binaries, canRestart, outdatedText } from '../../core/model/binaries.ts';
 import type { Diagnostics, ServerSetting } from '../../protocol/diagnostics.ts';
 import {
@@ -26,6 +28,7 @@ export const SETTINGS_FINDINGS: FindingKinds = {
   'settings.pending-restart': { passes: 'always', workedOnBy: ['rolling-restart'] },
   'settings.subscription-loses-rows': { cluster: true },
   'settings.version-differs': { workedOnBy: ['rolling-restart', 'upgrade'] },
+  'settings.version-too-new': { cluster: true },
   'settings.weak-commit': {},
 };
 
@@ -65,6 +68,24 @@ export function* checkSettings(facts: Facts): Results {
     reference ??= member;
     for (const entry of Object.entries(settings)) yield* compare(facts, reference, member, entry);
   }
+  yield* checkSupported(diagnostics);
+}
+
+/** `init` refuses such a version. A daemon with a hand-written file runs it, because a refusal would be an outage. */
+function* checkSupported(diagnostics: readonly Diagnostics[]): Results {
+  const major = diagnostics
+    .map((one) => Math.floor(Number(settingOf(one, 'server_version_num')) / 10_000))
+    .find((version) => version > NEWEST_VERSION);
+  if (major === undefined) return;
+  yield {
+    id: 'settings.version-too-new',
+    severity: 'warning',
+    member: null,
+    problem: `The cluster runs PostgreSQL ${major}, but this release of Tenure supports versions up to ${NEWEST_VERSION}.`,
+    impact:
+      'Failover and rejoining depend on WAL and control files, which a major version can change.',
+    remedy: [step(`Install a release of Tenure that supports PostgreSQL ${major}`)],
+  };
 }
 
 /** An earlier `init` wrote pg_hba into each machine's file. Rules for LDAP or RADIUS may be there for their secret. */

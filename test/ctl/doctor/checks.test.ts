@@ -1,6 +1,7 @@
 /** Each check on its fault, and on the nearest case that is none. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { NEWEST_VERSION } from '../../../src/base/program-versions.ts';
 import { examine } from '../../../src/health/examine.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
@@ -336,6 +337,16 @@ const TABLE: Record<string, readonly Row[]> = {
       { n2: settings({ server_version_num: setting('170003') }) },
       'warning settings.version-differs n2',
       'restart demo n1',
+    ],
+    [
+      'the newest supported version',
+      { n2: settings({ server_version_num: setting(`${NEWEST_VERSION}0099`) }) },
+      'warning settings.version-differs n2',
+    ],
+    [
+      'a newer major version',
+      { n2: settings({ server_version_num: setting(`${NEWEST_VERSION + 1}0000`) }) },
+      'warning settings.version-differs n2, warning settings.version-too-new',
     ],
     ['unknown', { n2: { settings: UNKNOWN } }, 'unchecked rewind,settings,timing n2'],
   ],
