@@ -194,7 +194,8 @@ export class Composed {
     const operator = Buffer.from(`operator:${this.secret('restapi')}`).toString('base64');
     const response = await fetch(`http://${await this.address(node)}:8008${path}`, {
       method,
-      signal: AbortSignal.timeout(5000),
+      // A change of the configuration is answered after every member has tried it.
+      signal: AbortSignal.timeout(method === 'GET' ? 5000 : 60_000),
       headers: { authorization: `Basic ${operator}`, 'content-type': 'application/json' },
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     });
