@@ -5,6 +5,7 @@ import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
 import { type Places, parseListen, placesOf } from '../postgres/options.ts';
 import {
+  ANY_SESSION,
   clientConfig,
   dataVersion,
   type LocalTarget,
@@ -13,6 +14,9 @@ import {
 import { parseConninfo, toolLogin } from '../postgres/sql/conninfo.ts';
 import { DEFAULT_LOGIN_MS, Session } from '../postgres/sql/session.ts';
 import type { Task } from './task.ts';
+
+/** On a busy disk, a WAL switch takes longer than the statement_timeout of the daemon's own session. */
+const SETTINGS = `${ANY_SESSION} -c statement_timeout=${DEFAULT_LOGIN_MS} -c search_path=pg_catalog -c synchronous_commit=local`;
 
 export function localPlaces({ clock }: Task, config: Config): Places {
   return placesOf({ ...postgresOptions(config), clock, log: () => undefined });
@@ -28,8 +32,10 @@ export function localSession(task: Task, config: Config): Session {
   return new Session({
     clock: task.clock,
     loginMs: () => DEFAULT_LOGIN_MS,
-    target: async () =>
-      clientConfig(await addressOf(task, config), options.superuser, options.database, options),
+    target: async () => ({
+      ...clientConfig(await addressOf(task, config), options.superuser, options.database, options),
+      options: SETTINGS,
+    }),
   });
 }
 

@@ -6,7 +6,7 @@ import type { Work } from './record.ts';
 
 /** PostgreSQL's archiver pauses for a minute after this many failures. */
 const TRIES = 3;
-const SETTINGS = '-c synchronous_commit=local -c search_path=pg_catalog';
+const SETTINGS = '-c statement_timeout=0 -c synchronous_commit=local -c search_path=pg_catalog';
 
 /** @throws Error WAL is not being archived */
 export function flushArchive({ context: { parts }, signal }: Work): Promise<void> {

@@ -189,6 +189,19 @@ it('shows the window from the oldest backup to the end of the archive', async ()
   );
 });
 
+it('waits for a WAL switch that is as slow as on a busy disk', async () => {
+  const change = (sql: string) =>
+    node.query(
+      `ALTER EVENT TRIGGER forbid DISABLE; ${sql}; ALTER EVENT TRIGGER forbid ENABLE ALWAYS`,
+    );
+  await change(`ALTER FUNCTION pg_switch_wal RENAME TO fast_switch;
+    CREATE FUNCTION pg_catalog.pg_switch_wal() RETURNS pg_lsn LANGUAGE sql
+      AS 'SELECT fast_switch() FROM pg_sleep(3)'`);
+  const output = await ctl('backup', 'verify');
+  await change('DROP FUNCTION pg_switch_wal; ALTER FUNCTION fast_switch RENAME TO pg_switch_wal');
+  expect(output).toContain('exit 0');
+});
+
 it('finds missing and corrupt files that the newest backup does not need, until they are back', async () => {
   const [corrupt = '', , missing = ''] = between;
   const path = archived(missing);
