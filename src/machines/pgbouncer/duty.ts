@@ -18,7 +18,7 @@ import { processesOf, reload } from '../system/processes.ts';
 import { findProgram } from '../system/programs.ts';
 import { PGBOUNCER_ROLE, poolerUrls } from './config.ts';
 import { pgbouncerPassword } from './connection.ts';
-import { newPgBouncerConfig } from './new-config.ts';
+import { installedVersion, newPgBouncerConfig } from './new-config.ts';
 import { stopPgBouncer, tellPgBouncer } from './restart.ts';
 import { pgbouncerSetting, poolerEdits, withPgBouncerRule } from './setting.ts';
 
@@ -60,7 +60,7 @@ async function apply(context: DutyContext, snapshot: Snapshot): Promise<void> {
 
 async function turnOff(context: DutyContext, machine: Machine): Promise<void> {
   const { layout } = machine;
-  if (!(await exists(layout.pgbouncer))) return;
+  if (!(await exists(layout.pgbouncer)) && !(await exists(layout.pgbouncerUsers))) return;
   if (!(await exists(layout.pgbouncerOff))) {
     await createEmpty(layout.pgbouncerOff, 0o600);
     context.log('turned PgBouncer off');
@@ -77,6 +77,8 @@ async function createFiles(machine: Machine): Promise<boolean> {
   const { pgbouncer: password } = await readPasswords(layout);
   if (!(await exists(layout.pgbouncerUsers)))
     await writeAtomically(layout.pgbouncerUsers, `"${PGBOUNCER_ROLE}" "${password}"\n`, 0o600);
+  // The safe settings depend on the version, and a later correction would need a restart.
+  if ((await installedVersion()) === '') return false;
   await writeAtomically(layout.pgbouncer, await newPgBouncerConfig(machine), 0o600);
   return true;
 }
@@ -131,6 +133,7 @@ async function whyNotRunning(machine: Machine): Promise<string> {
   const { layout, address, ports } = machine;
   if (findProgram('pgbouncer') === null)
     return `pgbouncer is not installed: ${installAdvice('pgbouncer')}`;
+  if ((await installedVersion()) === '') return 'pgbouncer --version fails';
   if (await isListening(machine, address, ports.pgbouncer))
     return `${hostPort(address, ports.pgbouncer)} is in use; if the system's own PgBouncer has it, ${disableAdvice('pgbouncer')}`;
   if (allProcesses().some(({ pid }) => processArguments(pid).includes(layout.pgbouncer)))
