@@ -1,17 +1,18 @@
 /** When a daemon collects its diagnostics. No I/O; times are monotonic ms. */
+import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { TrackedFinding } from '../protocol/health.ts';
 import { kindOf } from './checks/index.ts';
 
-const MINUTE_MS = 60_000;
+const MINUTE_MS = scaled(60_000);
 export const COLLECTION_INTERVAL_MS = 15 * MINUTE_MS;
 /** How long the leader must have served without a procedure. */
-const SETTLED_MS = 14_000;
+const SETTLED_MS = scaled(14_000);
 /** Between two collections, whatever asks for them. */
-const LEAST_MS = 14_000;
+const LEAST_MS = scaled(14_000);
 /** For a change to reach PostgreSQL on all members. */
-const CHANGE_MS = 4000;
+const CHANGE_MS = scaled(4000, 2000);
 
 export interface Situation {
   readonly at: number;

@@ -1,4 +1,5 @@
 /** Follows findings over time: when one has lasted long enough to count, and when it is known to be gone. No I/O. */
+import { scaled } from '../base/time-scale.ts';
 import { isRoutineJob } from '../core/model/job-kind.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Finding, TrackedFinding } from '../protocol/health.ts';
@@ -11,13 +12,13 @@ import { explain } from './maintenance.ts';
 import { SLOW } from './slow-members.ts';
 
 /** How long a finding must last. Just under two rounds of 5 s. */
-const BRIEF_MS = 9000;
+const BRIEF_MS = scaled(9000);
 /** The same for what load, a start or the end of maintenance causes for a while. */
-const PASSING_MS = 60_000;
+const PASSING_MS = scaled(60_000);
 /** A slow member answers now and then. Its finding continues through a break this long, before and after it counts. */
-const SLOW_BREAK_MS = { suspected: 30_000, raised: 60_000 };
+const SLOW_BREAK_MS = { suspected: scaled(30_000), raised: scaled(60_000) };
 /** How long a costly finding waits for a member that does not collect again. */
-const SECOND_COLLECTION_MS = 120_000;
+const SECOND_COLLECTION_MS = scaled(120_000);
 /** After a start, parts of the status are missing without being reported as unknown. */
 const STARTUP_MS = 10_000;
 

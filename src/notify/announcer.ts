@@ -1,4 +1,5 @@
 /** Writes failovers and changed findings into the journal. */
+import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type Change, ChangeTimer, differences, withChange } from './changes.ts';
 import type { Context } from './context.ts';
@@ -7,11 +8,11 @@ import { pendingFor, topicOf, withMessage } from './journal.ts';
 import { isAuthor, type PeerState } from './peers.ts';
 import type { SharedJournal } from './shared-journal.ts';
 
-const IDLE_SYNC_MS = 60_000;
+const IDLE_SYNC_MS = scaled(60_000);
 /** A member whose checks have not run for this long leaves the announcements to another. */
 const STALE_MS = 60_000;
 /** A daemon that has just started knows less than the others. */
-const STARTING_MS = 60_000;
+const STARTING_MS = scaled(60_000);
 /** A new setting reaches all members at once, and each would take itself for the only one that has it. */
 const QUIET_START_MS = 4000;
 

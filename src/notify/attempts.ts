@@ -1,20 +1,22 @@
 /** One receiver's failures on this member, and when to try it again. */
+
 import { ExponentialBackoff, halfJitterGenerator, type IBackoff } from 'cockatiel';
 import type { Clock } from '../base/clock.ts';
+import { scaled } from '../base/time-scale.ts';
 import type { Entry } from './journal.ts';
 import type { Outcome } from './transport.ts';
 
 /** Failures that have lasted this long are a finding. */
-const LASTING_MS = 30_000;
+const LASTING_MS = scaled(30_000);
 /** After this many refusals, a message lets the others pass. */
 const REFUSALS = 5;
 /** Another member that should send may be unable to reach this one, and so never learn of the message. */
-const LONGEST_DEFERRAL_MS = 90_000;
+const LONGEST_DEFERRAL_MS = scaled(90_000);
 const DEFERRAL_MS = 2000;
 const BACKOFF = new ExponentialBackoff({
   generator: halfJitterGenerator,
   initialDelay: 1000,
-  maxDelay: 30_000,
+  maxDelay: scaled(30_000),
 });
 
 export class Attempts {

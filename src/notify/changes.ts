@@ -1,4 +1,5 @@
 /** Compares the conditions with what was announced, and holds back short and flapping ones. No I/O. */
+import { scaled } from '../base/time-scale.ts';
 import type { Condition } from './events.ts';
 import {
   type Journal,
@@ -11,11 +12,11 @@ import {
 import type { Content } from './message.ts';
 
 /** A change must be seen again after this long. Members notice a finding at different times. */
-const SETTLE_MS = 8000;
+const SETTLE_MS = scaled(8000);
 /** A topic flaps from its third appearance in an hour, which is its fifth message. */
 const FLAPPING_MESSAGES = 5;
-const FIRST_HOLD_MS = 2 * 60_000;
-const LONGEST_HOLD_MS = 15 * 60_000;
+const FIRST_HOLD_MS = scaled(2 * 60_000);
+const LONGEST_HOLD_MS = scaled(15 * 60_000);
 const LEVELS = { info: 0, warning: 1, error: 2 } as const;
 
 export interface Change {

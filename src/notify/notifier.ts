@@ -1,7 +1,9 @@
 /** Runs the notifications of one daemon. Each receiver has its own task, so one that hangs delays no other. */
+
 import { randomUUID } from 'node:crypto';
 import { untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
+import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import {
   RECEIVERS,
@@ -19,7 +21,7 @@ import { SharedJournal } from './shared-journal.ts';
 import { type Outcome, settingsFault } from './transport.ts';
 
 const TICK_MS = 1000;
-const HEARTBEAT_MS = 60_000;
+const HEARTBEAT_MS = scaled(60_000);
 
 export class Notifier {
   readonly #context: Context;

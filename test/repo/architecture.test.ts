@@ -25,6 +25,12 @@ function imports(file: string): { to: string; typeOnly: boolean }[] {
   }));
 }
 
+function reachedFrom(entries: readonly string[]): string[] {
+  const reached = new Set(entries);
+  for (const file of reached) for (const { to } of imports(file)) reached.add(to);
+  return [...reached];
+}
+
 const ARCHITECTURE = text('docs/design/architecture.md');
 const quoted = (cell = ''): string[] => cell.split('`').filter((_part, index) => index % 2 === 1);
 
@@ -83,9 +89,19 @@ describe('the architecture', () => {
     ['src/agent.ts', /^src\/(ctl|procedures|machines\/(service|haproxy))\//],
     ['src/machine.ts', /^src\/(ctl|procedures|daemon|ha)\//],
   ])('lets %s reach nothing of %s', (entry, forbidden) => {
-    const reached = new Set([entry]);
-    for (const file of reached) for (const { to } of imports(file)) reached.add(to);
-    expect([...reached].filter((file) => forbidden.test(file))).toEqual([]);
+    expect(reachedFrom([entry]).filter((file) => forbidden.test(file))).toEqual([]);
+  });
+
+  it("keeps the tests' time scale from the lease, the fence, the takeover and the HA loop", () => {
+    const scale = 'src/base/time-scale.ts';
+    const users = files('src').filter((file) => imports(file).some(({ to }) => to === scale));
+    const allowed = /^src\/(health|daemon\/health|notify|machines)\//;
+    expect(users.filter((file) => !allowed.test(file))).toEqual([]);
+    const guarded = ['core', 'ha', 'fence', 'store', 'peers'].flatMap((one) => files(`src/${one}`));
+    // The HA loop of a machine calls it before each cycle.
+    guarded.push('src/machines/recovery/daemon-check.ts');
+    expect(reachedFrom(guarded).filter((file) => users.includes(file))).toEqual([]);
+    expect(files('src').filter((file) => text(file).includes('TENURE_TEST_'))).toEqual([scale]);
   });
 
   it('has commands that only cli.ts imports', () => {

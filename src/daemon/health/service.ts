@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Clock, within } from '../../base/clock.ts';
 import { SingleFlight } from '../../base/single-flight.ts';
+import { scaled, TIME_SCALE } from '../../base/time-scale.ts';
 import { isPrimaryMoving } from '../../core/operations/switchover.ts';
 import { Evidence } from '../../health/evidence.ts';
 import type { Facts, MemberFacts } from '../../health/facts.ts';
@@ -20,9 +21,9 @@ import type { CollectionOptions } from '../diagnostics.ts';
 import { Collections, digestOf } from './collections.ts';
 import { FindingsFile } from './findings-file.ts';
 
-const ROUND_MS = 15_000;
+const ROUND_MS = scaled(15_000);
 /** While a finding or a collection is pending. */
-const QUICK_ROUND_MS = 5000;
+const QUICK_ROUND_MS = scaled(5000);
 /** After a change in etcd. It keeps the round out of a takeover's way, and bounds the rate of rounds. */
 const CHANGE_MS = 1000;
 /** How long a round is postponed for a switchover, with which it would compete for the CPU. */
@@ -82,6 +83,7 @@ export class HealthService {
   start(): void {
     const { clock, monitor, status, lastFailover } = this.#options;
     this.#startedAt = clock.now();
+    if (TIME_SCALE.warning) this.#options.warn(TIME_SCALE.warning);
     monitor.start();
     let topology = '';
     const unsubscribe = status.onChange(() => {

@@ -1,6 +1,7 @@
 /** The part of tenure-machine that compares the running etcd members, and stops one whose data differ. */
 
 import { clock } from '../../base/clock.ts';
+import { scaled } from '../../base/time-scale.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
@@ -11,9 +12,9 @@ import { differenceFrom, differing, majorityAgainst, type Sample } from './compa
 import { faultText, type Log, markFault, pruneAside, readEtcdFile } from './data-directory.ts';
 import { sampleMembers } from './samples.ts';
 
-const COMPARE_MS = 5000;
+const COMPARE_MS = scaled(5000, 2000);
 /** The pause between comparisons while the members agree, and nothing suggests that one has changed. */
-const QUIET_MS = 30_000;
+const QUIET_MS = scaled(30_000);
 /** How long a running member may fail to serve while the others have a quorum. */
 const STUCK_MS = 20_000;
 

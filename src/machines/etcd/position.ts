@@ -2,9 +2,11 @@
  * Records how far this machine's etcd member has got. etcd writes every entry and every election to its WAL, so the
  * member is asked only when its files have changed.
  */
+
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
+import { scaled } from '../../base/time-scale.ts';
 import type { EtcdProgress, EtcdStatus } from '../../store/etcd/admin.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
@@ -12,7 +14,7 @@ import { stampOf } from '../system/file-stamp.ts';
 import { readEtcdFile, writePosition } from './data-directory.ts';
 
 /** How often the member is asked anyway, because a file system's times may be too coarse to show a write. */
-const RECHECK_MS = 60_000;
+const RECHECK_MS = scaled(60_000);
 
 type Status = EtcdStatus & EtcdProgress;
 

@@ -8,6 +8,7 @@ import type { z } from 'zod';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { writeJson } from '../../base/json-file.ts';
+import { scaled } from '../../base/time-scale.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Log } from '../etcd/data-directory.ts';
 import type { Layout } from '../layout.ts';
@@ -29,7 +30,7 @@ import { switchEtcd } from './switch.ts';
 const HELD_MS = 100;
 const ASK_MS = 3000;
 /** How often the machine's address is checked while etcd answers. Its loss would also end the connections to etcd. */
-const ADDRESS_MS = 10_000;
+const ADDRESS_MS = scaled(10_000);
 /** For this long, the addresses of lost machines are tried. Afterwards those machines have to ask. */
 const TELL_MS = 30 * 86_400_000;
 

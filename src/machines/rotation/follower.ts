@@ -1,7 +1,9 @@
 /** The part of tenure-machine that follows the rotation in the registry, with or without a running command. */
+
 import { readFile } from 'node:fs/promises';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { scaled } from '../../base/time-scale.ts';
 import type { Snapshot } from '../cluster.ts';
 import { unloadedSettings } from '../daemon/loaded-files.ts';
 import { loadIntoHaproxy, needsReload } from '../haproxy/certificates.ts';
@@ -20,7 +22,7 @@ import { withNewRequest, withProgress } from './registry-changes.ts';
 import { endRemainingSessions, endSessions, roleKeeper } from './roles.ts';
 
 /** The pause between reloads. The daemon keeps its previous certificates if etcd does not answer during a reload. */
-const RELOAD_AGAIN_MS = 5000;
+const RELOAD_AGAIN_MS = scaled(5000, 2000);
 /** How long a phase may take before it is reported as a problem. */
 const PATIENCE_MS = 10_000;
 

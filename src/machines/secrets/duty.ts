@@ -1,5 +1,7 @@
 /** Keeps a database machine's secret files and the key in etcd in line with each other. */
+
 import { clock } from '../../base/clock.ts';
+import { scaled } from '../../base/time-scale.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Duty, DutyContext } from '../duty.ts';
 import { editYaml } from '../settings.ts';
@@ -8,7 +10,7 @@ import { secretNames, versionOf } from './secrets.ts';
 import { openSecrets, updateSecrets } from './store.ts';
 
 /** A file that was deleted by hand is back after this long. */
-const RECHECK_MS = 30_000;
+const RECHECK_MS = scaled(30_000);
 
 export function secretsDuty(context: DutyContext): Duty {
   let applied: { readonly value: string | undefined; readonly at: number } | null = null;

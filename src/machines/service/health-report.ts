@@ -1,9 +1,11 @@
 /** The answer to `/services`. Every daemon asks for it in each round of its health checks. */
+
 import { readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { clock, within } from '../../base/clock.ts';
 import { certificateDates } from '../../base/net/certificates.ts';
 import { type ProcessEntry, readProcess } from '../../base/proc.ts';
+import { scaled } from '../../base/time-scale.ts';
 import { directorySizes, entriesOf } from '../../postgres/space/directory-sizes.ts';
 import { type DiskSources, DiskWatch } from '../../postgres/space/disk-watch.ts';
 import type {
@@ -23,8 +25,8 @@ import { processesOf } from '../system/processes.ts';
 import { processOf, runningServices } from './running.ts';
 
 /** The search for replaced files reads the memory map of every service. */
-const SERVICES_MS = 120_000;
-const HEALTH_MS = 8000;
+const SERVICES_MS = scaled(120_000);
+const HEALTH_MS = scaled(8000);
 const HAPROXY_MS = 1000;
 
 type Stopped = MachineHealth['stopped'][number];

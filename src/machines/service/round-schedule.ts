@@ -1,10 +1,12 @@
 /** When the next round of tenure-machine begins. */
+
 import type { Clock } from '../../base/clock.ts';
+import { scaled } from '../../base/time-scale.ts';
 import { pollUntil } from '../../base/wait.ts';
 
 const SHORTEST_MS = 500;
 /** Bounds the delay of a change that no watch has reported. */
-const LONGEST_MS = 60_000;
+const LONGEST_MS = scaled(60_000);
 /** The pauses grow in steps, because a change has late effects, and some duties repeat their work only every 10 s. */
 const GROWTH = 4;
 /** A certificate is renewed halfway through its life, and is reported in the last third. */

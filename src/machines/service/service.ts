@@ -10,6 +10,7 @@ import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
+import { TIME_SCALE } from '../../base/time-scale.ts';
 import { isRoot } from '../../base/users/account.ts';
 import { Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import { updateHosts } from '../daemon/hosts.ts';
@@ -62,6 +63,7 @@ const RETIRE_MS = 30_000;
 export async function serveMachine(layout: Layout, log: (line: string) => void): Promise<void> {
   // It rewrites files that the other services must still be able to read.
   if (isRoot()) throw new Error('run tenure-machine as postgres, not as root');
+  if (TIME_SCALE.warning) log(TIME_SCALE.warning);
   await serveWhileHeld(layout, log);
   const machine = await readMachine(layout);
   const seated = (await readDocument(layout.etcd))?.has('initial-cluster');

@@ -1,9 +1,11 @@
 /** Keeps the idle rounds of a duty cheap. */
+
 import { clock } from '../../base/clock.ts';
+import { scaled } from '../../base/time-scale.ts';
 import { stampOf } from './file-stamp.ts';
 
 /** Catches what the inputs do not show, such as an edit of an included file or a new route. */
-const REPEAT_MS = 10_000;
+const REPEAT_MS = scaled(10_000, 4000);
 /** A failing attempt may start programs. */
 const RETRY_MS = 1000;
 
