@@ -1,7 +1,7 @@
 /** Checks whether the leader's daemon and PostgreSQL answer at all. No login is needed, and any byte counts. */
 import { createConnection, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { addressOf, handshake } from '../base/net/accepts.ts';
+import { addressOf, handshake, isReachable } from '../base/net/accepts.ts';
 import { lookup } from '../base/net/dns.ts';
 import type { PeerTls } from '../base/net/http.ts';
 
@@ -17,16 +17,23 @@ export interface ProbeTarget {
   readonly standby?: string;
 }
 
-/** Calls may overlap, and never reject. */
+/**
+ * Calls may overlap, and never reject. `onAccepted` is called if the member's own kernel has accepted a new connection
+ * and no answer follows promptly, which shows that its machine runs.
+ */
 export interface LeaderProbe {
-  daemon(timeoutMs: number): Promise<Reach>;
-  postgres(timeoutMs: number): Promise<Reach>;
+  daemon(timeoutMs: number, onAccepted?: () => void): Promise<Reach>;
+  postgres(timeoutMs: number, onAccepted?: () => void): Promise<Reach>;
   close(): void;
 }
 
 /** PostgreSQL answers a GSSENCRequest before authentication, and does not log it. */
 const GSSENC_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 const LOCAL_ERRORS = ['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'EADDRNOTAVAIL'];
+/** A proxy for a published port closes a connection within this time if nothing listens behind it. */
+const PROXY_MS = 50;
+/** No server listens here, so whatever accepts a connection to it intercepts all ports, as a service mesh does. */
+export const UNUSED_PORT = 65_535;
 
 export class SocketProbe implements LeaderProbe {
   readonly #target: ProbeTarget;
@@ -47,7 +54,7 @@ export class SocketProbe implements LeaderProbe {
     this.#onClosed = onClosed;
   }
 
-  async daemon(timeoutMs: number): Promise<Reach> {
+  async daemon(timeoutMs: number, onAccepted?: () => void): Promise<Reach> {
     const kept = this.#idle;
     this.#idle = null;
     const socket = kept ?? this.#open(() => this.#connectToDaemon());
@@ -55,7 +62,7 @@ export class SocketProbe implements LeaderProbe {
     const { standby } = this.#target;
     const query = standby === undefined ? '' : `?standby=${standby}`;
     const request = `OPTIONS /health${query} HTTP/1.1\r\nhost: ${this.#url.host}\r\n\r\n`;
-    const reach = await ask(socket, request, timeoutMs);
+    const reach = await ask(socket, request, timeoutMs, onAccepted);
     if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
       if (this.#established === socket) this.#established = null;
       socket.destroy();
@@ -63,11 +70,11 @@ export class SocketProbe implements LeaderProbe {
     return reach;
   }
 
-  async postgres(timeoutMs: number): Promise<Reach> {
+  async postgres(timeoutMs: number, onAccepted?: () => void): Promise<Reach> {
     const { host, port } = this.#target;
     const socket = this.#open(() => createConnection({ host, port, lookup }));
     if (socket === null) return 'unknown';
-    const reach = await ask(socket, GSSENC_REQUEST, timeoutMs);
+    const reach = await ask(socket, GSSENC_REQUEST, timeoutMs, onAccepted);
     socket.destroy();
     return reach;
   }
@@ -117,12 +124,30 @@ export function acceptsConnections(target: ProbeTarget, timeoutMs: number): Prom
   );
 }
 
-function ask(socket: Socket, request: string | Buffer, timeoutMs: number): Promise<Reach> {
+function ask(
+  socket: Socket,
+  request: string | Buffer,
+  timeoutMs: number,
+  onAccepted?: () => void,
+): Promise<Reach> {
   return new Promise((resolve) => {
     let reach: Reach = 'silent';
+    let ended = false;
+    let proxyTimer: NodeJS.Timeout | undefined;
+    const reportUnlessIntercepted = async (): Promise<void> => {
+      const host = socket.remoteAddress;
+      if (host === undefined || (await isReachable(host, UNUSED_PORT, PROXY_MS))) return;
+      if (!ended) onAccepted?.();
+    };
+    const onConnect = (): void => {
+      proxyTimer = setTimeout(() => void reportUnlessIntercepted(), PROXY_MS);
+    };
     const end = (): void => {
+      ended = true;
       clearTimeout(timer);
+      clearTimeout(proxyTimer);
       socket
+        .off('connect', onConnect)
         .off('data', onData)
         .off('secureConnect', onHandshake)
         .off('error', onError)
@@ -141,6 +166,7 @@ function ask(socket: Socket, request: string | Buffer, timeoutMs: number): Promi
     };
     const timer = setTimeout(end, timeoutMs);
     socket
+      .on('connect', onConnect)
       .on('data', onData)
       .on('secureConnect', onHandshake)
       .on('error', onError)

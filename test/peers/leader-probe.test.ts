@@ -2,18 +2,18 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { LeaderProbe } from '../../src/peers/leader-probe.ts';
+import { type LeaderProbe, UNUSED_PORT } from '../../src/peers/leader-probe.ts';
 import { HttpPeers } from '../../src/peers/peers.ts';
 
 const PATIENT_MS = 20_000;
 
-async function probed(server: Server, scheme = 'http') {
+async function probed(server: Server, scheme = 'http', host = '127.0.0.1') {
   const sockets: Socket[] = [];
   server.on('connection', (socket) => sockets.push(socket.on('error', () => undefined)));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await once(server.listen(0, host), 'listening');
   const { port } = server.address() as AddressInfo;
   const onClosed = vi.fn();
-  const target = { apiUrl: `${scheme}://127.0.0.1:${port}/patroni`, host: '127.0.0.1', port };
+  const target = { apiUrl: `${scheme}://${host}:${port}/patroni`, host, port };
   const probe = new HttpPeers().probe(target, onClosed);
   const kill = (): void => {
     server.close();
@@ -42,12 +42,31 @@ it('keeps one connection to the daemon, reports its end, and is then refused', a
   expect(await both(probe, PATIENT_MS)).toEqual(['refused', 'refused']);
 });
 
-it.each<[string, (socket: Socket) => void]>([
-  ['the kernel accepts for a frozen process', () => undefined],
-  ['a proxy accepts and closes', (socket) => socket.destroy()],
-])('finds silence where %s', async (_name, serve) => {
-  const { probe } = await probed(createServer(serve));
-  expect(await both(probe, 100)).toEqual(['silent', 'silent']);
+/** How many of the two unanswered probes find a running machine. */
+async function acceptances(probe: LeaderProbe): Promise<number> {
+  const onAccepted = vi.fn();
+  const reaches = [probe.daemon(2000, onAccepted), probe.postgres(2000, onAccepted)];
+  expect(await Promise.all(reaches)).toEqual(['silent', 'silent']);
+  return onAccepted.mock.calls.length;
+}
+
+it.each(['http', 'https'])('finds the machine of a frozen process running (%s)', async (scheme) => {
+  const { probe } = await probed(createServer(), scheme);
+  expect(await acceptances(probe)).toBe(2);
+});
+
+it('is not misled by the proxy of a published port, which accepts and closes', async () => {
+  const { probe } = await probed(createServer((socket) => socket.destroy()));
+  expect(await acceptances(probe)).toBe(0);
+});
+
+it('is not misled by a service mesh, which accepts connections to every port', async () => {
+  const host = `127.1.${(process.pid >> 8) & 255}.${process.pid & 255}`;
+  const mesh = createServer((socket) => socket.destroy()).listen(UNUSED_PORT, host);
+  onTestFinished(() => void mesh.close());
+  await once(mesh, 'listening');
+  const { probe } = await probed(createServer(), 'http', host);
+  expect(await acceptances(probe)).toBe(0);
 });
 
 it('takes a failed TLS handshake for a sign of life', async () => {

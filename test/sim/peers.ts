@@ -107,8 +107,8 @@ export class SimPeers implements Peers {
   /** No connection is kept, so a dead daemon is noticed by the next probe. */
   probe({ host, standby = '' }: ProbeTarget): LeaderProbe {
     return {
-      daemon: (timeoutMs) =>
-        this.#reach(host, timeoutMs, (_machine, reply) => {
+      daemon: (timeoutMs, onAccepted) =>
+        this.#reach(host, timeoutMs, onAccepted, (_machine, reply) => {
           const api = this.#api(host);
           if (api === null) reply('refused');
           else
@@ -117,8 +117,8 @@ export class SimPeers implements Peers {
               reply('answered');
             });
         }),
-      postgres: (timeoutMs) =>
-        this.#reach(host, timeoutMs, ({ server }, reply) => {
+      postgres: (timeoutMs, onAccepted) =>
+        this.#reach(host, timeoutMs, onAccepted, ({ server }, reply) => {
           if (!server.alive) reply('refused');
           else if (!server.deaf) reply('answered');
         }),
@@ -127,7 +127,7 @@ export class SimPeers implements Peers {
   }
 
   async accepts({ host }: ProbeTarget, timeoutMs: number): Promise<boolean> {
-    const reach = await this.#reach(host, timeoutMs, ({ server }, reply) =>
+    const reach = await this.#reach(host, timeoutMs, undefined, ({ server }, reply) =>
       reply(server.alive || this.#api(host) !== null ? 'answered' : 'refused'),
     );
     return reach === 'answered';
@@ -136,6 +136,7 @@ export class SimPeers implements Peers {
   #reach(
     host: string,
     timeoutMs: number,
+    onAccepted: (() => void) | undefined,
     serve: (machine: Machine, reply: (reach: Reach) => void) => void,
   ): Promise<Reach> {
     const { network } = this.#world;
@@ -148,8 +149,15 @@ export class SimPeers implements Peers {
         });
       network.send(this.#node, host, () => {
         const machine = this.#world.machine(host);
-        if (machine?.up && !machine.frozen)
-          serve(machine, (reach) => network.send(host, this.#node, () => end(reach)));
+        if (!machine?.up || machine.frozen) return;
+        let served = false;
+        serve(machine, (reach) => {
+          served = true;
+          network.send(host, this.#node, () => end(reach));
+        });
+        // The kernel accepts the connection for a program that does not run.
+        if (!served && onAccepted)
+          network.send(host, this.#node, () => this.#process.deliver(onAccepted));
       });
     });
   }

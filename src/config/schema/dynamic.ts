@@ -94,7 +94,7 @@ export const dynamicSchema = z.looseObject(
           }),
           hang_timeout: duration(3).optional().meta({
             description:
-              'How long the PostgreSQL server or the data disk of the leader may be unresponsive before the leader kills PostgreSQL and releases the leader key. Minimum 3s. Default: ttl, and at least 10s.',
+              'How long the PostgreSQL server or the data disk of the leader may be unresponsive before the leader kills PostgreSQL and releases the leader key. With takeover_after, also how long the others wait for a leader or a last standby that is slow rather than lost. Minimum 3s. Default: ttl, and at least 10s.',
           }),
           disk_reserve: bytes(0).optional().meta({
             description:

@@ -12,7 +12,7 @@ export const takeoverSettings = {
   // Linux retransmits a lost TCP segment after 200 ms at the earliest.
   takeover_after: duration(0.2).optional().meta({
     description:
-      'In synchronous mode, replace a leader before its lease expires: immediately if its PostgreSQL and its daemon both refuse connections, or after this time if neither answers. Minimum 200ms. Default: not set, so failover waits for the lease.',
+      'In synchronous mode, replace a leader before its lease expires: immediately if its PostgreSQL and its daemon both refuse connections, or after this time if its machine is silent. A machine that still accepts connections gets hang_timeout. Minimum 200ms. Default: not set, so failover waits for the lease.',
   }),
   takeover_limit: integer(1).optional().meta({
     description:

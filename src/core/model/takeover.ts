@@ -48,7 +48,8 @@ export type UnreachableTimes = Pick<Unreachable, 'heardAt' | 'detectedAt'>;
 /** This standby reaches neither the leader's daemon nor its PostgreSQL. */
 export interface Unreachable {
   readonly leaderRevision: number;
-  readonly how: 'refused' | 'silent';
+  /** `hung`: its machine accepts connections, but nothing has answered for `hang_timeout`. */
+  readonly how: 'refused' | 'silent' | 'hung';
   /** The leader's last answer, or the start of the probes. */
   readonly heardAt: number;
   readonly detectedAt: number;

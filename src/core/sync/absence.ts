@@ -1,5 +1,6 @@
 /** When the leader considers a standby lost, and how long it waits for one to return. */
 import { syncStandbysExpectedBack } from '../memory/former-members.ts';
+import { hungAfterMs } from '../memory/unresponsive.ts';
 import type { Member, Observation, SqlFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { describeStreamObstacle } from '../model/stream-obstacle.ts';
@@ -71,9 +72,25 @@ function takeoverMs({ cluster, postgres: { sql }, settings }: Observation): numb
   return tookOver ? (settings.takeover?.afterMs ?? 0) : 0;
 }
 
+/**
+ * A standby that stalled while it was connected, on a machine that the leader's probes reach, is slow rather than lost.
+ * It gets as much time as a slow primary does, because dropping it leaves the commits with one copy.
+ */
+export function getsHangTimeout(observation: Observation, member: Named): boolean {
+  const { settings } = observation;
+  // Without takeovers, the leader does not probe its standbys.
+  if (settings.takeover === undefined || settings.standbyTimeoutMs === undefined) return false;
+  const stalled = progressOf(observation, member)?.heldUpCommits === true;
+  const isSlow = stalled && unreachable(observation, member) === null;
+  return isSlow && hungAfterMs(settings) > settings.standbyTimeoutMs;
+}
+
 /** How much longer commits may wait for the member. */
 export function waitLeftMs(observation: Observation, member: Named): number {
-  const timeoutMs = observation.settings.standbyTimeoutMs ?? observation.settings.ttlMs / 2;
+  const { settings } = observation;
+  const timeoutMs = getsHangTimeout(observation, member)
+    ? hungAfterMs(settings)
+    : (settings.standbyTimeoutMs ?? settings.ttlMs / 2);
   return timeoutMs - absentMs(observation, member);
 }
 

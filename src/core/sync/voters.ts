@@ -22,6 +22,7 @@ import {
   canConfirm,
   describeAbsent,
   expectedStandbys,
+  getsHangTimeout,
   isUnresponsive,
   isWorthWaitingFor,
 } from './absence.ts';
@@ -166,11 +167,12 @@ function acrossZones(situation: Situation, sql: SqlFacts): WantedGuarantee | nul
   const required = upholdsGuarantee(present, promised)
     ? present
     : requireOneOf(namesOf(expected), requirementOf(promised));
-  const why = `commits wait ${waitLimit(situation)} for a standby in another zone: ${describeAbsent(situation, sql, awaited)}`;
+  const why = `commits wait ${waitLimit(situation, awaited)} for a standby in another zone: ${describeAbsent(situation, sql, awaited)}`;
   return { promised, required, why, awaited: namesOf(awaited) };
 }
 
-function waitLimit({ observation }: Situation): string {
+function waitLimit({ observation }: Situation, awaited: readonly Pick<Member, 'name'>[]): string {
+  if (awaited.some((member) => getsHangTimeout(observation, member))) return 'up to hang_timeout';
   const isSet = observation.settings.standbyTimeoutMs !== undefined;
   return `up to ${isSet ? 'standby_timeout' : 'half of ttl'}`;
 }
@@ -211,7 +213,7 @@ function withoutStandbys(situation: Situation, sql: SqlFacts): WantedGuarantee {
   const awaited = strict ? eligible : soon;
   const why = strict
     ? `commits wait for a standby, because synchronous_mode_strict is on${listed(awaited)}`
-    : `commits wait ${waitLimit(situation)} for a standby${listed(awaited)}`;
+    : `commits wait ${waitLimit(situation, awaited)} for a standby${listed(awaited)}`;
   const waiting = { why, awaited: namesOf(awaited) };
   if (listedNow.voters.length === 0)
     return { promised: NO_GUARANTEE, required: BLOCK_COMMITS, ...waiting };

@@ -60,10 +60,16 @@ interface Voter extends Situation {
   readonly leaderRevision: number;
 }
 
+const HOW_UNREACHABLE: Readonly<Record<Unreachable['how'], string>> = {
+  refused: 'refuse connections',
+  silent: 'do not answer',
+  hung: 'do not answer within hang_timeout, although the machine accepts connections',
+};
+
 /** @param unreachable absent: this member is outside `/sync` and goes by the votes of the others */
 export function describeUnreachable(leader: string, unreachable: Unreachable | undefined): string {
   if (unreachable === undefined) return `the synchronous standbys cannot reach ${leader}`;
-  return `PostgreSQL and the daemon of ${leader} ${unreachable.how === 'refused' ? 'refuse connections' : 'do not answer'}`;
+  return `PostgreSQL and the daemon of ${leader} ${HOW_UNREACHABLE[unreachable.how]}`;
 }
 
 /** A string says why this member does not vote. */

@@ -1,6 +1,7 @@
 /**
  * A standby's probes of the leader that it streams from. A wrong verdict costs a failover, never a commit.
  * While the daemon answers, a round is one request on an open connection.
+ * A kernel accepts connections however starved its programs are, so a machine that still does gets `hang_timeout`.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Unreachable } from '../../core/model/takeover.ts';
@@ -10,6 +11,7 @@ export interface LeaderWatchOptions {
   readonly clock: Clock;
   readonly leaderRevision: number;
   readonly afterMs: number;
+  readonly hangMs: number;
   readonly connect: (onClosed: () => void) => LeaderProbe;
   readonly readEtcd: () => Promise<unknown>;
   /** What the local walreceiver has received; null: unknown, or it is not streaming. */
@@ -33,6 +35,8 @@ interface Silence {
   readonly since: number;
   /** The sum of the rounds in which this daemon was listening. */
   ms: number;
+  /** The value of `ms` when the machine last accepted a connection; null: it has accepted none. */
+  acceptedAtMs: number | null;
   etcd: 'unasked' | 'asked' | 'answered';
   /** The services that refused a probe sent after etcd had answered. */
   readonly refused: Set<Service>;
@@ -126,7 +130,13 @@ export class LeaderWatch {
   /** The time until the verdict if no further probe is answered. */
   #untilVerdictMs(): number {
     const { ms, confirmedMs } = this.#silence;
-    return Math.max(SHORTEST_ROUND_MS, this.#options.afterMs - ms, this.#roundMs - confirmedMs);
+    return Math.max(SHORTEST_ROUND_MS, this.#limitMs() - ms, this.#roundMs - confirmedMs);
+  }
+
+  /** How long this silence may last. A slow machine that then loses power does not use up `hang_timeout`. */
+  #limitMs(): number {
+    const { afterMs, hangMs } = this.#options;
+    return Math.max(afterMs, Math.min(hangMs, (this.#silence.acceptedAtMs ?? 0) + afterMs));
   }
 
   #countRound(): void {
@@ -140,7 +150,9 @@ export class LeaderWatch {
     const ms = lateMs < -2 ? round.ms + lateMs : round.ms;
     silence.ms += ms;
     if (round.confirms) silence.confirmedMs += ms;
-    if (silence.ms >= afterMs && silence.confirmedMs >= this.#roundMs) this.#conclude('silent');
+    const accepts = silence.acceptedAtMs !== null && silence.ms - silence.acceptedAtMs < afterMs;
+    if (silence.ms >= this.#limitMs() && silence.confirmedMs >= this.#roundMs)
+      this.#conclude(accepts ? 'hung' : 'silent');
     void this.#askEtcd(silence);
   }
 
@@ -164,7 +176,9 @@ export class LeaderWatch {
   async #ask(service: Service): Promise<void> {
     const silence = this.#silence;
     const confirms = silence.etcd === 'answered';
-    const reach: Reach = await this.#probe[service](2 * this.#options.afterMs);
+    const reach: Reach = await this.#probe[service](2 * this.#options.afterMs, () => {
+      silence.acceptedAtMs = silence.ms;
+    });
     if (this.#stopped || reach === 'silent') return;
     if (reach !== 'refused') {
       this.#refusing.delete(service);
@@ -211,6 +225,13 @@ export class LeaderWatch {
 
   #newSilence(): Silence {
     const since = this.#options.clock.now();
-    return { since, ms: 0, etcd: 'unasked', refused: new Set(), confirmedMs: 0 };
+    return {
+      since,
+      ms: 0,
+      acceptedAtMs: null,
+      etcd: 'unasked',
+      refused: new Set(),
+      confirmedMs: 0,
+    };
   }
 }

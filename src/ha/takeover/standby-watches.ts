@@ -19,6 +19,7 @@ export interface WatchedStandby {
   readonly name: string;
   readonly target: ProbeTarget;
   readonly afterMs: number;
+  readonly hangMs: number;
 }
 
 export class StandbyWatches {
@@ -56,11 +57,12 @@ export class StandbyWatches {
       this.#watches.set(key, { name: standby.name, watch: this.#watch(standby) });
   }
 
-  #watch({ name, target, afterMs }: WatchedStandby): LeaderWatch {
+  #watch({ name, target, afterMs, hangMs }: WatchedStandby): LeaderWatch {
     const { clock, peers, onChange } = this.#options;
     return new LeaderWatch({
       clock,
       afterMs,
+      hangMs,
       leaderRevision: 0,
       connect: (onClosed) => peers.probe(target, onClosed),
       // The HA cycle makes both checks: it reads etcd, and it sees the standby's replies to its walsender.

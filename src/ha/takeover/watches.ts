@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
+import { hungAfterMs } from '../../core/memory/unresponsive.ts';
 import type { ClusterView, Member } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
 import type { Settings } from '../../core/model/settings.ts';
@@ -33,6 +34,7 @@ export interface WatchesOptions {
 
 interface Wanted {
   readonly afterMs: number;
+  readonly hangMs: number;
   readonly leaderRevision: number;
   /** Null: this member is the leader. */
   readonly target: ProbeTarget | null;
@@ -72,7 +74,7 @@ export class TakeoverWatches {
     this.#lastRead = read;
     const wanted = wantedWatch(name, cluster, settings);
     const text = wanted === null ? '' : JSON.stringify(wanted);
-    this.standbys.set(wanted?.target === null ? standbysOf(name, cluster, wanted.afterMs) : []);
+    this.standbys.set(wanted?.target === null ? standbysOf(name, cluster, wanted) : []);
     if (text === this.#wanted) return;
     this.#stopOwn();
     this.#wanted = text;
@@ -156,7 +158,11 @@ function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wa
   const { takeover, synchronousMode, paused } = settings;
   const { leader } = cluster;
   if (takeover === undefined || synchronousMode === 'off' || paused || leader === null) return null;
-  const common = { afterMs: takeover.afterMs, leaderRevision: leader.modRevision };
+  const common = {
+    afterMs: takeover.afterMs,
+    hangMs: hungAfterMs(settings),
+    leaderRevision: leader.modRevision,
+  };
   if (leader.name === name) return { ...common, target: null };
   const { nostream, replicatefrom } = settings.tags;
   const direct = !nostream && [null, name, leader.name].includes(replicatefrom);
@@ -165,11 +171,15 @@ function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wa
   return target && { ...common, target: { ...target, standby: slotName(name) } };
 }
 
-function standbysOf(leader: string, { members }: ClusterView, afterMs: number): WatchedStandby[] {
+function standbysOf(
+  leader: string,
+  { members }: ClusterView,
+  { afterMs, hangMs }: Wanted,
+): WatchedStandby[] {
   return members.flatMap((member) => {
     const { name, tags } = member;
     const target = name === leader || tags.nosync || tags.nostream ? null : targetOf(member);
-    return target === null ? [] : [{ name, target, afterMs }];
+    return target === null ? [] : [{ name, target, afterMs, hangMs }];
   });
 }
 

@@ -168,6 +168,26 @@ describe('the last standby', () => {
     expect(done(silentFor(2000, 'n2', bent))).toEqual(CONTINUES_ALONE);
   });
 
+  it('is waited for until hang_timeout if it has stalled on a machine that runs', () => {
+    // By then, the leader has terminated its walsender.
+    const bent = (ms: number): Bent => ({
+      ...pair(),
+      senders: [],
+      memory: progress('n2', { streamingAt: NOW - ms, heldUpCommits: true, gone: true }),
+      settings: { hangTimeoutMs: 10_000 },
+    });
+    const stalled = (ms: number): Observation => scene(bent(ms));
+    expect(decide(stalled(9999))).toMatchObject({
+      steps: [],
+      why: expect.stringContaining('commits wait up to hang_timeout for a standby: n2'),
+    });
+    expect(done(silentFor(2000, 'n2', bent(2000)))).toEqual(CONTINUES_ALONE);
+    expect(done(stalled(10_000))).toEqual(CONTINUES_ALONE);
+    // Without the probes, a power loss looks the same.
+    const { takeover: _probes, ...settings } = stalled(2000).settings;
+    expect(done({ ...stalled(2000), settings })).toEqual(CONTINUES_ALONE);
+  });
+
   it.each([
     reporting('n2', { streamObstacle: 'replay', replay: 'paused' }),
     reporting('n2', { streamObstacle: 'crash-loop' }),

@@ -1,9 +1,10 @@
 /**
- * Which standbys `/sync` lists, and how long commits wait for them. Half of the ttl outlasts every deadline here,
- * so no case can pass by the default wait or by a lease.
+ * Which standbys `/sync` lists, and how long commits wait for them. standby_timeout is the subject: unset, it
+ * is half of the ttl, which outlasts every deadline here. So no case can pass by the default wait or by a lease.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { FAST_FAILOVER } from '../../../src/machines/daemon/config.ts';
 import {
   Cluster,
   guarantee,
@@ -22,7 +23,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const tenure = { takeover_after: '2s', takeover_limit: 20 };
+  const tenure = { ...FAST_FAILOVER, standby_timeout: undefined, takeover_limit: 20 };
   const postgresql = { parameters: { max_standby_streaming_delay: -1 } };
   const dcs = { ttl: 600, retry_timeout: 10, synchronous_mode: 'quorum', tenure, postgresql };
   cluster = await Cluster.start(lab, {
@@ -57,7 +58,7 @@ async function setTags(node: Node, tags: Readonly<Record<string, unknown>>): Pro
   await node.rest('/reload', { method: 'POST', deadlineMs: DEADLINE_MS });
 }
 
-/** Like a power loss, this closes no connection. */
+/** This closes no connection, and the machine goes on accepting new ones. */
 function freeze(node: Node): () => void {
   const thaw = node.freeze();
   onTestFinished(thaw);
@@ -150,16 +151,19 @@ it('does not wait for a standby whose replay is paused, and leaves it paused', T
   ]);
 });
 
-it('waits standby_timeout for a standby in another zone, and for the last one', TEST, async () => {
+it('waits hang_timeout for a slow standby, and standby_timeout for a lost one', TEST, async () => {
   const [primary, local, remote] = await ready();
   for (const node of cluster.nodes) await setTags(node, { zone: node === remote ? 'b' : 'a' });
-  const body = { tenure: { standby_timeout: '2s', synchronous_cross_zone: true } };
+  const body = { tenure: { ...FAST_FAILOVER, synchronous_cross_zone: true } };
   await primary.rest('/config', { method: 'PATCH', body, deadlineMs: DEADLINE_MS });
   await untilSyncLists(remote);
   freeze(remote);
+  const frozenAt = performance.now();
   await commit(primary);
+  expect(performance.now() - frozenAt).toBeGreaterThan(8000);
+  expect(logOf(primary)).toContain('commits wait up to hang_timeout for a standby in another zone');
   await untilSyncLists(local);
-  freeze(local);
+  await local.killEverything();
   await commit(primary);
-  expect(logOf(primary)).toMatch(/commits wait up to standby_timeout for a standby/);
+  expect(logOf(primary)).toContain('commits wait up to standby_timeout for a standby');
 });

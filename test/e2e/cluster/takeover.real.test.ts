@@ -1,13 +1,15 @@
 /** Takeovers on three real nodes (rule S13). The ttl outlasts the file, so no failover here is due to a lease. */
 
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { FAST_FAILOVER } from '../../../src/machines/daemon/config.ts';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import {
   CHECKOUT,
   Cluster,
+  connect,
   guarantee,
   Lab,
   type Node,
@@ -26,7 +28,7 @@ let archive: WalArchive;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const tenure = { takeover_after: '2s', takeover_limit: 3 };
+  const tenure = { ...FAST_FAILOVER, takeover_limit: 3 };
   archive = new WalArchive(lab);
   const postgresql = { parameters: archive.parameters };
   const dcs = { ttl: 600, retry_timeout: 10, synchronous_mode: 'quorum', tenure, postgresql };
@@ -76,17 +78,26 @@ async function replace(old: Node, table: string, fault: () => unknown): Promise<
   }
 }
 
-it('keeps a leader of which only the daemon, or only PostgreSQL, answers', {
+it('keeps a leader whose programs stand still for 4 s, or of which only one answers', {
   timeout: 300_000,
 }, async () => {
   const primary = await ready(2);
   const [standby = primary] = cluster.others(primary.name);
   // Nothing marks the absence of a takeover, so the fault has to outlast takeover_after.
   const staysLeader = async (): Promise<void> => {
-    await standby.query('SELECT pg_sleep(3)');
+    await standby.query('SELECT pg_sleep(4)');
     expect(await cluster.etcd.list(`${PREFIX}/tenure/votes/`)).toEqual([]);
     expect((await cluster.etcd.get(`${PREFIX}/leader`))?.value).toBe(primary.name);
   };
+  const session = await connect({ port: cluster.haproxy.ports.primary, statementMs: DEADLINE_MS });
+  onTestFinished(() => session.end());
+  await session.query('CREATE TABLE stalled (id int)');
+  const thaw = primary.freeze();
+  const commit = session.query('INSERT INTO stalled VALUES (1)');
+  await staysLeader().finally(thaw);
+  expect((await commit).rowCount).toBe(1);
+  expect(await ready(2)).toBe(primary);
+
   const server = primary.postgresProcesses();
   signalAll(server, 'SIGSTOP');
   await staysLeader().finally(() => signalAll(server, 'SIGCONT'));
@@ -112,6 +123,7 @@ it('replaces a frozen leader, which then acknowledges nothing and rejoins', {
 }, async () => {
   const old = await ready(2);
   const next = await replace(old, 'frozen', () => signalAll(processesIn(old.folder), 'SIGSTOP'));
+  expect(readFileSync(next.log, 'utf8')).toContain('do not answer within hang_timeout');
   signalAll(old.postgresProcesses(), 'SIGCONT');
   const client = await old.connect({ statementMs: DEADLINE_MS, applicationName: 'late' });
   client.on('error', () => undefined);

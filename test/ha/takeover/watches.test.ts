@@ -39,7 +39,7 @@ async function pass(ms: number): Promise<void> {
 }
 
 describe('a standby', () => {
-  let leader: { daemon: Reach; postgres: Reach; sendsWal?: true };
+  let leader: { daemon: Reach; postgres: Reach; sendsWal?: true; accepts?: true };
   let watch: LeaderWatch;
   let closeConnection: () => void;
   let postgresProbes: number;
@@ -54,11 +54,13 @@ describe('a standby', () => {
       clock,
       leaderRevision: 5,
       afterMs: 1000,
+      hangMs: 10_000,
       readEtcd,
       connect: (onClosed) => {
         closeConnection = onClosed;
-        const postgres = async (): Promise<Reach> => {
+        const postgres = async (_ms: number, onAccepted?: () => void): Promise<Reach> => {
           postgresProbes += 1;
+          if (leader.accepts) onAccepted?.();
           return leader.postgres;
         };
         return { daemon: async () => leader.daemon, postgres, close: () => undefined };
@@ -91,6 +93,32 @@ describe('a standby', () => {
     leader = { ...SILENT, postgres: 'answered' };
     await pass(250);
     expect([watch.unreachable, changes.length]).toEqual([null, 2]);
+  });
+
+  it('waits hang_timeout for a machine that accepts connections', async () => {
+    leader = { ...SILENT, accepts: true };
+    await pass(10_200);
+    expect(changes).toEqual([]);
+    await pass(50);
+    expect(watch.unreachable?.how).toBe('hung');
+  });
+
+  it('waits only takeover_after once a slow machine falls silent', async () => {
+    leader = { ...SILENT, accepts: true };
+    await pass(4000);
+    leader = SILENT;
+    await pass(950);
+    expect(changes).toEqual([]);
+    await pass(50);
+    expect(watch.unreachable?.how).toBe('silent');
+  });
+
+  it('finds refusals at once when the programs of a slow machine die', async () => {
+    leader = { ...SILENT, accepts: true };
+    await pass(4000);
+    leader = { daemon: 'refused', postgres: 'refused' };
+    await pass(255);
+    expect(watch.unreachable?.how).toBe('refused');
   });
 
   it.each<typeof leader>([
