@@ -1,25 +1,27 @@
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
-import { MAIN_PATHS } from './test/support/main-paths.ts';
-import { LongestFirst } from './test/support/order.ts';
+import { QUICK_FILES, SERIAL_FILES, WORKERS } from './test/support/files.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 import { Retries } from './test/support/retries.ts';
-import { ROTATED_FILES, SERIAL_FILES } from './test/support/rotation.ts';
 import { Skips } from './test/support/skips.ts';
+import { LongestFirst, Times } from './test/support/times.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
 
 /** A file for the results as JSON. */
 const report = process.env.TENURE_TEST_REPORT;
-/** `quick`: what `npm test` runs. `rest`: the remainder of CI's common part. Otherwise: everything. */
-const part = process.env.TENURE_TEST_PART;
+/** Only what `npm test` runs without arguments. */
+const quick = process.env.TENURE_TEST_PART === 'quick';
 
-const leftOut = part === 'rest' ? [...MAIN_PATHS, ...ROTATED_FILES] : [];
+const filesOf = (kind: string): string[] =>
+  quick
+    ? QUICK_FILES.filter((file) => file.endsWith(`.${kind}.test.ts`))
+    : [`test/**/*.${kind}.test.ts`];
 
 const unit: Project = {
   name: 'unit',
-  include: part === 'rest' ? [] : ['test/**/*.test.ts'],
+  include: ['test/**/*.test.ts'],
   exclude: [
     'test/**/*.{real,sim,install,container,kubernetes,release}.test.ts',
     '**/node_modules/**',
@@ -32,9 +34,8 @@ const unit: Project = {
 /** Runs at a low priority, on the processor time that the real servers leave. */
 const simulation: Project = {
   name: 'simulation',
-  include: [part === 'quick' ? 'test/**/schedules.sim.test.ts' : 'test/**/*.sim.test.ts'],
-  exclude: part === 'rest' ? ['test/**/schedules.sim.test.ts', ...leftOut] : [],
-  maxWorkers: 4,
+  include: filesOf('sim'),
+  maxWorkers: WORKERS,
   maxConcurrency: 2,
   sequence: { groupOrder: 1 },
 };
@@ -43,8 +44,7 @@ const simulation: Project = {
 const realServers: Project = {
   globalSetup: ['test/support/initdb-cache.ts'],
   setupFiles: ['test/support/violations.ts', 'test/support/failure-logs.ts'],
-  // More workers than cores, because these tests mostly wait for servers and leases.
-  maxWorkers: 4,
+  maxWorkers: WORKERS,
   // A last resort: each wait has its own deadline, which says what was missing.
   testTimeout: 180_000,
   hookTimeout: 180_000,
@@ -54,15 +54,14 @@ const realServers: Project = {
 const integration: Project = {
   ...realServers,
   name: 'integration',
-  include: part === 'quick' ? MAIN_PATHS : ['test/**/*.real.test.ts'],
-  exclude: [...leftOut, ...SERIAL_FILES],
+  include: filesOf('real'),
+  exclude: [...SERIAL_FILES],
 };
 
 const serial: Project = {
   ...realServers,
   name: 'integration-serial',
-  include: part === 'quick' ? [] : [...SERIAL_FILES],
-  exclude: leftOut,
+  include: quick ? [] : [...SERIAL_FILES],
   maxWorkers: 1,
   sequence: { groupOrder: 2 },
 };
@@ -118,6 +117,7 @@ export default defineConfig({
           new OutsideErrors(`${report}.errors`),
           new Retries(`${report}.harmless`),
           new Skips(`${report}.skips`),
+          new Times(`${report}.times`),
         ]
       : ['default'],
     slowTestThreshold: 60_000,

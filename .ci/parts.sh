@@ -1,32 +1,45 @@
-# How .ci/run runs one part, and when a part gets a second try. It sets $folder, $checks, $reports and $status.
+# How .ci/run runs one job, and when a job gets a second try. It sets $folder, $checks, $reports and $status.
+# Each of suite, files, unstable, check and containers succeeds if its job ran and passed at the first try.
 
 title() { echo "== $* (at $((SECONDS / 60)) min $((SECONDS % 60)) s)"; }
+
+failed() { status=1; return 1; }
 
 # suite NAME COMMAND...
 # Files whose failures are all known to be harmless (test/support/retries.ts) run once more. The summary names them.
 suite() {
   local report=$folder/$1 again
-  title "$1"
   shift
   reports+=("$report")
   TENURE_TEST_REPORT=$report "$@" && return
   again=$(node .ci/results.mjs again "$report")
-  [ -n "$again" ] || { status=1; return; }
+  [ -n "$again" ] || failed || return
   title once more: $again
-  TENURE_TEST_REPORT=$report.again files $again || status=1
+  TENURE_TEST_REPORT=$report.again TENURE_TEST_PART=files sh scripts/env/test.sh $again || failed
+  return 1
 }
 
-# files FILE...
+# files NAME FILE...
 # Runs test files with the programs that test.sh provides, on the build that exists.
-files() { TENURE_TEST_PART=files sh scripts/env/test.sh "$@"; }
+files() { suite "$1" env TENURE_TEST_PART=files sh scripts/env/test.sh "${@:2}"; }
 
 # unstable NAME VERSIONS FILE...
 # Runs test files on Debian's newest programs. The second try of `suite` would use the installed ones.
 unstable() {
-  title "$1"
   reports+=("$folder/$1")
-  TENURE_TEST_REPORT=$folder/$1 sh scripts/env/test-unstable.sh "${@:2}" || status=1
+  TENURE_TEST_REPORT=$folder/$1 sh scripts/env/test-unstable.sh "${@:2}" || failed
 }
+
+# Runs a command with its files in memory, where a slow disk cannot stall etcd.
+in_memory() (
+  if [ "$(df --output=avail /dev/shm | tail -n 1)" -gt 8000000 ] && ! findmnt /dev/shm | grep -q noexec; then
+    export TMPDIR=/dev/shm
+  fi
+  "$@"
+)
+
+# Lets containers.sh tell the enclosing `check` that Docker cannot run.
+with_docker() { TENURE_TEST_REPORT=$folder/$name "$@"; }
 
 # The exit code of a run that failed but broke no guarantee (test/support/lab/failures.ts).
 HARMLESS=75
@@ -35,7 +48,6 @@ HARMLESS=75
 # Counts as one test. Only the exit code $HARMLESS earns a second try.
 check() {
   local name=$1 log=$folder/$1.log result=passed code=0 first
-  title "$name"
   shift
   "$@" 2>&1 | tee "$log" || code=$?
   if [ "$code" = "$HARMLESS" ]; then
@@ -45,17 +57,20 @@ check() {
     "$@" 2>&1 | tee "$log" || code=$?
   fi
   [ "$code" = 0 ] || result="failed: $(cause "$log")(exit code $code)"
-  lacks_docker "$name" || echo "$name $result" >> "$checks"
+  ! lacks_docker "$name" || return
+  echo "$name $result" >> "$checks"
+  [ "$result" = passed ]
 }
 
 # containers NAME TASK ARGS...
 # ARGS go to containers.sh, which makes the second try itself and names its report after TASK.
 containers() {
-  local name=$1 task=$2
-  title "$name"
+  local name=$1 task=$2 code=0
   shift 2
-  TENURE_TEST_REPORT=$folder/$name sh scripts/env/containers.sh "$@" || status=1
-  lacks_docker "$name" || reports+=("$folder/$name.$task")
+  TENURE_TEST_REPORT=$folder/$name sh scripts/env/containers.sh "$@" || failed || code=1
+  ! lacks_docker "$name" || return
+  reports+=("$folder/$name.$task")
+  return "$code"
 }
 
 # lacks_docker NAME

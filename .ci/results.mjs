@@ -97,7 +97,7 @@ function reportSkips(skips) {
 function sum(status, containers, ...reports) {
   let passed = 0;
   const failures = [];
-  // Written by scripts/ci/absent.ts.
+  // Written by scripts/ci/plan.ts.
   const skips = skipsOf(join(dirname(containers), 'absent'));
   const count = (name) => {
     skips.push(...finalSkipsOf(name));
@@ -138,8 +138,6 @@ function sum(status, containers, ...reports) {
   if (unavailable !== undefined)
     console.log(`container tests: NOT RUN, Docker cannot run here: ${unavailable.trim()}`);
   failures.push(...reportSkips(skips));
-  // Written by scripts/ci/plan.ts.
-  for (const line of linesOf(join(dirname(containers), 'notes'))) console.log(line);
   if (status !== '0' && failures.length === 0) failures.push(`a part ended with status ${status}`);
   // Named below everything else: the end of a long output is what is read first, or kept at all.
   for (const failure of failures) console.log(`FAILED ${failure}`);

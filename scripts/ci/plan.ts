@@ -1,111 +1,148 @@
 /**
- * plan.ts make FOLDER SHARE PART MINUTES: chooses the slow jobs of a run. PART and MINUTES may be empty.
- * plan.ts show FOLDER: prints what would run if every estimate held.
- * plan.ts next FOLDER SECONDS: prints `SUITE MINUTES FILE...` to run after SECONDS of the run, or nothing at its end.
- * plan.ts notes FOLDER: prints, for the summary, what did not run and how to repeat the run.
+ * The steps of .ci/run share the file FOLDER/plan.
+ *   plan.ts make FOLDER COMMIT      chooses the jobs by the variables that .ci/run describes
+ *   plan.ts show FOLDER             prints what would run if every job took its recorded time
+ *   plan.ts next FOLDER SECONDS     prints the command to run after SECONDS of the run, or nothing at its end
+ *   plan.ts end FOLDER [--record]   tells the summary what did not run
  */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { JOBS } from '../../test/support/rotation.ts';
+import { find, ROOT } from '../../test/support/files.ts';
+import type { Skip } from '../../test/support/skips.ts';
 import { changesIn } from './changes.ts';
-import {
-  changedEntries,
-  type Entry,
-  estimateOf,
-  nameOf,
-  nextBatch,
-  once,
-  rotatedEntries,
-  touchedAreas,
-} from './queue.ts';
-import { hasCommonPart, type Plan, purposeOf, readPlan, whyLeftOut, writePlan } from './state.ts';
+import { chosenJobs, estimateOf, nextBatch, PARTS } from './choice.ts';
+import { COMMON_JOBS, type Job, SLOW_JOBS } from './jobs.ts';
+import { hasPassedWithItsInputs, isRecorded, record } from './record.ts';
 
-/** Only `show` needs this estimate. A run reads the clock. */
-const COMMON_MINUTES = 15;
-
-function make(share = '', part = '', limit = ''): Plan {
-  const minutes = limit === '' ? null : Number(limit);
-  const has = (name: string): boolean => part === '' || part === name;
-  const changes = has('changed')
-    ? changesIn(join(import.meta.dirname, '../..'), process.env.TENURE_CI_BASE || undefined)
-    : null;
-  const files = changes?.files ?? null;
-  const waiting = once([
-    ...(has('changed') ? changedEntries(files) : []),
-    ...(has('rotated') ? rotatedEntries(share, part === '' && minutes !== null) : []),
-  ]);
-  const areas = has('changed') ? touchedAreas(files).map(({ name }) => name) : [];
-  return { share, part, minutes, base: changes?.base ?? null, areas, waiting, started: [] };
+interface Plan {
+  /** Null: no limit. */
+  readonly seconds: number | null;
+  readonly waiting: readonly string[];
+  readonly started: readonly string[];
 }
 
-function start(plan: Plan, atMinute: number): { batch: readonly Entry[]; after: Plan } {
-  const batch = nextBatch(plan.waiting, plan.minutes === null ? null : plan.minutes - atMinute);
-  const waiting = plan.waiting.filter((entry) => !batch.includes(entry));
-  return { batch, after: { ...plan, waiting, started: [...plan.started, ...batch] } };
-}
+const JOBS = [...COMMON_JOBS, ...SLOW_JOBS];
+const [command, folder = '', argument] = process.argv.slice(2);
 
-function* show(planned: Plan): Generator<string> {
-  let plan = planned;
-  let minute = hasCommonPart(plan) ? COMMON_MINUTES : 0;
-  if (minute > 0) yield 'minute  0: the common part';
-  for (;;) {
-    const { batch, after } = start(plan, minute);
-    if (batch.length === 0) break;
-    const time = `minute ${String(Math.round(minute)).padStart(2)}`;
-    for (const entry of batch) yield `${time}: ${nameOf(entry)} (${purposeOf(entry, plan.share)})`;
-    minute += estimateOf(batch);
-    plan = after;
-  }
-  yield `minute ${String(Math.round(minute)).padStart(2)}: the end`;
-  yield* outcome(plan);
-}
-
-/** scripts/ci/absent.ts names the test files. */
-function* skippedSuites(plan: Plan): Generator<string> {
-  for (const { suite } of JOBS.filter(({ files }) => files.length === 0)) {
-    const entry = plan.waiting.find((one) => one.suite === suite);
-    if (!plan.started.some((one) => one.suite === suite))
-      yield `SKIPPED ${suite}: ${whyLeftOut(plan, entry)}`;
-  }
-}
-
-function* outcome({ share, part, minutes, base, areas, waiting }: Plan): Generator<string> {
-  if (base !== null) yield `changed since ${base}: ${areas.join('; ') || 'no area'}`;
-  else if (areas.length > 0)
-    yield 'the history is missing or too short: every area counts as changed';
-  const late = waiting.filter(({ stage }) => stage !== 'other shares');
-  const groups = Map.groupBy(late, (entry) => purposeOf(entry, share));
-  for (const [purpose, entries] of groups)
-    yield `NO TIME for ${purpose}: ${entries.map(shortNameOf).join(', ')}`;
-  const command = (limit: number | null): string =>
-    [
-      ...(part === '' ? [] : [`TENURE_CI_PART=${part}`]),
-      ...(base === null ? [] : [`TENURE_CI_BASE=${base}`]),
-      ...(limit === null ? [] : [`TENURE_CI_MINUTES=${limit || 'all'}`]),
-      `TENURE_MUTANT_SHARE=${share} npm run test:all`,
-    ].join(' ');
-  yield `to repeat this run: ${command(minutes)}`;
-  if (late.length > 0) yield `with what the time did not allow: ${command(0)}`;
-}
-
-/** Short, but still an argument for `npm test`. */
-const shortNameOf = (entry: Entry): string =>
-  nameOf(entry).replace(/(?<!\S)test\/(e2e\/containers\/)?|\.test\.ts/g, '');
-
-const [command, folder = '', ...args] = process.argv.slice(2);
-if (command === 'make') {
+function read(name: string): string {
   try {
-    writePlan(folder, make(...args));
-  } catch (error) {
-    console.error((error as Error).message);
-    process.exitCode = 1;
+    return readFileSync(join(folder, name), 'utf8');
+  } catch {
+    return '';
   }
-} else if (command === 'next') {
-  const { batch, after } = start(readPlan(folder), Number(args[0]) / 60);
-  writePlan(folder, after);
-  const files = batch.flatMap((entry) => entry.files);
-  if (batch[0]) console.log(batch[0].suite, String(Math.ceil(estimateOf(batch))), ...files);
-} else {
-  const plan = readPlan(folder);
-  const lines = command === 'show' ? show(plan) : [...skippedSuites(plan), ...outcome(plan)];
-  for (const line of lines) console.log(line);
+}
+
+const write = (name: string, value: unknown): void =>
+  writeFileSync(join(folder, name), JSON.stringify(value));
+
+function variable(name: string, allowed: RegExp, text: string): string | undefined {
+  const value = process.env[name] || undefined;
+  if (value === undefined || allowed.test(value)) return value;
+  throw new Error(`${name}: found "${value}"; allowed: ${text}`);
+}
+
+function make(): Plan {
+  const named = variable('TENURE_CI_PART', new RegExp(`^(${PARTS.join('|')})$`), PARTS.join(', '));
+  const part = PARTS.find((one) => one === named);
+  const share = variable('TENURE_MUTANT_SHARE', /^\d+\/\d+$/, 'K/N with K from 1 to N');
+  const isWhole = share !== undefined || (part !== undefined && part !== 'changed');
+  const minutes =
+    variable('TENURE_CI_MINUTES', /^([1-9]\d*|all)$/, 'a positive whole number, all') ??
+    (isWhole ? 'all' : '35');
+  const changed = changesIn(ROOT, process.env.TENURE_CI_BASE || undefined)?.files ?? null;
+  const turn = Number.parseInt(argument?.slice(0, 7) ?? '', 16) || 0;
+  const waiting = chosenJobs({ part, share, changed, turn }).map(({ name }) => name);
+  return { seconds: minutes === 'all' ? null : 60 * Number(minutes), waiting, started: [] };
+}
+
+function start(plan: Plan, atSecond: number): { batch: readonly Job[]; after: Plan } {
+  const waiting = plan.waiting.flatMap((name) => JOBS.filter((job) => job.name === name));
+  const batch = nextBatch(waiting, plan.seconds === null ? null : plan.seconds - atSecond);
+  const names = batch.map(({ name }) => name);
+  const left = plan.waiting.filter((name) => !names.includes(name));
+  return { batch, after: { ...plan, waiting: left, started: [...plan.started, ...names] } };
+}
+
+function show(plan: Plan, atSecond = 0): void {
+  const { batch, after } = start(plan, atSecond);
+  const time = `minute ${String(Math.round(atSecond / 60)).padStart(2)}`;
+  for (const job of batch)
+    console.log(`${time}: ${job.name}${isRecorded(job) ? '' : ' (no recorded time)'}`);
+  if (batch.length > 0) show(after, atSecond + estimateOf(batch));
+  else console.log(`${time}: the end, with no time for ${plan.waiting.length} jobs`);
+}
+
+function next(plan: Plan): void {
+  const { batch, after } = start(plan, Number(argument));
+  write('plan', after);
+  const [first] = batch;
+  if (first === undefined) return;
+  const report = first.name.startsWith('test/') ? `files-${plan.started.length}` : first.name;
+  console.log(first.by, report, ...batch.flatMap(({ args }) => args));
+}
+
+/** Null: the job was started. */
+function whyLeftOut(plan: Plan, job: Job): string | null {
+  if (plan.started.includes(job.name)) return null;
+  if (hasPassedWithItsInputs(job)) return 'it has passed with the same inputs';
+  return plan.waiting.includes(job.name) ? 'the time did not allow it' : 'not in this part';
+}
+
+/** Null fails the run. */
+function whyAbsent(plan: Plan, file: string): string | null {
+  const obstacle = read('containers.unavailable').trim();
+  if (file.endsWith('.kubernetes.test.ts')) return 'only npm run test:kubernetes runs it';
+  if (file.endsWith('.release.test.ts')) return 'only npm run test:release runs it';
+  if (file.endsWith('.container.test.ts') && obstacle) return `Docker cannot run here: ${obstacle}`;
+  const reasons = JOBS.filter(({ files }) => files.includes(file)).map((job) =>
+    whyLeftOut(plan, job),
+  );
+  return reasons.includes(null) ? null : (reasons[0] ?? null);
+}
+
+/** The folder also holds logs. The tests may have run in a copy of the checkout. */
+function filesIn(report: string): string[] {
+  try {
+    const { testResults } = JSON.parse(read(report)) as { testResults: { name: string }[] };
+    return testResults.map(({ name }) => name.slice(name.lastIndexOf('/test/') + 1));
+  } catch {
+    return [];
+  }
+}
+
+function end(plan: Plan): void {
+  const reports = readdirSync(folder);
+  const ran = new Set(reports.flatMap(filesIn));
+  const absent = find('test/**/*.{test,spec}.*').filter((file) => !ran.has(file));
+  const fileless = JOBS.filter(
+    ({ name, files }) => files.length === 0 && !plan.started.includes(name),
+  );
+  write('absent.skips', [
+    ...absent.map(
+      (file): Skip => ({ file, test: 'the whole file', reason: whyAbsent(plan, file) }),
+    ),
+    ...fileless.map(
+      (job): Skip => ({ file: job.name, test: 'the whole job', reason: whyLeftOut(plan, job) }),
+    ),
+  ]);
+  if (argument !== '--record') return;
+  // The files of the other reports ran on other versions.
+  const times = reports.filter((name) =>
+    /^(jobs|rest|quick|files-\d+)(\.again)?\.times$/.test(name),
+  );
+  const lines = times.flatMap((name) => read(name).split('\n').filter(Boolean));
+  record(Object.assign({}, ...lines.map((line) => JSON.parse(line))));
+}
+
+try {
+  if (command === 'make') write('plan', make());
+  else {
+    const plan: Plan = JSON.parse(read('plan'));
+    if (command === 'show') show(plan);
+    else if (command === 'next') next(plan);
+    else end(plan);
+  }
+} catch (error) {
+  console.error((error as Error).message);
+  process.exitCode = 2;
 }

@@ -1,4 +1,4 @@
-/** CI runs one share of the mutants for each commit, because all of them take too long. */
+/** Divides the mutants, or the jobs of CI, between several runs. */
 
 /**
  * @param share `K/N` selects every Nth mutant, starting with the Kth; undefined selects all
@@ -8,6 +8,6 @@ export function shareOf<T>(mutants: readonly T[], share: string | undefined): re
   if (share === undefined) return mutants;
   const [, first = 0, step = 0] = /^(\d+)\/(\d+)$/.exec(share)?.map(Number) ?? [];
   if (first < 1 || first > step)
-    throw new Error(`share of the mutants: found "${share}"; allowed: K/N with K from 1 to N`);
+    throw new Error(`share: found "${share}"; allowed: K/N with K from 1 to N`);
   return mutants.filter((_mutant, index) => index % step === first - 1);
 }

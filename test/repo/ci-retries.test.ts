@@ -152,7 +152,7 @@ it.each([
   const own = mkdtempSync(join(folder, 'check-'));
   const script = `set -u -o pipefail; folder=$1; checks=$1/checks; shift; codes=("$@"); . .ci/parts.sh
     run() { echo >> "$folder/tries"; try=$(wc -l < "$folder/tries"); echo "VIOLATION: try $try"; return "\${codes[try - 1]}"; }
-    check run run`;
+    check run run || true`;
   await execa('bash', ['-c', script, 'bash', own, ...codes.map(String)], { cwd: CHECKOUT });
   expect(readFileSync(join(own, 'checks'), 'utf8')).toMatch(line);
 });

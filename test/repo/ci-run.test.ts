@@ -1,176 +1,173 @@
 /** The control flow of .ci/run, in a copy whose tests are stand-ins and whose clock only they advance. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, globSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { ROOT } from '../mutants/patch.ts';
-import { JOBS, jobsOf, ROTATED_FILES } from '../support/rotation.ts';
+import { cpSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { chosenJobs } from '../../scripts/ci/choice.ts';
+import { COMMON_JOBS, SLOW_JOBS } from '../../scripts/ci/jobs.ts';
+import { find, ROOT } from '../support/files.ts';
 import { ScratchRepository } from './scratch-repository.ts';
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 });
 
-const RECOVER = 'test/machines/recovery/recover.real.test.ts';
-const find = (glob: string): string[] =>
-  globSync(glob, { cwd: ROOT, exclude: ['**/node_modules'] });
-const filesOf = (suite: string): string =>
-  JOBS.flatMap((job) => (job.suite === suite ? job.files : [])).join(' ');
+const JOBS = [...COMMON_JOBS, ...SLOW_JOBS];
+const MODEL = 'test/model/takeover.sim.test.ts';
+const BACKUP = 'test/backup/backup.real.test.ts';
 
-/** For npm and sh: prints its arguments, and reports one test for each file that the real command would run. */
-const STAND_IN = `#!/bin/sh
-echo "+ $* (part $TENURE_TEST_PART, share $TENURE_MUTANT_SHARE)"
-report=$TENURE_TEST_REPORT
-case $* in
-  test) set -- ${find('test/**/*.test.ts')
-    .filter((file) => !ROTATED_FILES.includes(file))
-    .join(' ')} ;;
-  *test:install*) set -- ${filesOf('install')} ;;
-  *test:upgrade*) set -- ${filesOf('upgrade')} ;;
-  *--no-tutorial*) report=$report.tests; set -- ${filesOf('images')} ;;
-  *"containers.sh hosts"*) report=$report.hosts ;;
-  *--debian*" adoption "*) report=$report.adoption ;;
-  *--debian*) report=$report.tutorial ;;
-  *postgres17*) report=$report.postgres17; set -- ;;
-esac
-[ -n "$report" ] || exit 0
-code=0 passed=0 results=
+describe('the jobs', () => {
+  it('have every test file but those for Kubernetes and a release, and only files that exist', () => {
+    const all = find('test/**/*.test.ts').filter(
+      (file) => !/\.(kubernetes|release)\.test/.test(file),
+    );
+    const named = JOBS.flatMap(({ files, args }) => [
+      ...files,
+      ...args.filter((one) => one.endsWith('.test.ts')),
+    ]);
+    expect([...new Set(named)].sort()).toEqual(all);
+  });
+
+  it('name sources that exist', () => {
+    const written = SLOW_JOBS.filter(({ by, inputs }) => by !== 'files' || inputs);
+    expect(written.filter((job) => find(job.inputs ?? job.sources ?? 'src').length === 0)).toEqual(
+      [],
+    );
+  });
+
+  const chosen = (request: object) =>
+    chosenJobs({ changed: [], turn: 0, ...request }).filter(({ inputs }) => !inputs);
+
+  it.each([
+    ['two halves', [{ part: 'first-half' }, { part: 'second-half' }]],
+    [
+      'shares',
+      [
+        { part: 'common' },
+        ...[1, 2, 3].map((one) => ({ part: 'rotated', share: `${one}/3`, turn: 7 })),
+      ],
+    ],
+  ])('divide into %s, which repeat none', (_name, requests) => {
+    const names = (jobs: typeof JOBS) => jobs.map(({ name }) => name).sort();
+    expect(names(requests.flatMap(chosen))).toEqual(names(JOBS.filter(({ inputs }) => !inputs)));
+  });
+
+  it.each([
+    ['src/backup/plan.ts', BACKUP],
+    [BACKUP, BACKUP],
+    ['src/core/decide.ts', 'takeovers'],
+    ['docs/guide/docker-hosts.md', 'hosts'],
+  ])('of a change in %s include %s', (file, name) => {
+    const names = chosen({ part: 'changed', changed: [file] }).map((job) => job.name);
+    expect(names).toContain(name);
+    expect(names).not.toContain('test/notify/notify.real.test.ts');
+  });
+});
+
+describe('.ci/run', () => {
+  /** For npm and sh: reports one test for each file that the real command would run. */
+  const STAND_IN = `#!/bin/sh
+[ -n "$TENURE_TEST_REPORT" ] || exit 0
+[ "$*" != test ] || set -- ${COMMON_JOBS[0]?.files.join(' ')}
+code=0 passed=0 results= times=
 for file; do
   case $file in
+    "$FORGOTTEN") continue ;;
     "$FAILING") status=failed code=1 ;;
-    *.test.ts) status=passed passed=$((passed + 1)) ;;
+    *.test.ts) status=passed passed=$((passed + 1)) times=$times,\\"$file\\":7 ;;
     *) continue ;;
   esac
   test='{"fullName":"a test","status":"'$status'","failureMessages":["rows are lost"]}'
   results=$results,'{"name":"/'$file'","status":"'$status'","assertionResults":['$test']}'
 done
-echo '{"numPassedTests":'$passed',"testResults":['"\${results#,}"']}' > "$report"
+echo '{"numPassedTests":'$passed',"testResults":['"\${results#,}"']}' > "$TENURE_TEST_REPORT"
+echo "{\${times#,}}" > "$TENURE_TEST_REPORT.times"
 exit $code
 `;
-
-/** Once it was unset, SECONDS is an ordinary variable. */
-const CLOCK = `unset SECONDS
+  /** Once it was unset, SECONDS is an ordinary variable. */
+  const CLOCK = `unset SECONDS
 SECONDS=0
-npm() { [ "$1" != test ] || SECONDS=$((SECONDS + COMMON * 60)); command npm "$@"; }
-sh() { [ "\${TENURE_TEST_PART:-}" = rest ] || SECONDS=$((SECONDS + EACH * 60)); command sh "$@"; }
+npm() { [ "$1" != test ] || SECONDS=$((SECONDS + 600)); command npm "$@"; }
+env() { SECONDS=$((SECONDS + 480)); command env "$@"; }
 `;
+  const NO_RECORD = '{"seconds":{},"passedInputs":{}}';
+  let repository: ScratchRepository;
 
-let repository: ScratchRepository;
+  function run(variables: Readonly<Record<string, string>>, ...args: readonly string[]) {
+    const { root } = repository;
+    const env = {
+      PATH: `${root}/stand-ins:${process.env.PATH}`,
+      BASH_ENV: `${root}/stand-ins/clock`,
+      ...variables,
+    };
+    const stdio = ['ignore', 'pipe', 'pipe'] as const;
+    const result = spawnSync('bash', [`${root}/.ci/run`, ...args], {
+      env,
+      encoding: 'utf8',
+      stdio: [...stdio],
+    });
+    return { ...result, titles: result.stdout.match(/(?<=^== )[a-z]+/gm)?.join(' ') };
+  }
 
-function run(variables: Readonly<Record<string, string>>, ...args: readonly string[]) {
-  const { root } = repository;
-  const env = {
-    PATH: `${root}/stand-ins:${process.env.PATH}`,
-    BASH_ENV: `${root}/stand-ins/clock`,
-    COMMON: '15',
-    EACH: '5',
-    ...variables,
-  };
-  const result = spawnSync('bash', [`${root}/.ci/run`, ...args], {
-    env,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'pipe'],
+  beforeAll(() => {
+    repository = new ScratchRepository();
+    for (const path of ['.ci', 'scripts/ci', 'test'])
+      cpSync(join(ROOT, path), join(repository.root, path), { recursive: true });
+    symlinkSync(join(ROOT, 'node_modules'), join(repository.root, 'node_modules'));
+    repository.write('package.json', '{"type":"module"}');
+    repository.write('scripts/build/audit.mjs', '');
+    repository.write('scripts/ci/record.json', NO_RECORD);
+    repository.write('stand-ins/clock', CLOCK);
+    for (const name of ['npm', 'sh']) repository.write(`stand-ins/${name}`, STAND_IN, 0o755);
+    repository.commit(0);
+    repository.commit(1, 'src/backup/changed.ts');
   });
-  const matches = (pattern: RegExp): string[] => result.stdout.match(pattern) ?? [];
-  return {
-    ...result,
-    titles: matches(/(?<=^== )\S+/gm),
-    jobs: matches(/(?<=^next, for about \d+ min: ).*/gm),
-  };
-}
+  afterAll(() => repository.remove());
 
-beforeAll(() => {
-  repository = new ScratchRepository();
-  for (const path of ['.ci', 'scripts/ci', 'test'])
-    cpSync(join(ROOT, path), join(repository.root, path), { recursive: true });
-  symlinkSync(join(ROOT, 'node_modules'), join(repository.root, 'node_modules'));
-  repository.write('package.json', '{"type":"module"}');
-  repository.write('scripts/build/audit.mjs', '');
-  repository.write('stand-ins/clock', CLOCK);
-  for (const name of ['npm', 'sh']) repository.write(`stand-ins/${name}`, STAND_IN, 0o755);
-  repository.commit(0);
-  repository.pad(20, 100);
-});
-afterAll(() => repository.remove());
+  const CHANGED = { TENURE_CI_BASE: 'HEAD~1' };
 
-describe('without changes', () => {
-  it('runs only the common part if asked to', () => {
-    const { titles, status, stdout } = run({ TENURE_CI_PART: 'common' });
-    expect([titles, status]).toEqual([['quick', 'rest', 'summary'], 0]);
-    expect(stdout).toContain('+ scripts/env/test.sh (part rest,');
-    expect(stdout).toContain(`SKIPPED ${RECOVER} (the whole file): not in the common part\n`);
-  });
-
-  it('runs every job of the rotated part, however long it takes', () => {
-    const { stdout, status } = run({ TENURE_CI_PART: 'rotated', TENURE_MUTANT_SHARE: '1/1' });
-    const commands = stdout.match(/^\+ .*/gm)?.join('\n');
-    for (const { suite, files } of JOBS) {
-      expect(stdout).toMatch(new RegExp(`^== ${suite}(-\\d+)? .*\n\\+ `, 'm'));
-      if (/^(debian|files)/.test(suite)) expect(commands).toContain(files[0]);
-    }
-    expect(commands).toMatch(/mutants\.sim\.test\.ts .*\(part files, share 1\/1\)/);
-    expect(stdout).not.toMatch(/^== quick|NO TIME/m);
+  it('takes the changed tests after the common part, stops by the clock, and names the rest', () => {
+    const { titles, status, stdout } = run({ ...CHANGED, TENURE_CI_MINUTES: '26' });
+    expect(titles).toBe('quick rest files summary');
+    expect(stdout).not.toContain(`SKIPPED ${BACKUP}`);
+    expect(stdout).toContain('SKIPPED takeovers (the whole job): the time did not allow it\n');
     expect([status, stdout]).toEqual([0, expect.stringMatching(/\n\d+ passed, 0 failed\n$/)]);
   });
 
-  it('takes its own share first, and fills the time from the next', () => {
-    const { stdout } = run({ TENURE_MUTANT_SHARE: '18/18', TENURE_CI_MINUTES: '90' }, '--plan');
-    const purposes: string[] = stdout.match(/(?<=^minute .* \().*(?=\)$)/gm) ?? [];
-    const own = jobsOf('18/18').length;
-    expect(purposes.lastIndexOf('share 18/18')).toBe(own - 1);
-    expect(purposes[own]).toBe('other shares');
-    expect(stdout).not.toMatch(/^== /m);
+  it('fails on a failed test, and on a file that was due and did not run', () => {
+    const forgotten = 'test/backup/verify.real.test.ts';
+    const { status, stdout } = run({
+      ...CHANGED,
+      TENURE_CI_MINUTES: '26',
+      FAILING: BACKUP,
+      FORGOTTEN: forgotten,
+    });
+    expect(stdout).toContain(`FAILED ${BACKUP}: a test\n    rows are lost\n`);
+    expect(stdout).toContain(`FAILED ${forgotten}: skipped without a declared reason`);
+    expect([status, stdout]).toEqual([1, expect.stringMatching(/\n\d+ passed, 2 failed\n$/)]);
+  });
+
+  it('records what passed, and runs the model again only when its inputs change', () => {
+    onTestFinished(() => repository.write('scripts/ci/record.json', NO_RECORD));
+    const variables = { ...CHANGED, TENURE_CI_PART: 'changed', TENURE_CI_MINUTES: 'all' };
+    run({ ...variables, FAILING: BACKUP }, '--record');
+    const { seconds } = JSON.parse(
+      readFileSync(join(repository.root, 'scripts/ci/record.json'), 'utf8'),
+    );
+    expect([seconds[MODEL], seconds[BACKUP]]).toEqual([7, undefined]);
+    expect(run(variables, '--plan').stdout).not.toContain(MODEL);
+    rmSync(join(repository.root, 'test/model/takeover.pml'));
+    expect(run(variables, '--plan').stdout).toContain(MODEL);
   });
 
   it.each([
-    [{ TENURE_MUTANT_SHARE: '7/6' }, 'TENURE_MUTANT_SHARE: found "7/6"'],
-    [{ TENURE_MUTANT_SHARE: '3' }, 'TENURE_MUTANT_SHARE: found "3"'],
-    [{ TENURE_CI_PART: 'all' }, 'TENURE_CI_PART: found "all"'],
-    [{ TENURE_CI_MINUTES: '0' }, 'TENURE_CI_MINUTES: found "0"'],
-  ])('refuses %j', (variables, error) => {
-    const stderr = expect.stringContaining(error);
-    expect(run(variables)).toMatchObject({ status: 2, stdout: '', stderr });
-  });
-
-  it('fails if it cannot choose the tests', () => {
-    expect(run({ TENURE_CI_BASE: 'nowhere' })).toMatchObject({
-      status: 1,
+    ['TENURE_MUTANT_SHARE', '7/6'],
+    ['TENURE_CI_PART', 'all'],
+    ['TENURE_CI_MINUTES', '0'],
+    ['TENURE_CI_BASE', 'nowhere'],
+  ])('refuses %s=%s', (name, value) => {
+    expect(run({ [name]: value })).toMatchObject({
+      status: 2,
       stdout: expect.stringMatching(/\n0 passed, 1 failed\n$/),
-      stderr: expect.stringContaining('TENURE_CI_BASE: found "nowhere"'),
+      stderr: expect.stringContaining(`found "${value}"`),
     });
-  });
-});
-
-describe('with a change in every folder of src', () => {
-  beforeAll(() => {
-    const folders = new Set(find('src/**/*.ts').map(dirname));
-    repository.commit(101, ...[...folders].map((folder) => `${folder}/changed.ts`));
-  });
-
-  it('stops starting jobs by the clock, and names the rest and how to repeat the run', () => {
-    const { titles, status, stdout } = run({ TENURE_MUTANT_SHARE: '7/18' });
-    expect(titles.join(' ')).toBe('quick rest files-1 files-2 files-3 files-4 summary');
-    expect(stdout).toContain('== summary (at 35 min 0 s)');
-    expect(stdout).toContain('\nNO TIME for main test of notifications: notify/notify.real\n');
-    expect(stdout).toMatch(/^SKIPPED takeovers: the time did not allow it \(further test of /m);
-    const base = repository.git('rev-parse', '--short=12', 'HEAD~21');
-    expect(stdout).toContain(
-      `to repeat this run: TENURE_CI_BASE=${base} TENURE_CI_MINUTES=35 TENURE_MUTANT_SHARE=7/18 npm run test:all\n`,
-    );
-    expect([status, stdout]).toEqual([0, expect.stringMatching(/\n\d+ passed, 0 failed\n$/)]);
-  });
-
-  it('fails on a fault in recover, even if the common part has used up the time', () => {
-    const { jobs, status, stdout } = run({ COMMON: '40', FAILING: RECOVER });
-    expect(jobs.filter((job) => !job.includes('/recover'))).toEqual([]);
-    expect(stdout).toContain(`FAILED ${RECOVER}: a test\n    rows are lost\n`);
-    expect([status, stdout]).toEqual([1, expect.stringMatching(/\n\d+ passed, 1 failed\n$/)]);
-  });
-
-  it('selects the same tests whatever the hash', () => {
-    const plans = [1, 2, 3].map(() => {
-      repository.pad(1, 101);
-      return run({ TENURE_CI_MINUTES: 'all' }, '--plan').stdout.match(/^minute.* test of .*/gm);
-    });
-    expect(plans[0]?.join()).toContain(`${RECOVER} (main test of recover)`);
-    expect(plans.slice(1)).toEqual([plans[0], plans[0]]);
   });
 });

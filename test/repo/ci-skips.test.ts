@@ -4,8 +4,6 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { writePlan } from '../../scripts/ci/state.ts';
-import { JOBS, type Job } from '../support/rotation.ts';
 
 const CHECKOUT = resolve(import.meta.dirname, '../..');
 const HEADER = `import { beforeAll, describe, it } from 'vitest';
@@ -33,6 +31,7 @@ const DECLARED = [
     "describe('s', needs('', 'root'), () => { describe('t', () => { it.each([1, 2])('a', () => {}); }); });",
     '(rest: 2 tests): needs root',
   ],
+  ['filter', "it('unchosen', () => {});", '(rest: unchosen): only /^(?!unchosen)/ was chosen'],
   ['note', "it('a', ({ skip }) => skip(true, 'before 17'));", '(rest: a): before 17'],
 ] as const;
 const COMPLETE = `it('a', needs(true, 'nothing'), () => {});
@@ -42,18 +41,6 @@ it.concurrent.each<number>([
   'b',
   () => {},
 );`;
-const entryOf = (file: string) => ({
-  ...(JOBS.find(({ files }) => files.includes(file)) as Job),
-  stage: 'share' as const,
-});
-const STARTED = 'test/machines/recovery/recover.real.test.ts';
-const LATE = 'test/machines/rotation/rotation.real.test.ts';
-const ABSENT = [
-  [LATE, 'the time did not allow it (share 1/6)'],
-  ['test/machines/setup/lifecycle.real.test.ts', 'not selected by a change, and not in share 1/6'],
-  ['test/a.container.test.ts', 'Docker cannot run here: no cgroups'],
-  ['test/a.kubernetes.test.ts', 'only npm run test:kubernetes runs it'],
-] as const;
 
 let folder: string;
 let summary: string;
@@ -73,17 +60,6 @@ beforeAll(() => {
   symlinkSync(join(CHECKOUT, 'node_modules'), join(folder, 'node_modules'));
   for (const [name, body] of [...UNDECLARED, ...DECLARED, ['complete', COMPLETE]])
     write(`test/run/${name}.test.ts`, HEADER + body);
-  for (const [path] of [...ABSENT, ['test/forgotten.test.ts'], [STARTED]]) write(path, HEADER);
-  write('reports/containers.unavailable', 'no cgroups\n');
-  writePlan(join(folder, 'reports'), {
-    share: '1/6',
-    part: '',
-    minutes: 35,
-    base: null,
-    areas: [],
-    waiting: [entryOf(LATE)],
-    started: [entryOf(STARTED)],
-  });
   write('reports/rest.checks', 'SKIPPED chaos quorum: not in share 1/6\n');
   write(
     'vitest.config.mjs',
@@ -92,8 +68,7 @@ beforeAll(() => {
     const unit = { name: 'unit', include: ['test/run/*'], pool: 'threads', isolate: false, maxWorkers: 1 };
     export default { cacheDir: 'cache', test: { ...shared, projects: [{ extends: true, test: unit }] } };`,
   );
-  node('node_modules/vitest/vitest.mjs', 'run', '--configLoader', 'native');
-  write('reports/absent.skips', node(join(CHECKOUT, 'scripts/ci/absent.ts'), 'reports'));
+  node('node_modules/vitest/vitest.mjs', 'run', '--configLoader', 'native', '-t', '^(?!unchosen)');
   summary = node(
     join(CHECKOUT, '.ci/results.mjs'),
     'sum',
@@ -112,19 +87,11 @@ it.each(DECLARED)('a skipped %s is named with its reason', (name, _body, line) =
   expect(summary).toContain(`SKIPPED test/run/${name}.test.ts ${line}\n`);
 });
 
-it.each(ABSENT)('%s is named: %s', (path, reason) => {
-  expect(summary).toContain(`SKIPPED ${path} (the whole file): ${reason}\n`);
-});
-
-it.each(['test/forgotten.test.ts', STARTED])('%s fails, which was due and did not run', (path) => {
-  expect(summary).toContain(`FAILED ${path}: skipped without a declared reason`);
-});
-
 it('a skipped check is named', () => {
   expect(summary).toMatch(/^SKIPPED chaos quorum: not in share 1\/6$/m);
 });
 
 it('nothing else fails', () => {
   expect(summary).not.toContain('complete.test.ts');
-  expect(summary).toMatch(new RegExp(` passed, ${UNDECLARED.length + 2} failed\n$`));
+  expect(summary).toMatch(new RegExp(` passed, ${UNDECLARED.length} failed\n$`));
 });

@@ -35,6 +35,9 @@ function skippedIn(file: TestModule): Skip[] {
 
 function reasonFor(test: TestCase): string | undefined {
   const result = test.result();
+  const chosen = test.project.globalConfig.testNamePattern;
+  if (chosen && !chosen.test(test.fullName.replaceAll(' > ', ' ')))
+    return `only ${chosen} was chosen`;
   return (result.state === 'skipped' && result.note) || test.meta().skipReason || undefined;
 }
 

@@ -1,0 +1,49 @@
+/** Which test files run together. vitest.config.ts and the jobs of CI (scripts/ci/jobs.ts) both go by these lists. */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const ROOT = join(import.meta.dirname, '../..');
+
+export const find = (pattern: string): string[] =>
+  globSync(pattern, { cwd: ROOT, exclude: ['**/node_modules'] }).sort();
+
+export const REAL_FILES: readonly string[] = find('test/**/*.real.test.ts');
+
+/** What `npm test` runs beside the unit tests. */
+export const QUICK_FILES: readonly string[] = [
+  'test/sim/tests/schedules.sim.test.ts',
+  'test/e2e/cluster/crash.real.test.ts',
+  'test/e2e/cluster/operations.real.test.ts',
+  'test/e2e/cluster/synchronous.real.test.ts',
+  'test/e2e/cluster/failsafe.real.test.ts',
+  'test/e2e/cluster/haproxy.real.test.ts',
+  'test/e2e/daemon/etcd-unreachable.real.test.ts',
+  'test/e2e/daemon/running.real.test.ts',
+  'test/ctl/program.real.test.ts',
+  'test/postgres/life.real.test.ts',
+  'test/store/etcd/etcd.real.test.ts',
+];
+
+/** These check elections, fencing, `init` and `join`, so CI runs them for every commit too. */
+export const COMMON_FILES: readonly string[] = [
+  'test/sim/tests/further-seeds.sim.test.ts',
+  'test/core/sync/zones.sim.test.ts',
+  'test/e2e/cluster/candidates.real.test.ts',
+  'test/e2e/cluster/guard.real.test.ts',
+  'test/e2e/cluster/lost-standbys.real.test.ts',
+  'test/e2e/cluster/promotion.real.test.ts',
+  'test/e2e/cluster/shutdown-lsn.real.test.ts',
+  'test/e2e/cluster/store.real.test.ts',
+  'test/e2e/cluster/takeover.real.test.ts',
+  'test/machines/power-loss.real.test.ts',
+];
+
+/** Each of these keeps two cores busy, as clusters of whole machines do, so they run one at a time. */
+export const SERIAL_FILES: readonly string[] = REAL_FILES.filter(
+  (file) =>
+    file.startsWith('test/ctl/maintenance/restore/') ||
+    /\b(siteIn|inNamespaces)\(/.test(readFileSync(join(ROOT, file), 'utf8')),
+);
+
+/** How many of the other real-server files run at once. That is more than the cores, because they mostly wait. */
+export const WORKERS = 4;
