@@ -42,6 +42,8 @@ engine_start() {
 # network and none for containers (to build: docker build --network=host).
 engine_try() {
   engine_cgroup=tenure-engine-$$
+  # Numbers of a namespace that is gone: in the next one they are other processes, taken for containerd.
+  rm -f "$engine_work/docker.pid" "$engine_work/exec/containerd/containerd.pid"
   set -- "$1" --host="unix://$engine_work/docker.sock" --data-root="$engine_work/engine" \
     --exec-root="$engine_work/exec" --pidfile="$engine_work/docker.pid" --cgroup-parent="/$engine_cgroup"
   if [ "$1" = apart ]; then
@@ -73,6 +75,12 @@ engine_try() {
   engine_pid=${engine_pid%% *}
 }
 
+# All containers together would get as much of a busy machine as one other program. This gives them that of four.
+engine_favor() {
+  if [ -f /sys/fs/cgroup/cgroup.controllers ]; then set -- "" cpu.weight 400; else set -- cpu cpu.shares 4096; fi
+  (mkdir -p "/sys/fs/cgroup/$1/$engine_cgroup" && echo "$3" > "/sys/fs/cgroup/$1/$engine_cgroup/$2") 2> /dev/null || true
+}
+
 # Ends the engine and everything that runs in it; its images stay in engine_work for the next start.
 engine_stop() {
   [ -n "${engine_keeper:-}" ] || return 0
@@ -86,8 +94,6 @@ engine_stop() {
   wait "$engine_keeper" 2> /dev/null || true
   engine_keeper=
   engine_pid=
-  # Numbers of a namespace that is gone: in the next one they are other processes, taken for containerd.
-  rm -f "$engine_work/docker.pid" "$engine_work/exec/containerd/containerd.pid"
   for folder in /sys/fs/cgroup /sys/fs/cgroup/*; do
     [ -d "$folder/$engine_cgroup" ] || continue
     find "$folder/$engine_cgroup" -depth -type d -exec rmdir {} + 2> /dev/null || true

@@ -15,6 +15,9 @@ debian_with() {
 # authority or a registry of its own, npm in the container has to know it too.
 stand_in_debian() {
   root=$engine_work/debian
+  # A debootstrap that was killed may have left /proc mounted there.
+  umount -q "$root/proc" "$root/sys" 2> /dev/null || true
+  rm -rf --one-file-system "$root"
   # As the public image has it: what is thrown away when it breaks need not be on the disk at every step.
   mkdir -p "$root/etc/dpkg/dpkg.cfg.d"
   echo force-unsafe-io > "$root/etc/dpkg/dpkg.cfg.d/docker-apt-speedup"
@@ -45,6 +48,7 @@ stand_in_debian() {
 # stand_in_node NAME BASE: BASE with the checkout's Node and the newest npm that belongs to it.
 stand_in_node() {
   context=$engine_work/node
+  rm -rf "$context"
   mkdir "$context"
   cp node_modules/node/bin/node "$context/node"
   npm install --prefix "$context/npm" --no-save --no-package-lock --no-audit --no-fund --loglevel=error npm@11
