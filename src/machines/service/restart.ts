@@ -23,7 +23,8 @@ import { output } from '../system/programs.ts';
 import { RESTART_STATUS, shipped } from '../system/services.ts';
 import { installedProgram, instanceOf, processOf } from './running.ts';
 
-/** etcd waits about 6 s for its clients' streams. */
+/** etcd has passed on its leadership and loses nothing in a kill. It would wait about 6 s for its clients' streams. */
+const ETCD_STOP_MS = 1000;
 const EXIT_MS = 8000;
 /** Lets tenure-machine send its answer. */
 const ANSWER_MS = 200;
@@ -93,7 +94,7 @@ async function stop(
   if (service === 'machine') return void clock.after(ANSWER_MS, () => process.exit(RESTART_STATUS));
   if (service === 'pgbouncer') await tellPgBouncer(machine, 'PAUSE');
   if (service === 'etcd' && signalProcess(found, 'SIGTERM'))
-    await waitUntilGone(clock, [found], EXIT_MS);
+    await waitUntilGone(clock, [found], ETCD_STOP_MS);
   // SIGTERM would make the daemon stop PostgreSQL. Its successor takes over the server, the guard and the lease (rule S8).
   signalProcess(found, 'SIGKILL');
   if (!(await waitUntilGone(clock, [found], EXIT_MS)))
