@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { MEMBER_KEY_HEADER } from '../../src/protocol/health-schemas.ts';
+import { SCALED } from '../machines/site.ts';
 import { Cluster, Lab, type Node } from '../support/lab/index.ts';
 
 const SOON = { timeout: 150_000, interval: 1000 };
@@ -23,7 +24,8 @@ it('compares the members, remembers since when, and clears after the remedy', {
   const cluster = await Cluster.create(lab, {
     nodes: 2,
     haproxy: false,
-    dcs: { ttl: 60, retry_timeout: 10 },
+    dcs: { ttl: 30, retry_timeout: 10 },
+    env: SCALED,
     config,
   });
   const [n1, n2] = cluster.nodes as [Node, Node];

@@ -1,4 +1,4 @@
-/** What tenure-machine reports to `doctor`, on two database machines and a witness. */
+/** What tenure-machine reports to `doctor` and the daemons, on two database machines and a witness. The tests build on each other. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -8,13 +8,16 @@ import { askHaproxy } from '../../src/machines/haproxy/socket.ts';
 import { pgbouncerConnection } from '../../src/machines/pgbouncer/connection.ts';
 import { readMachine } from '../../src/machines/settings.ts';
 import { issue } from '../../src/machines/tls/certificates.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
+import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
+import { etcdctl, valueOn } from '../machines/etcd/etcd-site.ts';
+import { found, PORTS, SCALED, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
+import { canMount, OWN_MOUNTS } from '../machines/small-disks.ts';
 import { CHECKOUT, Lab, waitFor } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
+import { ask, healthOn } from './machine-api.ts';
 
 const DEADLINE_MS = 90_000;
-const OWN_MOUNTS = ['unshare', '--user', '--map-current-user', '--keep-caps', '--mount'];
-const mounts = await execa({ reject: false })`${OWN_MOUNTS} mount -t tmpfs tmpfs /mnt`;
+const SOON = { timeout: DEADLINE_MS, interval: 500 };
 const CHECKS = /^(services|certificates|connections|disk)/;
 
 describe('the machines of init', { timeout: 300_000 }, () => {
@@ -23,30 +26,16 @@ describe('the machines of init', { timeout: 300_000 }, () => {
 
   beforeAll(async () => {
     lab = Lab.open();
-    const machine = siteIn(lab);
+    const machine = siteIn(lab, SCALED);
     [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
-    const options = [
-      '--port-offset',
-      String(OFFSET),
-      '--pgbouncer',
-      '--certificate-lifetime',
-      '1d',
-    ];
-    await db1.setUp('init', '--scope', 'shop', ...options);
-    const relaxed = ['takeover_after=10s', 'standby_timeout=15s', 'hang_timeout=60s'];
-    succeeded(
-      await db1.ctl('edit-config', '--force', ...relaxed.flatMap((one) => ['-s', `tenure.${one}`])),
-    );
-    const token = await db1.newToken('--uses', '2');
-    await db2.join(db1, token);
-    await witness.join(db1, token, '--witness');
+    await found([db1, db2, witness], '--pgbouncer', '--certificate-lifetime', '1d');
   }, 400_000);
   afterAll(() => lab?.close());
 
   /** Waits for exactly these findings of the checks above, apart from those about the host's own disk. */
   const finds = (...expected: string[]) =>
     waitFor(`findings [${expected}]`, DEADLINE_MS, async (seen) => {
-      const report: Report = JSON.parse((await db1.ctl('doctor', '-f', 'json')).text);
+      const report = await db1.doctor();
       const findings = report.findings.filter(
         ({ id, subject }) =>
           CHECKS.test(id) && (!id.startsWith('disk') || subject?.startsWith(lab.folder)),
@@ -72,7 +61,7 @@ describe('the machines of init', { timeout: 300_000 }, () => {
 
   it('accepts short-lived certificates', async () => {
     await expect
-      .poll(async () => (await finds()).passed, { timeout: DEADLINE_MS })
+      .poll(async () => (await finds()).passed, SOON)
       .toEqual(expect.arrayContaining(['certificates', 'services', 'connections', 'wraparound']));
   });
 
@@ -123,18 +112,86 @@ describe('the machines of init', { timeout: 300_000 }, () => {
     expect((await finds()).passed).not.toContain('services');
   });
 
-  it("measures a witness's disk", needs(!mounts.failed, 'mount namespaces'), async () => {
+  it("measures a witness's disk", needs(canMount, 'mount namespaces'), async () => {
     const { etcd, etcdData, root } = witness.layout;
     const script = `cp -a "$0" copy && mount -t tmpfs -o size=1500m,mode=0700 tmpfs "$0" && cp -a copy/. "$0" &&
       fallocate -l 1290M "$0/filler" && { "$1/tenure-etcd" "$2" & exec "$1/tenurectl" serve-machine --root "$3"; }`;
-    const command = [...OWN_MOUNTS, 'sh', '-c', script, etcdData, `${CHECKOUT}/bin`, etcd, root];
+    const command = [
+      'unshare',
+      ...OWN_MOUNTS,
+      'sh',
+      '-c',
+      script,
+      etcdData,
+      `${CHECKOUT}/bin`,
+      etcd,
+      root,
+    ];
     const { pid } = await lab.spawn(command, { name: 'small-disk', cwd: root });
     await expect
-      .poll(async () => (await finds(`disk.space w ${etcdData}`)).findings[0]?.problem, {
-        timeout: DEADLINE_MS,
-      })
+      .poll(async () => (await finds(`disk.space w ${etcdData}`)).findings[0]?.problem, SOON)
       .toMatch(/\(etcd\) is .*files outside/);
     rmSync(`/proc/${pid}/root${etcdData}/filler`);
     await finds();
+  });
+
+  describe('when db2 dies', () => {
+    const members = async () =>
+      (JSON.parse(await ask(db1, '/api/db/status')) as ClusterStatus).members;
+    const resilience = async () => (await healthOn(db1)).summary.resilience;
+    const finding = (id: string) => async () =>
+      (await healthOn(db1)).findings.find((one) => one.id === id);
+
+    beforeAll(async () => {
+      // Otherwise the test of its disk has started it.
+      if (!canMount) await witness.powerOn();
+    });
+
+    it('the top line follows', async () => {
+      await expect
+        .poll(resilience, SOON)
+        .toBe(
+          'The cluster would survive the loss of any one machine, and lose no synchronous commit.',
+        );
+      await db2.powerOff();
+      await expect.poll(finding('etcd.voter-down'), SOON).toMatchObject({ subject: 'db2' });
+      expect(await resilience()).toContain('would not survive the loss of db1');
+    });
+
+    it("doctor's etcdctl command logs in to etcd", async () => {
+      const { remedy } =
+        (await db1.doctor()).findings.find(({ id }) => id === 'etcd.unreachable') ?? {};
+      const command = `${remedy?.find((one) => one.command)?.command}`.replace(
+        db2.address,
+        db1.address,
+      );
+      expect((await execa('sh', ['-c', command], { all: true })).all).toContain('is healthy');
+    });
+
+    it('it is expected, although it died before the list existed', async () => {
+      await expect.poll(() => valueOn(db1, '/service/shop/members/db2'), SOON).toBe('');
+      await db1.stop('main.yml');
+      expect(await etcdctl(db1, 'del', '/service/shop/tenure/expected')).toBe('1');
+      await db1.start('main.yml');
+      await expect.poll(members, SOON).toMatchObject([
+        { name: 'db1', role: 'primary', state: 'running' },
+        { name: 'db2', role: 'unknown', host: db2.address, health: { healthy: false } },
+      ]);
+    });
+
+    it('the witness silences the finding, and member remove clears it', async () => {
+      const silence = 'silence add failover.member-down -m db2 --for 1h --reason'.split(' ');
+      succeeded(await witness.tenurectl(['-c', witness.layout.machine, ...silence, 'new disk']));
+      await expect.poll(finding('failover.member-down'), SOON).toMatchObject({
+        silenced: { reason: 'new disk' },
+        remedy: expect.arrayContaining([
+          expect.objectContaining({ command: 'sudo tenurectl member remove db2' }),
+        ]),
+      });
+      succeeded(await db1.run('member', 'remove', 'db2', '--force'));
+      await expect.poll(finding('failover.member-down'), SOON).toBeUndefined();
+      await expect.poll(finding('etcd.voter-down'), SOON).toBeUndefined();
+      expect(await members()).toHaveLength(1);
+    });
   });
 });

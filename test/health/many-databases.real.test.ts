@@ -11,7 +11,7 @@ it('examines every database once, and few of them in each later round', { timeou
     const cluster = await Cluster.start(lab, {
       nodes: 1,
       haproxy: false,
-      dcs: { ttl: 90, retry_timeout: 30, postgresql: { parameters: { fsync: 'off' } } },
+      dcs: { ttl: 30, retry_timeout: 10, postgresql: { parameters: { fsync: 'off' } } },
     });
     const node = cluster.node('n1');
     for (let number = 1; number <= DATABASES; number++)

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { Cluster, Lab, type Node } from '../support/lab/index.ts';
 import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
+import { sampleSettings } from '../support/lab/sample.ts';
 import { type DelayingProxy, startDelayingProxy } from './delaying-proxy.ts';
 import { ctlOn, doctorOn, typeRemedies } from './doctor-on.ts';
 
@@ -48,14 +49,15 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
         proxy ??= await startDelayingProxy(etcd.hosts);
         return proxy.address;
       },
-      dcs: {
-        // The throttled primary must keep its lease.
+      // A slow cluster is the subject: the throttled primary must keep its role and its lease.
+      dcs: sampleSettings({
         ttl: 300,
         loop_wait: 2,
         retry_timeout: 30,
-        synchronous_mode: 'quorum',
-        tenure: { takeover_after: '60s', standby_timeout: '70s', hang_timeout: '80s' },
-      },
+        tenure: { hang_timeout: '80s' },
+      }),
+      // The hold-down time of a slow cluster must outlast one stop of the throttle.
+      env: { TENURE_TEST_TIME_SCALE: '3' },
       config: { tenure: { secrets_dir: secrets } },
     });
     await cluster.startDaemons();

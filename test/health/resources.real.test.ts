@@ -7,17 +7,16 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { examine } from '../../src/health/examine.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import type { Finding } from '../../src/protocol/health.ts';
+import { canMount, OWN_MOUNTS } from '../machines/small-disks.ts';
 import { binDir, CHECKOUT, Cluster, Lab, type Node, waitFor } from '../support/lab/index.ts';
 import { LOOPBACK } from '../support/lab/place.ts';
 import { needs } from '../support/needs.ts';
 
 const DEADLINE_MS = 90_000;
 const MB = 1024 ** 2;
-const OWN_MOUNTS = ['unshare', '--user', '--map-current-user', '--keep-caps', '--mount'];
-const mounts = await execa({ reject: false })`${OWN_MOUNTS} mount -t tmpfs tmpfs /mnt`;
 const ROWS = "SELECT repeat('x', 1000) AS x FROM generate_series(1, 150000)";
 
-describe('early warnings', needs(!mounts.failed, 'mount namespaces', { timeout: 240_000 }), () => {
+describe('early warnings', needs(canMount, 'mount namespaces', { timeout: 240_000 }), () => {
   let lab: Lab;
   let [n1, n2] = [] as unknown as [Node, Node];
   let disk: string;
@@ -28,7 +27,7 @@ describe('early warnings', needs(!mounts.failed, 'mount namespaces', { timeout: 
     lab = Lab.open();
     disk = lab.path('n1', 'disk');
     const mount = 'mount -t tmpfs -o size=1500m,nr_inodes=5000,mode=0700 tmpfs "$0" && exec "$@"';
-    const small = { ...LOOPBACK, disk, enter: [...OWN_MOUNTS, 'sh', '-c', mount, disk] };
+    const small = { ...LOOPBACK, disk, enter: ['unshare', ...OWN_MOUNTS, 'sh', '-c', mount, disk] };
     const parameters = {
       autovacuum_freeze_max_age: 100_000,
       autovacuum_multixact_freeze_max_age: 10_000,
@@ -47,7 +46,7 @@ describe('early warnings', needs(!mounts.failed, 'mount namespaces', { timeout: 
     const cluster = await Cluster.create(lab, {
       nodes: 2,
       haproxy: false,
-      dcs: { ttl: 60, retry_timeout: 10, postgresql: { parameters } },
+      dcs: { ttl: 30, retry_timeout: 10, postgresql: { parameters } },
       place: (name) => (name === 'n1' ? small : LOOPBACK),
     });
     [n1, n2] = cluster.nodes as [Node, Node];

@@ -37,6 +37,7 @@ beforeAll(async () => {
     etcd: 3,
     haproxy: false,
     place: (name) => ({ address: `127.0.1.${name.slice(1)}`, enter: [] }),
+    // The throttled standby must keep its lease.
     dcs: { ttl: 300, retry_timeout: 30, synchronous_mode: 'quorum' },
   });
   for (const node of cluster.nodes) await publishThroughProxy(node);

@@ -22,9 +22,9 @@ function verdictOn(node: Node) {
 }
 
 await runScript(async (lab) => {
-  // The old primary must have time to apply the rows before it is suspended, also on a busy machine.
-  const tenure = { takeover_after: '10s', standby_timeout: '20s', hang_timeout: '60s' };
-  const options = { haproxy: false, dcs: { ttl: 600, tenure } };
+  // The rows must reach the old primary between the cut and its suspension, so these times are the subject.
+  const tenure = { takeover_after: '6s', standby_timeout: '12s' };
+  const options = { haproxy: false, dcs: { tenure } };
   const { cluster, network } = await Machines.create(lab, options);
   const publisher = await PostgresServer.create(lab, {
     name: 'publisher',

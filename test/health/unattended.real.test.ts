@@ -1,10 +1,10 @@
-/** Two database machines and a witness check themselves. The tests build on each other. */
+/** Two database machines and a witness check themselves, without the time scale. The tests build on each other. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isRaised } from '../../src/health/identity.ts';
 import type { TrackedFinding } from '../../src/protocol/health.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
 import { binDir, Lab } from '../support/lab/index.ts';
 import { run } from '../support/lab/run.ts';
 import { ask, healthOn } from './machine-api.ts';
@@ -36,14 +36,7 @@ describe('the checks in the daemons', { timeout: 600_000 }, () => {
     lab = Lab.open();
     const machine = siteIn(lab);
     [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
-    await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET), '--pgbouncer');
-    const patient = ['takeover_after=10s', 'standby_timeout=15s', 'hang_timeout=60s'];
-    succeeded(
-      await db1.ctl('edit-config', '--force', ...patient.flatMap((one) => ['-s', `tenure.${one}`])),
-    );
-    const token = await db1.newToken('--uses', '2');
-    await db2.join(db1, token);
-    await witness.join(db1, token, '--witness');
+    await found([db1, db2, witness], '--pgbouncer');
   }, 400_000);
   afterAll(() => lab?.close());
 
@@ -71,7 +64,7 @@ describe('the checks in the daemons', { timeout: 600_000 }, () => {
       );
     const before = log();
     // A change of the configuration makes the costly checks run under the load.
-    succeeded(await db1.ctl('edit-config', '--force', '-s', 'tenure.hang_timeout=61s'));
+    await db1.edit('-s', 'maximum_lag_on_failover=2097152');
     expect(await raisedDuring(() => pgbench('-n', '-c', '8', '-T', '45'))).toEqual([]);
     expect(before?.length).toBeGreaterThan(0);
     expect(log()).toEqual(before);

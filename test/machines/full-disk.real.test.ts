@@ -5,11 +5,9 @@ import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseDocument } from 'yaml';
-import type { Finding } from '../../src/protocol/health.ts';
 import { Lab, waitFor } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
-import { initPatiently } from './recovery/recovery-site.ts';
-import { PORTS, siteIn, succeeded, type TestMachine } from './site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from './site.ts';
 import { canMount, type SmallDisks, smallDisks } from './small-disks.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
@@ -113,15 +111,15 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
   /** In turn, so that they share a server connection. */
   async function allHave(mode: 'on' | 'off', clients: (() => Promise<unknown>)[]): Promise<void> {
     const modes = async (): Promise<unknown[]> => {
-      const found = [];
-      for (const ask of clients) found.push(await ask());
-      return found;
+      const seen = [];
+      for (const ask of clients) seen.push(await ask());
+      return seen;
     };
     await expect.poll(modes, { ...POLL, timeout: 60_000 }).toEqual(clients.map(() => mode));
   }
 
   async function fullDisks(): Promise<string> {
-    const findings: Finding[] = JSON.parse((await db1.ctl('doctor', '-f', 'json')).text).findings;
+    const { findings } = await db1.doctor();
     return JSON.stringify(findings.filter(({ id }) => id === 'disk.full'));
   }
 
@@ -150,14 +148,29 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
     all = [db1, machine('db2'), machine('db3')];
     disks = await smallDisks(lab, 768, [...all.map(diskOf), lab.path('wal')]);
     [archive, broken] = [lab.path('archive'), join(lab.folder, 'broken')];
-    const token = await initPatiently(db1, '--pgbouncer');
+    const token = await found([db1], '--pgbouncer');
     const command = `archive_command=test ! -e ${broken} && touch ${archive}/%f`;
-    succeeded(await db1.ctl('edit-config', '--force', '-p', 'archive_mode=on', '-p', command));
+    await db1.edit('-p', 'archive_mode=on', '-p', command);
     succeeded(await db1.ctl('restart', 'shop', '--force'));
-    for (const one of all.slice(1)) await one.join(db1, token);
+    await db1.admit(token, ...all.slice(1));
     await asOperator(db1, 'CREATE TABLE t (id int)');
   });
   afterAll(() => lab.close());
+
+  // PgBouncer reads the setting only at its start, so the first pgbouncer.ini must suit its version.
+  it(
+    'begins with a PgBouncer that tracks extra_float_digits',
+    needs(NEWER_PGBOUNCER, 'a newer PgBouncer'),
+    async () => {
+      for (const one of all) {
+        const lines = readFileSync(one.layout.pgbouncer, 'utf8').match(/^\w+_parameters.*/gm);
+        expect
+          .soft(lines, one.name)
+          .toEqual(['track_extra_parameters = IntervalStyle, extra_float_digits']);
+        expect(await one.values('SELECT 1', PORTS.pgbouncer)).toEqual([1]);
+      }
+    },
+  );
 
   it('is not caused by a dead consumer or a huge sort', async () => {
     await db1.values("SELECT pg_create_physical_replication_slot('dead', true)");

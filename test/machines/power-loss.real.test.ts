@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, guarantee, Lab, SteadyWriter } from '../support/lab/index.ts';
 import { PATIENTLY } from './etcd/etcd-site.ts';
-import { OFFSET, PORTS, siteIn, type TestMachine, tokenIn } from './site.ts';
+import { found, PORTS, siteIn, type TestMachine } from './site.ts';
 
 let lab: Lab;
 let [db1, db2, db3] = [] as unknown as [TestMachine, TestMachine, TestMachine];
@@ -17,9 +17,7 @@ beforeAll(async () => {
   lab = Lab.open();
   const machine = siteIn(lab);
   [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
-  const token = tokenIn(await db1.setUp('init', '--scope', 'shop', '--port-offset', `${OFFSET}`));
-  await db2.join(db1, token);
-  await db3.join(db1, token);
+  await found([db1, db2, db3]);
   writer = await SteadyWriter.start({ ...db2.login(PORTS.primary), everyMs: 25 });
 }, 360_000);
 afterAll(async () => {

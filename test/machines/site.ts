@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { parse } from 'yaml';
+import type { DoctorReport } from '../../src/ctl/doctor/with-history.ts';
 import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
 import { CHECKOUT, killAllIn, type Lab, type LabProcess, waitFor } from '../support/lab/index.ts';
 import type { ConnectOptions } from '../support/lab/postgres.ts';
@@ -13,20 +14,37 @@ import type { ConnectOptions } from '../support/lab/postgres.ts';
 /** Keeps every port below those that the lab hands out, and away from the usual ones. */
 export const OFFSET = 1100;
 export const PORTS = portsOf({ port_offset: OFFSET });
+export const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
+
+/** For services whose intervals and hold-down times a test would wait for. Their rounds then cost more CPU time. */
+export const SCALED = { TENURE_TEST_TIME_SCALE: '5' };
 
 /** The units' RestartSec. */
 const RESTART_MS = 500;
+const ETCD_STOP_MS = 1000;
+
+type Environment = Readonly<Record<string, string>>;
 
 export interface Outcome {
   readonly code: number | null;
   readonly text: string;
 }
 
-/** Returns a function that makes machines in a network of their own. */
-export function siteIn(lab: Lab): (name: string) => TestMachine {
+/** Returns a function that makes machines in a network of their own. Their services get `env`. */
+export function siteIn(lab: Lab, env: Environment = {}): (name: string) => TestMachine {
   const network = `127.${randomInt(10, 250)}.${randomInt(250)}`;
   let count = 0;
-  return (name) => new TestMachine(lab, name, `${network}.${++count}`);
+  return (name) => new TestMachine(lab, name, `${network}.${++count}`, env);
+}
+
+/** Runs `init` on the first machine, and joins the others at the same time. @returns the join token */
+export async function found(
+  [first, ...others]: readonly [TestMachine, ...TestMachine[]],
+  ...options: readonly string[]
+): Promise<string> {
+  const token = tokenIn(await first.setUp(...INIT, ...options));
+  await first.admit(token, ...others);
+  return token;
 }
 
 export class TestMachine {
@@ -34,14 +52,16 @@ export class TestMachine {
   readonly address: string;
   readonly layout: Layout;
   readonly #lab: Lab;
+  readonly #env: Environment;
   #commands: readonly string[][] = [];
   #services: LabProcess[] = [];
   /** The process of each service that should run. */
   readonly #wanted = new Map<readonly string[], LabProcess>();
   #runs = 0;
 
-  constructor(lab: Lab, name: string, address: string) {
+  constructor(lab: Lab, name: string, address: string, env: Environment) {
     this.#lab = lab;
+    this.#env = env;
     this.name = name;
     this.address = address;
     this.layout = layoutOf(lab.path(name));
@@ -75,6 +95,32 @@ export class TestMachine {
 
   join(through: TestMachine, token: string, ...more: readonly string[]): Promise<string> {
     return this.setUp('join', through.contact, '--token', token, ...more);
+  }
+
+  /** Joins machines at the same time. Those whose name begins with `w` become witnesses. */
+  async admit(token: string, ...others: readonly TestMachine[]): Promise<void> {
+    await Promise.all(
+      others.map((one) =>
+        one.join(this, token, ...(one.name.startsWith('w') ? ['--witness'] : [])),
+      ),
+    );
+  }
+
+  async edit(...args: readonly string[]): Promise<string> {
+    return succeeded(await this.ctl('edit-config', '--force', ...args));
+  }
+
+  async doctor(): Promise<DoctorReport> {
+    return JSON.parse((await this.ctl('doctor', '-f', 'json')).text);
+  }
+
+  /** Kills a command that takes `--root` as soon as `reached` holds for its output. The code is then null. */
+  async runUntil(args: readonly string[], reached: (text: string) => boolean): Promise<Outcome> {
+    const running = await this.#spawnCommand([...args, '--root', this.layout.root]);
+    const output = (): string => readFileSync(running.log, 'utf8');
+    await waitFor(`a step of ${args[0]}`, 180_000, () => !running.isAlive() || reached(output()));
+    await running.end('SIGKILL', 10_000);
+    return { code: (await running.exited).code, text: output() };
   }
 
   async newToken(...args: readonly string[]): Promise<string> {
@@ -123,6 +169,9 @@ export class TestMachine {
       this.#wanted.delete(command);
       // As its unit does. Since 1.23, SIGTERM alone waits for all clients, and tenure-machine is one.
       if (command[0]?.endsWith('tenure-pgbouncer')) running?.signal('SIGINT');
+      // As the container does. etcd passes on its leadership at once, and would then wait 6 s for its clients.
+      if (command[0]?.endsWith('tenure-etcd'))
+        void setTimeout(ETCD_STOP_MS).then(() => running?.signal('SIGKILL'));
       await running?.end('SIGTERM', 60_000);
     }
   }
@@ -153,7 +202,7 @@ export class TestMachine {
   /** Restarts a service that exits, as its unit does. */
   async #start(command: readonly string[]): Promise<void> {
     const name = command[0]?.split('/').at(-1) ?? '';
-    const running = await this.#lab.spawn(command, { name, cwd: this.layout.root });
+    const running = await this.#lab.spawn(command, { name, cwd: this.layout.root, env: this.#env });
     this.#services.push(running);
     this.#wanted.set(command, running);
     void running.exited
@@ -169,9 +218,13 @@ export class TestMachine {
       .catch(() => undefined);
   }
 
-  async tenurectl(args: readonly string[]): Promise<Outcome> {
+  #spawnCommand(args: readonly string[]): Promise<LabProcess> {
     const options = { name: `${this.name}-${++this.#runs}`, cwd: this.#lab.path('commands') };
-    const running = await this.#lab.spawn([join(CHECKOUT, 'bin/tenurectl'), ...args], options);
+    return this.#lab.spawn([join(CHECKOUT, 'bin/tenurectl'), ...args], options);
+  }
+
+  async tenurectl(args: readonly string[]): Promise<Outcome> {
+    const running = await this.#spawnCommand(args);
     const { code } = await running.exited;
     return { code, text: readFileSync(running.log, 'utf8') };
   }

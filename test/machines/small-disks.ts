@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, statfsSync } from 'node:fs';
 import { execa } from 'execa';
 import { type Lab, waitFor } from '../support/lab/index.ts';
 
-const OWN_MOUNTS = ['--user', '--map-current-user', '--keep-caps', '--mount'];
+export const OWN_MOUNTS = ['--user', '--map-current-user', '--keep-caps', '--mount'];
 
 export const canMount = !(
   await execa({ reject: false })`unshare ${OWN_MOUNTS} mount -t tmpfs tmpfs /mnt`

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SECRETS, startRepository } from '../backup/object-storage.ts';
 import { type Lab, waitFor } from '../support/lab/index.ts';
-import { succeeded, type TestMachine } from './site.ts';
+import type { TestMachine } from './site.ts';
 
 export const BUCKET = 's3://example-backups/postgres';
 export const NO_SCHEDULE = ['-s', 'tenure.backup.schedule={full: 0, incremental: 0, verify: 0}'];
@@ -29,14 +29,6 @@ repo1-storage-ca-file=${all['repo1-storage-ca-file']}
     ...options.flatMap((one) => ['--backup-option', one]),
   ];
   return { folder, secretsFile, options, flags };
-}
-
-/** Keeps a loaded host from causing failovers. */
-export async function relaxTimeouts(machine: TestMachine): Promise<void> {
-  const keys = ['takeover_after=20s', 'standby_timeout=10s', 'hang_timeout=60s'];
-  succeeded(
-    await machine.ctl('edit-config', '--force', ...keys.flatMap((one) => ['-s', `tenure.${one}`])),
-  );
 }
 
 export async function archiveAll(primary: TestMachine): Promise<void> {

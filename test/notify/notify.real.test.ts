@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../machines/site.ts';
+import { INIT, SCALED, siteIn, succeeded, type TestMachine, tokenIn } from '../machines/site.ts';
 import { Lab, waitFor } from '../support/lab/index.ts';
 import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
 
@@ -28,16 +28,11 @@ const journalOf = ({ layout }: TestMachine) =>
 beforeAll(async () => {
   lab = Lab.open();
   receiver = await startReceiver();
-  const machine = siteIn(lab);
+  const machine = siteIn(lab, SCALED);
   [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
-  const text = await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET));
+  const text = await db1.setUp(...INIT);
   expect(text).toContain('sudo tenurectl secret set notify-webhook');
-  const timeouts = ['takeover_after=8s', 'standby_timeout=20s', 'hang_timeout=60'];
-  succeeded(
-    await db1.ctl('edit-config', '--force', ...timeouts.flatMap((one) => ['-s', `tenure.${one}`])),
-  );
-  await db2.join(db1, tokenIn(text));
-  await db3.join(db1, tokenIn(text));
+  await db1.admit(tokenIn(text), db2, db3);
 }, 400_000);
 afterAll(async () => {
   receiver.close();

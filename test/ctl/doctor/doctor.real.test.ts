@@ -54,7 +54,7 @@ beforeAll(async () => {
       security: { authority: authority.file, server, client: node },
       arguments: [`--quota-backend-bytes=${4 * 1024 ** 2}`],
     },
-    dcs: { ttl: 60, retry_timeout: 10, postgresql: { parameters } },
+    dcs: { ttl: 30, retry_timeout: 10, postgresql: { parameters } },
     config: {
       restapi: { authentication, certfile, keyfile, cafile: authority.file },
       etcd3: { protocol: 'https', cacert: authority.file, cert: certfile, key: keyfile },

@@ -39,7 +39,7 @@ describe('the report of a hand-written cluster', { timeout: 240_000 }, () => {
       nodes: 2,
       haproxy: false,
       env: { PATRONI_REPLICATION_PASSWORD: `${SECRET}-variable` },
-      dcs: { ttl: 60, retry_timeout: 10, postgresql: { parameters } },
+      dcs: { ttl: 30, retry_timeout: 10, postgresql: { parameters } },
       config: {
         log: { dir: lab.path('daemons') },
         restapi: {

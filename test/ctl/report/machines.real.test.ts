@@ -3,7 +3,7 @@ import { appendFileSync, globSync, readFileSync, statSync, writeFileSync } from 
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../../machines/site.ts';
+import { INIT, PORTS, siteIn, succeeded, type TestMachine } from '../../machines/site.ts';
 import { Lab } from '../../support/lab/index.ts';
 import {
   extract,
@@ -27,7 +27,7 @@ describe('the report of three machines', { timeout: 300_000 }, () => {
 
   const edit = async (parameters: object, ...more: string[]) => {
     const pairs = Object.entries(parameters).flatMap((pair) => ['-p', pair.join('=')]);
-    succeeded(await db1.ctl('edit-config', '--force', '--no-check', ...pairs, ...more));
+    await db1.edit('--no-check', ...pairs, ...more);
   };
   const serverLog = () => globSync(join(db1.layout.databases, 'shop/log/*')).map(read).join('');
 
@@ -46,13 +46,11 @@ describe('the report of three machines', { timeout: 300_000 }, () => {
     lab = Lab.open();
     const machine = siteIn(lab);
     [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
-    await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET), '--pgbouncer');
-    const patience = ['takeover_after=10s', 'standby_timeout=15s', 'hang_timeout=60s'];
-    await edit({ logging_collector: 'on' }, ...patience.flatMap((one) => ['-s', `tenure.${one}`]));
+    await db1.setUp(...INIT, '--pgbouncer');
+    await edit({ logging_collector: 'on' });
     succeeded(await db1.ctl('--strict', 'restart', 'shop', '--force'));
     const token = await db1.newToken('--uses', '3');
-    await db2.join(db1, token);
-    await witness.join(db1, token, '--witness');
+    await db1.admit(token, db2, witness);
     await edit(parametersWith('former'), '--append', `postgresql.pg_hba=${HBA_RULE}`);
     await edit(parametersWith('present'));
     const file = join(lab.path('reports'), 'secrets');

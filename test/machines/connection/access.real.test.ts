@@ -9,7 +9,7 @@ import { DRIVERS, type Driver } from '../../../src/ctl/machines/arguments.ts';
 import { haproxyProcesses } from '../../../src/machines/haproxy/restart.ts';
 import { Lab } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 import { askWith, dropPackets, HAS_DRIVERS } from './drivers.ts';
 
 const SOON = { timeout: 60_000, interval: 500 };
@@ -84,8 +84,8 @@ async function expectPorts(
     .toEqual(expected);
 }
 
-const set = async (on: TestMachine, ...pairs: string[]) =>
-  succeeded(await on.ctl('edit-config', '--force', ...pairs.flatMap((pair) => ['-s', pair])));
+const set = (on: TestMachine, ...pairs: string[]) =>
+  on.edit(...pairs.flatMap((pair) => ['-s', pair]));
 
 function edit(file: string, change: (text: string) => string): string {
   writeFileSync(file, change(readFileSync(file, 'utf8')));
@@ -95,14 +95,7 @@ function edit(file: string, change: (text: string) => string): string {
 describe('the list of client networks', { timeout: 240_000 }, () => {
   it('holds from init on', async () => {
     const options = ['--pgbouncer', '--client-networks', '127.1.0.0/16', '--dns-name', NAME];
-    const report = await db1.setUp(
-      'init',
-      '--scope',
-      'shop',
-      '--port-offset',
-      `${OFFSET}`,
-      ...options,
-    );
+    const report = await db1.setUp(...INIT, ...options);
     expect(await outcome(OFFICE, db1, PORTS.primary, { name: NAME })).toBe('admitted');
     expect(report).toContain(
       `Connect:    ${succeeded(await db1.run('connection', '--driver', 'libpq'))}`,
@@ -127,9 +120,8 @@ describe('the list of client networks', { timeout: 240_000 }, () => {
     expect(await outcome(CLOUD, db1, PORTS.postgres, { database: 'template1' })).toMatch(/rejects/);
     expect(haproxyProcesses(db1.layout).worker?.pid).toBe(worker);
     const problems = async () =>
-      JSON.parse((await db1.ctl('doctor', '-f', 'json')).text).findings.flatMap(
-        ({ id, problem }: { id: string; problem: string }) =>
-          id.startsWith('hba.') ? problem : [],
+      (await db1.doctor()).findings.flatMap(({ id, problem }) =>
+        id.startsWith('hba.') ? problem : [],
       );
     await expect
       .poll(problems, SOON)
@@ -142,13 +134,7 @@ describe('the list of client networks', { timeout: 240_000 }, () => {
 
   it('admits machines that join, holds on them, and verify-full passes through each', async () => {
     expect(await outcome(db2.address, db1, PORTS.postgres)).toMatch(/rejects/);
-    await set(
-      db1,
-      'tenure.takeover_after=10s',
-      'tenure.standby_timeout=15s',
-      'tenure.hang_timeout=60s',
-    );
-    for (const machine of [db2, db3]) await machine.join(db1, token);
+    await db1.admit(token, db2, db3);
     for (const machine of [db1, db2, db3]) {
       await expectPorts(CLOUD, machine, ADMITTED);
       await expectPorts(db2.address, machine, ADMITTED, NAME);

@@ -7,7 +7,7 @@ import { withCluster } from '../../../src/machines/cluster.ts';
 import { editYaml } from '../../../src/machines/settings.ts';
 import { HttpMemberApi } from '../../../src/peers/member-api.ts';
 import { Lab } from '../../support/lab/index.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
 
 const WAIT = { timeout: 60_000, interval: 500 };
 const REJECTED =
@@ -18,21 +18,18 @@ let db1: TestMachine;
 let db2: TestMachine;
 let token: string;
 
-const edit = async (...args: string[]) =>
-  succeeded(await db1.ctl('edit-config', '--force', ...args));
 const shown = async () => succeeded(await db1.ctl('show-config'));
 
 beforeAll(async () => {
   lab = Lab.open();
   const machine = siteIn(lab);
   [db1, db2] = [machine('db1'), machine('db2')];
-  token = tokenIn(await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET)));
-  await edit('-s', 'tenure.takeover_after=null', '-s', 'tenure.hang_timeout=60');
+  token = await found([db1]);
 });
 afterAll(() => lab.close());
 
 it('applies a memory setting and a pg_hba rule, also on a machine that joins later', async () => {
-  const text = await edit(
+  const text = await db1.edit(
     '-p',
     'work_mem=64MB',
     '--add',
@@ -80,7 +77,7 @@ it('refuses a misspelt key under tenure', async () => {
 });
 
 it('refuses a limit below what the server holds', async () => {
-  await edit('-p', 'wal_level=logical', '-p', 'max_prepared_transactions=5');
+  await db1.edit('-p', 'wal_level=logical', '-p', 'max_prepared_transactions=5');
   // The standby comes first, because the primary's limits may not exceed its own.
   for (const name of ['db2', 'db1']) succeeded(await db1.ctl('restart', 'shop', name, '--force'));
   await expect.poll(() => db1.values('SHOW wal_level'), WAIT).toEqual(['logical']);
@@ -104,8 +101,8 @@ it('refuses a limit below what the server holds', async () => {
     expect
       .soft(await db1.ctl('edit-config', '--force', '-p', value))
       .toEqual({ code: 1, text: expect.stringMatching(cause) });
-  await edit('-p', 'max_replication_slots=7', '-p', 'max_prepared_transactions=2');
-  await edit('-p', 'max_replication_slots=20', '-p', 'max_prepared_transactions=5');
+  await db1.edit('-p', 'max_replication_slots=7', '-p', 'max_prepared_transactions=2');
+  await db1.edit('-p', 'max_replication_slots=20', '-p', 'max_prepared_transactions=5');
   for (const name of ['a', 'b']) await db1.values(`ROLLBACK PREPARED '${name}'`);
   await db1.values(
     "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name <> 'db2'",
@@ -116,8 +113,8 @@ it('names overrides and pending restarts, also in a pause', async () => {
   await editYaml(db2.layout.tenure, { 'postgresql.parameters.work_mem': '5MB' });
   succeeded(await db1.ctl('reload', 'shop', 'db2', '--force'));
   await expect.poll(() => db2.values('SHOW work_mem'), WAIT).toEqual(['5MB']);
-  await edit('-s', 'pause=true');
-  const text = await edit('-p', 'work_mem=32MB', '-p', 'shared_buffers=96MB', '-p', 'ssl=off');
+  await db1.edit('-s', 'pause=true');
+  const text = await db1.edit('-p', 'work_mem=32MB', '-p', 'shared_buffers=96MB', '-p', 'ssl=off');
   expect(text).toContain(
     `db2: postgresql.parameters.work_mem is overridden by ${db2.layout.tenure}`,
   );
@@ -125,7 +122,7 @@ it('names overrides and pending restarts, also in a pause', async () => {
   expect(text).toContain(
     'db1, db2: a restart is needed for shared_buffers; run tenurectl restart --rolling',
   );
-  await edit('-s', 'pause=null', '-p', 'ssl=null');
+  await db1.edit('-s', 'pause=null', '-p', 'ssl=null');
 });
 
 it('writes a lost /config again with its rules', async () => {
@@ -144,19 +141,19 @@ it('writes a lost /config again with its rules', async () => {
 
 it('names a member that is off, which explains a value that it cannot use', async () => {
   await db2.stop('main.yml');
-  expect(await edit('-p', 'ssl_ca_file=clients.crt', '-p', 'random_page_cost=1.5')).toMatch(
+  expect(await db1.edit('-p', 'ssl_ca_file=clients.crt', '-p', 'random_page_cost=1.5')).toMatch(
     /db2: (is off|does not answer)/,
   );
   await db2.start('main.yml');
   await expect
     .poll(async () => (await db1.ctl('why', 'shop', 'db2')).text, WAIT)
     .toContain('clients.crt');
-  await edit('-p', 'ssl_ca_file=null');
+  await db1.edit('-p', 'ssl_ca_file=null');
   await expect.poll(() => db2.values('SHOW random_page_cost'), WAIT).toEqual(['1.5']);
 });
 
 it('runs the jobs of pg_cron', async () => {
-  expect(await edit('-p', 'shared_preload_libraries=pg_cron')).not.toContain('Warning');
+  expect(await db1.edit('-p', 'shared_preload_libraries=pg_cron')).not.toContain('Warning');
   succeeded(await db1.ctl('restart', 'shop', 'db1', '--force'));
   await expect
     .poll(() => db1.values('CREATE EXTENSION IF NOT EXISTS pg_cron', PORTS.primary), WAIT)

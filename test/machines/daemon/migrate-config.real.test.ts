@@ -9,9 +9,8 @@ import { readMachine, readPasswords } from '../../../src/machines/settings.ts';
 import { ensureRequest, issue } from '../../../src/machines/tls/certificates.ts';
 import { Lab } from '../../support/lab/index.ts';
 import { earlierMainFile } from '../earlier-files.ts';
-import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { INIT, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 
-const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
 const WAIT = { timeout: 60_000, interval: 500 };
 const REJECTED = "SELECT count(*)::int FROM pg_hba_file_rules WHERE user_name = '{bob}'";
 const IN_FORCE = `SELECT name || '=' || setting || ' ' || pending_restart FROM pg_settings WHERE name <> 'synchronous_standby_names'

@@ -40,8 +40,7 @@ export async function logs(machine: TestMachine, text: string | RegExp): Promise
 }
 
 export async function doctorErrors(machine: TestMachine): Promise<string> {
-  const { findings } = JSON.parse((await machine.ctl('doctor', '-f', 'json')).text);
-  return (findings as Record<string, string>[])
+  return (await machine.doctor()).findings
     .flatMap(({ id, severity, problem }) => (severity === 'error' ? `${id}: ${problem}` : []))
     .join('\n');
 }

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { binDir, Lab, PostgresServer } from '../../support/lab/index.ts';
 import { ACCOUNTS } from '../../support/lab/postgres.ts';
 import { run } from '../../support/lab/run.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { INIT, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
 
 const SOON = { timeout: 60_000, interval: 250 };
 const APP = { user: 'the "app"', password: 'first' };
@@ -61,7 +61,7 @@ describe('a machine with PgBouncer', { timeout: 180_000 }, () => {
   beforeAll(async () => {
     lab = Lab.open();
     db1 = siteIn(lab)('db1');
-    await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET), '--pgbouncer');
+    await db1.setUp(...INIT, '--pgbouncer');
     await direct('postgres', `CREATE ROLE ${APP_ROLE} LOGIN PASSWORD 'first'`);
     await direct('postgres', `CREATE DATABASE bare TEMPLATE template0 OWNER ${APP_ROLE}`);
   }, 180_000);

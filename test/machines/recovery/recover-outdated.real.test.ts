@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { guarantee, Lab } from '../../support/lab/index.ts';
 import { PATIENTLY } from '../etcd/etcd-site.ts';
-import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { found, OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 import { archiveAll, NO_SCHEDULE } from '../storage.ts';
-import { CREATE, FORCE, hasRows, initPatiently, insert, LIMIT_MS } from './recovery-site.ts';
+import { CREATE, FORCE, hasRows, insert, LIMIT_MS } from './recovery-site.ts';
 
 vi.setConfig({ testTimeout: LIMIT_MS, hookTimeout: LIMIT_MS });
 
@@ -31,7 +31,7 @@ beforeAll(async () => {
   db2 = machine('db2');
   repository = join(lab.path('backups'), 'repository');
   mkdirSync(repository);
-  const token = await initPatiently(db1, '--backup-repository', repository);
+  const token = await found([db1], '--backup-repository', repository);
   succeeded(await db1.ctl('edit-config', '--force', ...NO_SCHEDULE));
   await db1.values(CREATE);
   await db1.values(insert('replicated'));

@@ -1,21 +1,14 @@
 /** Two machines of three are lost, and the survivor had been off for a while. Each test builds on the previous one. */
 import { existsSync, globSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { recoveryFiles } from '../../../src/machines/recovery/files.ts';
 import { guarantee, Lab } from '../../support/lab/index.ts';
 import { PATIENTLY, setAsideOn } from '../etcd/etcd-site.ts';
-import { PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
-import {
-  CREATE,
-  FORCE,
-  hasRows,
-  initPatiently,
-  insert,
-  killAt,
-  LIMIT_MS,
-  refused,
-} from './recovery-site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { CREATE, FORCE, hasRows, insert, killAt, LIMIT_MS, refused } from './recovery-site.ts';
+
+vi.setConfig({ testTimeout: LIMIT_MS, hookTimeout: LIMIT_MS });
 
 let lab: Lab;
 let repository: string;
@@ -35,118 +28,97 @@ beforeAll(async () => {
   [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
   repository = join(lab.path('backups'), 'repository');
   mkdirSync(repository);
-  const token = await initPatiently(db1, '--backup-repository', repository);
-  await db2.join(db1, token);
-  await db3.join(db1, token);
+  await found([db1, db2, db3], '--backup-repository', repository);
+  await db1.edit('-p', 'work_mem=13MB');
   succeeded(await db1.ctl('token', 'create', 'grafana', '--role', 'viewer'));
   await db1.values(CREATE);
   await db1.values(insert('replicated'));
-}, LIMIT_MS);
+});
 afterAll(() => lab.close());
 
-it(
-  'refuses while etcd has a quorum',
-  async () => {
-    expect(await refused(db3, 'recover', ...FORCE)).toMatch(
-      /has a quorum. Use tenurectl member remove/,
-    );
-  },
-  LIMIT_MS,
-);
+it('refuses while etcd has a quorum', async () => {
+  expect(await refused(db3, 'recover', ...FORCE)).toMatch(
+    /has a quorum. Use tenurectl member remove/,
+  );
+});
 
-it(
-  'is named by the commands that fail without a quorum',
-  async () => {
+it('is named by the commands that fail without a quorum', async () => {
+  await db3.powerOff();
+  await db1.values(insert('on timeline 1'));
+  succeeded(await db1.run('rotate', '--passwords', ...FORCE));
+  await expect
+    .poll(
+      async () => succeeded(await db1.ctl('switchover', '--candidate', 'db2', '--force')),
+      PATIENTLY,
+    )
+    .toBeTruthy();
+  await db2.values(insert('on timeline 2'));
+  const [segment] = await db2.values('SELECT pg_walfile_name(pg_switch_wal())');
+  const done = join(db2.layout.databases, `shop/pg_wal/archive_status/${segment}.done`);
+  await expect.poll(() => existsSync(done), PATIENTLY).toBe(true);
+  // The former primary archives its last segment in the background.
+  await expect.poll(missingSegments, PATIENTLY).toBe(0);
+  await db2.values(insert('never archived'));
+  await Promise.all([db1.powerOff(), db2.powerOff()]);
+  await db3.powerOn();
+  const outcomes = await Promise.all([
+    ...['list', 'why', 'doctor'].map((one) => db3.ctl(one)),
+    db3.run('member', 'remove', 'db1', '--force'),
+  ]);
+  for (const { text } of outcomes)
+    expect.soft(text).toMatch(/tenurectl recover.*init --restore-from/s);
+});
+
+it('refuses while the archive cannot be read, and changes nothing in a dry run', async () => {
+  renameSync(repository, `${repository}.away`);
+  expect(await refused(db3, 'recover', ...FORCE)).toMatch(
+    /archive cannot be read.*--ignore-archive/,
+  );
+  renameSync(`${repository}.away`, repository);
+  const text = succeeded(await db3.run('recover', '--dry-run'));
+  expect(text).toMatch(
+    /Any commit after \d{4}-.*db3 is NOT known to hold.*db3 replays them first.*from etcd's data on db3.*SECOND PRIMARY/s,
+  );
+  expect(existsSync(recoveryFiles(db3.layout).hold)).toBe(false);
+  expect(setAsideOn(db3)).toEqual([]);
+});
+
+it('continues after a power loss in each step, and ends with the archived rows and its own passwords', async () => {
+  const exists = (path: string) => () => existsSync(path);
+  const { layout } = db3;
+  for (const point of [
+    exists(recoveryFiles(layout).hold),
+    exists(layout.foundEtcd),
+    '[3/6]',
+    '[4/6]',
+    '[5/6]',
+    '[6/6]',
+  ]) {
+    await killAt(db3, ['recover', ...FORCE], point);
     await db3.powerOff();
-    await db1.values(insert('on timeline 1'));
-    succeeded(await db1.run('rotate', '--passwords', ...FORCE));
-    await expect
-      .poll(
-        async () => succeeded(await db1.ctl('switchover', '--candidate', 'db2', '--force')),
-        PATIENTLY,
-      )
-      .toBeTruthy();
-    await db2.values(insert('on timeline 2'));
-    const [segment] = await db2.values('SELECT pg_walfile_name(pg_switch_wal())');
-    const done = join(db2.layout.databases, `shop/pg_wal/archive_status/${segment}.done`);
-    await expect.poll(() => existsSync(done), PATIENTLY).toBe(true);
-    // The former primary archives its last segment in the background.
-    await expect.poll(missingSegments, PATIENTLY).toBe(0);
-    await db2.values(insert('never archived'));
-    await Promise.all([db1.powerOff(), db2.powerOff()]);
     await db3.powerOn();
-    const outcomes = await Promise.all([
-      ...['list', 'why', 'doctor'].map((one) => db3.ctl(one)),
-      db3.run('member', 'remove', 'db1', '--force'),
-    ]);
-    for (const { text } of outcomes)
-      expect.soft(text).toMatch(/tenurectl recover.*init --restore-from/s);
-  },
-  LIMIT_MS,
-);
+  }
+  expect(succeeded(await db3.run('recover', ...FORCE))).toMatch(
+    /^Continuing.*db3 is the primary.*tenurectl rotate.*tenurectl join/s,
+  );
+  await guarantee('lost commit', () => hasRows(db3, ARCHIVED));
+  await db3.values(insert('recovered'), PORTS.primary);
+  expect(succeeded(await db3.ctl('token', 'list'))).toContain('grafana');
+  expect(succeeded(await db3.ctl('show-config'))).toContain('work_mem: 13MB');
+  expect(await db3.etcdRoles()).toEqual({ db3: 'leader' });
+  expect(setAsideOn(db3)).not.toEqual([]);
+});
 
-it(
-  'refuses while the archive cannot be read, and changes nothing in a dry run',
-  async () => {
-    renameSync(repository, `${repository}.away`);
-    expect(await refused(db3, 'recover', ...FORCE)).toMatch(
-      /archive cannot be read.*--ignore-archive/,
+it('stops two machines that return together before PostgreSQL starts, without any tenure-machine', async () => {
+  const control = () =>
+    [db1, db2].map(({ layout }) =>
+      readFileSync(join(layout.databases, 'shop/global/pg_control'), 'hex'),
     );
-    renameSync(`${repository}.away`, repository);
-    const text = succeeded(await db3.run('recover', '--dry-run'));
-    expect(text).toMatch(
-      /Any commit after \d{4}-.*db3 is NOT known to hold.*db3 replays them first.*from etcd's data on db3.*SECOND PRIMARY/s,
-    );
-    expect(existsSync(recoveryFiles(db3.layout).hold)).toBe(false);
-    expect(setAsideOn(db3)).toEqual([]);
-  },
-  LIMIT_MS,
-);
-
-it(
-  'continues after a power loss in each step, and ends with the archived rows and its own passwords',
-  async () => {
-    const exists = (path: string) => () => existsSync(path);
-    const { layout } = db3;
-    for (const point of [
-      exists(recoveryFiles(layout).hold),
-      exists(layout.foundEtcd),
-      '[3/6]',
-      '[4/6]',
-      '[5/6]',
-      '[6/6]',
-    ]) {
-      await killAt(lab, db3, ['recover', ...FORCE], point);
-      await db3.powerOff();
-      await db3.powerOn();
-    }
-    expect(succeeded(await db3.run('recover', ...FORCE))).toMatch(
-      /^Continuing.*db3 is the primary.*tenurectl rotate.*tenurectl join/s,
-    );
-    await guarantee('lost commit', () => hasRows(db3, ARCHIVED));
-    await db3.values(insert('recovered'), PORTS.primary);
-    expect(succeeded(await db3.ctl('token', 'list'))).toContain('grafana');
-    expect(succeeded(await db3.ctl('show-config'))).toContain('takeover_after: 15s');
-    expect(await db3.etcdRoles()).toEqual({ db3: 'leader' });
-    expect(setAsideOn(db3)).not.toEqual([]);
-  },
-  LIMIT_MS,
-);
-
-it(
-  'stops two machines that return together before PostgreSQL starts, without any tenure-machine',
-  async () => {
-    const control = () =>
-      [db1, db2].map(({ layout }) =>
-        readFileSync(join(layout.databases, 'shop/global/pg_control'), 'hex'),
-      );
-    const before = control();
-    await db3.stop('serve-machine');
-    await Promise.all([db1, db2].map((one) => one.start('haproxy.cfg', 'tenure-etcd', 'main.yml')));
-    await Promise.all([db1.stopped(), db2.stopped()]);
-    await guarantee('two writers', () => expect(control()).toEqual(before));
-    expect(readFileSync(db2.layout.removed, 'utf8')).toMatch(/recovered on db3.*tenurectl leave/);
-    await hasRows(db3, [...ARCHIVED, 'recovered']);
-  },
-  LIMIT_MS,
-);
+  const before = control();
+  await db3.stop('serve-machine');
+  await Promise.all([db1, db2].map((one) => one.start('haproxy.cfg', 'tenure-etcd', 'main.yml')));
+  await Promise.all([db1.stopped(), db2.stopped()]);
+  await guarantee('two writers', () => expect(control()).toEqual(before));
+  expect(readFileSync(db2.layout.removed, 'utf8')).toMatch(/recovered on db3.*tenurectl leave/);
+  await hasRows(db3, [...ARCHIVED, 'recovered']);
+});

@@ -1,51 +1,20 @@
 /** What the tests of `recover` and `member set-address` share. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect } from 'vitest';
-import { CHECKOUT, type Lab, waitFor } from '../../support/lab/index.ts';
 import { PATIENTLY } from '../etcd/etcd-site.ts';
-import { OFFSET, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import type { TestMachine } from '../site.ts';
 
 export const LIMIT_MS = 600_000;
 export const FORCE = ['--force', '--timeout', '90'];
 
-/** Without the short limits that a busy test machine would exceed. @returns the join token */
-export async function initPatiently(machine: TestMachine, ...options: string[]): Promise<string> {
-  const text = await machine.setUp(
-    'init',
-    '--scope',
-    'shop',
-    '--port-offset',
-    String(OFFSET),
-    ...options,
-  );
-  const limits = ['takeover_after=15s', 'standby_timeout=10s', 'hang_timeout=60s'];
-  succeeded(
-    await machine.ctl(
-      'edit-config',
-      '--force',
-      ...limits.flatMap((one) => ['-s', `tenure.${one}`]),
-    ),
-  );
-  return tokenIn(text);
-}
-
-let runs = 0;
-
 /** Kills a command as soon as it has printed `text`, or `reached` holds. */
 export async function killAt(
-  lab: Lab,
-  { layout }: TestMachine,
+  machine: TestMachine,
   args: readonly string[],
   reached: string | (() => boolean),
 ): Promise<void> {
-  const command = [join(CHECKOUT, 'bin/tenurectl'), ...args, '--root', layout.root];
-  const running = await lab.spawn(command, { name: `killed-${++runs}`, cwd: lab.path('commands') });
-  const output = (): string => readFileSync(running.log, 'utf8');
-  const isThere = typeof reached === 'string' ? () => output().includes(reached) : reached;
-  await waitFor(String(reached), 180_000, () => isThere() || !running.isAlive());
-  expect(isThere(), output()).toBe(true);
-  await running.end('SIGKILL', 10_000);
+  const isThere = typeof reached === 'string' ? (text: string) => text.includes(reached) : reached;
+  const { text } = await machine.runUntil(args, isThere);
+  expect(isThere(text), text).toBe(true);
 }
 
 export async function refused(machine: TestMachine, ...args: string[]): Promise<string> {

@@ -1,12 +1,11 @@
 /** What the tests of `tenurectl rotate` on real servers share. */
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
-import { join } from 'node:path';
+import pg from 'pg';
 import { expect } from 'vitest';
 import { parse } from 'yaml';
 import type { Passwords } from '../../../src/machines/settings.ts';
-import { CHECKOUT, type Lab, waitFor } from '../../support/lab/index.ts';
-import { OFFSET, PORTS, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { PORTS, succeeded, type TestMachine } from '../site.ts';
 
 export const SOON = { timeout: 90_000, interval: 500 };
 const OPTIONS = ['--force', '--timeout', '60'];
@@ -14,47 +13,30 @@ const OPTIONS = ['--force', '--timeout', '60'];
 export const read = (path: string): string => readFileSync(path, 'utf8');
 export const passwordsOf = ({ layout }: TestMachine): Passwords => parse(read(layout.passwords));
 
-/** @returns the join token */
-export async function found(db1: TestMachine, ...more: string[]): Promise<string> {
-  const text = await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET), ...more);
-  const limits = ['takeover_after=5s', 'standby_timeout=20s', 'hang_timeout=60s'];
-  succeeded(
-    await db1.ctl('edit-config', '--force', ...limits.flatMap((one) => ['-s', `tenure.${one}`])),
-  );
-  return tokenIn(text);
-}
-
 export async function rotate(machine: TestMachine, ...more: string[]): Promise<string> {
   return succeeded(await machine.run('rotate', ...OPTIONS, ...more));
 }
 
-let runs = 0;
-
 /** Kills the command at the first line for which `kills` holds. @returns its output, or null if it was killed */
 export async function rotateUntil(
-  lab: Lab,
-  { layout }: TestMachine,
+  machine: TestMachine,
   more: readonly string[],
   kills: (line: string) => boolean,
 ): Promise<string | null> {
-  const command = [
-    join(CHECKOUT, 'bin/tenurectl'),
-    'rotate',
-    ...OPTIONS,
-    ...more,
-    '--root',
-    layout.root,
-  ];
-  const running = await lab.spawn(command, { name: `rotate-${++runs}`, cwd: lab.path('commands') });
-  await waitFor(
-    'a step of the rotation',
-    180_000,
-    () => !running.isAlive() || read(running.log).split('\n').some(kills),
-  );
-  await running.end('SIGKILL', 10_000);
-  const { code } = await running.exited;
-  return code === null ? null : succeeded({ code, text: read(running.log) });
+  const args = ['rotate', ...OPTIONS, ...more];
+  const outcome = await machine.runUntil(args, (text) => text.split('\n').some(kills));
+  return outcome.code === null ? null : succeeded(outcome);
 }
+
+export async function open(machine: TestMachine, port: number, login: object): Promise<pg.Client> {
+  const client = new pg.Client({ ...machine.login(port), database: 'postgres', ...login });
+  client.on('error', () => undefined);
+  await client.connect();
+  return client;
+}
+
+export const logIn = (...args: Parameters<typeof open>): Promise<string> =>
+  open(...args).then((client) => client.end().then(() => 'accepted'), String);
 
 /** The key and certificate that a removed machine would keep. */
 export function keyOf({ layout }: TestMachine): { cert: string; key: string } {
@@ -83,8 +65,7 @@ export async function expectEtcdToReject(machine: TestMachine, former: object): 
 }
 
 export async function findings(machine: TestMachine): Promise<string[]> {
-  const report = JSON.parse((await machine.ctl('doctor', '-f', 'json')).text);
-  return (report.findings as { id: string }[])
+  return (await machine.doctor()).findings
     .map(({ id }) => id)
     .filter((id) => id.startsWith('certificates.'));
 }

@@ -1,17 +1,17 @@
 /** `tenurectl rotate` on three machines with PgBouncer, under a writer. Each test builds on the previous one. */
 import { readdirSync, writeFileSync } from 'node:fs';
-import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, guarantee, Lab, SteadyWriter } from '../../support/lab/index.ts';
 import { etcdctl } from '../etcd/etcd-site.ts';
-import { PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { found, PORTS, SCALED, siteIn, succeeded, type TestMachine } from '../site.ts';
 import {
   expectEtcdToReject,
   expectStreaming,
   findings,
-  found,
   httpStatus,
   keyOf,
+  logIn,
+  open,
   passwordsOf,
   read,
   rotate,
@@ -31,7 +31,7 @@ let formerCa: string;
 
 beforeAll(() => {
   lab = Lab.open();
-  const machine = siteIn(lab);
+  const machine = siteIn(lab, SCALED);
   [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
 });
 afterAll(async () => {
@@ -45,33 +45,23 @@ async function rotateWithKills(...more: string[]): Promise<string> {
   const isNew = (line: string): boolean => ACTION.test(line) && seen.size < seen.add(line).size;
   for (;;)
     for (const machine of [db2, db3, db1]) {
-      const text = await rotateUntil(lab, machine, more, isNew);
+      const text = await rotateUntil(machine, more, isNew);
       if (text === null) continue;
       expect(seen.size).toBeGreaterThanOrEqual(6);
       return text;
     }
 }
 
-async function open(port: number, login: object): Promise<pg.Client> {
-  const client = new pg.Client({ ...db2.login(port), database: 'postgres', ...login });
-  client.on('error', () => undefined);
-  await client.connect();
-  return client;
-}
-
-const logIn = (port: number, login: object): Promise<string> =>
-  open(port, login).then((client) => client.end().then(() => 'accepted'), String);
-
 const appWith = (ca: string): Promise<string[]> =>
   Promise.all(
     [PORTS.primary, PORTS.replicas, PORTS.pgbouncer].map((port) =>
-      logIn(port, { ...APP, ssl: { ca } }),
+      logIn(db2, port, { ...APP, ssl: { ca } }),
     ),
   );
 
 describe('a rotation', { timeout: 480_000 }, () => {
   it('starts from machines that joined after a password was changed by hand', async () => {
-    const token = await found(db1, '--pgbouncer');
+    const token = await found([db1], '--pgbouncer');
     const { tenure } = db1.layout;
     await db1.values("ALTER ROLE replicator PASSWORD 'by-hand'");
     writeFileSync(
@@ -79,7 +69,7 @@ describe('a rotation', { timeout: 480_000 }, () => {
       `# mine\n${read(tenure).replace(passwordsOf(db1).replication, 'by-hand')}`,
     );
     succeeded(await db1.ctl('reload', 'shop', '--force'));
-    for (const machine of [db2, db3]) await machine.join(db1, token);
+    await db1.admit(token, db2, db3);
     expect(passwordsOf(db3).replication).toBe('by-hand');
     // As an earlier release wrote it.
     await db3.stop('haproxy');
@@ -106,15 +96,15 @@ describe('a rotation', { timeout: 480_000 }, () => {
     const replication = { ...logins[1], replication: 'true' };
     const sessions = await Promise.all(
       [...logins, replication].flatMap((one) => [
-        open(PORTS.primary, one),
-        open(PORTS.postgres, one),
+        open(db2, PORTS.primary, one),
+        open(db2, PORTS.postgres, one),
       ]),
     );
     formerCa = read(db1.layout.caCert);
     expect(await rotateWithKills()).toContain('a removed machine can still read and write etcd');
     for (const session of sessions) await expect(session.query('SHOW port')).rejects.toThrow();
     for (const login of logins)
-      expect(await logIn(PORTS.primary, login)).toContain('password authentication failed');
+      expect(await logIn(db2, PORTS.primary, login)).toContain('password authentication failed');
     for (const machine of [db1, db2, db3]) {
       const status = (password: string) =>
         httpStatus(machine, PORTS.rest, '/config', { auth: `admin:${password}` });
@@ -152,7 +142,7 @@ describe('a rotation', { timeout: 480_000 }, () => {
 
   it('survives the loss of the primary while the passwords change, and loses no row', async () => {
     const former = passwordsOf(db1).replication;
-    await rotateUntil(lab, db2, ['--passwords'], () =>
+    await rotateUntil(db2, ['--passwords'], () =>
       [db1, db2, db3].some((one) => passwordsOf(one).replication !== former),
     );
     await db1.powerOff();

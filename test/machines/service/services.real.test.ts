@@ -8,18 +8,18 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFailed, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { isReachable } from '../../../src/base/net/accepts.ts';
 import { machineServices } from '../../../src/machines/services-client.ts';
 import { readMachine } from '../../../src/machines/settings.ts';
 import { findProgram } from '../../../src/machines/system/programs.ts';
 import { binDir, connect, guarantee, Lab, SteadyWriter } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { INIT, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
 
 const SOON = { timeout: 60_000, interval: 500 };
-const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
 const ROLLING = ['restart', '--rolling', '--force', '--timeout', '90'];
+const LEAVE = ['leave', '--force', '--timeout', '60'];
 const COPIED = ['haproxy', 'pgbouncer', 'etcd'];
 
 describe('the services of three machines', { timeout: 400_000 }, () => {
@@ -28,8 +28,7 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
   let token: string;
   let writer: SteadyWriter | undefined;
 
-  const set = async (...pairs: string[]) =>
-    succeeded(await db1.ctl('edit-config', '--force', ...pairs.flatMap((one) => ['-s', one])));
+  const set = (pair: string) => db1.edit('-s', pair);
   const ownDataDir = () => join(db2.layout.root, 'disk/data');
 
   /** Replaces a program as a package manager does. */
@@ -64,20 +63,8 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
     const machine = siteIn(lab);
     [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
     await db1.setUp(...INIT);
-    await set('tenure.takeover_after=10s', 'tenure.standby_timeout=15s', 'tenure.hang_timeout=60s');
     token = await db1.newToken('--uses', '3');
   }, 300_000);
-  beforeEach(() =>
-    onTestFailed(() => {
-      for (const { layout } of [db1, db2, witness])
-        for (const name of readdirSync(layout.root).filter((one) =>
-          /^tenure(ctl|-pgbouncer)?\.log$/.test(one),
-        ))
-          process.stderr.write(
-            `--- ${layout.root}/${name}\n${readFileSync(join(layout.root, name), 'utf8').slice(-2000)}`,
-          );
-    }),
-  );
   afterAll(async () => {
     vi.unstubAllEnvs();
     await writer?.stop();
@@ -194,9 +181,7 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
 
   it('lets a standby leave and join again, but not the leader', async () => {
     expect((await db2.run('leave', '--force')).text).toContain('db2 is the leader');
-    expect(succeeded(await db1.run('leave', '--force', '--timeout', '60'))).toContain(
-      'db1 is out of service',
-    );
+    expect(succeeded(await db1.run(...LEAVE))).toContain('db1 is out of service');
     await db1.stopped();
     expect(Object.keys(await db2.etcdRoles())).toEqual(['db2', 'w']);
     expect(await db1.join(db2, await db2.newToken())).toContain('db1 is a streaming standby');
@@ -206,12 +191,19 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
     ).toEqual(['shop', expect.stringMatching(/^shop\.aside-/)]);
   });
 
-  it('lets a removed machine and the only voter leave', async () => {
-    succeeded(await db2.run('member', 'remove', 'db1', '--force'));
-    for (const one of [db1, witness]) {
-      succeeded(await one.run('leave', '--force', '--timeout', '60'));
-      await one.stopped();
-    }
+  it('warns before the last standby goes, and lets a removed machine and the only voter leave', async () => {
+    const warning = 'the primary has the only current copy afterwards';
+    const plan = (await db1.run('leave', '--dry-run')).text;
+    for (const part of ['continues without db1', warning]) expect.soft(plan).toContain(part);
+    const text = succeeded(await db2.run('member', 'remove', 'db1', '--force'));
+    expect.soft(text).toContain(warning);
+    expect
+      .soft(text)
+      .toMatch(/Success: no running machine uses db1\n.*primary now has no standby/s);
+    expect.soft(text).not.toContain('still runs');
+    expect.soft(succeeded(await db1.run(...LEAVE))).toContain('db1 is no longer a machine');
+    succeeded(await witness.run(...LEAVE));
+    for (const one of [db1, witness]) await one.stopped();
     expect(await db2.etcdRoles()).toEqual({ db2: 'leader' });
   });
 

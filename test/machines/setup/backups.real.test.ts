@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { RCLONE, SECRETS } from '../../backup/object-storage.ts';
 import { Lab } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
-import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
-import { archiveAll, BUCKET, NO_SCHEDULE, relaxTimeouts, startStorage } from '../storage.ts';
+import { found, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { archiveAll, BUCKET, NO_SCHEDULE, startStorage } from '../storage.ts';
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 const POLL = { timeout: 60_000, interval: 500 };
@@ -30,8 +30,7 @@ describe('backups to S3', needs(Boolean(RCLONE), 'rclone'), () => {
     const machine = siteIn(lab);
     [db1, db2] = [machine('db1'), machine('db2')];
     storage = await startStorage(lab);
-    token = tokenIn(await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET)));
-    await relaxTimeouts(db1);
+    token = await found([db1]);
   });
   afterAll(() => lab.close());
 

@@ -1,16 +1,19 @@
 /** One cluster from `init` to the replacement of a dead machine. Each test builds on the previous one. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { etcdProcesses } from '../../../src/machines/system/processes.ts';
 import { connect, guarantee, Lab, SteadyWriter, waitFor } from '../../support/lab/index.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { etcdctl } from '../etcd/etcd-site.ts';
+import { expectStreaming, SOON } from '../rotation/rotation-site.ts';
+import { INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 
 let lab: Lab;
 let [db1, db2, db3, db4] = [] as unknown as [TestMachine, TestMachine, TestMachine, TestMachine];
 let token: string;
 let writer: SteadyWriter | undefined;
 
-const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
+const REGISTRY = '/service/shop/tenure/machines';
 const SLOTS = 'SELECT slot_name FROM pg_replication_slots ORDER BY 1';
 
 beforeAll(() => {
@@ -52,15 +55,51 @@ describe('a cluster that init and join set up', () => {
     expect((await db1.ctl('list')).code).toBe(0);
   });
 
-  it('gives the second machine a learner, and the third three voters', async () => {
+  it('gives the second machine a learner', async () => {
     expect(await db2.join(db1, token)).toContain('one voter (db1) and a learner (db2)');
+  });
+
+  it('advises no recovery while etcd is only slow', async () => {
+    const pids = etcdProcesses(db1.layout.etcd).map(({ pid }) => pid);
+    for (const pid of pids) process.kill(pid, 'SIGSTOP');
+    onTestFinished(async () => {
+      for (const pid of pids) process.kill(pid, 'SIGCONT');
+      await expect.poll(async () => (await db1.run('member', 'list')).code, SOON).toBe(0);
+    }, SOON.timeout);
+    const outcomes = await Promise.all([db2.ctl('list'), db2.run('rotate', '--finish', '--force')]);
+    for (const { text } of outcomes) expect(text).not.toContain('tenurectl recover');
+    expect(outcomes[1].text).toContain('etcd may only be slow');
+  });
+
+  it('does not take a machine for removed because etcd has lost the list', async () => {
+    const stored = await etcdctl(db1, 'get', REGISTRY, '--print-value-only');
+    for (const machine of [db1, db2]) await machine.stop('serve-machine');
+    await etcdctl(db1, 'del', REGISTRY);
+    const { text } = await db1.run('leave', '--dry-run');
+    await etcdctl(db1, 'put', REGISTRY, stored);
+    for (const machine of [db1, db2]) await machine.start('serve-machine');
+    expect(text).toMatch(/neither lists db1 nor records its removal.*Warning: it is not checked/s);
+  });
+
+  it('does not count a dead standby whose member key still says that it streams', async () => {
+    const refusal = async () => (await db1.run('leave', '--dry-run')).text;
+    await expect.poll(refusal, SOON).toContain('run tenurectl switchover');
+    await db2.powerOff();
+    onTestFinished(async () => {
+      await db2.powerOn();
+      await expectStreaming(db1, 1);
+    }, SOON.timeout);
+    expect(await refusal()).toContain('no standby streams, so it has the only current copy');
+  });
+
+  it('has three voters with the third machine', async () => {
     expect(await db3.join(db2, token)).toContain('etcd: 3 voters (db1, db2, db3).');
     expect((await db3.etcdRoles()).db1).toBe('voter');
     // On a busy test machine etcd is slow, and a check may time out.
     const findings = async () =>
-      JSON.parse((await db3.ctl('doctor', '-f', 'json')).text)
-        .findings.map(({ id }: { id: string }) => id)
-        .filter((id: string) => !id.includes('.slow') && id !== 'etcd.version');
+      (await db3.doctor()).findings
+        .map(({ id }) => id)
+        .filter((id) => !id.includes('.slow') && id !== 'etcd.version');
     await expect.poll(findings, { timeout: 90_000 }).toEqual(['backup.not-configured']);
   });
 

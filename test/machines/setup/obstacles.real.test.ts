@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { NEW, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
 import { Lab } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
-import { OFFSET, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { found, siteIn, succeeded, type TestMachine } from '../site.ts';
 
 describe('two machines', { timeout: 300_000 }, () => {
   let lab: Lab;
@@ -18,7 +18,7 @@ describe('two machines', { timeout: 300_000 }, () => {
     lab = Lab.open();
     const machine = siteIn(lab);
     [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
-    token = tokenIn(await db1.setUp('init', '--scope', 'shop', '--port-offset', String(OFFSET)));
+    token = await found([db1]);
   }, 300_000);
   afterAll(() => lab.close());
 

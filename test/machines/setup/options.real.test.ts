@@ -7,9 +7,8 @@ import { join } from 'node:path';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Etcd, Lab, PostgresServer, query, waitFor, withLab } from '../../support/lab/index.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
-
-const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
+import { read, rotate, SOON } from '../rotation/rotation-site.ts';
+import { INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 
 /** The serial number that a port presents in a verified handshake. */
 async function servedSerial({ address, layout }: TestMachine, port: number): Promise<string> {
@@ -118,34 +117,50 @@ it('names all problems at once, and changes nothing', () =>
     expect(readdirSync(db1.layout.root)).toEqual(['var']);
   }));
 
-it('adopts a running server, with an external etcd and a backup repository', () =>
-  withLab(async (lab) => {
-    const machine = siteIn(lab);
-    const [db1, db2] = [machine('db1'), machine('db2')];
-    const etcd = await Etcd.start(lab);
-    const sockets = lab.path('old');
-    const parameters = { unix_socket_directories: sockets, work_mem: '7MB' };
-    const old = await PostgresServer.create(lab, { name: 'old', parameters });
-    const rules = 'local all all peer\nhost all all 127.0.0.0/8 scram-sha-256\n';
-    writeFileSync(join(old.dataDir, 'pg_hba.conf'), rules);
-    await old.start();
-    await old.query('CREATE TABLE orders AS SELECT 42 AS id');
-    const adopt = [
-      ...[...INIT, '--adopt', '--dsn', `host=${sockets} port=${old.port}`],
-      ...['--etcd', etcd.urls.join(), '--backup-repository', lab.path('backups')],
-    ];
-    // The state that an interruption leaves after main.yml is written.
-    succeeded(await db1.run(...adopt, ...db1.identity));
-    rmSync(join(old.dataDir, 'pg_hba.conf.before-tenure'));
-    const text = await db1.setUp(...adopt);
-    expect(readFileSync(join(old.dataDir, 'pg_hba.conf.before-tenure'), 'utf8')).toBe(rules);
-    expect(text).toContain("The adopted server's pg_hba rules apply");
-    expect(await db2.join(db1, tokenIn(text))).toContain('etcd: external.');
-    // The lab's password still works: adoption has left it alone.
-    const sql = "SELECT id, current_setting('work_mem') AS memory, pg_is_in_recovery() FROM orders";
-    expect(await query({ host: db2.address, port: old.port }, sql)).toEqual([
-      { id: 42, memory: '7MB', pg_is_in_recovery: true },
-    ]);
-    expect(existsSync(db2.layout.etcd)).toBe(false);
-    await waitFor('the stanza', 60_000, () => existsSync(join(lab.folder, 'backups/archive/shop')));
-  }));
+it(
+  'adopts a running server with an external etcd and a backup repository, and rotates there',
+  { timeout: 360_000 },
+  () =>
+    withLab(async (lab) => {
+      const machine = siteIn(lab);
+      const [db1, db2] = [machine('db1'), machine('db2')];
+      const etcd = await Etcd.start(lab);
+      const sockets = lab.path('old');
+      const parameters = { unix_socket_directories: sockets, work_mem: '7MB' };
+      const old = await PostgresServer.create(lab, { name: 'old', parameters });
+      const rules = 'local all all peer\nhost all all 127.0.0.0/8 scram-sha-256\n';
+      writeFileSync(join(old.dataDir, 'pg_hba.conf'), rules);
+      await old.start();
+      await old.query('CREATE TABLE orders AS SELECT 42 AS id');
+      const adopt = [
+        ...[...INIT, '--adopt', '--dsn', `host=${sockets} port=${old.port}`],
+        ...['--etcd', etcd.urls.join(), '--backup-repository', lab.path('backups')],
+      ];
+      // The state that an interruption leaves after main.yml is written.
+      succeeded(await db1.run(...adopt, ...db1.identity));
+      rmSync(join(old.dataDir, 'pg_hba.conf.before-tenure'));
+      const text = await db1.setUp(...adopt);
+      expect(readFileSync(join(old.dataDir, 'pg_hba.conf.before-tenure'), 'utf8')).toBe(rules);
+      expect(text).toContain("The adopted server's pg_hba rules apply");
+      expect(await db2.join(db1, tokenIn(text))).toContain('etcd: external.');
+      // The lab's password still works: adoption has left it alone.
+      const sql =
+        "SELECT id, current_setting('work_mem') AS memory, pg_is_in_recovery() FROM orders";
+      expect(await query({ host: db2.address, port: old.port }, sql)).toEqual([
+        { id: 42, memory: '7MB', pg_is_in_recovery: true },
+      ]);
+      expect(existsSync(db2.layout.etcd)).toBe(false);
+      await waitFor('the stanza', 60_000, () =>
+        existsSync(join(lab.folder, 'backups/archive/shop')),
+      );
+
+      await db2.powerOff();
+      expect(await rotate(db1)).toContain('stays, because Tenure did not make it');
+      expect(await rotate(db1, '--finish')).toContain('external etcd are unchanged');
+      await db2.powerOn();
+      const standbys = () =>
+        old.query("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'");
+      await expect.poll(standbys, SOON).toHaveLength(1);
+      expect(read(db2.layout.caCert)).toBe(read(db1.layout.caCert));
+    }),
+);

@@ -1,12 +1,11 @@
-/** A cluster of `init` on machines with two versions of PostgreSQL, from its set-up to a switchover after an upgrade. */
+/** A cluster of `init` on machines with two versions of PostgreSQL, from its set-up to a switchover and a join after an upgrade. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
-import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { found, INIT, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
 
-const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
 const MAJOR = "SELECT current_setting('server_version_num')::int / 10000";
 
 describe(
@@ -14,13 +13,13 @@ describe(
   needs(NEW > OLD, 'a newer PostgreSQL in TENURE_LAB_NEWER_BIN_DIR', { timeout: 400_000 }),
   () => {
     let lab: Lab;
-    let [db1, db2] = [] as unknown as [TestMachine, TestMachine];
+    let [db1, db2, db3] = [] as unknown as [TestMachine, TestMachine, TestMachine];
 
     beforeAll(() => {
       vi.stubEnv('PATH', `${NEW_BIN_DIR}:${process.env.PATH}`);
       lab = Lab.open();
       const machine = siteIn(lab);
-      [db1, db2] = [machine('db1'), machine('db2')];
+      [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
     });
     afterAll(async () => {
       vi.unstubAllEnvs();
@@ -34,7 +33,7 @@ describe(
     });
 
     it('init takes the version of its option, and join follows', async () => {
-      await db2.join(db1, tokenIn(await db1.setUp(...INIT, '--postgres-version', String(OLD))));
+      await found([db1, db2], '--postgres-version', String(OLD));
       expect([await db1.values(MAJOR), await db2.values(MAJOR)]).toEqual([[OLD], [OLD]]);
       const again = await db1.run(...INIT, ...db1.identity, '--postgres-version', String(NEW));
       expect(again.text).toContain('was set up with another --postgres-version');
@@ -73,6 +72,11 @@ describe(
       expect(
         await db1.values(`${MAJOR} AS major, n, host(inet_server_addr()) FROM t`, PORTS.primary),
       ).toEqual([NEW, 7, db2.address]);
+    });
+
+    it('a machine that joins after the upgrade gets the new version', async () => {
+      await db3.join(db2, await db2.newToken());
+      expect(await db3.values(`${MAJOR} AS major, n FROM t`)).toEqual([NEW, 7]);
     });
   },
 );

@@ -12,7 +12,7 @@ import { Node } from '../../support/lab/node.ts';
 import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
-import { archiveAll, BUCKET, NO_SCHEDULE, relaxTimeouts, startStorage } from '../storage.ts';
+import { archiveAll, BUCKET, NO_SCHEDULE, startStorage } from '../storage.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 const INIT = ['init', '--port-offset', String(OFFSET)];
@@ -54,8 +54,7 @@ describe('a cluster of init with backups in S3', needs(Boolean(RCLONE), 'rclone'
       BUCKET,
       ...storage.flags,
     );
-    await relaxTimeouts(old);
-    succeeded(await old.ctl('edit-config', '--force', ...NO_SCHEDULE));
+    await old.edit(...NO_SCHEDULE);
     await old.values('CREATE TABLE orders AS SELECT 1 AS id');
     await old.values(
       "CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION feed WITH (connect = false)",
@@ -64,16 +63,7 @@ describe('a cluster of init with backups in S3', needs(Boolean(RCLONE), 'rclone'
     succeeded(await old.ctl('backup', 'create', '--type', 'incr'));
     const recordedAt = () => statSync(join(storage.folder, 'backup/shop/backup.info.copy')).mtimeMs;
     const before = recordedAt();
-    succeeded(
-      await old.ctl(
-        'edit-config',
-        '--force',
-        '-p',
-        'work_mem=12MB',
-        '-s',
-        'slots.feed.type=physical',
-      ),
-    );
+    await old.edit('-p', 'work_mem=12MB', '-s', 'slots.feed.type=physical');
     await waitFor('the settings in the repository', 60_000, () => recordedAt() > before);
     config = await configOf(old);
     await old.values('INSERT INTO orders VALUES (2)');
