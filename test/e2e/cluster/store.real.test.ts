@@ -8,7 +8,13 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   lab = Lab.open();
-  cluster = await Cluster.start(lab, { scope: 'store', nodes: 2, etcd: 3, dcs: { ttl: 6 } });
+  cluster = await Cluster.start(lab, {
+    scope: 'store',
+    nodes: 2,
+    etcd: 3,
+    haproxy: false,
+    dcs: { ttl: 6 },
+  });
 }, 90_000);
 afterAll(() => lab.close());
 

@@ -60,7 +60,7 @@ test('both, and etcd stays away: the replica is readable, the primary stops in t
   await Promise.all([primary.start(), replica.start()]);
   await logged(primary, marks.primary, /INFO: Tenure .* process \d+/);
   let lastWrite = 0;
-  await waitFor('the primary to refuse writes', 45_000, async () => {
+  const refuses = async () => {
     const answered = writing.query('INSERT INTO blind VALUES (now())').then(
       () => true,
       () => false,
@@ -68,7 +68,8 @@ test('both, and etcd stays away: the replica is readable, the primary stops in t
     if (!(await answered)) return true;
     lastWrite = performance.now();
     return false;
-  });
+  };
+  await waitFor('the primary to refuse writes', 45_000, refuses, 25);
   // The guard has kept what the last renewal gave, and nothing was added.
   expect(lastWrite - killed).toBeLessThan(TTL * 1000);
   await waitFor('no PostgreSQL that could take writes', 5000, async (seen) => {

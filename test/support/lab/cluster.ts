@@ -1,7 +1,7 @@
 /** A whole cluster in a lab: etcd, nodes with their daemons, HAProxy. */
 import { z } from 'zod';
 import { Etcd, type EtcdOptions } from './etcd.ts';
-import { guarantee, SafetyViolation } from './failures.ts';
+import { SafetyViolation } from './failures.ts';
 import { HAProxy, type HAProxyOptions } from './haproxy.ts';
 import type { Lab } from './lab.ts';
 import { Node, type NodeOptions } from './node.ts';
@@ -184,10 +184,12 @@ export class Cluster {
   async waitForStreaming(count: number, deadlineMs = 60_000): Promise<void> {
     const streams = waitFor(`${count} streaming standbys`, deadlineMs, async (seen) => {
       const streaming = await this.streaming();
-      seen(`streaming: ${streaming.join(', ') || 'none'}; ${await this.#summary()}`);
+      seen(`streaming: ${streaming.join(', ') || 'none'}`);
       return streaming.length >= count;
     });
-    await guarantee('no recovery', () => streams);
+    await streams.catch(async (error: Error) => {
+      throw new SafetyViolation('no recovery', `${error.message}; ${await this.#summary()}`);
+    });
   }
 
   /** Names of the standbys that stream from the primary, by its own account and by theirs. */

@@ -275,12 +275,20 @@ export class Etcd {
 
   /** All keys that begin with `prefix`, by name. */
   async list(prefix: string): Promise<readonly KeyValue[]> {
-    const output = await this.etcdctl(['get', '--prefix', prefix, '-w', 'json']);
-    return parseKeys(output);
+    return parseKeys(await this.etcdctl(['get', '--prefix', prefix, '-w', 'json']));
   }
 
+  /** Tests poll this, so it starts etcdctl only if that is needed to log in, or to find a member that answers. */
   async get(key: string): Promise<KeyValue | undefined> {
-    return parseKeys(await this.etcdctl(['get', key, '-w', 'json']))[0];
+    const body = JSON.stringify({ key: Buffer.from(key).toString('base64') });
+    const request = { method: 'POST', body, deadlineMs: 500, trust: this.#security };
+    const isSimple = this.members.length === 1 && this.#user === undefined;
+    const answer = isSimple
+      ? await ask(`${this.urls[0]}/v3/kv/range`, request).catch(() => null)
+      : null;
+    return parseKeys(
+      answer?.status === 200 ? answer.text : await this.etcdctl(['get', key, '-w', 'json']),
+    )[0];
   }
 
   /** Writes a key; the lease id in decimal, when one is given. */
@@ -305,8 +313,8 @@ export class Etcd {
 interface RawKey {
   readonly key: string;
   readonly value?: string;
-  readonly create_revision: number;
-  readonly mod_revision: number;
+  readonly create_revision: number | string;
+  readonly mod_revision: number | string;
 }
 
 function parseKeys(output: string): KeyValue[] {
@@ -316,8 +324,8 @@ function parseKeys(output: string): KeyValue[] {
   return (answer.kvs ?? []).map((raw) => ({
     key: Buffer.from(raw.key, 'base64').toString(),
     value: Buffer.from(raw.value ?? '', 'base64').toString(),
-    createRevision: raw.create_revision,
-    modRevision: raw.mod_revision,
+    createRevision: Number(raw.create_revision),
+    modRevision: Number(raw.mod_revision),
     lease: raw.lease ?? '0',
   }));
 }

@@ -6,7 +6,15 @@ export { Etcd, type EtcdMember, type EtcdSecurity, type KeyValue } from './etcd.
 export { FixtureFailure, guarantee, SafetyViolation, takeViolations } from './failures.ts';
 export { HAProxy, validate } from './haproxy.ts';
 export { CHECKOUT, type Exit, Lab, type LabProcess, withLab } from './lab.ts';
-export { commandWith, merge, Node, type NodeOptions, type RestAnswer, TENURE } from './node.ts';
+export {
+  commandWith,
+  merge,
+  Node,
+  type NodeOptions,
+  type RestAnswer,
+  SCALED_TIME,
+  TENURE,
+} from './node.ts';
 export { PgBouncer } from './pgbouncer.ts';
 export { LOOPBACK, type Place } from './place.ts';
 export { ACCOUNTS, connect, PostgresServer, query } from './postgres.ts';

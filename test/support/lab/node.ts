@@ -13,6 +13,9 @@ import { ask, material, type Trust } from './rest.ts';
 /** The daemon of this checkout; the configuration file is added as last argument. */
 export const TENURE: readonly string[] = [join(CHECKOUT, 'bin', 'tenure')];
 
+/** The environment of a program whose health checks a test waits for. */
+export const SCALED_TIME = { TENURE_TEST_TIME_SCALE: '5' };
+
 type Json = Readonly<Record<string, unknown>>;
 
 export interface NodeOptions {
@@ -212,8 +215,8 @@ export class Node {
   /** The running postmaster, by postmaster.pid; undefined when there is none. */
   postmaster(): ProcessId | undefined {
     try {
-      const pid = Number(readFileSync(join(this.dataDir, 'postmaster.pid'), 'utf8').split('\n')[0]);
-      return processesIn(this.dataDir).find((id) => id.pid === pid);
+      const pid = readFileSync(join(this.dataDir, 'postmaster.pid'), 'utf8').split('\n', 1);
+      return processesIn(this.dataDir, pid)[0];
     } catch {
       return undefined;
     }

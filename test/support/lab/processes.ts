@@ -62,16 +62,17 @@ export function signalProcess(id: ProcessId, signal: NodeJS.Signals): boolean {
 /**
  * Running processes whose working directory is `folder` or below it (also when it is deleted by now).
  * Not those on a terminal: all that a lab starts is in a session of its own, so that is a visitor's shell.
+ * @param among the pids to look at; default: all
  */
-export function processesIn(folder: string): ProcessId[] {
+export function processesIn(folder: string, among = readdirSync('/proc')): ProcessId[] {
   const found: ProcessId[] = [];
-  for (const entry of readdirSync('/proc')) {
+  for (const entry of among) {
     if (!/^\d+$/.test(entry)) continue;
     const pid = Number(entry);
-    if (pid === process.pid) continue;
+    if (pid === process.pid || !isBelow(workingDirectory(pid), folder)) continue;
     const stat = readStat(pid);
     if (stat === undefined || stat.zombie || stat.onTerminal) continue;
-    if (isBelow(workingDirectory(pid), folder)) found.push({ pid, startTime: stat.startTime });
+    found.push({ pid, startTime: stat.startTime });
   }
   return found;
 }

@@ -3,6 +3,13 @@ import { SafetyViolation } from './failures.ts';
 
 /** How often a condition is looked at, unless told otherwise, in milliseconds. */
 const DEFAULT_INTERVAL_MS = 25;
+/** Scripts measure with these waits, so only tests back off. */
+const LONGEST_INTERVAL_MS = process.env.VITEST ? 250 : DEFAULT_INTERVAL_MS;
+
+/** A probe that logs in to a server takes CPU time from what it waits for, so a long wait looks less often. */
+export function intervalAfter(waitedMs: number, leastMs = DEFAULT_INTERVAL_MS): number {
+  return Math.min(LONGEST_INTERVAL_MS, Math.max(leastMs, waitedMs / 8));
+}
 
 export class WaitedInVain extends Error {
   override readonly name = 'WaitedInVain';
@@ -15,14 +22,16 @@ export class WaitedInVain extends Error {
  * @param deadlineMs longest wait in milliseconds; a probe that hangs does not make it longer
  * @param probe may call `seen` with what it found; the last text is part of the error. A probe that
  *   throws has found its error, except that a safety violation ends the wait.
+ * @param intervalMs give it to catch or to time a moment; default: {@link intervalAfter}
  */
 export async function waitFor<T>(
   what: string,
   deadlineMs: number,
   probe: (seen: (found: string) => void) => Promise<T | undefined | false> | T | undefined | false,
-  intervalMs = DEFAULT_INTERVAL_MS,
+  intervalMs?: number,
 ): Promise<T> {
-  const end = performance.now() + deadlineMs;
+  const begun = performance.now();
+  const end = begun + deadlineMs;
   let last = 'nothing yet';
   const seen = (found: string) => {
     last = found;
@@ -34,7 +43,8 @@ export async function waitFor<T>(
     if (performance.now() >= end) {
       throw new WaitedInVain(`waited ${deadlineMs} ms for ${what}; last seen: ${last}`);
     }
-    await pause(Math.min(intervalMs, Math.max(1, end - performance.now())));
+    const now = performance.now();
+    await pause(Math.min(intervalMs ?? intervalAfter(now - begun), Math.max(1, end - now)));
   }
 }
 

@@ -66,7 +66,9 @@ describe(
 
     beforeAll(async () => {
       lab = Lab.open();
-      node = (await startUpgradable(lab, { nodes: 1, pgbouncer: false })).node('n1');
+      node = (await startUpgradable(lab, { nodes: 1, haproxy: false, pgbouncer: false })).node(
+        'n1',
+      );
       const options = "TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'";
       await node.query(
         `CREATE DATABASE "-it's ""icu""" ${options} LOCALE_PROVIDER icu ICU_LOCALE 'en'`,
@@ -124,7 +126,12 @@ it(
   () =>
     withLab(async (lab) => {
       const dcs = { postgresql: { parameters: { wal_level: 'logical', autovacuum: 'off' } } };
-      const cluster = await startUpgradable(lab, { nodes: 1, pgbouncer: false, dcs });
+      const cluster = await startUpgradable(lab, {
+        nodes: 1,
+        haproxy: false,
+        pgbouncer: false,
+        dcs,
+      });
       const node = cluster.node('n1');
       await node.query(
         'CREATE VIEW outdated AS TABLE pg_stat_wal; CREATE TABLE t AS SELECT 1 AS id; ANALYZE t',
@@ -198,7 +205,9 @@ describe(
     beforeAll(async () => {
       lab = Lab.open();
       const config = { postgresql: { bin_dir: NEW_BIN_DIR } };
-      node = (await startUpgradable(lab, { nodes: 1, pgbouncer: false, config })).node('n1');
+      node = (
+        await startUpgradable(lab, { nodes: 1, haproxy: false, pgbouncer: false, config })
+      ).node('n1');
       for (const [name, locale] of Object.entries(LOCALES)) {
         await node.query(`CREATE DATABASE ${name} TEMPLATE template0 ENCODING 'UTF8' ${locale}`);
         await node.query(`ALTER DATABASE ${name} SET enable_seqscan = off`);
