@@ -1,6 +1,7 @@
 /** Prepared transactions that nobody ends, as after a restore or the loss of a transaction manager. */
 
 import { durationText } from '../../base/time-left.ts';
+import { scaled } from '../../base/time-scale.ts';
 import { type Facts, need, type Results, type Step, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { literal, psql } from '../remedies.ts';
@@ -10,7 +11,7 @@ export const TRANSACTIONS_FINDINGS: FindingKinds = {
 };
 
 /** A transaction manager normally takes milliseconds. */
-const OPEN_SECONDS = 60;
+const OPEN_SECONDS = scaled(60_000) / 1000;
 
 export function* checkPreparedTransactions(facts: Facts): Results {
   const status = yield* need(null, facts.status);

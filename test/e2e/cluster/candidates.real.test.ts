@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { signalProcess } from '../../support/lab/processes.ts';
+import { SHIPPED_TAKEOVER } from '../../support/lab/sample.ts';
 
 const DEADLINE_MS = 60_000;
 const PREFIX = '/service/candidates';
@@ -15,7 +16,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const tenure = { takeover_after: '2s', takeover_limit: 20, standby_timeout: '2s' };
+  const tenure = SHIPPED_TAKEOVER;
   const parameters = { max_standby_streaming_delay: -1 };
   const dcs = { ttl: 600, synchronous_mode: 'quorum', tenure, postgresql: { parameters } };
   cluster = await Cluster.start(lab, { scope: 'candidates', dcs, haproxy: false });

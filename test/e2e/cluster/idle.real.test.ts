@@ -13,6 +13,7 @@ import {
 } from '../../support/lab/index.ts';
 import { processesIn, signalProcess } from '../../support/lab/processes.ts';
 import { ask } from '../../support/lab/rest.ts';
+import { sampleSettings } from '../../support/lab/sample.ts';
 import { everyRow } from './rows.ts';
 
 const DEADLINE_MS = 60_000;
@@ -21,8 +22,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const tenure = { takeover_after: '1s', standby_timeout: '2s' };
-  const dcs = { ttl: 900, loop_wait: 600, retry_timeout: 10, synchronous_mode: 'quorum', tenure };
+  const dcs = sampleSettings({ ttl: 900, loop_wait: 600 });
   cluster = await Cluster.start(lab, { etcd: 3, dcs });
 }, 180_000);
 afterAll(() => lab.close());

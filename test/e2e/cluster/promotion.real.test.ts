@@ -11,6 +11,7 @@ import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import { CHECKOUT, Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { signalProcess } from '../../support/lab/processes.ts';
 import { run } from '../../support/lab/run.ts';
+import { SAMPLE_MODE } from './sample-mode.ts';
 
 const DEADLINE_MS = 45_000;
 const CASE = { timeout: 180_000 };
@@ -26,10 +27,7 @@ beforeAll(async () => {
   outage = join(lab.folder, 'outage');
   const restore = `while test -e '${outage}'; do sleep 0.1; done; cp ${archive.folder}/%f %p # fetch`;
   const dcs = {
-    ttl: 600,
-    retry_timeout: 10,
-    synchronous_mode: 'quorum',
-    tenure: { takeover_after: '1s', takeover_limit: 9, standby_timeout: '2s', hang_timeout: '5s' },
+    ...SAMPLE_MODE,
     postgresql: { parameters: archive.parameters, recovery_conf: { restore_command: restore } },
   };
   cluster = await Cluster.start(lab, { scope: 'promotion', haproxy: false, dcs });

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { CHECKOUT, type Cluster, guarantee, type Node, waitFor } from '../../support/lab/index.ts';
+import { SHIPPED_TAKEOVER } from '../../support/lab/sample.ts';
 
 export const DEADLINE_MS = 60_000;
 /** The ttl outlasts a test file, so no case passes by waiting for a lease. */
@@ -10,7 +11,7 @@ export const SAMPLE_MODE = {
   ttl: 600,
   retry_timeout: 10,
   synchronous_mode: 'quorum',
-  tenure: { takeover_after: '1s', takeover_limit: 9, standby_timeout: '10s' },
+  tenure: SHIPPED_TAKEOVER,
 };
 
 /** Waits until both standbys are in `/sync` and stream. */

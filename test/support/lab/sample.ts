@@ -15,3 +15,6 @@ export function sampleSettings(changes: Settings = {}): Settings {
   const text = readFileSync(join(CHECKOUT, 'config.example.yaml'), 'utf8');
   return merge(Sample.parse(parse(text)).bootstrap.dcs, changes);
 }
+
+/** The sample's `tenure` section, which turns takeovers on, for a cluster that goes through many of them. */
+export const SHIPPED_TAKEOVER = sampleSettings({ tenure: { takeover_limit: 20 } }).tenure;

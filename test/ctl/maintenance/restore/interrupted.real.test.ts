@@ -60,7 +60,7 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
     const first = join(lab.path('n1'), 'space');
     mkdirSync(first);
     const script = `${join(binDir(), 'psql')} -c "CREATE TABLESPACE far LOCATION '${first}'"`;
-    const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5, tenure: { takeover_after: '5s' } };
+    const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5 };
     const options = { nodes: 2, haproxy: false, pgbouncer: false, dcs };
     cluster = await startWithBackups(lab, options, (node) => {
       const initdb = ['data-checksums', { 'wal-segsize': 1 }, { waldir: wal(node) }];

@@ -8,11 +8,12 @@ import {
   guarantee,
   Lab,
   type Node,
+  SCALED_TIME,
   SteadyWriter,
 } from '../../../support/lab/index.ts';
 import { run } from '../../../support/lab/run.ts';
-import { DEADLINE_MS, rolesIn, tenurectl, until } from '../site.ts';
-import { amcheck, succeeds } from '../upgrade/site.ts';
+import { Ctl, DEADLINE_MS, rolesIn, tenurectl, until } from '../site.ts';
+import { amcheck, succeeds, turnTakeoversOff } from '../upgrade/site.ts';
 import {
   backUp,
   expectMarks,
@@ -66,11 +67,7 @@ describe('a restore in place', { timeout: 600_000 }, () => {
 
   beforeAll(async () => {
     lab = Lab.open();
-    const dcs = {
-      failsafe_mode: true,
-      postgresql: { parameters: { wal_level: 'logical' } },
-      tenure: { takeover_after: '5s' },
-    };
+    const dcs = { failsafe_mode: true, postgresql: { parameters: { wal_level: 'logical' } } };
     const bootstrap = { initdb: ['data-checksums', { 'wal-segsize': 1 }] };
     cluster = await startWithBackups(lab, { dcs, config: { bootstrap } });
     [keeper, source, absent] = await rolesIn(cluster);
@@ -193,6 +190,7 @@ describe('a restore in place', { timeout: 600_000 }, () => {
 
 describe('what a restore in place reports', { timeout: 600_000 }, () => {
   let lab: Lab;
+  let cluster: Cluster;
   let n1: Node;
   let n2: Node;
   let target: string[];
@@ -201,10 +199,8 @@ describe('what a restore in place reports', { timeout: 600_000 }, () => {
   beforeAll(async () => {
     lab = Lab.open();
     const postgresql = { parameters: { max_prepared_transactions: 2 } };
-    // Without a takeover, a dead primary still has the leader key when the rollback is planned.
-    const tenure = { takeover_after: null };
-    const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5, postgresql, tenure };
-    const cluster = await startWithBackups(lab, {
+    const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5, postgresql };
+    cluster = await startWithBackups(lab, {
       nodes: 2,
       haproxy: false,
       pgbouncer: false,
@@ -233,8 +229,9 @@ describe('what a restore in place reports', { timeout: 600_000 }, () => {
   });
 
   it('has doctor name the prepared transaction until it has ended', async () => {
-    const report = async () => (await tenurectl(lab, n2, 'doctor')).output;
-    const patience = { timeout: 100_000, interval: 5000 };
+    const doctor = () => Ctl.start(lab, n2, ['doctor'], SCALED_TIME);
+    const report = async () => (await (await doctor()).ended()).output;
+    const patience = { timeout: 100_000, interval: 2000 };
     await expect
       .poll(report, patience)
       .toMatch(/transactions\.prepared.*ROLLBACK PREPARED 'it''s'/s);
@@ -243,6 +240,8 @@ describe('what a restore in place reports', { timeout: 600_000 }, () => {
   });
 
   it("names the same keepers in a rollback's plan and result while the primary is off", async () => {
+    // Without a takeover, a dead primary still has the leader key when the rollback is planned.
+    await turnTakeoversOff(lab, cluster);
     await n2.killEverything();
     const text = await succeeds(lab, n1, ...RESTORE, '--rollback', '--force');
     const namesIn = (sentence: RegExp) => sentence.exec(text)?.[0].match(/\bn\d/g)?.sort();

@@ -11,6 +11,7 @@ import {
   OLD,
   startUpgradable,
   succeeds,
+  turnTakeoversOff,
   UPGRADE,
   upgradeOf,
   versionOf,
@@ -151,11 +152,7 @@ describe(
     it('does not lead on the old data while the upgraded primary can still accept writes', async () => {
       const primary = await cluster.healthy(DEADLINE_MS);
       const keeper = cluster.node((await upgradeOf(primary)).keeper);
-      await succeeds(lab, primary, 'edit-config', '--force', '--set', 'tenure.takeover_after=null');
-      await until('takeovers to be off', async () => {
-        const answers = await Promise.all(cluster.nodes.map((node) => node.rest('/api/db/status')));
-        return answers.every(({ text }) => !text.includes('"takeover":'));
-      });
+      await turnTakeoversOff(lab, cluster);
       await primary.kill();
       const rollback = ['upgrade', '--rollback', '--force'];
       await (await Ctl.start(lab, keeper, rollback)).killAt(/Waiting for the leader to stop/);

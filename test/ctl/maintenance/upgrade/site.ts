@@ -12,7 +12,7 @@ import {
 } from '../../../support/lab/index.ts';
 import { run } from '../../../support/lab/run.ts';
 import { sampleSettings } from '../../../support/lab/sample.ts';
-import { DEADLINE_MS, tenurectl } from '../site.ts';
+import { DEADLINE_MS, tenurectl, until } from '../site.ts';
 
 export const NEW_BIN_DIR = process.env.TENURE_LAB_NEWER_BIN_DIR || binDir();
 export const NEWEST_BIN_DIR = process.env.TENURE_LAB_NEWEST_BIN_DIR || NEW_BIN_DIR;
@@ -52,6 +52,16 @@ export async function succeeds(lab: Lab, node: Node, ...args: string[]): Promise
   const { code, output } = await tenurectl(lab, node, ...args);
   expect(code, output).toBe(0);
   return output;
+}
+
+/** For a test of what happens while a dead primary still has its lease. */
+export async function turnTakeoversOff(lab: Lab, cluster: Cluster): Promise<void> {
+  const args = ['edit-config', '--force', '--set', 'tenure.takeover_after=null'];
+  await succeeds(lab, cluster.node('n1'), ...args);
+  await until('takeovers to be off', async () => {
+    const answers = await Promise.all(cluster.nodes.map((node) => node.rest('/api/db/status')));
+    return answers.every(({ text }) => !text.includes('"takeover":'));
+  });
 }
 
 export async function versionOf(node: Node): Promise<number> {
