@@ -1,4 +1,4 @@
-/** `promtool test rules` on incidents in the cluster "a", beside a healthy cluster "b". */
+/** `promtool test rules` on incidents, each in a cluster of its own. The tables call that cluster "a". */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -75,15 +75,17 @@ function seriesOf(cluster: string, incident: Incident, names = ['n1', 'n2', 'n3'
   });
 }
 
+const labelled = (alert: Alert): [name: string, labels: string] =>
+  typeof alert === 'string' ? [alert, 'cluster="a"'] : alert;
+
 /** Exactly these alerts fire at some time, and `atEnd` still do at the end. */
 function expectAlerts(series: Series[], alerts: Alert[], atEnd: Alert[] = []): void {
   const check = (selector: string, expected: Alert[]) => ({
     expr: `count without (alertstate, severity) (${selector})`,
     eval_time: `${MINUTES}m`,
-    exp_samples: expected.map((alert) => {
-      const [name, labels] = typeof alert === 'string' ? [alert, 'cluster="a"'] : alert;
-      return { labels: `{alertname="Tenure${name}",${labels}}`, value: 1 };
-    }),
+    exp_samples: expected
+      .map(labelled)
+      .map(([name, labels]) => ({ labels: `{alertname="Tenure${name}",${labels}}`, value: 1 })),
   });
   const firing = 'ALERTS{alertstate="firing"}';
   const checks = [check(`max_over_time(${firing}[1h])`, alerts), check(firing, atEnd)];
@@ -215,8 +217,15 @@ const INCIDENTS: [string, Incident, Alert[]][] = [
   ['etcd is unreachable', lasting(3, { patroni_dcs_last_seen: 1200 }), ['EtcdUnreachable']],
 ];
 
-it.each(INCIDENTS)('%s', (_, incident, alerts) => {
-  expectAlerts([...seriesOf('a', incident), ...seriesOf('b', () => false)], alerts);
+// One run of promtool, which takes over a second to evaluate the rules however few series it has.
+it('each incident fires its alerts, in its own cluster only', () => {
+  const series = INCIDENTS.flatMap(([title, incident]) => seriesOf(title, incident));
+  const expected = INCIDENTS.flatMap(([title, , alerts]) =>
+    alerts
+      .map(labelled)
+      .map(([name, labels]): Alert => [name, labels.replaceAll(/\ba"/g, `${title}"`)]),
+  );
+  expectAlerts([...series, ...seriesOf('healthy', () => false)], expected);
 });
 
 it('a failover in a newly scraped cluster', () => {
