@@ -192,6 +192,7 @@ it('a switchover does not wait for a backlog, and leaves no gap', async () => {
   await cluster.healthy();
   await fill(next, 1);
   expect(readdirSync(archive.folder)).not.toContain(names.at(-1));
+  expect(logOf(old)).not.toContain('SIGQUIT');
   rmSync(slow);
   await archived(names);
   await untilNothingIsKeptAside(cluster.nodes);

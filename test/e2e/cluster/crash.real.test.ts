@@ -131,18 +131,6 @@ describe('a cluster of three', () => {
     ]);
   });
 
-  it('fails over when daemon and PostgreSQL die together', async () => {
-    const old = await cluster.healthy(DEADLINE_MS);
-    const writer = await write('node_death');
-    await writer.acknowledges(50);
-    await old.killEverything();
-    await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
-    await writer.acknowledges(50, DEADLINE_MS);
-    await writer.stop();
-    await old.start();
-    await cluster.healthy(DEADLINE_MS);
-  });
-
   it('adopts the PostgreSQL of a daemon that died: same postmaster, same lease holder, nothing lost', async () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const writer = await write('adopted');
@@ -164,15 +152,18 @@ describe('a cluster of three', () => {
     await cluster.healthy(DEADLINE_MS);
   });
 
-  it('D13: stops and rewinds an old primary that the boot started before its daemon', async () => {
+  it('D13: fails over, then stops and rewinds an old primary that the boot started before its daemon', async () => {
     const old = await cluster.healthy(DEADLINE_MS);
     await old.query('CREATE TABLE seen_twice (who text)');
     for (const standby of cluster.others(old.name))
       await waitFor(`the table on ${standby.name}`, DEADLINE_MS, () =>
         standby.query('TABLE seen_twice'),
       );
+    const writer = await write('node_death');
     await old.killEverything();
     const next = await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
+    await writer.acknowledges(50, DEADLINE_MS);
+    await writer.stop();
     const bin = (old.config.postgresql as { bin_dir: string }).bin_dir;
     const boot = await lab.spawn([join(bin, 'postgres'), '-D', old.dataDir], {
       name: `boot-${old.name}`,

@@ -48,7 +48,9 @@ it('a half-rewound data directory is moved aside, and a left-over waldir waits f
   const mark = logMark(replica);
   await replica.start();
   await guarantee('no recovery', () => logged(replica, mark, /replica has been created/));
-  await cluster.healthy();
+  await replicates(await cluster.healthy(), replica);
+  expect(mark.since()).toContain('a rewind was interrupted, so');
+  expect(readdirSync(stateDir)).not.toContain('work.json');
 
   await replica.stop();
   rmSync(replica.dataDir, { recursive: true });

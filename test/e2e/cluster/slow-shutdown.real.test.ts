@@ -222,21 +222,3 @@ it(
   },
   TEST_MS,
 );
-
-it(
-  'a former primary replicates before its backlog is archived',
-  async () => {
-    writeFileSync(slowArchive, '');
-    const segments = await fillSegments(60);
-    const complete = (): boolean => segments.every((name) => existsSync(join(archive, name)));
-    expect((await switchover()).text).toBe(switched());
-    await cluster.healthy(DEADLINE_MS);
-    expect(complete()).toBe(false);
-    expect(logged()).not.toContain('SIGQUIT');
-    rmSync(slowArchive);
-    await guarantee('bad restore', () =>
-      waitFor('the backlog in the archive', DEADLINE_MS, complete),
-    );
-  },
-  TEST_MS,
-);

@@ -1,8 +1,5 @@
-/**
- * What docs/guide/operations.md says of the first weeks: another release of the daemon, a full etcd, and a
- * data directory that an interrupted rewind has left.
- */
-import { chmodSync, existsSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+/** What docs/guide/operations.md says of the first weeks: another release of the daemon, and a full etcd. */
+import { chmodSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import {
@@ -212,21 +209,4 @@ it('a full etcd is said by every daemon, costs no primary, and is over once ther
   await replicates(primary, replica);
   await writer.acknowledges(10);
   expect(writer.unknown).toEqual([]);
-});
-
-it('what an interrupted rewind left is cloned, whatever it looks like', async () => {
-  tellOnFailure(cluster.nodes);
-  const { primary, replica } = await pair(cluster);
-  await replica.stop();
-  const marker = { kind: 'rewind', startedAt: '2026-07-01T00:00:00.000Z', from: 'n9:5432' };
-  writeFileSync(join(`${replica.dataDir}.tenure`, 'work.json'), JSON.stringify(marker));
-  const mark = logMark(replica);
-  await replica.start();
-  await guarantee('no recovery', async () => {
-    await logged(replica, mark, /a rewind was interrupted, so/, DEADLINE_MS);
-    await logged(replica, mark, /replica has been created from/, DEADLINE_MS);
-  });
-  await cluster.healthy(DEADLINE_MS);
-  await replicates(primary, replica);
-  expect(existsSync(join(`${replica.dataDir}.tenure`, 'work.json'))).toBe(false);
 });
