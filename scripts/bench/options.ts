@@ -1,110 +1,126 @@
-/** The command line of `npm run bench`. */
+/** The command line of every benchmark. */
 import { parseArgs } from 'node:util';
-import { DEFAULT_DAEMONS } from './daemons.ts';
-import { isMachineRow } from './machines/rows.ts';
-import { ROW_IDS, type RowId } from './rows.ts';
-
-export interface BenchOptions {
-  readonly daemons: readonly string[];
-  /** LABEL=TTL/LOOP_WAIT/RETRY_TIMEOUT */
-  readonly lowest: readonly string[];
-  readonly rows: readonly RowId[];
-  readonly rounds: number;
-  readonly idleSeconds: number;
-  readonly json: string | undefined;
-  readonly phases: boolean;
-  readonly ratio: boolean;
-  readonly compareAll: boolean;
-  readonly logs: string | undefined;
-}
+import { messageOf } from '../../src/base/errors.ts';
+import { nameOf, type Row, type Target } from './rows.ts';
 
 export class BadOption extends Error {
   override readonly name = 'BadOption';
 }
 
-export const USAGE = `usage: npm run bench -- [OPTIONS]   (for the README's figures: npm run bench:tutorial)
-  --daemon LABEL=COMMAND   a daemon to measure, with {config} where its file goes; once or twice
-                           (default: ${DEFAULT_DAEMONS.map((one) => `'${one}'`).join(' and ')})
-  --lowest LABEL=TTL/LOOP_WAIT/RETRY_TIMEOUT
-                           that daemon's lowest settings (default: 3/1/1; Patroni: 3/1/3)
-  --rows A,B,…             only these rows: ${ROW_IDS.join(', ')}
-                           or a group: machines (the rows from power-loss on, which need network
-                           namespaces) or loopback (the others)
-  --rounds N               rounds of each row and daemon (default 5; switchover-pooler plays 4 × N,
-                           and the idle rows on machines play one)
-  --compare-all            measure Patroni in every row on machines, not only power-loss and idle
-  --logs FOLDER            save every round's logs there (default: failed rounds', below /var/tmp)
-  --idle N                 seconds that an idle round lasts (default 60)
-  --ratio                  a table without ratios is an error (exit code 3)
-  --phases                 where the time goes, from the daemons' own logs
-  --json FILE              all samples, as JSON
-  --help                   this text`;
+const flag = (help: string) => ({ type: 'boolean', value: '', help }) as const;
+const text = (value: string, help: string) => ({ type: 'string', value, help }) as const;
+const list = (value: string, help: string) => ({ ...text(value, help), multiple: true }) as const;
+
+const OPTIONS = {
+  rows: text('A,B,…', 'only these rows or groups of rows'),
+  rounds: text('N', 'rounds of each row'),
+  daemon: list('LABEL=COMMAND', 'one or two; {config} is its file (default: Tenure and Patroni)'),
+  lowest: list('LABEL=T/L/R', 'its lowest ttl, loop_wait, retry_timeout (3/1/1; Patroni: 3/1/3)'),
+  'compare-all': flag('measure Patroni in every row on machines, not only power-loss and idle'),
+  'no-patroni': flag('measure only Tenure'),
+  baseline: text('REV', "alternate with that commit's HAProxy rules; implies --no-patroni"),
+  operations: flag('also time join, upgrade, backup, reinit and restore; implies --no-patroni'),
+  mb: text('SIZE', 'the size of the data'),
+  databases: text('N', 'further databases, each with 100 tables'),
+  method: text('NAME', 'only dump, logical or sqlite'),
+  idle: text('N', 'seconds that an idle round lasts'),
+  load: text('N', 'seconds of pgbench before a fault, at least 10'),
+  logins: text('N', 'logins a second; lower it if they overload the host'),
+  ratio: flag('a table without ratios is an error (exit code 3)'),
+  phases: flag("show where the time goes, from the daemons' logs"),
+  logs: text('FOLDER', 'save the logs there'),
+  json: text('FILE', 'write all samples as JSON'),
+  check: flag('only check the options'),
+  help: flag('show this text'),
+};
+type Name = keyof typeof OPTIONS;
+type Defaults = Readonly<Partial<Record<Name, string>>>;
+
+const COMMON: readonly Name[] = ['json', 'check', 'help'];
+const DEFAULTS: Defaults = { rounds: '3', load: '15', logins: '50' };
+
+export interface Preset {
+  load(): Promise<{ readonly target: Target }>;
+  /** Its options, besides the common ones. */
+  readonly takes: readonly Name[];
+  readonly defaults?: Defaults;
+  /** `--mb` is no list. */
+  readonly oneSize?: boolean;
+  /** The option whose value may also stand alone. */
+  readonly positional?: 'idle';
+}
+
+export type Options = Readonly<ReturnType<typeof parseOptions>>;
 
 /** @throws BadOption */
-export function parseOptions(args: readonly string[]): BenchOptions | 'help' {
-  const values = read(args);
-  if (values.help === true) return 'help';
-  const daemons = values.daemon ?? DEFAULT_DAEMONS;
-  if (daemons.length > 2) {
-    throw new BadOption(`--daemon: found ${daemons.length}; allowed: one or two`);
-  }
+export function parseOptions(preset: Preset, args: readonly string[]) {
+  const given = read(preset, args);
+  const defaults = { ...DEFAULTS, ...preset.defaults };
+  const number = (name: 'rounds' | 'databases' | 'idle' | 'load' | 'logins'): number =>
+    numberIn(name, given[name] ?? defaults[name], 0);
+  const sizes = (given.mb ?? defaults.mb)?.split(',') ?? [];
+  if (preset.oneSize && sizes.length > 1) throw refusal('mb', sizes.join(), 'one size');
+  if (number('load') < 10) throw refusal('load', number('load'), 'at least 10');
+  if (given.daemon?.[2] !== undefined) throw refusal('daemon', given.daemon.length, 'one or two');
   return {
-    daemons,
-    lowest: values.lowest ?? [],
-    rows: values.rows === undefined ? ROW_IDS : rowsIn(values.rows),
-    rounds: numberIn('rounds', values.rounds, 5),
-    idleSeconds: numberIn('idle', values.idle, 60),
-    json: values.json,
-    phases: values.phases === true,
-    ratio: values.ratio === true,
-    compareAll: values['compare-all'] === true,
-    logs: values.logs,
+    ...given,
+    rows: (given.rows ?? defaults.rows)?.split(',').map((name) => name.trim()),
+    rounds: number('rounds'),
+    mb: sizes.map((size) => numberIn('mb', size, 0)),
+    databases: number('databases'),
+    idle: number('idle'),
+    load: number('load'),
+    logins: number('logins'),
   };
 }
 
-function read(args: readonly string[]) {
+function read({ takes, positional }: Preset, args: readonly string[]) {
   try {
-    return parseArgs({
-      args: [...args],
-      strict: true,
-      allowPositionals: false,
-      options: {
-        daemon: { type: 'string', multiple: true },
-        lowest: { type: 'string', multiple: true },
-        rows: { type: 'string' },
-        rounds: { type: 'string' },
-        idle: { type: 'string' },
-        json: { type: 'string' },
-        phases: { type: 'boolean' },
-        ratio: { type: 'boolean' },
-        'compare-all': { type: 'boolean' },
-        logs: { type: 'string' },
-        help: { type: 'boolean' },
-      },
-    }).values;
+    const allowPositionals = positional !== undefined;
+    const { values, positionals } = parseArgs({ args, options: OPTIONS, allowPositionals });
+    const foreign = (Object.keys(values) as Name[]).find(
+      (name) => ![...takes, ...COMMON].includes(name),
+    );
+    if (foreign !== undefined) throw new Error(`--${foreign} is no option of this benchmark`);
+    if (positional && positionals.length > 0) values[positional] = positionals.join(' ');
+    return values;
   } catch (error) {
-    throw new BadOption(error instanceof Error ? error.message : String(error));
+    throw new BadOption(messageOf(error));
   }
 }
 
-const GROUPS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['machines', ROW_IDS.filter(isMachineRow)],
-  ['loopback', ROW_IDS.filter((id) => !isMachineRow(id))],
-]);
-
-function rowsIn(text: string): readonly RowId[] {
-  const named = text.split(',').flatMap((name) => GROUPS.get(name.trim()) ?? name.trim());
-  const unknown = named.filter((name) => !ROW_IDS.some((id) => id === name));
-  if (unknown.length > 0) {
-    const allowed = [...ROW_IDS, ...GROUPS.keys()].join(', ');
-    throw new BadOption(`--rows: found ${unknown.join(', ')}; allowed: ${allowed}`);
-  }
-  return ROW_IDS.filter((id) => named.includes(id));
+export function refusal(name: string, found: string | number, allowed: string): BadOption {
+  return new BadOption(`--${name}: found ${found}; allowed: ${allowed}`);
 }
 
-export function numberIn(name: string, text: string | undefined, fallback: number): number {
-  if (text === undefined) return fallback;
-  const value = Number(text);
+export function numberIn(name: string, given: string | undefined, fallback: number): number {
+  if (given === undefined) return fallback;
+  const value = Number(given);
   if (Number.isInteger(value) && value > 0) return value;
-  throw new BadOption(`--${name}: found "${text}"; allowed: a whole number greater than 0`);
+  throw refusal(name, `"${given}"`, 'a whole number greater than 0');
+}
+
+function rowNames(rows: readonly Row[]): string {
+  return [...rows.map(nameOf), ...new Set(rows.flatMap(({ group }) => group ?? []))].join(', ');
+}
+
+/** The named rows, in the target's order. @throws BadOption */
+export function selectRows(rows: readonly Row[], names?: readonly string[]): readonly Row[] {
+  if (names === undefined) return rows;
+  const has = (row: Row, name: string): boolean =>
+    row.group === name || Object.hasOwn(row.figures, name);
+  const unknown = names.filter((name) => !rows.some((row) => has(row, name)));
+  if (unknown.length > 0) throw refusal('rows', unknown.join(', '), rowNames(rows));
+  return rows.filter((row) => names.some((name) => has(row, name)));
+}
+
+export function usage(script: string, preset: Preset, rows: readonly Row[]): string {
+  const defaults = { ...DEFAULTS, ...preset.defaults };
+  const lines = [...preset.takes, ...COMMON].map((name) => {
+    const { value, help } = OPTIONS[name];
+    const usual = defaults[name] === undefined ? '' : ` (default ${defaults[name]})`;
+    return `  ${`--${name} ${value}`.padEnd(24)}${help}${usual}`;
+  });
+  const named = preset.takes.includes('rows') ? [`rows: ${rowNames(rows)}`] : [];
+  return [`usage: npm run ${script} -- [OPTIONS]`, ...lines, ...named].join('\n');
 }

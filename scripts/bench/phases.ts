@@ -1,13 +1,11 @@
 /**
- * Where the time of an outage goes, told from the daemons' own logs (PostgreSQL's lines are in them):
- * for each kind of event the first time it is logged after the fault.
+ * Where the time of an outage goes, from the daemons' logs, which include PostgreSQL's lines: for each kind of event,
+ * the first time that it is logged after the fault.
  */
-import type { Who } from './measurement.ts';
-import { MILESTONES, type Milestone } from './milestones.ts';
+import { MILESTONES, type Milestone, type Who } from './milestones.ts';
 import { summary } from './statistics.ts';
 
-export interface LogLine {
-  /** Wall clock, ms. */
+interface LogLine {
   readonly at: number;
   readonly text: string;
 }
@@ -21,88 +19,57 @@ export function parseLog(text: string): LogLine[] {
   }));
 }
 
+/** Instants are in milliseconds of the wall clock. */
 export interface RoundLog {
   readonly faultAt: number;
+  /** The acknowledgement before the gap; null in a round without a writer. */
   readonly gapFrom: number | null;
   readonly gapTo: number;
+  /** The end of a dead leader's lease. */
   readonly leaseEnd?: number;
   readonly lines: readonly { readonly who: Who; readonly lines: readonly LogLine[] }[];
 }
 
-export interface Phase {
-  readonly who: Who | 'writer' | 'etcd';
+interface Phase {
+  readonly who: string;
   readonly what: string;
-  /** Ms after the fault, medians over the rounds. */
+  /** Milliseconds after the fault, as the median of the rounds that have the event. */
   readonly at: number;
-  /** Ms since the phase before, of the medians. */
+  /** Milliseconds since the phase before. */
   readonly took: number;
-  /** Rounds in which it was found. */
-  readonly rounds: number;
 }
+
+type Event = readonly [who: string, what: string, time: (round: RoundLog) => number | undefined];
+
+const EVENTS: readonly Event[] = [
+  ['writer', 'last acknowledgement before the gap', ({ gapFrom }) => gapFrom ?? undefined],
+  ['etcd', 'the lease is due to expire (last renewal + ttl)', ({ leaseEnd }) => leaseEnd],
+  ...Object.entries(MILESTONES).flatMap(([who, milestones]) =>
+    Object.entries(milestones).map(
+      ([what, milestone]): Event => [who, what, (round) => firstMatch(round, who, milestone)],
+    ),
+  ),
+  ['writer', 'first acknowledgement after the gap', (one) => (one.gapFrom ? one.gapTo : undefined)],
+];
 
 /** @param rounds rounds of the same daemon and fault */
 export function phases(rounds: readonly RoundLog[]): Phase[] {
-  const found = MILESTONES.map((milestone) => {
-    const times = rounds.flatMap((round) => firstMatch(round, milestone));
-    return { who: milestone.who, what: milestone.what, times };
-  });
-  const writer = (what: string, time: (round: RoundLog) => number | null) => ({
-    who: 'writer' as const,
-    what,
-    times: rounds.flatMap((round) => {
-      const at = round.gapFrom === null ? null : time(round);
-      return at === null ? [] : [at - round.faultAt];
-    }),
-  });
-  const all = [
-    writer('last acknowledgement before the gap', (round) => round.gapFrom),
-    {
-      who: 'etcd' as const,
-      what: 'the lease is due to expire (last renewal + ttl)',
-      times: rounds.flatMap(({ leaseEnd, faultAt }) =>
-        leaseEnd === undefined ? [] : [leaseEnd - faultAt],
-      ),
-    },
-    ...found,
-    writer('first acknowledgement after the gap', (round) => round.gapTo),
-  ];
-  const ordered = all
-    .flatMap(({ who, what, times }) => {
-      const at = summary(times)?.median;
-      return at === undefined ? [] : [{ who, what, at, rounds: times.length }];
-    })
-    .sort((a, b) => a.at - b.at);
-  return ordered.map((phase, index) => ({
-    ...phase,
-    took: phase.at - (ordered[index - 1]?.at ?? phase.at),
-  }));
+  const found = EVENTS.flatMap(([who, what, time]) => {
+    const times = rounds.map((round) => Number(time(round)) - round.faultAt);
+    const at = summary(times.filter(Number.isFinite))?.median;
+    return at === undefined ? [] : [{ who, what, at }];
+  }).sort((a, b) => a.at - b.at);
+  return found.map((one, index) => ({ ...one, took: one.at - (found[index - 1] ?? one).at }));
 }
 
-/** A little after the gap counts: a log line may be later than what it tells. */
+/** A line may be logged a little later than its event. */
 const LATE_MS = 250;
 
-function firstMatch({ faultAt, gapTo, lines }: RoundLog, milestone: Milestone): number[] {
-  const { who, pattern, after } = milestone;
-  const told = lines
-    .filter((log) => log.who === who)
-    .flatMap((log) => log.lines)
-    .filter(({ at }) => at >= faultAt - 1 && at <= gapTo + LATE_MS);
-  const begin = after === undefined ? 0 : told.findIndex(({ text }) => after.test(text));
-  if (begin < 0) return [];
-  const hit = told.slice(begin).find(({ text }) => pattern.test(text));
-  return hit === undefined ? [] : [hit.at - faultAt];
-}
-
-export function phaseLines(title: string, found: readonly Phase[]): string[] {
-  return [
-    `### ${title}`,
-    '',
-    '| ms after the fault | since the line before | who | what |',
-    '| ---: | ---: | --- | --- |',
-    ...found.map(
-      ({ who, what, at, took }) =>
-        `| ${Math.round(at)} | +${Math.round(took)} | ${who} | ${what} |`,
-    ),
-    '',
-  ];
+function firstMatch(round: RoundLog, who: string, milestone: Milestone): number | undefined {
+  const [after, pattern] = milestone instanceof RegExp ? [/^/, milestone] : milestone;
+  const lines = round.lines
+    .flatMap((log) => (log.who === who ? log.lines : []))
+    .filter(({ at }) => at >= round.faultAt - 1 && at <= round.gapTo + LATE_MS);
+  const begin = lines.findIndex(({ text }) => after.test(text));
+  return begin < 0 ? undefined : lines.slice(begin).find(({ text }) => pattern.test(text))?.at;
 }

@@ -1,109 +1,141 @@
-/** The table in Markdown, ready to be pasted. */
-import type { Results } from './results.ts';
-import type { Row, Unit } from './rows.ts';
-import type { Summary } from './statistics.ts';
+/** What a run prints and writes: a table of medians and ranges in Markdown, missed goals, phases and JSON. */
+import { cpus, loadavg } from 'node:os';
+import { phases } from './phases.ts';
+import type { Figure, Outcome, Row, Subject, Unit } from './rows.ts';
+import { isPatroni, nameOf } from './rows.ts';
+import { type Summary, summary } from './statistics.ts';
 
-const DIGITS: Readonly<Record<Unit, number>> = { s: 2, '1/s': 0, '%': 2, MB: 0, '1/min': 1 };
-
-/**
- * How many times better the first of two daemons is, by medians.
- * @throws NoComparison a ratio needs exactly two daemons, measured in the same run
- */
-export function ratio(row: Row, labels: readonly string[], results: Results): number | undefined {
-  const [ours, theirs] = labels;
-  if (labels.length !== 2 || ours === undefined || theirs === undefined) {
-    throw new NoComparison(
-      `no ratio: it takes two daemons measured in the same run, and this one had ${labels.length} (${labels.join(', ')})`,
-    );
-  }
-  const first = results.summary(ours, row.id)?.median;
-  const second = results.summary(theirs, row.id)?.median;
-  if (first === undefined || second === undefined) return undefined;
-  const value = row.better === 'lower' ? second / first : first / second;
-  return Number.isFinite(value) && value > 0 ? value : undefined;
+export interface Round {
+  readonly row: Row;
+  readonly subject: Subject;
+  readonly outcome: Outcome;
+  /** A round that lost rows has both a failure and its values. */
+  readonly failure?: string | undefined;
 }
 
-export class NoComparison extends Error {
-  override readonly name = 'NoComparison';
+export interface Results {
+  readonly rows: readonly Row[];
+  readonly subjects: readonly Subject[];
+  readonly rounds: readonly Round[];
 }
 
-export function markdown(
-  rows: readonly Row[],
-  labels: readonly string[],
-  results: Results,
-): string[] {
-  const compared = labels.length === 2;
-  const head = ['measured', 'target'];
-  for (const label of labels) head.push(`${label}: median (min–max)`, 'rows lost');
-  if (compared) head.push(`${labels[1]} ÷ ${labels[0]}`);
-  const lines = rows.map((row) => {
-    const cells = [row.title, targetText(row)];
-    for (const label of labels)
-      cells.push(valueText(row, label, results), lostText(row, label, results));
-    if (compared) cells.push(ratioText(row, labels, results));
-    return cells;
+/** One line of the table. */
+interface Line extends Figure {
+  readonly id: string;
+  readonly row: Row;
+}
+
+const DIGITS: Readonly<Partial<Record<Unit, number>>> = { s: 2, '%': 2, '1/min': 1 };
+
+const linesOf = ({ rows }: Results): Line[] =>
+  rows.flatMap((row) => Object.entries(row.figures).map(([id, one]) => ({ ...one, id, row })));
+
+function cellOf({ rounds }: Results, { id, row }: Line, subject: Subject) {
+  const own = rounds.filter((round) => round.row === row && round.subject === subject);
+  const samples = own.flatMap(({ outcome: { values, lost, details } }) => {
+    const value = values[id];
+    return value === undefined ? [] : { value, ...(id === nameOf(row) && { lost, details }) };
   });
-  return [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`);
+  const failures = own.flatMap(({ failure }) => failure ?? []);
+  return { samples, failures, summary: summary(samples.map(({ value }) => value)) };
 }
 
-function targetText({ target, unit, better }: Row): string {
-  const sign = better === 'lower' ? '≤' : '≥';
-  const text = (value: number): string => `${sign} ${value.toLocaleString('en-US')} ${unit}`;
-  if (target.timesPatroni !== undefined) return `${sign} ${target.timesPatroni} × Patroni`;
-  if (target.median === undefined) return '–';
-  if (target.max === undefined) return text(target.median);
-  return `${text(target.median)}, at most ${target.max} ${unit}`;
+const tableOf = (head: readonly string[], lines: readonly string[][]): string[] =>
+  [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`);
+
+export function loadAverage(): string {
+  return String(loadavg().map((value) => ` ${value.toFixed(2)}`)).trim();
 }
 
-function valueText(row: Row, label: string, results: Results): string {
-  const found = results.summary(label, row.id);
-  const { failures } = results.cell(label, row.id);
-  const failed = failures.length === 0 ? '' : `; ${failures.length} rounds failed`;
-  if (found === undefined) return failures.length === 0 ? 'not run' : 'failed, see below';
-  return `${summaryText(row, found)}${failed}`;
+export function conditions({ subjects, loadBefore }: Results & { loadBefore: string }): string {
+  return [
+    new Date().toISOString().slice(0, 10),
+    `${cpus().length} processors`,
+    `load average ${loadBefore} before, and ${loadAverage()} after`,
+    ...subjects.flatMap(({ label, version }) => (version ? `${label}: ${version}` : [])),
+  ].join('; ');
 }
 
-function summaryText({ unit }: Row, { median, min, max }: Summary): string {
+/** With exactly two subjects, the last column has the ratio of their medians. */
+export function markdown(results: Results): string[] {
+  const { subjects } = results;
+  const compared = subjects.length === 2;
+  const counts = results.rounds.some(({ outcome }) => outcome.lost !== undefined);
+  const head = subjects.flatMap(({ label }) => [
+    `${label}: median (min–max)`,
+    ...(counts ? ['rows lost'] : []),
+  ]);
+  if (compared) head.push(`${subjects[1]?.label} ÷ ${subjects[0]?.label}`);
+  const lines = linesOf(results).map((line) => {
+    const cells = subjects.map((subject) => cellOf(results, line, subject));
+    const texts = cells.flatMap(({ samples, failures, summary }) => {
+      const failed = failures.length > 0 ? [`${failures.length} rounds failed`] : [];
+      const value = [...(summary ? [summaryText(line, summary)] : []), ...failed].join('; ');
+      const lost = samples.flatMap((sample) => sample.lost ?? []);
+      const total = lost.length > 0 ? String(lost.reduce((a, b) => a + b)) : '–';
+      return [value || '–', ...(counts ? [total] : [])];
+    });
+    const ratio = Number(cells[1]?.summary?.median) / Number(cells[0]?.summary?.median);
+    if (compared) texts.push(Number.isFinite(ratio) ? ratio.toFixed(2) : '–');
+    return [line.title, goalText(line), ...texts];
+  });
+  return tableOf(['measured', 'goal', ...head], lines);
+}
+
+function summaryText({ unit }: Figure, { median, min, max }: Summary): string {
   const text = (value: number): string =>
-    unit === '1/s' ? Math.round(value).toLocaleString('en-US') : value.toFixed(DIGITS[unit]);
-  return `${text(median)} ${unit} (${text(min)}–${text(max)})`;
+    value === Infinity ? 'never' : value.toFixed(DIGITS[unit] ?? 0);
+  return `${`${text(median)} ${unit}`.trim()} (${text(min)}–${text(max)})`;
 }
 
-function lostText(row: Row, label: string, results: Results): string {
-  if (!row.losesRows) return '–';
-  return results.cell(label, row.id).samples.length === 0
-    ? '–'
-    : String(results.lost(label, row.id));
+function goalText({ goal: { median, max, timesPatroni }, unit }: Figure): string {
+  const parts = [
+    median !== undefined && `${unit === '1/s' ? '≥' : '≤'} ${median} ${unit}`.trim(),
+    timesPatroni !== undefined && `≤ ${timesPatroni} × Patroni`,
+    max !== undefined && `at most ${max} ${unit}`,
+  ];
+  return parts.filter(Boolean).join(', ') || '–';
 }
 
-function ratioText(row: Row, labels: readonly string[], results: Results): string {
-  const value = ratio(row, labels, results);
-  return value === undefined ? '–' : value.toFixed(value < 10 ? 1 : 0);
+/** A sentence for each goal that was missed. The goals do not apply to Patroni. */
+export function misses(results: Results): string[] {
+  const patroni = results.subjects.find(isPatroni);
+  return linesOf(results).flatMap((line) =>
+    results.subjects.flatMap((subject) => {
+      const found = cellOf(results, line, subject).summary;
+      if (found === undefined || isPatroni(subject)) return [];
+      const theirs = patroni && cellOf(results, line, patroni).summary?.median;
+      // A comparison with NaN is false, so a goal that is not set is never missed.
+      const limit = line.goal.median ?? Number(line.goal.timesPatroni) * Number(theirs);
+      const beyond = line.unit === '1/s' ? found.median < limit : found.median > limit;
+      if (!beyond && found.max <= (line.goal.max ?? Infinity)) return [];
+      return `${subject.label} missed a goal: ${line.title}: ${summaryText(line, found)}, goal ${goalText(line)}`;
+    }),
+  );
 }
 
-/**
- * The rows whose target this daemon missed, each with a sentence.
- * @param patroni its label, if it was measured in the same run
- */
-export function misses(
-  rows: readonly Row[],
-  label: string,
-  results: Results,
-  patroni?: string,
-): string[] {
-  return rows.flatMap((row) => {
-    const found = results.summary(label, row.id);
-    const theirs = patroni === undefined ? undefined : results.summary(patroni, row.id)?.median;
-    const { timesPatroni, max } = row.target;
-    const median =
-      timesPatroni === undefined || theirs === undefined
-        ? row.target.median
-        : timesPatroni * theirs;
-    if (found === undefined || median === undefined) return [];
-    const beyond = row.better === 'lower' ? found.median > median : found.median < median;
-    const worst = max !== undefined && found.max > max;
-    return beyond || worst
-      ? [`${row.title}: ${summaryText(row, found)}, target ${targetText(row)}`]
-      : [];
+export function phaseTables(results: Results): string[] {
+  const head = ['ms after the fault', 'since the line before', 'who', 'what'];
+  return linesOf(results).flatMap(({ id, title }) =>
+    results.subjects.flatMap((subject) => {
+      const own = results.rounds.filter((round) => round.subject === subject);
+      const lines = phases(own.flatMap(({ outcome }) => outcome.logs?.[id] ?? [])).map(
+        ({ at, took, who, what }) => [at.toFixed(0), `+${took.toFixed(0)}`, who, what],
+      );
+      if (lines.length === 0) return [];
+      return ['', `### ${title}: ${subject.label}`, '', ...tableOf(head, lines)];
+    }),
+  );
+}
+
+/** All samples. */
+export function json(results: Results): string {
+  const daemons = results.subjects.map((subject) => {
+    const rows = linesOf(results).map((line) => [
+      line.id,
+      { unit: line.unit, ...cellOf(results, line, subject) },
+    ]);
+    return { ...subject, rows: Object.fromEntries(rows) };
   });
+  return `${JSON.stringify({ at: new Date().toISOString(), load: loadavg(), daemons }, null, 2)}\n`;
 }

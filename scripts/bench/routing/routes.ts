@@ -15,7 +15,7 @@ import {
 } from '../../../test/support/lab/index.ts';
 import { PgBouncer } from '../../../test/support/lab/pgbouncer.ts';
 
-/** In the subnet of scripts/chaos/network.ts. */
+/** In the subnet of test/support/lab/network.ts. */
 const OWN_ADDRESS = '10.77.0.1';
 const VIRTUAL_ADDRESS = '10.77.0.10';
 /** Every node has a network namespace of its own, and a virtual address needs the same port on all. */
@@ -33,16 +33,22 @@ export interface Session {
 }
 
 /** Opens a session. `failing` is the primary that the next fault will hit. */
-export type Route = (failing: Node) => Session;
+type Route = (failing: Node) => Session;
+
+export const ROUTES = [
+  'HAProxy',
+  'PgBouncer and HAProxy',
+  'libpq',
+  'Client library',
+  'Virtual IP',
+] as const;
+export type Routes = Readonly<Record<(typeof ROUTES)[number], Route>>;
 
 const ignore = (): void => undefined;
 const deployed = (file: string): string => readFileSync(join(CHECKOUT, 'deploy', file), 'utf8');
 
 /** Changes the nodes' configuration, so it must run before their daemons start. */
-export async function startRoutes(
-  lab: Lab,
-  nodes: readonly Node[],
-): Promise<Readonly<Record<string, Route>>> {
+export async function startRoutes(lab: Lab, nodes: readonly Node[]): Promise<Routes> {
   const backends = nodes.map(({ name, address, restPort }) => ({
     name,
     address,

@@ -9,19 +9,33 @@ import {
   standbys,
 } from '../../../test/e2e/containers/cluster-checks.ts';
 import type { Machine, Machines } from '../../../test/e2e/containers/machines.ts';
-import { etcdStatus, moveEtcdLeader, Tutorial } from '../../../test/e2e/containers/tutorial.ts';
+import {
+  etcdStatus,
+  type Login,
+  loginAt,
+  moveEtcdLeader,
+  Tutorial,
+} from '../../../test/e2e/containers/tutorial.ts';
 import { waitFor } from '../../../test/support/lab/index.ts';
+import type { Turn } from '../rows.ts';
 
 export const STEP_MS = 240_000;
 /** For work that grows with the data. */
 export const LONG_MS = 1_200_000;
+/** Like pgbench, the writer has no short timeout, and relies on HAProxy to close its session. */
+export const WRITER = { everyMs: 20, pooled: true };
 
-export interface Roles {
+interface Roles {
   readonly primary: Machine;
   /** The standby that a switchover promotes. */
   readonly candidate: Machine;
   /** The standby whose port 5000 the clients use. */
   readonly entry: Machine;
+}
+
+/** What a round starts from. */
+export interface Settled extends Roles, Turn {
+  readonly machines: Machines;
 }
 
 /** @param binDir of another PostgreSQL than the newest */
@@ -78,14 +92,19 @@ export async function request(
   );
 }
 
-export async function switchOver({ primary, candidate, entry }: Roles): Promise<void> {
-  await request(
-    primary,
-    'POST',
-    '/switchover',
-    { leader: primary.name, candidate: candidate.name },
-    entry,
+export async function withPgbench<T>(
+  { primary, entry }: Roles,
+  work: (login: Login) => Promise<T>,
+) {
+  const login = await loginAt(entry);
+  await psql(primary, 'TRUNCATE pgbench_history');
+  const pgbench = await entry.run('ls /usr/lib/postgresql/*/bin/pgbench | tail -1');
+  // pgbench ends when a connection breaks, so it is started again, as a pool would reconnect.
+  await entry.run(
+    `sudo systemd-run --unit pgbench --collect -p StandardOutput=null -E PGPASSWORD=${login.password} sh -c 'while :; do
+      ${pgbench} -h ${entry.address} -p 5000 -U postgres -n -c 8 -j 2 -T 3600 postgres; sleep 0.05; done'`,
   );
+  return work(login).finally(() => entry.run('sudo systemctl stop pgbench'));
 }
 
 export async function write(machine: Machine, file: string, text: string): Promise<void> {

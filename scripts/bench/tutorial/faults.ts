@@ -1,73 +1,104 @@
 /** A switchover or a power loss, as clients on another machine's port 5000 see it. */
-import { psql } from '../../../test/e2e/containers/cluster-checks.ts';
 import { type Login, loginAt } from '../../../test/e2e/containers/tutorial.ts';
-import { connect, pause, query, SteadyWriter, waitFor } from '../../../test/support/lab/index.ts';
-import { LONG_MS, type Roles, STEP_MS, switchOver } from './cluster.ts';
-import type { Figures } from './figures.ts';
+import { connect, pause, query, waitFor } from '../../../test/support/lab/index.ts';
+import { type Outage, timeOutage, withWriter } from '../outage.ts';
+import { figure, type Outcome, type Row } from '../rows.ts';
+import { LONG_MS, request, type Settled, STEP_MS, WRITER, withPgbench } from './cluster.ts';
 import { rateBefore, regainedAt } from './throughput.ts';
 
-export type Fault = 'switchover' | 'powerLoss';
-
+const LOOP_WAIT_MS = 10_000;
 const REGAIN_LIMIT_MS = 30_000;
-/** A stall soon after the first commit counts too. */
-const ROWS_AFTER = 100;
+const ROWS = 100;
 
-const inject = (fault: Fault, roles: Roles): Promise<void> =>
-  fault === 'switchover' ? switchOver(roles) : roles.primary.cutPower();
+function switchOver({ primary, candidate, entry }: Settled): Promise<unknown> {
+  const body = { leader: primary.name, candidate: candidate.name };
+  return request(primary, 'POST', '/switchover', body, entry);
+}
 
-export async function startPgbench({ primary, entry }: Roles, login: Login): Promise<void> {
-  await psql(primary, 'TRUNCATE pgbench_history');
-  const pgbench = await entry.run('ls /usr/lib/postgresql/*/bin/pgbench | tail -1');
-  // pgbench ends when a connection breaks, so it is started again, as a pool would reconnect.
-  await entry.run(
-    `sudo systemd-run --unit pgbench --collect -p StandardOutput=null -E PGPASSWORD=${login.password} sh -c 'while :; do
-      ${pgbench} -h ${entry.address} -p 5000 -U postgres -n -c 8 -j 2 -T 3600 postgres; sleep 0.05; done'`,
+/**
+ * @param inject gets the login of the clients
+ * @param rejoin gives the seconds until the former primary streams
+ */
+function underPgbench(
+  id: string,
+  cluster: Settled,
+  inject: (login: Login) => Promise<unknown>,
+  rejoin: (login: Login, outage: Outage) => Promise<number>,
+): Promise<Outcome> {
+  const { options, round, rounds } = cluster;
+  return withPgbench(cluster, (login) =>
+    withWriter({ ...login, ...WRITER }, async (writer) => {
+      // The rounds' faults are spread over the daemons' cycles.
+      await pause(options.load * 1000 + (LOOP_WAIT_MS * (round - 1)) / rounds);
+      const outage = await timeOutage(writer, { inject: () => inject(login), rowsAfter: ROWS });
+      const { rate, at } = await regained(login, outage);
+      return {
+        [id]: outage.seconds,
+        [`${id}-regained`]: (at - outage.gap.from) / 1000,
+        [`${id}-rejoined`]: await rejoin(login, outage),
+        [`${id}-rate`]: rate,
+      };
+    }),
   );
 }
 
-/** @param loadMs how long pgbench runs before the fault */
-export async function underPgbench(fault: Fault, roles: Roles, loadMs: number): Promise<Figures> {
-  const { primary, entry } = roles;
-  const login = await loginAt(entry);
-  await startPgbench(roles, login);
-  try {
-    return await withWriter(login, async (writer) => {
-      await pause(loadMs);
-      const from = performance.now();
-      await inject(fault, roles);
-      const streams = (): Promise<number> => streamsAt(login, primary.name);
-      const [rejoined] = await Promise.all([
-        fault === 'switchover' ? streams() : undefined,
-        writer.acknowledges(ROWS_AFTER, STEP_MS),
-      ]);
-      const gap = writer.longestGap(from);
-      const { rate, at } = await regained(login, from, gap.to);
-      const [outage, slow] = [gap.ms / 1000, (at - gap.from) / 1000];
-      if (rejoined !== undefined) {
-        return {
-          throughput: rate,
-          switchover: outage,
-          switchoverRegained: slow,
-          switchoverRejoined: (rejoined - gap.from) / 1000,
-        };
-      }
+export const switchover: Row<Settled> = {
+  figures: {
+    switchover: figure('switchover: write outage', 's', 1),
+    'switchover-regained': figure('… until the throughput is back at 80%'),
+    'switchover-rejoined': figure('… until the former primary streams'),
+    'switchover-rate': figure("… pgbench's transactions before it", '1/s'),
+  },
+  measure: (cluster) => {
+    let streams = Promise.resolve(Number.NaN);
+    const inject = async (login: Login): Promise<void> => {
+      await switchOver(cluster);
+      // The former primary may stream before the outage has been timed. `rejoin` reports a failure.
+      streams = streamsAt(login, cluster.primary.name);
+      streams.catch(() => undefined);
+    };
+    const rejoin = async (_login: Login, { gap }: Outage) => ((await streams) - gap.from) / 1000;
+    return underPgbench('switchover', cluster, inject, rejoin);
+  },
+};
+
+export const powerLoss: Row<Settled> = {
+  figures: {
+    'power-loss': figure('power loss: write outage', 's', 1.7),
+    'power-loss-regained': figure('… until the throughput is back at 80%'),
+    'power-loss-rejoined': figure('… from power on until the former primary streams', 's', 8),
+    'power-loss-rate': figure("… pgbench's transactions before it", '1/s'),
+  },
+  measure: (cluster) => {
+    const { primary } = cluster;
+    const rejoin = async (login: Login): Promise<number> => {
       const on = performance.now();
-      const [back] = await Promise.all([streams(), primary.powerOn()]);
-      return {
-        throughput: rate,
-        powerLoss: outage,
-        powerLossRegained: slow,
-        powerLossRejoined: (back - on) / 1000,
-      };
-    });
-  } finally {
-    await entry.run('sudo systemctl stop pgbench');
-  }
-}
+      const [back] = await Promise.all([streamsAt(login, primary.name), primary.powerOn()]);
+      return (back - on) / 1000;
+    };
+    return underPgbench('power-loss', cluster, () => primary.cutPower(), rejoin);
+  },
+};
+
+export const switchoverLogins: Row<Settled> = {
+  figures: { 'switchover-logins': figure('failed logins in a switchover', '', 0) },
+  measure: (cluster) => underLogins('switchover-logins', cluster, () => switchOver(cluster)),
+};
+
+export const powerLossLogins: Row<Settled> = {
+  figures: { 'power-loss-logins': figure('failed logins at a power loss', '') },
+  measure: async (cluster) => {
+    const outcome = await underLogins('power-loss-logins', cluster, () =>
+      cluster.primary.cutPower(),
+    );
+    await cluster.primary.powerOn();
+    return outcome;
+  },
+};
 
 /** Without pgbench, because 50 logins a second with TLS and SCRAM take most of a core. */
-export async function underLogins(fault: Fault, roles: Roles, perSecond: number): Promise<Figures> {
-  const login = await loginAt(roles.entry);
+async function underLogins(id: string, cluster: Settled, inject: () => Promise<unknown>) {
+  const login = await loginAt(cluster.entry);
   const attempts: Promise<void>[] = [];
   const errors: string[] = [];
   const logIn = (): Promise<void> =>
@@ -75,73 +106,43 @@ export async function underLogins(fault: Fault, roles: Roles, perSecond: number)
       (client) => void client.end().catch(() => {}),
       (error: Error) => void errors.push(error.message),
     );
-  await withWriter(login, async (writer) => {
-    const timer = setInterval(() => attempts.push(logIn()), 1000 / perSecond);
+  return withWriter({ ...login, ...WRITER }, async (writer) => {
+    const timer = setInterval(() => attempts.push(logIn()), 1000 / cluster.options.logins);
     try {
-      await writer.acknowledges(ROWS_AFTER, STEP_MS);
-      await inject(fault, roles);
-      await writer.acknowledges(ROWS_AFTER, STEP_MS);
+      await writer.acknowledges(ROWS, STEP_MS);
+      await timeOutage(writer, { inject, rowsAfter: ROWS });
     } finally {
       clearInterval(timer);
       await Promise.all(attempts);
     }
+    for (const message of new Set(errors)) console.error(`  a login failed: ${message}`);
+    return { [id]: errors.length };
   });
-  if (fault === 'powerLoss') await roles.primary.powerOn();
-  for (const message of new Set(errors)) console.error(`  a login failed: ${message}`);
-  return { [`${fault}Logins`]: errors.length };
-}
-
-/** @throws an acknowledged row is missing afterwards */
-export async function withWriter<T>(
-  login: Login,
-  work: (writer: SteadyWriter) => Promise<T>,
-): Promise<T> {
-  await query(login, 'DROP TABLE IF EXISTS steady');
-  // Like pgbench, the writer has no short timeout, and relies on HAProxy to close its session.
-  const writer = await SteadyWriter.start({ ...login, everyMs: 20, pooled: true });
-  const result = await work(writer).finally(() => writer.stop());
-  const client = await connect(login);
-  const lost = await writer.missing(client).finally(() => client.end());
-  if (lost.length > 0) throw new Error(`acknowledged rows were lost: ${lost.join(', ')}`);
-  return result;
 }
 
 /** Waits until a member has caught up with the primary's WAL. */
 async function streamsAt(login: Login, member: string): Promise<number> {
   const client = await waitFor('a login', STEP_MS, () => connect(login), 100);
   const sql = "SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'";
-  try {
-    await waitFor(
-      `${member} to stream`,
-      LONG_MS,
-      async () => (await client.query(sql, [member])).rowCount !== 0,
-      100,
-    );
-    return performance.now();
-  } finally {
-    await client.end();
-  }
+  const streams = async (): Promise<boolean> => (await client.query(sql, [member])).rowCount !== 0;
+  return waitFor(`${member} to stream`, LONG_MS, streams, 100)
+    .then(() => performance.now())
+    .finally(() => client.end());
 }
 
 /** The rate before the fault, and when pgbench had 80% of it again. The machines share the host's clock. */
-async function regained(
-  login: Login,
-  fault: number,
-  resumed: number,
-): Promise<{ rate: number; at: number }> {
+async function regained(login: Login, { faultAt, gap }: Outage) {
   const sql =
     'SELECT array_agg(extract(epoch FROM mtime::timestamptz)::float8 * 1000 - $1 ORDER BY mtime) AS times FROM pgbench_history';
   for (;;) {
     // Rarely, because the query takes CPU from pgbench.
     await pause(3000);
-    const [row] = await query<{ times: number[] | null }>(login, sql, [
-      Date.now() - performance.now(),
-    ]);
-    const times = row?.times ?? [];
-    const rate = rateBefore(times, fault);
+    const origin = Date.now() - performance.now();
+    const times = (await query<{ times: number[] | null }>(login, sql, [origin]))[0]?.times ?? [];
+    const rate = rateBefore(times, faultAt);
     if (rate === 0) throw new Error('pgbench did not run before the fault');
-    const at = regainedAt(times, resumed, rate);
-    if (at !== undefined || performance.now() > resumed + REGAIN_LIMIT_MS)
+    const at = regainedAt(times, gap.to, rate);
+    if (at !== undefined || performance.now() > gap.to + REGAIN_LIMIT_MS)
       return { rate, at: at ?? Infinity };
   }
 }

@@ -8,6 +8,7 @@ import { RULES_VERSION, VERSION_VARIABLE } from '../../../src/machines/haproxy/t
 import { DEFAULT_PORTS, layoutOf } from '../../../src/machines/layout.ts';
 import type { Machine as Settings } from '../../../src/machines/settings.ts';
 import type { Machines } from '../../../test/e2e/containers/machines.ts';
+import type { Subject } from '../rows.ts';
 import { write } from './cluster.ts';
 
 const CHECKOUT = resolve(import.meta.dirname, '../../..');
@@ -15,14 +16,13 @@ const MODULES = ['src/machines/haproxy/config.ts', 'src/machines/files/haproxy-c
 /** tenure-machine would overwrite the script at its usual path. */
 const LAYOUT = { ...layoutOf('/'), haproxyScript: '/etc/tenure/benchmark.lua' };
 
-export interface Rules {
-  readonly name: string;
+export interface Rules extends Subject {
   readonly config: Pick<typeof present, 'haproxyConfig' | 'withServers'>;
   readonly script: string;
 }
 
 export async function presentRules(): Promise<Rules> {
-  return { name: 'Present rules', config: present, script: await present.haproxyScript() };
+  return { label: 'Present rules', config: present, script: await present.haproxyScript() };
 }
 
 export async function rulesOf(commit: string): Promise<Rules> {
@@ -36,7 +36,7 @@ export async function rulesOf(commit: string): Promise<Rules> {
     const path = MODULES.map((one) => join(folder, one)).find((one) => existsSync(one));
     if (path === undefined) throw new Error(`--baseline: ${commit} has no tenurectl init`);
     const config: Rules['config'] & Partial<typeof present> = await import(path);
-    return { name: `Rules of ${commit}`, config, script: (await config.haproxyScript?.()) ?? '' };
+    return { label: `Rules of ${commit}`, config, script: (await config.haproxyScript?.()) ?? '' };
   } finally {
     rmSync(folder, { recursive: true });
   }

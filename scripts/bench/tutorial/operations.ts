@@ -3,15 +3,14 @@ import { asRoot, joinThrough, psql } from '../../../test/e2e/containers/cluster-
 import type { Machine, Machines } from '../../../test/e2e/containers/machines.ts';
 import { loginAt } from '../../../test/e2e/containers/tutorial.ts';
 import { waitFor } from '../../../test/support/lab/index.ts';
-import { createFirst, LONG_MS, settle } from './cluster.ts';
-import { withWriter } from './faults.ts';
-import type { Figures } from './figures.ts';
+import type { Options } from '../options.ts';
+import { secondsOf, timeOutage, withWriter } from '../outage.ts';
+import { figure, type Outcome, once, type Row } from '../rows.ts';
+import { createFirst, LONG_MS, settle, WRITER } from './cluster.ts';
 
-export interface Size {
-  /** Of pgbench's tables. */
-  readonly mb: number;
-  /** Further databases, each with {@link TABLES} tables. */
-  readonly databases: number;
+interface Input {
+  readonly machines: Machines;
+  readonly options: Options;
 }
 
 const TABLES = 100;
@@ -21,13 +20,7 @@ const OLDER = '/usr/lib/postgresql/15/bin';
 const ctl = (machine: Machine, words: string): Promise<string> =>
   machine.run(`sudo tenurectl ${words}`);
 
-async function seconds(work: () => Promise<unknown>): Promise<number> {
-  const began = performance.now();
-  await work();
-  return (performance.now() - began) / 1000;
-}
-
-export async function fill(primary: Machine, { mb, databases }: Size): Promise<void> {
+export async function fill(primary: Machine, { mb: [mb = 0], databases }: Options): Promise<void> {
   await primary.run(`sudo -iu postgres pgbench -iq -s ${Math.ceil(mb / MB_PER_SCALE)}`);
   if (databases === 0) return;
   await psql(
@@ -45,40 +38,39 @@ export async function fill(primary: Machine, { mb, databases }: Size): Promise<v
 }
 
 /** Creates the cluster on the older PostgreSQL, and fills it before the standbys join. */
-export async function join(machines: Machines, size: Size): Promise<Figures> {
+async function join({ machines, options }: Input): Promise<Outcome> {
   const script = `echo 'create_main_cluster = false' >> /etc/postgresql-common/createcluster.conf
     DEBIAN_FRONTEND=noninteractive dpkg -i /var/cache/older/*.deb`;
   await Promise.all(machines.all.map((one) => one.run(asRoot(script))));
   const first = await createFirst(machines, OLDER);
-  await fill(first, size);
+  await fill(first, options);
   await joinThrough(first, machines.get('db2'));
-  return { join: await seconds(() => joinThrough(first, machines.get('db3'))) };
+  return { values: { join: await secondsOf(() => joinThrough(first, machines.get('db3'))) } };
 }
 
-export async function upgrade(machines: Machines): Promise<Figures> {
+async function upgrade({ machines }: Input): Promise<Outcome> {
   const { entry } = await settle(machines);
-  const figures = await withWriter(await loginAt(entry), async (writer) => {
-    const from = performance.now();
-    const upgrade = await seconds(() => ctl(entry, 'upgrade --to 17 --force'));
-    return { upgrade, upgradeOutage: writer.longestGap(from).ms / 1000 };
+  const outcome = await withWriter({ ...(await loginAt(entry)), ...WRITER }, async (writer) => {
+    const inject = (): Promise<string> => ctl(entry, 'upgrade --to 17 --force');
+    const { seconds, faultSeconds } = await timeOutage(writer, { inject, rowsAfter: 0 });
+    return { upgrade: faultSeconds, 'upgrade-outage': seconds };
   });
   await ctl(entry, 'upgrade --finish --force');
-  return figures;
+  return outcome;
 }
 
-export async function backUp(machines: Machines): Promise<Figures> {
+async function backUp({ machines }: Input): Promise<Outcome> {
   const { primary } = await settle(machines);
   // This waits for the backup that follows an upgrade.
   await ctl(primary, 'backup create --type incr');
-  return { backup: await seconds(() => ctl(primary, 'backup create --type full')) };
-}
-
-export async function verify(machines: Machines): Promise<Figures> {
-  return { verify: await seconds(() => ctl(machines.get('db1'), 'backup verify')) };
+  const backup = await secondsOf(() => ctl(primary, 'backup create --type full'));
+  return {
+    values: { backup, verify: await secondsOf(() => ctl(machines.get('db1'), 'backup verify')) },
+  };
 }
 
 /** Changes the newest 1 % of the rows, and clones the standby that has not taken the backup. */
-export async function reinit(machines: Machines): Promise<Figures> {
+async function reinit({ machines }: Input): Promise<Outcome> {
   const { primary, candidate, entry } = await settle(machines);
   const backups = JSON.parse(await ctl(primary, 'backup list --format json'));
   const standby = backups.at(-1).Member === entry.name ? candidate : entry;
@@ -88,19 +80,34 @@ export async function reinit(machines: Machines): Promise<Figures> {
   );
   const clone = async (options: string): Promise<number> => {
     await settle(machines);
-    return await seconds(async () => {
+    return await secondsOf(async () => {
       await ctl(primary, `reinit shop ${standby.name} --force --wait ${options}`);
       const sql = `SELECT 1 FROM pg_stat_replication WHERE application_name = '${standby.name}' AND replay_lsn = sent_lsn AND state = 'streaming'`;
       await waitFor('the replay', LONG_MS, async () => (await psql(primary, sql)) === '1', 500);
     });
   };
-  return { reinit: await clone(''), reinitWhole: await clone('--from-leader') };
+  return { values: { reinit: await clone(''), 'reinit-whole': await clone('--from-leader') } };
 }
 
-export async function restore(machines: Machines): Promise<Figures> {
+async function restore({ machines }: Input): Promise<Outcome> {
   const { primary } = await settle(machines);
   const command = `backup restore --in-place --time '${await psql(primary, 'SELECT now()')}' --force`;
-  const figures = { restore: await seconds(() => ctl(primary, command)) };
+  const values = { restore: await secondsOf(() => ctl(primary, command)) };
   await ctl(primary, 'backup restore --in-place --finish --force');
-  return figures;
+  return { values };
 }
+
+const operation = (measure: Row<Input>['measure'], titles: Record<string, string>): Row<Input> => ({
+  figures: Object.fromEntries(Object.entries(titles).map(([id, title]) => [id, figure(title)])),
+  rounds: once,
+  measure,
+});
+
+/** Each needs the ones before it. */
+export const OPERATIONS: readonly Row<Input>[] = [
+  operation(join, { join: '`join`' }),
+  operation(upgrade, { upgrade: 'major upgrade', 'upgrade-outage': '… write outage' }),
+  operation(backUp, { backup: 'full backup', verify: 'verification' }),
+  operation(reinit, { reinit: '`reinit`', 'reinit-whole': '… with `--from-leader`' }),
+  operation(restore, { restore: 'restore in place' }),
+];

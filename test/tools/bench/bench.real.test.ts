@@ -34,7 +34,6 @@ describe('npm run bench', () => {
       /\| SIGTERM of the leader's daemon \| ≤ 0.35 s \| \d+\.\d\d s .* \| 0 \|/,
     );
     expect(stdout).not.toContain('÷');
-    expect(stdout).toMatch(/PostgreSQL without a daemon: from kill -9 to the next query \d/);
     expect(stdout).toMatch(/\| \d+ \| \+\d+ \| new leader \| PostgreSQL: told to promote \|/);
     expect(code).toBe(3);
   });

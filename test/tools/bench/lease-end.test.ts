@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { leaseEnd } from '../../../scripts/bench/lease-end.ts';
+import { leaseEnd } from '../../../scripts/bench/lab/lease-end.ts';
 
 const servers: { close(): void }[] = [];
 afterEach(() => {

@@ -45,14 +45,14 @@ describe('phases', () => {
 
   it('orders the events of all rounds by their medians', () => {
     const found = phases([roundLog(0), roundLog(10), roundLog(100)]);
-    expect(found.map(({ what, at: ms, took, rounds }) => [what, ms, took, rounds])).toEqual([
-      ['PostgreSQL: checkpoint while serving is done', 3, 0, 3],
-      ['last acknowledgement before the gap', 5, 2, 3],
-      ['PostgreSQL: told to stop', 10, 5, 3],
-      ['PostgreSQL: shutdown checkpoint begins', 20, 10, 3],
-      ['PostgreSQL: shutdown checkpoint is done', 40, 20, 3],
-      ['PostgreSQL: told to promote', 100, 60, 3],
-      ['first acknowledgement after the gap', 410, 310, 3],
+    expect(found.map(({ what, at: ms, took }) => [what, ms, took])).toEqual([
+      ['PostgreSQL: checkpoint while serving is done', 3, 0],
+      ['last acknowledgement before the gap', 5, 2],
+      ['PostgreSQL: told to stop', 10, 5],
+      ['PostgreSQL: shutdown checkpoint begins', 20, 10],
+      ['PostgreSQL: shutdown checkpoint is done', 40, 20],
+      ['PostgreSQL: told to promote', 100, 60],
+      ['first acknowledgement after the gap', 410, 310],
     ]);
   });
 

@@ -1,0 +1,55 @@
+/** The npm scripts: `bench` is the preset `lab`, and `bench:NAME` is the preset NAME. */
+import type { Preset } from './options.ts';
+
+// A target is loaded on demand, because each needs other programs and libraries.
+const maintenance = (rows: string, mb: string): Preset => ({
+  load: () => import('./maintenance/target.ts'),
+  takes: ['mb', 'rounds', 'logs'],
+  defaults: { rows, mb, rounds: '1' },
+});
+
+export const PRESETS: Readonly<Record<string, Preset>> = {
+  lab: {
+    load: () => import('./lab/target.ts'),
+    takes: ['rows', 'rounds', 'daemon', 'lowest', 'compare-all', 'idle', 'ratio', 'phases', 'logs'],
+    defaults: { rounds: '5', idle: '60' },
+  },
+  tutorial: {
+    load: () => import('./tutorial/target.ts'),
+    takes: [
+      ...(['rows', 'rounds', 'operations', 'mb', 'databases', 'idle', 'load', 'logins'] as const),
+      ...(['baseline', 'no-patroni', 'logs'] as const),
+    ],
+    defaults: { mb: '450', idle: '15' },
+    oneSize: true,
+  },
+  setup: { load: () => import('./containers/setup.ts'), takes: ['rounds'] },
+  adoption: {
+    load: () => import('./containers/adoption.ts'),
+    takes: ['mb', 'rounds'],
+    defaults: { mb: '100,1000' },
+  },
+  hosts: { load: () => import('./containers/hosts.ts'), takes: ['rounds'] },
+  compose: { load: () => import('./containers/compose.ts'), takes: ['rounds'] },
+  routing: { load: () => import('./routing/target.ts'), takes: ['rows', 'rounds'] },
+  client: {
+    load: () => import('./client.ts'),
+    takes: ['rows', 'rounds'],
+    defaults: { rounds: '20' },
+  },
+  checks: {
+    load: () => import('./checks.ts'),
+    takes: ['idle'],
+    defaults: { rounds: '1', idle: '180' },
+    positional: 'idle',
+  },
+  import: {
+    load: () => import('./import/target.ts'),
+    takes: ['mb', 'method'],
+    defaults: { mb: '100', rounds: '1' },
+    oneSize: true,
+  },
+  upgrade: maintenance('upgrade', '100,1000'),
+  restore: maintenance('restore', '100,1000'),
+  reinit: maintenance('reinit', '1000'),
+};
