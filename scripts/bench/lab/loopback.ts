@@ -150,5 +150,5 @@ export const LOOPBACK_FAULTS: readonly Row<DaemonTurn>[] = [
   outageRow('death-lowest', 'node death at the lowest settings', 3.9, { ...KILLED, lowest: true }),
   returnRewound,
   outageRow('takeover-killed', 'node killed, quorum mode', 0.5, { ...KILLED, mode: 'takeover' }),
-  outageRow('takeover-frozen', 'node frozen, quorum mode', 2, { ...FROZEN, mode: 'takeover' }),
+  outageRow('takeover-frozen', 'node frozen, quorum mode', 12, { ...FROZEN, mode: 'takeover' }),
 ];

@@ -115,7 +115,7 @@ export const MACHINE_FAULTS: readonly Row<DaemonTurn>[] = [
     inject: ({ lab, primary }) => hangDisk(lab, primary),
   }),
   row('machines-killed', "three machines: the primary's daemon and PostgreSQL killed", 0.5, KILLED),
-  row('machines-frozen', "three machines: the primary's daemon and PostgreSQL frozen", 2, FROZEN),
+  row('machines-frozen', "three machines: the primary's daemon and PostgreSQL frozen", 12, FROZEN),
   row('machines-postmaster', 'three machines: kill -9 of the postmaster', 0.5, POSTMASTER_KILLED),
   row('machines-switchover', 'three machines: switchover', 0.4, SWITCHOVER),
 ];

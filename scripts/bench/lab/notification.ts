@@ -7,7 +7,7 @@ import { figure, isPatroni, type Row } from '../rows.ts';
 import { type DaemonTurn, STEP_MS, startOnLoopback } from './site.ts';
 
 export const notification: Row<DaemonTurn> = {
-  figures: { notification: figure('node frozen, until the webhook has the failover', 's', 5) },
+  figures: { notification: figure('node frozen, until the webhook has the failover', 's', 15) },
   measure: async (turn) => {
     if (isPatroni(turn.subject)) return { values: {} };
     const receiver = await startReceiver();

@@ -19,6 +19,7 @@ export interface LabFault<S extends Site = Site> {
 
 export const SWITCHOVER: LabFault = { inject: ({ primary }) => primary.switchOver(STEP_MS) };
 export const KILLED: LabFault = { inject: ({ primary }) => primary.killEverything() };
+/** The kernel still accepts connections, so the standbys wait for `hang_timeout`. */
 export const FROZEN: LabFault = { inject: async ({ primary }) => primary.freeze() };
 export const POSTMASTER_KILLED: LabFault = {
   inject: async ({ primary }) => {

@@ -5,6 +5,7 @@
 import { Cluster, type Lab, type Node, pause, waitFor } from '../../../test/support/lab/index.ts';
 import { Machines, type MachinesOptions } from '../../../test/support/lab/machines.ts';
 import { createReportTable } from '../../../test/support/lab/readers.ts';
+import { sampleSettings } from '../../../test/support/lab/sample.ts';
 import { waitForVoters } from '../../lib/takeover.ts';
 import type { LabTurn } from '../rounds.ts';
 import { isPatroni, type Turn } from '../rows.ts';
@@ -40,7 +41,7 @@ export function createOnLoopback(
   { mode, dcs, ...options }: LoopbackOptions = {},
 ): Promise<Cluster> {
   const quorum = mode === 'takeover' && hasQuorumMode(subject);
-  const takeover = { synchronous_mode: 'quorum', tenure: { takeover_after: '1s' } };
+  const takeover = { synchronous_mode: 'quorum', tenure: sampleSettings().tenure };
   return Cluster.create(lab, {
     ...options,
     daemon: subject.command,

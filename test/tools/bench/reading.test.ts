@@ -62,7 +62,7 @@ describe('the command line', () => {
   it('takes every command and row that performance.md names', async () => {
     const page = readFileSync(`${CHECKOUT}/docs/design/performance.md`, 'utf8');
     const commands = [...page.matchAll(/npm run bench(?::(\w+))?(?: --( [^`#\n]*))?/g)];
-    const rows = page.match(/(?<=\| `)[\w-]+(?=` \| \d)/g) ?? [];
+    const rows = page.match(/(?<= \| `)[\w-]+(?=` \| \d)/g) ?? [];
     expect(new Set(commands.map(([, name]) => name)).size).toBeGreaterThan(10);
     for (const [, name = 'lab', args = ''] of commands) await read(`${name}${args}`);
     expect(rows).toContain('zone-lost');
