@@ -1,13 +1,13 @@
 /** The npm scripts: `bench` is the preset `lab`, and `bench:NAME` is the preset NAME. */
 import type { Preset } from './options.ts';
 
-// A target is loaded on demand, because each needs other programs and libraries.
 const maintenance = (rows: string, mb: string): Preset => ({
   load: () => import('./maintenance/target.ts'),
   takes: ['mb', 'rounds', 'logs'],
   defaults: { rows, mb, rounds: '1' },
 });
 
+/** A target is loaded on demand, because each needs other programs and libraries. */
 export const PRESETS: Readonly<Record<string, Preset>> = {
   lab: {
     load: () => import('./lab/target.ts'),
@@ -17,8 +17,17 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
   tutorial: {
     load: () => import('./tutorial/target.ts'),
     takes: [
-      ...(['rows', 'rounds', 'operations', 'mb', 'databases', 'idle', 'load', 'logins'] as const),
-      ...(['baseline', 'no-patroni', 'logs'] as const),
+      'rows',
+      'rounds',
+      'operations',
+      'mb',
+      'databases',
+      'idle',
+      'load',
+      'logins',
+      'baseline',
+      'no-patroni',
+      'logs',
     ],
     defaults: { mb: '450', idle: '15' },
     oneSize: true,

@@ -44,7 +44,9 @@ const tableOf = (head: readonly string[], lines: readonly string[][]): string[] 
   [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`);
 
 export function loadAverage(): string {
-  return String(loadavg().map((value) => ` ${value.toFixed(2)}`)).trim();
+  return loadavg()
+    .map((value) => value.toFixed(2))
+    .join(' ');
 }
 
 export function conditions({ subjects, loadBefore }: Results & { loadBefore: string }): string {

@@ -1,10 +1,11 @@
 /** A one-node cluster on loopback: the time, CPU time and peak memory of the three ways to import. */
 import { join } from 'node:path';
-import type { Lab, Node } from '../../../test/support/lab/index.ts';
 import {
   binDir,
   CHECKOUT,
   Cluster,
+  type Lab,
+  type Node,
   PostgresServer,
   processesIn,
   query,

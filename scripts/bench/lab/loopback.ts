@@ -18,7 +18,7 @@ import { startPgbench } from './pgbench.ts';
 import type { DaemonTurn, LoopbackOptions, Site } from './site.ts';
 import { STEP_MS, spread, startOnLoopback, untilRow } from './site.ts';
 
-interface Scenario extends LabFault, LoopbackOptions {
+interface Scenario extends LabFault, Pick<LoopbackOptions, 'mode' | 'dcs'> {
   /** With the daemon's lowest settings. */
   readonly lowest?: boolean;
   /** Runs before the writer starts. It may return a function that gives the round's details. */
@@ -26,10 +26,10 @@ interface Scenario extends LabFault, LoopbackOptions {
 }
 
 async function play(turn: DaemonTurn, scenario: Scenario) {
-  const { inject, mayStay, pooled = false, lowest, prepare, ...options } = scenario;
-  const dcs = { ...options.dcs, ...(lowest && turn.subject.lowest) };
-  const site = await startOnLoopback(turn, { ...options, dcs, pgbouncer: pooled });
-  const details = await prepare?.(site);
+  const { mode, pooled = false } = scenario;
+  const dcs = { ...scenario.dcs, ...(scenario.lowest && turn.subject.lowest) };
+  const site = await startOnLoopback(turn, { ...(mode && { mode }), dcs, pgbouncer: pooled });
+  const details = await scenario.prepare?.(site);
   const outage = await measureOutage(site, scenario, async (writer) => {
     // The start has left Patroni at the beginning of its cycle.
     if (isPatroni(turn.subject)) await spread(turn);
@@ -44,8 +44,7 @@ function outageRow(id: string, title: string, goal: number, scenario: Scenario):
     mayLoseRows: scenario.mode === undefined,
     measure: async (turn) => {
       const { outage, details } = await play(turn, scenario);
-      const outcome = outage.outcome(id);
-      return { ...outcome, details: { ...outcome.details, ...details } };
+      return outage.outcome(id, details);
     },
   };
 }
@@ -145,7 +144,7 @@ export const LOOPBACK_FAULTS: readonly Row<DaemonTurn>[] = [
     inject: ({ primary }) => primary.stop(STEP_MS),
   }),
   outageRow('postmaster', 'kill -9 of the postmaster, daemon alive', 0.5, POSTMASTER_KILLED),
-  outageRow('crash-replay', 'the same with 400 MB of WAL, synchronous mode', 0.6, MUCH_WAL),
+  outageRow('crash-replay', 'kill -9 of the postmaster, 400 MB of WAL to replay', 0.6, MUCH_WAL),
   death,
   outageRow('death-lowest', 'node death at the lowest settings', 3.9, { ...KILLED, lowest: true }),
   returnRewound,

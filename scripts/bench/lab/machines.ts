@@ -31,8 +31,7 @@ async function play(id: string, turn: DaemonTurn, scenario: Scenario): Promise<O
     // Patroni picks its etcd member at random.
     if (!isPatroni(turn.subject)) etcdMoves = await useFirstEtcdMember(site.machines);
   });
-  const outcome = outage.outcome(id);
-  return { ...outcome, details: { ...outcome.details, etcdMoves } };
+  return outage.outcome(id, { etcdMoves });
 }
 
 function row(id: string, title: string, goal: Goal | number, scenario: Scenario): Row<DaemonTurn> {

@@ -35,7 +35,7 @@ export interface LabOutage extends Outage {
   readonly leader: Node;
   readonly log: RoundLog;
   /** With the outage as the figure `id`. */
-  outcome(id: string): Outcome;
+  outcome(id: string, details?: Outcome['details']): Outcome;
 }
 
 /** @param prepare runs beside the writer, directly before the fault */
@@ -63,12 +63,17 @@ export async function measureOutage<S extends Site>(
     ...logBetween(cluster.nodes, { old: primary, leader }, outage.faultAt, outage.gap.to),
     gapFrom: wallAt(outage.gap.from),
   };
-  const details = { acknowledged: writer.acknowledged.length, failed: writer.unknown.length };
+  const counts = { acknowledged: writer.acknowledged.length, failed: writer.unknown.length };
   return {
     ...outage,
     leader,
     log,
-    outcome: (id) => ({ values: { [id]: outage.seconds }, lost, details, logs: { [id]: log } }),
+    outcome: (id, details) => ({
+      values: { [id]: outage.seconds },
+      lost,
+      details: { ...counts, ...details },
+      logs: { [id]: log },
+    }),
   };
 }
 
