@@ -51,7 +51,7 @@ export class Run implements Results {
         if (failure !== undefined) failed.push(turn.subject);
         else if (this.options.logs === undefined) return;
         const name = `${nameOf(row)}-${turn.subject.label}-${turn.round}`;
-        console.error(saveLogs(lab, this.options.logs, name));
+        console.error(saveLogs(lab, this.options.logs, name.replaceAll(' ', '-')));
       });
     }
   }
