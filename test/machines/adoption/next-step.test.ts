@@ -38,6 +38,35 @@ function facts(phase: Phase, reports: (Report | null)[], more: Partial<Facts> = 
 const outcome = (step: ReturnType<typeof nextOfAdoption>) =>
   step.kind === 'act' ? step.action.do : step.kind;
 
+const under = (daemon: Daemon, paused: boolean): Report[] => [
+  runs(daemon, { ...LEADS, paused }),
+  runs(daemon, { paused }),
+  runs(daemon, { paused }),
+];
+
+// A new run has no state, and finds only the phase and the machines.
+it.each<[string, Facts, continues: string, goesBack: string]>([
+  ['before the pause', facts('joining', under('former', false)), 'pauseFormer', 'cancel'],
+  ['with the pause recorded', facts('pausing', under('former', false)), 'pauseFormer', 'abort'],
+  ['in the pause', facts('pausing', under('former', true)), 'pauseFormer', 'abort'],
+  ['before any daemon has changed', facts('switching', under('former', true)), 'wait', 'return'],
+  [
+    "before the primary's daemon has changed",
+    facts('switching', [runs('former', LEADS), runs('new'), runs('new')]),
+    'wait',
+    'return',
+  ],
+  ['when all daemons have changed', facts('switching', under('new', true)), 'resumeNew', 'return'],
+  ['at its end', facts('adopted', under('new', false), { paused: false }), 'done', 'pauseNew'],
+  ['in the pause of a rollback', facts('adopted', under('new', true)), 'wait', 'return'],
+  ['before any daemon has returned', facts('returning', under('new', true)), 'stop', 'wait'],
+  ['when all have returned', facts('returning', under('former', true)), 'stop', 'resumeFormer'],
+  ['at the end of a rollback', facts('returned', under('former', false)), 'stop', 'done'],
+])('continues or goes back after a kill %s', (_when, found, continues, goesBack) => {
+  expect(outcome(nextOfAdoption(found, {}))).toBe(continues);
+  expect(outcome(nextOfRollback(found, {}))).toBe(goesBack);
+});
+
 it('switches only when every former daemon reports the pause', () => {
   const next = (third: Report | null) =>
     outcome(

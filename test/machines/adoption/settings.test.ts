@@ -1,5 +1,8 @@
 /** What an adoption makes of a Patroni configuration, and what it refuses. */
-import { expect, it } from 'vitest';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { loadConfig } from '../../../src/config/load.ts';
 import { overlay, type Tree } from '../../../src/config/merge.ts';
 import { clusterObstacles, machineObstacles } from '../../../src/ctl/machines/adopt/obstacles.ts';
@@ -12,6 +15,7 @@ import {
 import type { Member, Survey } from '../../../src/ctl/machines/adopt/survey.ts';
 import { failoverOffer } from '../../../src/ctl/unused-features.ts';
 import { FormerDaemon } from '../../../src/machines/adoption/former.ts';
+import { adoptedValues } from '../../../src/machines/adoption/inheritance.ts';
 import { layoutOf } from '../../../src/machines/layout.ts';
 import { machineOf, newPasswords } from '../../../src/machines/settings.ts';
 
@@ -161,6 +165,22 @@ it("keeps the operator's certificate, with its host name and its verification", 
     parameters: files,
     connect_address: { host: FILE.name },
     authentication: { rewind: replication },
+  });
+});
+
+it("gives a new machine the operator's certificate, the superuser and Patroni's port", async () => {
+  const root = await mkdtemp(join(tmpdir(), 'adoption-'));
+  onTestFinished(() => rm(root, { recursive: true }));
+  const files = { ssl: 'on', ssl_cert_file: '/own/a.crt', ssl_key_file: '/own/a.key' };
+  const survey = surveyOf({}, {}, files);
+  const layout = layoutOf(root);
+  await mkdir(layout.etc, { recursive: true });
+  await writeFile(layout.tenure, converted(survey).text);
+  expect(await adoptedValues({ ...machineFor(survey), layout }, '10.0.0.4')).toEqual({
+    'postgresql.parameters.ssl_cert_file': '/own/a.crt',
+    'postgresql.parameters.ssl_key_file': '/own/a.key',
+    'postgresql.authentication.superuser': { username: 'postgres', password: 'su-secret' },
+    'tenure.read_only_api': { listen: '0.0.0.0:8008' },
   });
 });
 
