@@ -1,6 +1,6 @@
 /** A former cluster under a writer, and the checks that the tests of its adoption share. */
 import { setTimeout } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, expect, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, vi } from 'vitest';
 import { guarantee, type SteadyWriter } from '../../support/lab/index.ts';
 import { psql, stopAtFirstFailure } from './cluster-checks.ts';
 import { FormerCluster, type Kind } from './former-cluster.ts';
@@ -17,7 +17,14 @@ interface Status {
   readonly tenure?: object;
 }
 
-/** Registers the hooks of a test file. */
+/** @returns a function that prints the seconds since now. Vitest hides the console of a test that passes. */
+function stopwatch(step: string): () => void {
+  const began = performance.now();
+  return () =>
+    process.stderr.write(`${Math.round((performance.now() - began) / 1000)} s: ${step}\n`);
+}
+
+/** Registers the hooks of a suite. */
 export class AdoptionScene extends FormerCluster {
   readonly tutorial = new Tutorial(this.machines);
   writer!: SteadyWriter;
@@ -29,10 +36,13 @@ export class AdoptionScene extends FormerCluster {
     super(subnet, kind);
     vi.setConfig({ testTimeout: 600_000 });
     beforeAll(async () => {
+      const printTime = stopwatch('the former cluster starts');
       await this.start();
       this.writer = await this.startWriter();
       this.#watching = this.#watch();
+      printTime();
     });
+    beforeEach(({ task }) => stopwatch(task.name));
     afterEach(() => guarantee('two writers', () => expect(this.#violations).toEqual([])));
     afterAll(async () => {
       this.#ended = true;
@@ -44,6 +54,10 @@ export class AdoptionScene extends FormerCluster {
 
   follow(heading: string, adapt?: (command: string) => string): Promise<void> {
     return this.tutorial.follow(heading, 'migrating-from-patroni', adapt);
+  }
+
+  async primary(): Promise<Machine> {
+    return this.machines.get(await this.settle());
   }
 
   /** Over plain HTTP at Patroni's port. */
@@ -88,7 +102,7 @@ export class AdoptionScene extends FormerCluster {
   /** The former daemons manage all members with automatic failover, and nothing of the adoption is left. */
   async expectFormerInCharge(): Promise<void> {
     await this.settle();
-    for (const machine of this.members) {
+    const checks = this.members.map(async (machine) => {
       await expect.poll(async () => (await this.status(machine))?.pause, PATIENTLY).toBeUndefined();
       const units = await machine.run(
         "sudo systemctl list-units --plain --no-legend --state=active 'tenure*' 'patroni*' | cut -d ' ' -f 1",
@@ -101,7 +115,8 @@ export class AdoptionScene extends FormerCluster {
           "SELECT count(*) FROM pg_hba_file_rules WHERE user_name::text ~ 'tenure_'",
         ),
       ).toBe('0');
-    }
+    });
+    await Promise.all(checks);
     await this.expectAllRows();
   }
 

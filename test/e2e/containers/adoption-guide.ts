@@ -1,24 +1,37 @@
-/** Types "Migrating from Patroni" under a writer. Each test builds on the previous one. */
+/** The sections of "Migrating from Patroni", and the features that an adopted cluster gets. */
 import { expect, it } from 'vitest';
 import { query } from '../../support/lab/index.ts';
 import { type AdoptionScene, PATIENTLY } from './adoption-checks.ts';
 import { eventually, psql } from './cluster-checks.ts';
 
-export function testTheAdoption(scene: AdoptionScene): void {
+export function testTheRefusal(scene: AdoptionScene): void {
+  it('names all obstacles at once', async () => {
+    await scene.db(1).run(`${scene.ctl} pause --wait`);
+    await scene.db(3).run(`sudo systemctl stop ${scene.unit}`);
+    const { code, output } = await scene.db(2).type('sudo tenurectl init --adopt');
+    await scene.db(3).run(`sudo systemctl start ${scene.unit}`);
+    await scene.db(1).run(`${scene.ctl} resume --wait`);
+    expect(output).toMatch(
+      /Obstacles\n.*is paused; run patronictl resume\n.*db3 does not answer[\s\S]*nothing was changed/,
+    );
+    expect(code).toBe(1);
+    await eventually(scene.db(1), 'sudo tenurectl init --adopt --dry-run', /Obstacles: none/);
+  });
+}
+
+/** @param dynamic what the operator changes in Patroni's configuration beforehand */
+export function testTheAdoption(scene: AdoptionScene, dynamic?: object): void {
   it('reports, and changes nothing', async () => {
     await scene.subscribe();
-    await scene.db(1).run('sudo -iu postgres pgbackrest --stanza=shop backup');
+    if (dynamic) await scene.configure(dynamic);
+    await (await scene.primary()).run('sudo -iu postgres pgbackrest --stanza=shop backup');
+    const files = () => scene.db(1).type('sudo ls -AR /etc/tenure /etc/systemd/system');
+    const before = await files();
     await scene.follow('Read the report');
     expect(scene.tutorial.transcript.at(-1)).toMatch(
       /db3 .*Patroni [34][\s\S]*steady \(logical\)[\s\S]*failover is off/,
     );
-    expect(
-      await scene
-        .db(1)
-        .run(
-          'ls /etc/tenure /etc/systemd/system 2> /dev/null | grep -c "^tenure\\|adoption" || true',
-        ),
-    ).toBe('0');
+    expect(await files()).toEqual(before);
   });
 
   it('adopts the cluster without a restart, a failed write or a change of its mode', async () => {
@@ -39,22 +52,28 @@ export function testTheAdoption(scene: AdoptionScene): void {
   });
 
   it("serves the load balancer and monitoring at Patroni's address, and opens no new way in", async () => {
-    const db1 = scene.db(1);
+    const primary = await scene.primary();
     expect(
       await query(scene.login(undefined, 5001), 'SELECT pg_is_in_recovery() AS standby'),
     ).toEqual([{ standby: true }]);
-    expect(await (await scene.request(db1, 'metrics')).text()).toMatch(/^patroni_primary\S* 1$/m);
-    expect(
-      (await scene.request(db1, 'config', { method: 'PATCH', body: '{"ttl":40}' })).status,
-    ).toBe(403);
-    expect((await scene.request(db1, 'failsafe', { method: 'POST', body: '{}' })).status).toBe(403);
-    const port = Number(
-      /:(50\d0)\b/.exec(await db1.run('sudo tenurectl connection --driver libpq'))?.[1],
+    expect(await (await scene.request(primary, 'metrics')).text()).toMatch(
+      /^patroni_primary\S* 1$/m,
     );
-    await expect(query(scene.login(db1.address, port), 'SELECT 1')).rejects.toThrow(
+    expect(
+      (await scene.request(primary, 'config', { method: 'PATCH', body: '{"ttl":40}' })).status,
+    ).toBe(403);
+    expect((await scene.request(primary, 'failsafe', { method: 'POST', body: '{}' })).status).toBe(
+      403,
+    );
+    const port = Number(
+      /:(50\d0)\b/.exec(await primary.run('sudo tenurectl connection --driver libpq'))?.[1],
+    );
+    await expect(query(scene.login(primary.address, port), 'SELECT 1')).rejects.toThrow(
       /terminated|ECONNRESET/,
     );
-    await db1.run(`sudo systemctl start ${scene.unit}; ! sudo systemctl is-active ${scene.unit}`);
+    await primary.run(
+      `sudo systemctl start ${scene.unit}; ! sudo systemctl is-active ${scene.unit}`,
+    );
   });
 }
 
@@ -67,12 +86,9 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
       'sudo tenurectl doctor',
       /Failover in about 2 s[\s\S]*backups[\s\S]* 0 errors/,
     );
-    // A busy host must not move the primary.
-    await scene.follow('Turn on takeover', (command) =>
-      command.replace('=1s', '=8s').replace('=2s', '=9s'),
-    );
+    await scene.follow('Turn on takeover');
     await eventually(scene.db(1), 'sudo tenurectl list', /Quorum Standby[\s\S]*Quorum Standby/);
-    const primary = scene.machines.get(await scene.settle());
+    const primary = await scene.primary();
     await primary.cutPower();
     await scene.expectAllRows();
     await primary.powerOn();
@@ -83,9 +99,7 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
   it("restores Patroni's backup, with the WAL from after the failover", async () => {
     const count = scene.writer.acknowledged.length;
     const last = scene.writer.acknowledged.at(-1)?.id;
-    await scene.machines
-      .get(await scene.settle())
-      .run('sudo -iu postgres pgbackrest --stanza=shop check');
+    await (await scene.primary()).run('sudo -iu postgres pgbackrest --stanza=shop check');
     await scene.equip(scene.db(9));
     const pgCtl = `/usr/lib/postgresql/${scene.version}/bin/pg_ctl -D /tmp/restored`;
     await scene.db(9).run(`sudo -iu postgres sh -e <<'END'

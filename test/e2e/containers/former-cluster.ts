@@ -84,17 +84,21 @@ export class FormerCluster {
     await Promise.all([this.#startStore(), this.#startBalancers()]);
     await this.db(9).run(`sudo pg_createcluster ${this.version} main --start &&
       sudo openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=shop -keyout /mnt/backups/shop.pem -out /mnt/backups/shop.pem`);
-    await Promise.all(this.members.map((one) => this.equip(one).then(() => this.#configure(one))));
+    await Promise.all(this.members.map((one) => this.equip(one).then(() => this.#writeFiles(one))));
     await this.db(1).run(`sudo systemctl enable --now ${this.unit}`);
     await eventually(this.db(1), `curl -sf ${this.db(1).address}:8008/primary`, /running/);
-    await write(this.db(1), '/tmp/dynamic.json', JSON.stringify(this.#dynamic()));
-    await this.db(1).run(
-      `curl -sf -u ops:${PASSWORD} -X PATCH -d @/tmp/dynamic.json ${this.db(1).address}:8008/config`,
-    );
+    await this.configure(this.#dynamic());
     for (const one of [this.db(2), this.db(3)])
       await one.run(`sudo systemctl enable --now ${this.unit}`);
     await this.settle();
     await this.db(1).run('sudo -iu postgres pgbackrest --stanza=shop stanza-create');
+  }
+
+  /** Changes the former cluster's dynamic configuration. */
+  async configure(dynamic: object): Promise<void> {
+    await this.db(1).run(
+      `curl -sf -u ops:${PASSWORD} -X PATCH -d '${JSON.stringify(dynamic)}' ${this.db(1).address}:8008/config`,
+    );
   }
 
   /** What the operator installs on every database machine. */
@@ -227,7 +231,7 @@ ${[1, 2, 3, 4].map((n) => `  server db${n} ${this.machines.subnet}1${n}:5432 che
     return { postgresql: { parameters }, ...this.kind.dynamic };
   }
 
-  async #configure(machine: Machine): Promise<void> {
+  async #writeFiles(machine: Machine): Promise<void> {
     const { files, store } = this.kind;
     const hosts =
       store === 'etcd3'

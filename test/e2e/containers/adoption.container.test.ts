@@ -1,0 +1,61 @@
+/**
+ * Types "Migrating from Patroni" under a writer. A row is one cluster, and varies the versions, the store, the files and
+ * the replication mode together. The rows of the machines' Debian release run; each test builds on the previous one.
+ */
+import { execa } from 'execa';
+import { describe } from 'vitest';
+import { AdoptionScene } from './adoption-checks.ts';
+import { testInterruptions, testLostPrimaries } from './adoption-faults.ts';
+import { testTheAdoption, testTheRefusal, testTheWholeProduct } from './adoption-guide.ts';
+import { testHandWrittenFiles, testSharedEtcd, testZooKeeper } from './adoption-variants.ts';
+import { told } from './composed.ts';
+import type { Kind } from './former-cluster.ts';
+
+interface Row {
+  readonly name: string;
+  readonly debian: 12 | 13;
+  readonly kind: Kind;
+  readonly parts: readonly ((scene: AdoptionScene) => void)[];
+}
+
+const ROWS: readonly Row[] = [
+  {
+    name: 'Patroni 4 on etcd',
+    debian: 13,
+    // Each rehearsal waits for Patroni's loop several times. The last adoption has Debian's settings again.
+    kind: { files: 'debian', store: 'etcd3', dynamic: { synchronous_mode: true, loop_wait: 3 } },
+    parts: [
+      testTheRefusal,
+      testSharedEtcd,
+      testInterruptions,
+      testLostPrimaries,
+      (scene) => testTheAdoption(scene, { synchronous_mode: false, loop_wait: 10 }),
+      testTheWholeProduct,
+    ],
+  },
+  {
+    name: 'Tenure by hand',
+    debian: 13,
+    kind: { files: 'tenure', store: 'etcd3', dynamic: { synchronous_mode: true } },
+    parts: [testHandWrittenFiles],
+  },
+  {
+    name: 'Patroni 3 on ZooKeeper',
+    debian: 12,
+    kind: {
+      files: 'patroni',
+      store: 'zookeeper',
+      dynamic: { synchronous_mode: true, synchronous_mode_strict: true },
+    },
+    parts: [testTheAdoption, testZooKeeper],
+  },
+];
+
+const inImage = ['run', '--rm', '--network=none', told('TENURE_TEST_PATRONI')];
+const { stdout: release } = await execa('docker', [...inImage, 'cat', '/etc/debian_version']);
+const debian = release.startsWith('12.') ? 12 : 13;
+
+describe.each(ROWS.filter((row) => row.debian === debian))('$name', ({ kind, parts }) => {
+  const scene = new AdoptionScene('198.18.20.', kind);
+  for (const part of parts) part(scene);
+});
