@@ -99,11 +99,15 @@ export class TestMachine {
 
   /** Joins machines at the same time. Those whose name begins with `w` become witnesses. */
   async admit(token: string, ...others: readonly TestMachine[]): Promise<void> {
-    await Promise.all(
-      others.map((one) =>
-        one.join(this, token, ...(one.name.startsWith('w') ? ['--witness'] : [])),
-      ),
-    );
+    const joins: Promise<string>[] = [];
+    for (const one of others) {
+      const joined = one.join(this, token, ...(one.name.startsWith('w') ? ['--witness'] : []));
+      joins.push(joined);
+      // Commands list the machines in the order of their admission.
+      const isAdmitted = (): boolean => existsSync(one.layout.machine);
+      await Promise.race([joined, waitFor(`the admission of ${one.name}`, 120_000, isAdmitted)]);
+    }
+    await Promise.all(joins);
   }
 
   async edit(...args: readonly string[]): Promise<string> {
