@@ -4,6 +4,17 @@ import { connect, guarantee, query, type SteadyWriter, waitFor } from '../../sup
 import type { Machine, Machines } from './machines.ts';
 import { loginAt, type Tutorial } from './tutorial.ts';
 
+/** vitest names only the slowest tests of a file that passes. */
+export function printStepTimes(): void {
+  beforeEach(({ task }) => {
+    const began = performance.now();
+    return () => {
+      const seconds = ((performance.now() - began) / 1000).toFixed(1);
+      process.stdout.write(`${seconds.padStart(6)} s  ${task.name}\n`);
+    };
+  });
+}
+
 /** For tests that build on each other. The failure comes with the machines' journals. */
 export function stopAtFirstFailure(machines: Machines, tutorial: Tutorial): void {
   let failed = false;

@@ -1,9 +1,10 @@
 /** Types "Three Docker hosts" under a writer. Each test builds on the previous one. */
 import pg from 'pg';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { guarantee, query, SteadyWriter, waitFor } from '../../support/lab/index.ts';
-import { eventually, stopAtFirstFailure } from './cluster-checks.ts';
+import { eventually, printStepTimes, stopAtFirstFailure } from './cluster-checks.ts';
 import { dockerHosts, EXEC, leaderSeenBy, PAGE } from './docker-hosts.ts';
+import type { Machine } from './machines.ts';
 import { Tutorial } from './tutorial.ts';
 
 const PASSWORD = 'of-the-single-database';
@@ -15,14 +16,20 @@ docker run -d --name postgres --stop-signal SIGINT -p 5432:5432 -v pgdata:/var/l
   echo host all all all scram-sha-256 >> $PGDATA/pg_hba.conf
   echo "listen_addresses = '"'*'"'" >> $PGDATA/postgresql.conf
   exec postgres'`;
+const TIME_SCALE = 'TENURE_TEST_TIME_SCALE=5';
 const LONG = 600_000;
 const POLL = { timeout: 60_000, interval: 1000 };
 
 const hosts = dockerHosts('198.18.20.');
 const tutorial = new Tutorial(hosts);
 const db = (number: number) => hosts.get(`db${number}`);
-const follow = (heading: string, adapt?: (command: string) => string) =>
-  tutorial.follow(heading, PAGE, adapt);
+/** Each new container gets the time scale, as an option or in Compose's .env. */
+const follow = (heading: string, adapt = (command: string) => command) =>
+  tutorial.follow(heading, PAGE, (command) =>
+    adapt(command)
+      .replace('docker run -d', `$& -e ${TIME_SCALE}`)
+      .replace('> .env', `${TIME_SCALE} $&`),
+  );
 /** Through the published ports. The CA changes during the test, and is verified in a test of its own. */
 const login = () => ({
   host: db(3).address,
@@ -32,8 +39,29 @@ const login = () => ({
 });
 let writer: SteadyWriter;
 
+/** HAProxy turns a new client away if a busy primary has failed its checks for five seconds. */
+function rowsOf<Row>(sql: string, options: pg.ClientConfig = {}): Promise<Row[]> {
+  // The lab's statement_timeout is a startup parameter, which PgBouncer refuses.
+  const attempt = async () => {
+    const client = new pg.Client({
+      ...login(),
+      user: 'postgres',
+      connectionTimeoutMillis: 10_000,
+      ...options,
+    }).on('error', () => {});
+    await client.connect();
+    return (await client.query(sql).finally(() => client.end())).rows;
+  };
+  return waitFor(sql, 60_000, attempt, 250);
+}
+
+/** Verifies db3's certificate with the ca.crt that was saved on a host. */
+const trusting = async (host: Machine) => ({
+  ssl: { ca: await host.run('cat ca.crt'), host: db(3).address },
+});
+
 async function startWriter(table: string) {
-  writer = await SteadyWriter.start({ ...login(), everyMs: 200, connectMs: 5000, table });
+  writer = await SteadyWriter.start({ ...login(), everyMs: 100, connectMs: 5000, table });
   await writer.acknowledges(10);
 }
 
@@ -44,21 +72,24 @@ async function expectRows(until?: string) {
     ({ at }) => until === undefined || performance.timeOrigin + at <= Date.parse(until),
   );
   expect(wanted.length).toBeGreaterThan(5);
-  const rows = await waitFor('the rows', 60_000, () =>
-    query<{ id: string }>(login(), `SELECT id FROM ${writer.table}`),
-  );
+  const rows = await rowsOf<{ id: string }>(`SELECT id FROM ${writer.table}`);
   const present = new Set(rows.map(({ id }) => Number(id)));
   await guarantee('lost commit', () =>
     expect(wanted.filter(({ id }) => !present.has(id))).toEqual([]),
   );
 }
 
-beforeAll(() => hosts.boot(4), LONG);
 afterAll(async () => {
   await writer?.stop();
   await hosts.remove();
 });
 stopAtFirstFailure(hosts, tutorial);
+printStepTimes();
+
+it('boots four hosts, and loads the image', { timeout: LONG }, async () => {
+  await hosts.boot(4);
+  for (const host of hosts.all) expect(await host.run('docker images -q tenure')).not.toBe('');
+});
 
 it("adopts a single database's volume, and joins two hosts", { timeout: LONG }, async () => {
   await db(1).run(SINGLE_DATABASE);
@@ -66,20 +97,11 @@ it("adopts a single database's volume, and joins two hosts", { timeout: LONG }, 
   await waitFor('the single database', 120_000, () => query(single, 'SELECT'), 500);
   await query(single, 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
   await follow('Start the first host');
-  // A busy host must not move the primary.
-  await db(1).run(
-    `${EXEC} tenurectl edit-config --force -s tenure.takeover_after=8s -s tenure.standby_timeout=9s`,
-  );
   await follow('Join the other hosts');
   await follow('Connect');
-  const ssl = { ca: await db(2).run('cat ca.crt'), host: db(3).address };
+  for (const port of [5000, 6432])
+    expect(await rowsOf('TABLE orders', { port, ...(await trusting(db(2))) })).toHaveLength(100);
   await startWriter('steady');
-  // The lab's statement_timeout is a startup parameter, which PgBouncer refuses.
-  for (const port of [5000, 6432]) {
-    const client = new pg.Client({ ...login(), port, ssl, user: 'postgres' });
-    await client.connect();
-    expect((await client.query('TABLE orders').finally(() => client.end())).rowCount).toBe(100);
-  }
 });
 
 it('runs without root, logs every service, and keeps the daemon ahead of the backends', async () => {
@@ -114,27 +136,23 @@ it('rolls out a new image, and the leader switches over as it stops', {
   const running = [db(2), db(3), db(4)];
   for (const host of running)
     await host.run("docker commit -c 'LABEL release=next' $(docker create tenure) tenure");
-  await follow('Roll out a new image');
+  const leader = hosts.get((await leaderSeenBy(db(2))) ?? '');
+  await follow('Roll out a new image', (command) =>
+    command.replace('docker rm', 'docker logs tenure &> former.log && $&'),
+  );
+  expect(await leader.run('cat former.log')).toContain('[leave.hand-over]');
   for (const host of running)
     expect(await host.run("docker inspect -f '{{.Config.Labels.release}}' tenure")).toBe('next');
-  await expectRows();
-  const leader = hosts.get((await leaderSeenBy(db(2))) ?? '');
-  await leader.run(`docker restart tenure && ${EXEC} tenure-health --wait`);
-  expect(await leader.run('docker logs tenure')).toContain('[leave.hand-over]');
-  expect(await leaderSeenBy(db(2))).not.toBe(leader.name);
   await expectRows();
 });
 
 it('rotates the credentials', { timeout: LONG }, async () => {
   await follow('Rotate the credentials');
   await expectRows();
-  const verify = async (host: number) =>
-    query(
-      { ...login(), ssl: { ca: await db(host).run('cat ca.crt'), host: db(3).address } },
-      'SELECT',
-    );
-  expect(await verify(3)).toHaveLength(1);
-  await expect(verify(2)).rejects.toThrow(/certificate/);
+  expect(await rowsOf('SELECT', await trusting(db(3)))).toHaveLength(1);
+  await expect(query({ ...login(), ...(await trusting(db(2))) }, 'SELECT')).rejects.toThrow(
+    /certificate/,
+  );
 });
 
 it('restores in place, with every row up to the target', { timeout: LONG }, async () => {
@@ -142,12 +160,12 @@ it('restores in place, with every row up to the target', { timeout: LONG }, asyn
   await writer.acknowledges(20);
   const target = new Date().toISOString();
   await writer.acknowledges(5);
-  await query(login(), 'DELETE FROM orders');
+  await rowsOf('DELETE FROM orders');
   await follow('Go back in time', (command) => command.replace('10 minutes ago', target));
   await writer.acknowledges(5);
   await writer.stop();
   await expectRows(target);
-  expect(await query(login(), 'TABLE orders')).toHaveLength(100);
+  expect(await rowsOf('TABLE orders')).toHaveLength(100);
 });
 
 it('recovers from the loss of two hosts, with a clean doctor', {
@@ -170,7 +188,7 @@ it('recovers from the loss of two hosts, with a clean doctor', {
     );
   await follow('Use a removed host again');
   await expectRows();
-  expect(await query(login(), 'TABLE orders')).toHaveLength(100);
+  expect(await rowsOf('TABLE orders')).toHaveLength(100);
 });
 
 it('admits only the listed clients through published ports', async () => {
