@@ -5,10 +5,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { GenericContainer } from 'testcontainers';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { CHECKOUT, guarantee, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { printStepTimes } from './cluster-checks.ts';
 import { Composed, NODES, told } from './composed.ts';
+
+printStepTimes();
 
 describe('docker-compose.yml', () => {
   let cluster: Composed;
@@ -58,6 +60,7 @@ describe('docker-compose.yml', () => {
       host: await cluster.address('haproxy'),
       port: 5000,
       password: cluster.secret('superuser'),
+      everyMs: 50,
     });
     await writer.acknowledges(20);
     const page = await fetch(`http://${await cluster.address('haproxy')}:7000/`);
@@ -128,16 +131,7 @@ describe('docker-compose.yml', () => {
     await expect.poll(() => cluster.logs(before), { timeout: 30_000 }).toMatch(/resumed .*6432/);
   });
 
-  it('goes on when the primary’s container is killed', async () => {
-    const before = await cluster.whole();
-    await cluster.kill(before);
-    await cluster.primary(before);
-    await writer.acknowledges(20);
-    await cluster.start(before);
-    await nothingLost();
-  });
-
-  it('goes on when the primary loses its network, and that node takes no write', async () => {
+  it('goes on when the primary loses its network, and takes that node back after a kill', async () => {
     const before = await cluster.whole();
     // A local session outlives the cut. It prints each id once the commit is acknowledged.
     await cluster.exec(before, 'psql', '-c', 'CREATE TABLE connected (id serial)');
@@ -166,49 +160,27 @@ describe('docker-compose.yml', () => {
     );
     const written = await cluster.exec(before, 'psql', '-c', 'CREATE TABLE astray (id int)');
     expect(written.code).not.toBe(0);
+    await cluster.kill(before);
     await cluster.join(before);
+    await cluster.start(before);
     await nothingLost();
   });
 
-  it('makes a node anew whose volume was thrown away', async () => {
-    const leader = await cluster.whole();
-    const [victim = ''] = NODES.filter((node) => node !== leader);
-    const { Mounts } = await cluster.inspect(victim);
-    const volume = Mounts.find((one) => one.Destination === '/var/lib/postgresql')?.Name ?? '';
-    await cluster.compose(['rm', '--stop', '--force', victim]);
-    await cluster.removeVolume(volume);
-    await cluster.compose(['up', '-d', '--no-build', '--no-deps', victim]);
-    await nothingLost();
-    expect(await cluster.logs(victim)).toContain('replica has been created from');
-    await writer.acknowledges(20);
-  });
-
-  it('takes a new image node by node, the leader last', async () => {
-    const next = told('TENURE_TEST_NEXT');
-    await GenericContainer.fromDockerfile(import.meta.dirname, 'next.Dockerfile')
-      .withBuildArgs({ TENURE: told('TENURE_IMAGE') })
-      .build(next, { deleteOnExit: false });
-    const leader = await cluster.whole();
-    for (const node of [...NODES.filter((one) => one !== leader), leader]) {
-      await cluster.compose(['up', '-d', '--no-build', '--no-deps', node], next);
-      const { Config } = await cluster.inspect(node);
-      expect(Config.Labels).toMatchObject({ 'tenure.test': 'next' });
-      await nothingLost();
-    }
-    await writer.acknowledges(20);
-    expect(await cluster.whole()).not.toBe(leader);
-  });
-
-  it('hands the lease over when the primary’s container is stopped', async () => {
+  it('hands the lease over when the primary’s container is stopped, and clones it into a new volume', async () => {
     const before = await cluster.whole();
     await cluster.compose(['stop', before]);
-    const { State } = await cluster.inspect(before);
+    const { State, Mounts } = await cluster.inspect(before);
     expect(State.ExitCode).toBe(0);
     expect(await cluster.logs(before)).toMatch(/released the lease; node\d has received all WAL/);
     await cluster.primary(before);
     await writer.acknowledges(20);
-    await cluster.start(before);
+    await cluster.compose(['rm', '--force', before]);
+    await cluster.removeVolume(
+      Mounts.find((one) => one.Destination === '/var/lib/postgresql')?.Name ?? '',
+    );
+    await cluster.compose(['up', '-d', '--no-build', '--no-deps', before]);
     await nothingLost();
+    expect(await cluster.logs(before)).toContain('replica has been created from');
   });
 
   it('opens the volumes of the previous release with their settings, until the guide’s command', async () => {

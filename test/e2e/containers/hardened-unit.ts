@@ -41,8 +41,7 @@ export async function configure(
     name,
     restapi: { listen: `127.0.0.1:${restPort(port)}` },
     etcd3: { hosts: '127.0.0.1:2379' },
-    // A daemon that systemd starts again on a busy machine must be back before its lease ends.
-    bootstrap: { dcs: { ttl: 40, loop_wait: 1, retry_timeout: 10 }, initdb: ['data-checksums'] },
+    bootstrap: { dcs: { ttl: 30, loop_wait: 10, retry_timeout: 10 }, initdb: ['data-checksums'] },
     postgresql: {
       listen: `127.0.0.1:${port}`,
       data_dir: `/var/lib/postgresql/${name}`,
@@ -68,20 +67,30 @@ export async function configure(
 
 /** Waits until GET `path` of the daemon with PostgreSQL at `port` is 200. */
 export async function answers(machine: Machine, port: number, path: string): Promise<void> {
-  await waitFor(`${path} of ${port}`, 60_000, async (seen) => {
-    const { code, output } = await machine.type(
-      `tenure-health ${path} http://127.0.0.1:${restPort(port)}`,
-    );
-    seen(output);
-    return code === 0;
-  });
+  await waitFor(
+    `${path} of ${port}`,
+    60_000,
+    async (seen) => {
+      const { code, output } = await machine.type(
+        `tenure-health ${path} http://127.0.0.1:${restPort(port)}`,
+      );
+      seen(output);
+      return code === 0;
+    },
+    250,
+  );
 }
 
 /** Waits until the unit's journal has this text. */
 export async function says(machine: Machine, unit: string, text: string): Promise<void> {
-  await waitFor(`${JSON.stringify(text)} of ${unit}`, 60_000, async (seen) => {
-    const journal = await machine.run(`journalctl --no-pager -o cat -u ${unit}`);
-    seen(journal.slice(-1500));
-    return journal.includes(text);
-  });
+  await waitFor(
+    `${JSON.stringify(text)} of ${unit}`,
+    60_000,
+    async (seen) => {
+      const journal = await machine.run(`journalctl --no-pager -o cat -u ${unit}`);
+      seen(journal.slice(-1500));
+      return journal.includes(text);
+    },
+    250,
+  );
 }

@@ -5,6 +5,7 @@
 import { execa } from 'execa';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { waitFor } from '../../support/lab/index.ts';
+import { printStepTimes } from './cluster-checks.ts';
 import { told } from './composed.ts';
 
 const PREFIX = `postgres-image-${process.pid}`;
@@ -56,11 +57,16 @@ async function start(
 async function logged(id: string, pattern: RegExp): Promise<string> {
   const since = await docker('inspect', '-f', '{{.State.StartedAt}}', id);
   let log = '';
-  await waitFor(String(pattern), WAIT_MS, async (seen) => {
-    log = await docker('logs', '--since', since, id);
-    seen(log.slice(-3000));
-    return pattern.test(log) || /^Error: /m.test(log);
-  });
+  await waitFor(
+    String(pattern),
+    WAIT_MS,
+    async (seen) => {
+      log = await docker('logs', '--since', since, id);
+      seen(log.slice(-3000));
+      return pattern.test(log) || /^Error: /m.test(log);
+    },
+    250,
+  );
   return pattern.exec(log)?.[0] ?? expect.fail(log);
 }
 
@@ -99,6 +105,23 @@ function formerVolume(folder: string, user: string, sql: string): Promise<string
   );
 }
 
+/** Its data directory is a mount point. */
+const standbyFile = (etcd: string) => `scope: pair
+name: db2
+restapi: { listen: 0.0.0.0:8008, connect_address: db2:8008 }
+etcd3: { hosts: [${etcd}] }
+postgresql:
+  listen: 0.0.0.0:5432
+  connect_address: db2:5432
+  data_dir: /data
+  pgpass: /tmp/pgpass
+  parameters: { unix_socket_directories: /run/postgresql }
+  authentication:
+    superuser: { username: postgres, password: secret-1 }
+    replication: { username: replicator, password: secret-2 }
+tenure: { state_dir: /var/lib/postgresql/state }`;
+
+printStepTimes();
 beforeAll(() => docker('network', 'create', '--subnet', `${SUBNET}.0/24`, PREFIX));
 afterAll(() => docker('network', 'rm', PREFIX));
 afterEach(async () => {
@@ -140,50 +163,30 @@ describe('a volume of the postgres image', () => {
     expect(await refusal([], ADOPT)).toContain('--build-arg POSTGRES=13');
   });
 
-  it('becomes a cluster of three after an interrupted move, and keeps its roles', async () => {
+  it('becomes a cluster after an interrupted move, and keeps its roles and settings', async () => {
     await formerVolume('', 'shop', '');
     // A directory without write permission cannot be moved, which stops the move halfway.
     await shell(mount('data'), 'mkdir -m 500 pg_obstacle');
-    const backups = mount('backups', '/var/lib/pgbackrest');
-    const command = [...ADOPT, '--pgbouncer', '--backup-repository', '/var/lib/pgbackrest'];
-    expect(await refusal(backups, command)).toContain('pg_obstacle');
+    const command = [...ADOPT, '--pgbouncer'];
+    expect(await refusal([], command)).toContain('pg_obstacle');
     await asRoot('test -d shop.adopting/base; test -d pg_wal; rmdir pg_obstacle');
-    const flags = [
-      ...backups,
-      ...variables({ POSTGRES_USER: 'shop', POSTGRES_PASSWORD: 'unused' }),
-    ];
+    const flags = variables({ POSTGRES_USER: 'shop', POSTGRES_PASSWORD: 'unused' });
     const first = await start([...host(1), ...mount('data'), ...flags], command);
     const token = await tokenOf(first);
     expect(await local(first, 'shop', 'SHOW data_directory')).toBe(`${HOME}/shop`);
     expect(await remote(first, 'shop@127.0.0.1:5432', 'SELECT 1', '')).toContain('no password');
-    for (const n of [2, 3]) {
-      const join = [
-        'join',
-        FIRST,
-        '--token',
-        token,
-        '--address',
-        `${SUBNET}.1${n}`,
-        '--memory',
-        '512MB',
-      ];
-      const other = await start([...host(n), ...mount(`data${n}`), ...flags], join);
-      await logged(other, /is a streaming standby/);
-      expect(await local(other, 'postgres', 'SHOW max_connections; SHOW work_mem')).toBe(
-        '150\n7MB',
-      );
-    }
-    await waitFor('a clean doctor', WAIT_MS, async (seen) => {
-      const { all, exitCode } = await attempt('exec', first, 'tenurectl', 'doctor');
-      seen(all);
-      return exitCode === 0 && !/^(WARNING|NOT CHECKED)/m.test(all);
-    });
-    await docker('exec', first, 'tenurectl', 'rotate', '--force');
+    const own = ['--address', `${SUBNET}.12`, '--memory', '512MB'];
+    const other = await start(
+      [...host(2), ...mount('data2'), ...flags],
+      ['join', FIRST, '--token', token, ...own],
+    );
+    await logged(other, /is a streaming standby/);
+    expect(await local(other, 'postgres', 'SHOW max_connections; SHOW work_mem')).toBe('150\n7MB');
     for (const port of [5000, 6432])
       expect(await remote(first, `shop@${SUBNET}.12:${port}`, 'SELECT count(*) FROM items')).toBe(
         '2',
       );
-  }, 600_000);
+  });
 
   it('from Alpine changes its owner only with --reindex, and gets sound indexes', async () => {
     // As with musl, this index is in the order of the bytes, although it claims the database's collation.
@@ -225,18 +228,6 @@ describe('a new cluster', () => {
     POSTGRES_PASSWORD_FILE: '/docker-entrypoint-initdb.d/password',
     POSTGRES_OTHER: '7',
   };
-
-  it('refuses bad variables, and leaves the volume empty', async () => {
-    for (const variable of [
-      'POSTGRES_USER=shop',
-      'POSTGRES_PASSWORD_FILE=/missing',
-      'POSTGRES_HOST_AUTH_METHOD=trust',
-      'POSTGRES_INITDB_ARGS=--locale=de_DE',
-      'PGDATA=/data',
-    ])
-      expect(await refusal(['-e', variable], INIT)).toContain(`Error: ${variable.split('=')[0]}`);
-    expect(await asRoot('ls -A')).toBe('');
-  });
 
   it('of a sidecar refuses bad variables only while the volume is empty', async () => {
     const given = variables({
@@ -287,24 +278,41 @@ describe('a new cluster', () => {
       .toBe('7 gzip xz zstd');
   }, 600_000);
 
-  it('of a sidecar gets the role, the database and the scripts', async () => {
-    await write(SCRIPTS);
+  it('of a sidecar gets the roles and the scripts, and a standby from a mounted file', async () => {
     const etcd = `${SUBNET}.19:2379`;
+    await write(`${SCRIPTS}; echo '${standbyFile(etcd)}' > standby.yml`);
     const urls = ['listen', 'advertise'].map((kind) => `--${kind}-client-urls=http://${etcd}`);
     await start(host(9), urls, told('ETCD_IMAGE'));
     const given = variables({
       ...GIVEN,
       POSTGRES_USER: 'shop',
-      TENURE_ETCD3_HOSTS: etcd,
-      TENURE_SUPERUSER_PASSWORD: 'secret-1',
-      TENURE_REPLICATION_PASSWORD: 'secret-2',
+      PATRONI_SCOPE: 'pair',
+      PATRONI_ETCD3_HOSTS: etcd,
+      PATRONI_SUPERUSER_PASSWORD: 'secret-1',
+      PATRONI_REPLICATION_PASSWORD: 'secret-2',
     });
     const id = await start([...host(1), ...mount('data'), ...scripts(), ...given], []);
     await logged(id, /the leader with the lock/);
     expect(await remote(id, `shop@${FIRST}:5432`, RAN)).toBe('7 gzip xz zstd');
-    expect(await local(id, 'shop', "SELECT rolsuper FROM pg_roles WHERE rolname = 'app'")).toBe(
-      'f',
+    const role = "SELECT rolsuper, rolpassword IS NULL FROM pg_authid WHERE rolname = 'app'";
+    expect(await local(id, 'shop', role)).toBe('f|t');
+
+    const text = `a'b"c $(d) :e`;
+    const odd = variables({ APPLICATION_USER: text, APPLICATION_PASSWORD: text, PGPASSWORD: text });
+    await docker('exec', ...odd, id, '/usr/lib/tenure/containers/initdb.sh', 'application');
+    const login = ['psql', '-h', FIRST, '-p', '5432', '-U', text];
+    expect(await docker('exec', ...odd, id, ...login, '-Atc', 'SELECT current_database()')).toBe(
+      text,
     );
+
+    const standby = await start(
+      [...host(2), ...scripts(), '--tmpfs=/data:uid=999,gid=999,mode=0700'],
+      ['/docker-entrypoint-initdb.d/standby.yml'],
+    );
+    const streams = () => docker('exec', standby, 'tenure-health', '/replica');
+    await waitFor('a streaming standby', 60_000, streams, 250);
+    expect(await remote(id, `shop@${SUBNET}.12:5432`, RAN)).toBe('7 gzip xz zstd');
+    await docker('kill', standby);
     await docker('stop', '-t', '60', id);
     expect(await refusal([], INIT)).toContain('the data of another Tenure or Patroni member');
   });

@@ -1,12 +1,15 @@
 /** deploy/systemd with a real systemd: start, reload, crash, stop; and Debian's own service beside it. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { waitFor } from '../../support/lab/index.ts';
+import { printStepTimes } from './cluster-checks.ts';
 import { answers, configure, createMachine, says } from './hardened-unit.ts';
 import type { Machine } from './machines.ts';
 
 const A = 5432;
 const B = 5433;
 const C = 5434;
+
+printStepTimes();
 
 describe('tenure@.service, hardened', () => {
   let machine: Machine;
