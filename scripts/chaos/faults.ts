@@ -1,4 +1,4 @@
-/** The faults of a lab cluster. Chaos, takeovers, the drill and the routing benchmark choose from them by name. */
+/** The faults of a lab cluster. The presets and the benchmarks choose from them by name. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { findGuards } from '../../src/fence/guard-start.ts';
@@ -50,7 +50,12 @@ export function pick<T>(list: readonly T[], amount: number): T {
   return found;
 }
 
+const cutFromMembers = cutting((network, target) =>
+  network.isolate(target.node.name, elsewhere(target)),
+);
+
 const FAULTS = {
+  none: () => () => {},
   switchover: async ({ node }) => {
     await node.switchOver(REQUEST_MS);
     return () => {};
@@ -80,14 +85,8 @@ const FAULTS = {
     await node.killEverything();
     return () => restart(node);
   },
-  'node stopped': ({ site, node }) => {
-    const thaw = node.freeze();
-    return () => {
-      const from = performance.now();
-      thaw();
-      site.thaws?.push({ node: node.name, from, until: performance.now() });
-    };
-  },
+  // A slow machine: its kernel still accepts connections, so the others wait for hang_timeout or the lease.
+  'node stopped': standStill,
   'etcd member killed': async (target) => {
     const member = etcdMember(target);
     await member.kill();
@@ -141,9 +140,32 @@ const FAULTS = {
     await machines.cutPower(node);
     return () => machines.restorePower(node);
   },
-  'machine cut from members': cutting((network, target) =>
-    network.isolate(target.node.name, elsewhere(target)),
-  ),
+  // A paused virtual machine: its network is silent too, and it resumes with all its processes.
+  'machine frozen': async (target) => {
+    const { site, node } = target;
+    const away = elsewhere(target);
+    await networkOf(site).unplug(node.name);
+    const resumeNode = standStill(target);
+    const resumeEtcd = stopped(
+      site.cluster.etcd.members.filter(({ name }) => !away.includes(name)),
+    );
+    return async () => {
+      await networkOf(site).plugIn(node.name);
+      await Promise.all([resumeEtcd(), resumeNode()]);
+    };
+  },
+  'machine cut from members': cutFromMembers,
+  // A planted defect: the old primary goes on answering.
+  'machine cut from members, and not suspended': async (target) => {
+    const undo = await cutFromMembers(target);
+    const timer = setInterval(() => {
+      for (const one of target.node.postgresProcesses()) signalProcess(one, 'SIGCONT');
+    }, 100).unref();
+    return () => {
+      clearInterval(timer);
+      return undo();
+    };
+  },
   'machine cut from members and clients': cutting((network, target) =>
     network.isolate(target.node.name, [...elsewhere(target), CLIENTS]),
   ),
@@ -163,6 +185,15 @@ const FAULTS = {
     };
   },
 } satisfies Record<string, (target: Target) => Promise<Undo> | Undo>;
+
+function standStill({ site, node }: Target): Undo {
+  const thaw = node.freeze();
+  return () => {
+    const from = performance.now();
+    thaw();
+    site.thaws?.push({ node: node.name, from, until: performance.now() });
+  };
+}
 
 /** Cuts a node's links to etcd, which also works on the loopback. */
 function fromEtcd(

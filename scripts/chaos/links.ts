@@ -1,6 +1,7 @@
 /**
  * Between each node and each member of etcd where there are no networks to cut: a TCP proxy that can hold
  * back what goes through it, in either direction. Silently, as a network does: connections stay as they are.
+ * Unlike a cut network it accepts new connections, so it must not stand between nodes, which would take a cut for a slow machine.
  */
 import {
   type AddressInfo,

@@ -1,4 +1,4 @@
-/** Clients whose serializable transactions read lists and append to them, and the record of what they were told. */
+/** Clients that read lists, or append to them in serializable transactions, and the record of what they were told. */
 import type pg from 'pg';
 import { sendCancelRequest } from '../../test/support/lab/cancel.ts';
 import { ClientLoop } from '../../test/support/lab/client-loop.ts';
@@ -15,6 +15,12 @@ const LISTS = 4;
 const LIFETIME_MS = 20_000;
 /** Shorter than any takeover_after, so that commits are cancelled before a cut-off primary falls silent. */
 const TIMEOUT_MS = 400;
+
+/**
+ * A serializable read can fail for as long as a commit waits for a standby, which would hide a cut-off primary that still
+ * answers. Standbys refuse READ WRITE, as they refuse SERIALIZABLE.
+ */
+const READER_LEVEL = 'REPEATABLE READ, READ WRITE';
 
 /** `append with timeout` cancels its statement, as a driver does. */
 export type Habit = 'read' | 'append' | 'append with timeout';
@@ -98,7 +104,7 @@ export class Lists {
     const other = first + ((this.#count + 1) % LISTS);
     const [from, to] = habit === 'read' ? [first, first + LISTS - 1] : [other, other];
     const statements = [
-      'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE',
+      `SET TRANSACTION ISOLATION LEVEL ${habit === 'read' ? READER_LEVEL : 'SERIALIZABLE'}`,
       `SELECT ${COLUMNS} FROM (SELECT id, coalesce(elements, '{}') AS elements
          FROM generate_series(${from}, ${to}) id LEFT JOIN lists USING (id)) found`,
       `INSERT INTO lists VALUES (${append.list}, '{${append.element}}') ON CONFLICT (id)

@@ -1,144 +1,78 @@
 /**
- * npm run chaos: a cluster of three nodes and three etcd members under random faults of processes,
- * network, disks and clocks, with clients that write all the time. At the end the first base backup is
- * restored from the WAL archive and compared with the leader. Exit code 1 when a guarantee was broken,
- * and 75 when the cluster only recovered late.
+ * The driver of `npm run chaos`, `drill`, `takeovers` and `overload`: it starts a preset's cluster with clients that write
+ * all the time, and plays the preset's faults. Exit code 1 when a guarantee was broken, and 75 when the cluster only
+ * recovered late or without the expected takeover.
  */
-import { join } from 'node:path';
-import { parseArgs } from 'node:util';
-import { WalArchive } from '../../test/support/lab/archive.ts';
+import { messageOf } from '../../src/base/errors.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
-import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
+import { saveLogs } from '../lib/logs.ts';
+import { oneOf } from '../lib/options.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
+import { readOrExit } from '../lib/usage.ts';
+import { startBusy } from './busy.ts';
+import { checkEnd } from './final-checks.ts';
 import { showDaemonLogs } from './logs.ts';
-import { isSynchronous, MODES, type Mode } from './modes.ts';
-import { checkRestore } from './restore.ts';
-import { type Played, play } from './round.ts';
+import { chaos } from './presets/chaos.ts';
+import { drill } from './presets/drill.ts';
+import { overload } from './presets/overload.ts';
+import { takeovers } from './presets/takeovers.ts';
+import { roundLine, totals } from './report.ts';
+import { play, type Round } from './round.ts';
 import { Scene } from './scene.ts';
-import { kindsFor, plan } from './schedule.ts';
 import { exitCode } from './verdict.ts';
 
-const HELP = `usage: npm run chaos -- [OPTIONS]
-  --minutes M     stop injecting faults after this time (default 5)
-  --seed S        seed of the fault schedule, a whole number (default 1)
-  --mode MODE     ${MODES.join(', ')} (default ${MODES[0]})
-  --faults N      inject at most N faults
-  --out FILE      append the result of each fault to FILE as a line of JSON
-  --logs FOLDER   after a violation, copy the daemons' logs there
-  --machines      operate the tutorial's cluster instead; see --machines --help`;
+const PRESETS = { chaos, drill, takeovers, overload };
+const NAMES = Object.keys(PRESETS) as (keyof typeof PRESETS)[];
 
-function fail(message: string): never {
-  console.error(`${message}\n${HELP}`);
-  process.exit(2);
-}
+const args = process.argv.slice(2);
+const given = args[0]?.startsWith('--preset=') ? args.shift()?.split('=')[1] : undefined;
+const name = readOrExit(
+  () => oneOf('NAME', NAMES, '').read(given ?? 'chaos'),
+  'usage: main.ts [--preset=NAME] [OPTIONS]',
+);
+const preset = PRESETS[name](args);
+const { out, logs, busy, seed = 1, json } = preset.options;
+/** With --json, standard output is for the results alone. */
+const say = json ? console.error : console.log;
 
-function parsed() {
+async function drive(lab: Lab, stopped: AbortSignal): Promise<number> {
+  say(`${preset.title}: starting the cluster …`);
+  const scene = await Scene.start(lab, preset.setup).catch((error: unknown) => {
+    if (!stopped.aborted) console.error(saveLogs(lab, logs, `${preset.label}-start`));
+    throw error;
+  });
+  say(`up after ${process.uptime().toFixed(1)} s, ${scene.placement}`);
+  const rounds: Round[] = [];
+  const fail = (violations: readonly string[], number: number): void => {
+    for (const violation of violations)
+      console.error(`VIOLATION (${preset.title}, round ${number}): ${violation}`);
+    showDaemonLogs(scene.cluster, undefined);
+    console.error(saveLogs(lab, logs, `${preset.label}-${number}`));
+  };
+  let completed = true;
   try {
-    return parseArgs({
-      options: {
-        minutes: { type: 'string', default: '5' },
-        seed: { type: 'string', default: '1' },
-        mode: { type: 'string', default: MODES[0] },
-        faults: { type: 'string' },
-        out: { type: 'string' },
-        logs: { type: 'string' },
-        summary: { type: 'boolean', default: false },
-        help: { type: 'boolean', default: false },
-      },
-      allowPositionals: true,
-    });
+    await preset.prepare?.(scene);
+    const stopBusy = await startBusy(busy, { seed, say });
+    for await (const one of preset.cases(scene, rounds)) {
+      const round = await play(scene, one, rounds.length);
+      rounds.push(round);
+      if (out !== undefined) appendResult(out, { seed, ...round, ...preset.fields?.(rounds) });
+      say(roundLine(round));
+      if (round.violations.length > 0) fail(round.violations, round.number);
+      if (round.healedMs === null) break;
+    }
+    stopBusy();
+    if (rounds.at(-1)?.healedMs !== null) await checkEnd(scene, say);
   } catch (error) {
-    return fail((error as Error).message);
+    if (stopped.aborted) return 1;
+    completed = false;
+    fail([messageOf(error)], rounds.length);
   }
-}
-
-const { values } = parsed();
-if (values.help) {
-  console.log(HELP);
-  process.exit(0);
-}
-if (values.summary) {
-  console.error('--summary has no effect: each run reports its own totals');
-  process.exit(0);
-}
-
-const number = (name: 'minutes' | 'seed' | 'faults', fallback: number): number => {
-  const text = values[name];
-  if (text === undefined) return fallback;
-  const value = Number(text);
-  return value > 0 && (name === 'minutes' || Number.isSafeInteger(value))
-    ? value
-    : fail(`--${name}: found "${text}"; allowed: a number greater than 0`);
-};
-const minutes = number('minutes', 5);
-const seed = number('seed', 1);
-const faults = number('faults', Number.POSITIVE_INFINITY);
-const mode: Mode =
-  MODES.find((one) => one === values.mode) ??
-  fail(`--mode: found "${values.mode}"; allowed: ${MODES.join(', ')}`);
-const { out } = values;
-const namespaces = hasNamespaces();
-
-async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
-  const kinds = kindsFor(namespaces ? 'namespaces' : 'loopback');
-  const network = namespaces ? await Network.create(Scene.members()) : null;
-  const archive = new WalArchive(lab);
-  const scene = await Scene.start(lab, mode, network, archive);
-  console.log(
-    `${mode}, seed ${seed}; ${namespaces ? 'one network namespace per member' : 'on the loopback interface'}`,
-  );
-  const end = performance.now() + minutes * 60_000;
-  const played: Played[] = [];
-  while (performance.now() < end && played.length < faults && !stopped.aborted) {
-    const fault = plan(seed, played.length, kinds);
-    const result = await play(scene, fault);
-    played.push(result);
-    if (out !== undefined) appendResult(out, { seed, ...result });
-    tell(result);
-    if (result.violations.length > 0) showLogs(scene, result);
-    if (result.healedMs === null) break;
-  }
-  const violations = played.flatMap((one) => one.violations);
-  let restored = true;
-  if (!stopped.aborted && played.at(-1)?.healedMs !== null) {
-    await checkRestore(scene, archive).then(console.log, (error: Error) => {
-      restored = false;
-      violations.push(error.message);
-      showLogs(scene, { violations: [error.message], number: played.length });
-    });
-  }
-  const sum = (field: 'acknowledged' | 'lost'): number =>
-    played.reduce((total, one) => total + one[field], 0);
-  const outageMs = Math.max(0, ...played.map((one) => one.outageMs));
-  console.log(
-    `${sum('acknowledged')} writes acknowledged, ${sum('lost')} lost; longest outage ${outageMs} ms`,
-  );
-  if (isSynchronous(mode)) console.log(scene.lists.summary);
-  console.log(`${played.length} faults, ${violations.length} violations (${mode}, seed ${seed})`);
-  return exitCode(played, restored);
-}
-
-function tell(one: Played): void {
-  const healed = one.healedMs === null ? 'not recovered' : `recovered in ${one.healedMs} ms`;
-  const lost =
-    one.lost === 0 ? '' : `, ${one.lost} lost (${one.lostBytes} bytes, ${one.lostMs} ms)`;
-  const excused =
-    one.excused === 0 ? '' : `, ${one.excused} by a second node just after it was unfrozen`;
-  console.log(
-    `${one.number} ${one.kind}, ${one.on}, ${one.durationMs} ms: outage ${one.outageMs} ms, ${healed}, ${one.acknowledged} acknowledged${lost}${excused}`,
-  );
-}
-
-function showLogs(
-  scene: Scene,
-  { violations, number: which }: Pick<Played, 'violations' | 'number'>,
-): void {
-  for (const violation of violations) {
-    console.error(`VIOLATION (${mode}, seed ${seed}, fault ${which}): ${violation}`);
-  }
-  showDaemonLogs(scene.cluster, values.logs && join(values.logs, `${mode}-${seed}-${which}`));
+  for (const line of preset.summary?.(rounds) ?? []) console.log(line);
+  for (const line of totals(scene, rounds, completed)) say(line);
+  return exitCode(rounds, completed);
 }
 
 if (out !== undefined) mustBeWritable('--out', out);
-await runScript(chaos);
+await runScript(drive);

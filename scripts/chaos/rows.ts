@@ -10,6 +10,9 @@ import { loopOptions, type Target, watchingWarnings } from './target.ts';
 export const TABLE = 'chaos';
 export const CREATE_TABLE = `CREATE TABLE IF NOT EXISTS ${TABLE} (writer text NOT NULL, id bigint NOT NULL, PRIMARY KEY (writer, id))`;
 
+export const keyOf = ({ writer, id }: Pick<Acknowledgement, 'writer' | 'id'>): string =>
+  `${writer} ${id}`;
+
 const INSERT = `INSERT INTO ${TABLE} (writer, id) VALUES ($1, $2) RETURNING
   host(inet_server_addr()) || ':' || inet_server_port() AS server,
   substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) AS timeline,
@@ -37,7 +40,8 @@ export function writeRows(
     insert: (client, id) =>
       watchingWarnings(client, async (wasWarned) => {
         const values = [target.name, id];
-        const [row] = (await client.query<Row>({ name: 'chaos', text: INSERT, values })).rows;
+        const statement = { ...(!target.pooled && { name: 'chaos' }), text: INSERT, values };
+        const [row] = (await client.query<Row>(statement)).rows;
         if (row === undefined) throw new Error('an insert without a row');
         if (wasWarned()) return null;
         return {

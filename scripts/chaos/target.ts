@@ -7,7 +7,7 @@ const CONNECT_MS = 500;
 const RETRY_MS = 20;
 /** A standby says no at once: it is asked again, on the same connection, after this time. */
 const REFUSED_MS = 50;
-/** A write or a serializable transaction on a standby, a serialization failure, and a cancelled statement. */
+/** A write, or a serializable or read-write transaction, on a standby, a serialization failure, and a cancelled statement. */
 const REFUSALS: readonly unknown[] = ['25006', '0A000', '40001', '57014'];
 
 export interface Target {
@@ -18,6 +18,8 @@ export interface Target {
   readonly everyMs: number;
   /** A statement without an answer after this time is abandoned; what became of it is unknown. */
   readonly statementMs: number;
+  /** The port is PgBouncer's: wait out its pauses, and prepare no named statement. */
+  readonly pooled?: boolean;
   /** Logs in, if the lab's account does not apply. */
   readonly open?: () => Promise<pg.Client>;
   /** The pause after any failure, ms. */
@@ -26,7 +28,8 @@ export interface Target {
 
 export function loopOptions(target: Target): LoopOptions<pg.Client> {
   const { host, port, everyMs, statementMs, open, retryMs = 0 } = target;
-  const login = { host, port, connectMs: CONNECT_MS, statementMs, applicationName: 'chaos' };
+  const connectMs = target.pooled ? statementMs : CONNECT_MS;
+  const login = { host, port, connectMs, statementMs, applicationName: 'chaos' };
   return {
     open: open ?? (() => connect(login)),
     close: disconnect,

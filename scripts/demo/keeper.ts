@@ -1,7 +1,7 @@
 /** Starts a daemon again some time after it ended, as an init system would. */
 import type { Cluster, Node } from '../../test/support/lab/index.ts';
 
-/** Milliseconds: long enough that a lease of 5 s runs out first and the failover is seen. */
+/** Long enough to see a takeover. A PostgreSQL that has lost only its daemon keeps running, because its lease lasts longer. */
 export const RESTART_AFTER_MS = 15_000;
 
 export class Keeper {

@@ -3,6 +3,7 @@
  * type. Ctrl-C ends everything.
  */
 
+import { INITIAL_SETTINGS } from '../../src/machines/daemon/config.ts';
 import {
   ACCOUNTS,
   Cluster,
@@ -12,20 +13,18 @@ import {
   SteadyWriter,
 } from '../../test/support/lab/index.ts';
 import { runScript } from '../../test/support/lab/script.ts';
-import { Options } from '../lib/options.ts';
+import { number, parseOptions } from '../lib/options.ts';
+import { clusterOptions, demoCluster } from '../lib/settings.ts';
 import { Keeper, RESTART_AFTER_MS } from './keeper.ts';
 import { openScreen } from './screen.ts';
 import { changeLine, commented, hints, leaseLine, look, memberTable, writerLine } from './view.ts';
 
-const options = Options.parse(
-  'npm run demo -- [OPTIONS]',
-  { seconds: 'string' },
-  '  --seconds N        exit N seconds after the cluster is up (default: run until Ctrl-C)',
-);
+const { seconds, ...chosen } = parseOptions('npm run demo --', process.argv.slice(2), {
+  seconds: number('exit N seconds after the cluster is up (default: run until Ctrl-C)'),
+  ...clusterOptions(INITIAL_SETTINGS.ttl),
+});
 
-const seconds = options.number('seconds');
-const clusterOptions = options.demoCluster();
-
+const ADMIN = { username: 'admin', password: 'secret' };
 /** Milliseconds the cluster may take to come up. */
 const START_DEADLINE_MS = 60_000;
 /** Milliseconds between two looks. */
@@ -44,6 +43,7 @@ function introduction(cluster: Cluster, lab: Lab): string[] {
       .slice(0, 2)
       .map(({ restPort }) => `http://127.0.0.1:${restPort}/ui`)
       .join(' or ')}`,
+    `  Its actions need the login ${ADMIN.username}, with the password ${ADMIN.password}.`,
     'Connect (from another terminal):',
     commented(`  ${psql(primary)}`, 'the primary', 62),
     commented(`  ${psql(cluster.pgbouncer.port)}`, 'via PgBouncer', 62),
@@ -124,7 +124,10 @@ async function demo(lab: Lab, stopped: AbortSignal): Promise<number> {
     'Starting etcd, three nodes (each PostgreSQL with its daemon), HAProxy and PgBouncer …',
   );
   const started = performance.now();
-  const cluster = await Cluster.create(lab, clusterOptions);
+  const cluster = await Cluster.create(lab, {
+    ...demoCluster(chosen),
+    config: { restapi: { authentication: ADMIN } },
+  });
   await cluster.startDaemons();
   try {
     await comeUp(cluster, stopped);

@@ -1,90 +1,77 @@
-/** The command-line options that demo, drill and overload share. */
+/** The command line of the demo and the fault runs. Each option is declared once, with its help and its values. */
 import { parseArgs } from 'node:util';
-import type { ClusterOptions } from '../../test/support/lab/index.ts';
-import { QUORUM_WITH_TAKEOVER } from './takeover.ts';
+import { messageOf } from '../../src/base/errors.ts';
+import { readOrExit } from './usage.ts';
 
-type Kinds = Readonly<Record<string, 'string' | 'boolean'>>;
+interface Option<T> {
+  /** How the help names the value. A flag has none. */
+  readonly value?: string;
+  readonly help: string;
+  /** @throws Error the text is not allowed */
+  read(text: string): T;
+}
 
-const CLUSTER_KINDS = {
-  ttl: 'string',
-  'loop-wait': 'string',
-  'retry-timeout': 'string',
-  daemon: 'string',
-  help: 'boolean',
-} as const satisfies Kinds;
+type Options = Readonly<Record<string, Option<unknown>>>;
+export type Values<O extends Options> = { readonly [K in keyof O]?: ReturnType<O[K]['read']> };
 
-const CLUSTER_HELP = `  --ttl N            seconds a lease lasts without renewal (default 5)
-  --loop-wait N      seconds between the HA cycles of an idle daemon (default 1)
-  --retry-timeout N  seconds until an unresponsive etcd or PostgreSQL counts as failed (default 2)
-  --daemon CMD       start this command with the configuration file instead of bin/tenure
-  --help             show this help`;
+export const flag = (help: string): Option<true> => ({ help, read: () => true });
 
-export class Options {
-  readonly #values: Readonly<Record<string, string | boolean | undefined>>;
+export const text = (value: string, help: string): Option<string> => ({
+  value,
+  help,
+  read: String,
+});
 
-  private constructor(values: Readonly<Record<string, string | boolean | undefined>>) {
-    this.#values = values;
-  }
+function refuse(found: string, allowed: string): never {
+  throw new Error(`found "${found}"; allowed: ${allowed}`);
+}
 
-  /** Parses process.argv; ends the process after --help (0) or with what is wrong (2). */
-  static parse(usage: string, kinds: Kinds, help: string): Options {
-    const all: Kinds = { ...kinds, ...CLUSTER_KINDS };
-    const options = Object.fromEntries(Object.entries(all).map(([name, type]) => [name, { type }]));
-    try {
-      const { values } = parseArgs({ options, strict: true, allowPositionals: false });
-      const parsed = new Options(values as Readonly<Record<string, string | boolean>>);
-      if (parsed.flag('help')) {
-        console.log(`usage: ${usage}\n${help}\n${CLUSTER_HELP}`);
-        process.exit(0);
-      }
-      return parsed;
-    } catch (error) {
-      console.error(`${(error as Error).message}\nusage: ${usage}\n${help}\n${CLUSTER_HELP}`);
-      process.exit(2);
+const numeric =
+  (allowed: string, isValid: (value: number) => boolean) =>
+  (help: string): Option<number> => ({
+    value: 'N',
+    help,
+    read: (found) =>
+      Number(found) > 0 && isValid(Number(found)) ? Number(found) : refuse(found, allowed),
+  });
+
+export const number = numeric('a number greater than 0', Number.isFinite);
+export const wholeNumber = numeric('a whole number greater than 0', Number.isSafeInteger);
+
+export const oneOf = <T>(value: string, choices: readonly T[], help: string): Option<T> => ({
+  value,
+  help,
+  read: (found) => choices.find((one) => `${one}` === found) ?? refuse(found, choices.join(', ')),
+});
+
+/** Ends the process after `--help` (0), or with what is wrong (2). @param notes follow the options in the help */
+export function parseOptions<O extends Options>(
+  command: string,
+  args: readonly string[],
+  options: O,
+  notes = '',
+): Values<O> {
+  const all = Object.entries({ ...options, help: flag('show this help') });
+  const lines = all.map(
+    ([name, { value = '', help }]) => `  --${`${name} ${value}`.padEnd(17)}${help}`,
+  );
+  const usage = [`usage: ${command} [OPTIONS]`, ...lines, notes].join('\n').trimEnd();
+  const types = all.map(
+    ([name, { value }]) => [name, { type: value ? 'string' : 'boolean' }] as const,
+  );
+  return readOrExit(() => {
+    const { values } = parseArgs({ args: [...args], options: Object.fromEntries(types) });
+    if (values.help) {
+      console.log(usage);
+      process.exit(0);
     }
-  }
-
-  flag(name: string): boolean {
-    return this.#values[name] === true;
-  }
-
-  /** A positive number; undefined when the option is not given. Ends the process (2) when it is none. */
-  number(name: string): number | undefined {
-    const text = this.#values[name];
-    if (typeof text !== 'string') return undefined;
-    const value = Number(text);
-    if (Number.isFinite(value) && value > 0) return value;
-    console.error(`--${name}: found "${text}"; allowed: a number greater than 0`);
-    return process.exit(2);
-  }
-
-  /** Undefined when the option is not given. */
-  text(name: string): string | undefined {
-    const value = this.#values[name];
-    return typeof value === 'string' ? value : undefined;
-  }
-
-  /** False with --daemon: another daemon may support neither quorum mode nor takeover. */
-  get ownDaemon(): boolean {
-    return this.text('daemon') === undefined;
-  }
-
-  /** For the demo and the drill: with PgBouncer and, for bin/tenure, quorum mode with takeover. */
-  demoCluster(): ClusterOptions {
-    const plain = this.cluster();
-    const dcs = { ...plain.dcs, ...(this.ownDaemon && QUORUM_WITH_TAKEOVER) };
-    return { ...plain, dcs, pgbouncer: true, haproxyOptions: { httpchk: !this.ownDaemon } };
-  }
-
-  cluster(): ClusterOptions {
-    const daemon = this.#values.daemon;
-    return {
-      dcs: {
-        ttl: this.number('ttl') ?? 5,
-        loop_wait: this.number('loop-wait') ?? 1,
-        retry_timeout: this.number('retry-timeout') ?? 2,
-      },
-      ...(typeof daemon === 'string' ? { daemon: daemon.split(' ') } : {}),
-    };
-  }
+    const read = Object.entries(values).map(([name, found]) => {
+      try {
+        return [name, options[name]?.read(String(found))];
+      } catch (error) {
+        throw new Error(`--${name}: ${messageOf(error)}`);
+      }
+    });
+    return Object.fromEntries(read) as Values<O>;
+  }, usage);
 }

@@ -1,6 +1,7 @@
 /** The rows that the cluster must have: all acknowledged ones, less those whose loss a plan announced. No I/O. */
 import { twoPrimaries } from '../checker.ts';
 import type { Acknowledgement } from '../history.ts';
+import { keyOf } from '../rows.ts';
 
 /** A plan may give its time in whole seconds. */
 const PRECISION_MS = 1000;
@@ -10,9 +11,6 @@ const ANNOUNCEMENTS = [
   /Every transaction committed since the \w+ \((.*?)\) will be lost/,
   /Any commit after (.*? UTC).*\n.* is NOT known to hold/,
 ];
-
-export const keyOf = ({ writer, id }: Pick<Acknowledgement, 'writer' | 'id'>): string =>
-  `${writer} ${id}`;
 
 /** The time after which a plan gives up commits, in epoch ms. */
 export function announcedLoss(output: string): number | undefined {

@@ -122,8 +122,7 @@ export function parseStep(text: string): Step {
         ...step,
         fault: { kind, on, at: start, seconds: seconds === 'lasting' ? seconds : Number(seconds) },
       };
-    } else
-      throw new Error(`--steps: found "${text}"; allowed: an operation, a fault, or one of each`);
+    } else throw new Error(`found "${text}"; allowed: an operation, a fault, or one of each`);
   }
   return step;
 }

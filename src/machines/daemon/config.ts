@@ -23,6 +23,15 @@ const NEW_PARAMETERS = {
 
 export const FAST_FAILOVER = { takeover_after: '1s', standby_timeout: '2s', hang_timeout: '10s' };
 
+/** The dynamic settings of a new cluster that decide on failovers. */
+export const INITIAL_SETTINGS = {
+  ttl: 30,
+  loop_wait: 10,
+  retry_timeout: 10,
+  synchronous_mode: 'quorum',
+  tenure: FAST_FAILOVER,
+};
+
 export const POSTGRESQL_COMMENT =
   'Change pg_hba and parameters with tenurectl edit-config. A key set here overrides that on this machine.';
 
@@ -104,12 +113,9 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
   );
   return {
     dcs: {
-      ttl: 30,
-      loop_wait: 10,
-      retry_timeout: 10,
-      synchronous_mode: 'quorum',
+      ...INITIAL_SETTINGS,
       tenure: {
-        ...FAST_FAILOVER,
+        ...INITIAL_SETTINGS.tenure,
         pgbouncer: machine.cluster.pgbouncer,
         ...initialAccess(machine),
       },

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { trends } from '../../../scripts/chaos/machines/growth.ts';
-import { announcedLoss, keyOf, Ledger } from '../../../scripts/chaos/machines/ledger.ts';
+import { announcedLoss, Ledger } from '../../../scripts/chaos/machines/ledger.ts';
 import {
   FAULTS,
   formatStep,
@@ -8,6 +8,7 @@ import {
   parseStep,
   stepsOf,
 } from '../../../scripts/chaos/machines/schedule.ts';
+import { keyOf } from '../../../scripts/chaos/rows.ts';
 import { write } from './histories.ts';
 
 describe('the steps of chaos on machines', () => {

@@ -1,8 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import type { Acknowledgement } from '../../../scripts/chaos/history.ts';
 import { MODES, type Mode } from '../../../scripts/chaos/modes.ts';
-import { type Evidence, exitCode, healsWithinMs, judge } from '../../../scripts/chaos/verdict.ts';
+import { keyOf } from '../../../scripts/chaos/rows.ts';
+import {
+  type Evidence,
+  type Expectation,
+  exitCode,
+  healsWithinMs,
+  judge,
+} from '../../../scripts/chaos/verdict.ts';
 import { history, write } from './histories.ts';
+
+const UNDISTURBED = { demotions: 0, fenceShots: 0, leaderChanges: 0, takeovers: 0 };
 
 const evidence = (mode: Mode, changes: Partial<Evidence> = {}): Evidence => ({
   mode,
@@ -11,6 +20,15 @@ const evidence = (mode: Mode, changes: Partial<Evidence> = {}): Evidence => ({
   present: () => true,
   healedMs: 1000,
   load: 1,
+  expects: ['timely recovery'],
+  stayed: true,
+  tookOver: false,
+  disturbances: UNDISTURBED,
+  postmasterLives: true,
+  failed: { statements: 0, lastError: 'none' },
+  received: { rows: new Set(), unknown: [] },
+  endedSessions: [],
+  others: [],
   ...changes,
 });
 
@@ -89,6 +107,37 @@ describe('a round has failed', () => {
   });
 });
 
+describe('an expectation', () => {
+  const lost = losing(10);
+  const received = { rows: new Set(lost.history.acknowledged.map(keyOf)), unknown: [] };
+  const unknown = { rows: new Set<string>(), unknown: ['n2: gone'] };
+  const failed = { statements: 1, lastError: 'timeout' };
+
+  it.each<[Expectation, string, boolean, Partial<Evidence>]>([
+    ['no loss', 'nothing lost', true, {}],
+    ['no loss', 'a lost row', false, lost],
+    ['no loss of received rows', 'a lost row that no standby had', true, lost],
+    ['no loss of received rows', 'a lost row that one had', false, { ...lost, received }],
+    ['no loss of received rows', 'a silent standby', true, { received: unknown }],
+    ['no loss of received rows', 'that and a lost row', false, { ...lost, received: unknown }],
+    ['same server unless failed over', 'the same server', true, {}],
+    ['same server unless failed over', 'a restart', false, { postmasterLives: false }],
+    ['same server unless failed over', 'a lost row', false, lost],
+    ['same server unless failed over', 'that in a failover', true, { ...lost, stayed: false }],
+    ['no failed statement', 'none', true, {}],
+    ['no failed statement', 'one', false, { failed }],
+    ['no demotion', 'none', true, {}],
+    ['no demotion', 'another primary', false, { stayed: false }],
+    ['no demotion', 'fencing', false, { disturbances: { ...UNDISTURBED, fenceShots: 1 } }],
+    ['same sessions', 'all of them', true, {}],
+    ['same sessions', 'an ended one', false, { endedSessions: ['on n1'] }],
+    ['takeover', 'one', true, { tookOver: true }],
+  ])('of %s, given %s, is met: %s', (name, _given, isMet, changes) => {
+    const { violations } = judge(evidence('asynchronous', { expects: [name], ...changes }));
+    expect(violations).toHaveLength(isMet ? 0 : 1);
+  });
+});
+
 describe('the exit code of a run', () => {
   const late = { healedMs: 500_000 };
   const lost = losing(10);
@@ -96,6 +145,8 @@ describe('the exit code of a run', () => {
   it.each<[string, number, readonly Partial<Evidence>[], boolean]>([
     ['no violation', 0, [{}], true],
     ['a late recovery', 75, [{}, late], true],
+    ['a missing takeover', 75, [{ expects: ['takeover'] }], true],
+    ['a stale read in a late round', 1, [{ ...late, others: ['stale read'] }], true],
     ['no recovery', 1, [{ healedMs: null }], true],
     ['a lost write in a late round', 1, [{ ...late, ...lost }], true],
     ['a lost write after a late round', 1, [late, lost], true],

@@ -1,7 +1,7 @@
-/** Who holds the leader key, as etcd tells it: a watch on each member, as any of them may be away. */
+/** The values of one of the cluster's keys, as etcd tells them: a watch on each member, as any of them may be away. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { z } from 'zod';
-import type { Etcd } from '../../test/support/lab/index.ts';
+import type { Cluster, Lab } from '../../test/support/lab/index.ts';
 import type { Holding } from './history.ts';
 
 const RESTART_MS = 200;
@@ -14,15 +14,16 @@ const Event = z.object({
 const Told = z.object({ Events: z.array(Event).nullish() });
 const DELETED = 1;
 
-export class LeaderKey {
+export class KeyWatch {
   readonly #holdings = new Map<number, Holding>();
   readonly #children = new Set<ChildProcess>();
   #running = true;
 
-  /** Watches begin now, and again whenever one ends. */
-  static watch(etcd: Etcd, key: string): LeaderKey {
-    const watch = new LeaderKey();
-    for (const url of etcd.urls) watch.#begin(url, key);
+  /** Watches begin now, and again whenever one ends, until the lab closes. */
+  static start(lab: Lab, { etcd, scope }: Cluster, name: string): KeyWatch {
+    const watch = new KeyWatch();
+    for (const url of etcd.urls) watch.#begin(url, `/service/${scope}/${name}`);
+    lab.onClose(async () => watch.#end());
     return watch;
   }
 
@@ -66,7 +67,7 @@ export class LeaderKey {
       });
   }
 
-  end(): void {
+  #end(): void {
     this.#running = false;
     for (const child of this.#children) child.kill('SIGKILL');
   }

@@ -1,4 +1,4 @@
-/** Keeps one processor busy for ever, with a short rest now and then. Argument: a seed. */
+/** Keeps one processor busy, with a short rest now and then, until its parent ends. Argument: a seed. */
 import { Random } from '../../test/sim/random.ts';
 
 const BUSY_MS = { least: 200, most: 2000 };
@@ -15,4 +15,5 @@ function burn(): void {
   setTimeout(burn, random.between(REST_MS.least, REST_MS.most));
 }
 
+process.stdin.on('end', () => process.exit()).resume();
 burn();

@@ -1,8 +1,7 @@
-/** What `npm run overload` counts. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { anyOf, DEMOTING_RULES, difference, evidence } from '../../../scripts/overload/evidence.ts';
+import { DEMOTING_RULES, disturbances, findChange } from '../../../scripts/chaos/disturbances.ts';
 
 const NOTHING = { demotions: 0, fenceShots: 0, leaderChanges: 0, takeovers: 0 };
 
@@ -23,23 +22,18 @@ describe('evidence of a demotion', () => {
       is: { fenceShots: 1 },
     },
   ])('in a log: $log', ({ log, is }) => {
-    const found = evidence(['', log], '');
-    expect(found).toEqual({ ...NOTHING, ...is });
-    expect(anyOf(found)).toBe(Object.keys(is).length > 0);
+    expect(disturbances(log, [], 'n1')).toEqual({ ...NOTHING, ...is });
   });
 
-  it("in the leader key: an end of it, not the holder's own writes", () => {
-    const watched =
-      'PUT\n/service/demo/leader\nn1\nDELETE\n/service/demo/leader\n\nPUT\n/service/demo/leader\nn2\n';
-    expect(evidence([], watched)).toEqual({ ...NOTHING, leaderChanges: 1 });
-  });
-
-  it('in the leader key: a takeover overwrites the name of another member', () => {
-    const put = (...values: string[]) =>
-      `PUT\n${values.map((value) => `/service/demo/leader\n${value}\n`).join('')}`;
-    const found = evidence([], put('n1') + put('n1', 'n1') + put('n1', 'n10'));
-    expect(found).toEqual({ ...NOTHING, takeovers: 1 });
-    expect(anyOf(found)).toBe(true);
+  it.each([
+    { given: 'another member overwrites it', holders: ['n2'], is: { takeovers: 1 }, winner: 'n2' },
+    { given: 'n1 rewrites it first', holders: ['n1', 'n3'], is: { takeovers: 1 }, winner: 'n3' },
+    { given: 'it ends', holders: [null, 'n2'], is: { leaderChanges: 1 }, winner: null },
+    { given: 'it changed only before', holders: [], is: {}, winner: undefined },
+  ])('in the leader key of n1: $given', ({ holders, is, winner }) => {
+    const holdings = ['n3', 'n1', ...holders].map((holder, at) => ({ at, holder }));
+    expect(disturbances('', holdings.slice(2), 'n1')).toEqual({ ...NOTHING, ...is });
+    expect(findChange(holdings, 'n1', 2)?.holder).toBe(winner);
   });
 
   it('knows rules that exist', () => {
@@ -49,16 +43,5 @@ describe('evidence of a demotion', () => {
       .map((file) => readFileSync(join(folder, file), 'utf8'))
       .join('');
     expect(DEMOTING_RULES.filter((rule) => !text.includes(`'${rule}'`))).toEqual([]);
-  });
-
-  it('counts from a beginning', () => {
-    const before = { demotions: 1, fenceShots: 2, leaderChanges: 3, takeovers: 1 };
-    const after = { demotions: 2, fenceShots: 2, leaderChanges: 5, takeovers: 4 };
-    expect(difference(before, after)).toEqual({
-      demotions: 1,
-      fenceShots: 0,
-      leaderChanges: 2,
-      takeovers: 3,
-    });
   });
 });
