@@ -1,5 +1,5 @@
 #!/bin/sh
-# npm run chaos: see scripts/chaos/main.ts.
+# npm run chaos and npm run takeovers: see scripts/chaos/main.ts.
 set -eu
 cd "$(dirname "$0")/../.."
 case " $* " in
@@ -7,7 +7,7 @@ case " $* " in
     sh scripts/env/setup.sh
     node_modules/.bin/node scripts/chaos/machines/options.ts "$@"
     case " $* " in *' --help '*) exit 0 ;; esac
-    exec sh scripts/env/containers.sh chaos "$@"
+    exec sh scripts/env/containers.sh run chaos scripts/chaos/machines/main.ts "$@"
     ;;
 esac
 sh scripts/build/build.sh

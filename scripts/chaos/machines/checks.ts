@@ -1,5 +1,8 @@
 /** What must hold after each step, and for a restored backup. */
-import { waitFor } from '../../../test/support/lab/index.ts';
+import { decodeLocalCopy } from '../../../src/ha/failovers/codec.ts';
+import { asRoot } from '../../../test/e2e/containers/cluster-checks.ts';
+import type { Machine } from '../../../test/e2e/containers/machines.ts';
+import { waitFor, within } from '../../../test/support/lab/index.ts';
 import { TABLE } from '../rows.ts';
 import { ROWS } from './clients.ts';
 import type { Operator } from './operator.ts';
@@ -9,6 +12,9 @@ import { checkSubscriber } from './subscriber.ts';
 
 /** After a clean `doctor`, the proxies have this long to follow. */
 const ROUTES_MS = 20_000;
+/** Each daemon's copy of the failover history, which needs neither a login nor etcd's quorum. */
+const HISTORY = asRoot('cat /var/lib/postgresql/*.tenure/failovers.json');
+const HISTORY_MS = 20_000;
 const DIGEST = `SELECT count(*) || ' rows, ' || md5(string_agg(key, ',' ORDER BY key)) FROM (${ROWS}) keys`;
 
 export async function checkCluster(scene: Scene, operator: Operator): Promise<void> {
@@ -16,6 +22,7 @@ export async function checkCluster(scene: Scene, operator: Operator): Promise<vo
   scene.cues.dispatchEvent(new Event('check'));
   await scene.fault?.over;
   await operator.restoreHealth();
+  if (!(await checkFailovers(scene))) report.violation('no member has a failover history');
   await scene.distributeCa();
   const routes = (): Promise<unknown> =>
     Promise.all(scene.members.map((one) => clients.checkRoutes(one)));
@@ -32,6 +39,30 @@ export async function checkCluster(scene: Scene, operator: Operator): Promise<vo
   );
   for (const violation of clients.ledger.check(new Set(rows), readAt)) report.violation(violation);
   await checkSubscriber(scene, rows);
+}
+
+/** @returns whether any of the machines had a history */
+async function readFailovers(scene: Scene, machines: readonly Machine[]): Promise<boolean> {
+  // A machine may be off, or its disk stalled.
+  const outcomes = await Promise.all(machines.map((one) => within(HISTORY_MS, one.type(HISTORY))));
+  const copies = outcomes
+    .flatMap((outcome) => outcome?.output.split('\n') ?? [])
+    .flatMap((line) => decodeLocalCopy(line) ?? []);
+  for (const { stored } of copies) scene.failovers.add(stored.records);
+  return copies.length > 0;
+}
+
+/** No takeover or failover without a fault. @returns whether a history could be read */
+export async function checkFailovers(scene: Scene): Promise<boolean> {
+  const wasRead = await readFailovers(scene, scene.machines.all);
+  for (const judged of scene.failovers.judge()) scene.report.failover(judged);
+  return wasRead;
+}
+
+/** Reads the history between the checks too, because an upgrade begins a new one. @returns a function that ends this */
+export function watchFailovers(scene: Scene): () => void {
+  const timer = setInterval(() => void readFailovers(scene, [scene.member('primary')]), HISTORY_MS);
+  return () => clearInterval(timer);
 }
 
 async function checkLists(scene: Scene): Promise<void> {

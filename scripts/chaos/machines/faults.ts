@@ -14,6 +14,8 @@ type Action = (machine: Machine, scene: Scene) => Promise<unknown>;
 
 interface Effect {
   readonly everywhere?: true;
+  /** Whose primary it may cost its role: its victim's (default), any by disturbing etcd, or none. */
+  readonly threatens?: 'any' | 'none';
   readonly begin: Action;
   readonly end?: Action;
   /** The notifications that tell of it, as `Receiver.open` has them. */
@@ -57,22 +59,26 @@ const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
     notice: unavailable,
   },
   'full-disk': {
+    threatens: 'any',
     begin: script('fallocate -l 4G /var/lib/filler || cat /dev/zero >> /var/lib/filler || true'),
     end: script('rm /var/lib/filler'),
     notice: (victim) => `disk.(full|space) ${victim}`,
   },
   'stalled-disk': {
+    threatens: 'any',
     begin: script('fsfreeze --freeze /var/lib'),
     end: script('fsfreeze --unfreeze /var/lib'),
     notice: unavailable,
   },
   'lost-etcd': {
+    threatens: 'any',
     begin: script(
       'systemctl kill -s STOP tenure-etcd || true; rm -rf /var/lib/tenure/etcd/*; systemctl kill -s KILL tenure-etcd || true',
     ),
   },
   // An empty directory of root, as a share leaves when it is not mounted.
   'absent-repository': {
+    threatens: 'none',
     everywhere: true,
     begin: script('mount -t tmpfs -o mode=755 absent /mnt/backups'),
     end: script('umount --lazy /mnt/backups'),
@@ -80,6 +86,7 @@ const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
   },
   // tenurectl is the child of sudo, which is the child of the shell.
   'killed-command': {
+    threatens: 'none',
     everywhere: true,
     begin: script(
       `[ ! -e ${COMMAND_PID} ] || pkill -KILL -P "$(pgrep -d , -P "$(cat ${COMMAND_PID})")" || true`,
@@ -89,10 +96,16 @@ const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
 
 /** Begins the fault at once. It is over when the promise resolves, which never rejects. */
 export function inflict(scene: Scene, fault: Fault): Promise<void> {
-  const victims = EFFECTS[fault.kind].everywhere ? scene.members : [scene.member(fault.on)];
-  const over = play(scene, fault, victims).catch((error: Error) =>
-    scene.report.violation(`the lab failed: ${error.message}`),
-  );
+  const { everywhere, threatens } = EFFECTS[fault.kind];
+  const victims = everywhere ? scene.members : [scene.member(fault.on)];
+  const ended = scene.failovers.expect({
+    what: fault.kind,
+    machines: threatens === 'none' ? [] : victims.map(({ name }) => name),
+    endsLeases: threatens === 'any',
+  });
+  const over = play(scene, fault, victims)
+    .catch((error: Error) => scene.report.violation(`the lab failed: ${error.message}`))
+    .finally(ended);
   scene.fault = { victims, over };
   return over;
 }

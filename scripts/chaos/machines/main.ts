@@ -3,7 +3,8 @@
  * Exit code 1 after any violation. A cluster that the operator cannot repair is one, and the run goes on with a new one.
  */
 import { messageOf } from '../../../src/base/errors.ts';
-import { checkCluster, checkNewestBackup } from './checks.ts';
+import { startBusy } from '../busy.ts';
+import { checkCluster, checkFailovers, checkNewestBackup, watchFailovers } from './checks.ts';
 import { finish } from './operations.ts';
 import { Operator } from './operator.ts';
 import { options } from './options.ts';
@@ -14,11 +15,15 @@ import { formatStep, type Step, stepsOf } from './schedule.ts';
 import { createCluster } from './setup.ts';
 import { takeStep } from './step.ts';
 
+/** What `doctor` rightly finds on a busy host, and no remedy can mend. */
+const OF_BUSY_HOST = ['etcd.slow', 'etcd.slow-disk'];
+
 const report = new Report(options.logs);
 const steps: Iterator<Step, undefined> = options.steps?.values() ?? stepsOf(options.seed);
 const taken: string[] = [];
 let end: number | undefined;
 let isStopped = false;
+let stopBusy = (): void => {};
 
 const hasStepsLeft = (): boolean =>
   !isStopped && taken.length !== options.steps?.length && performance.now() < (end ?? 0);
@@ -30,6 +35,11 @@ async function operate(scene: Scene): Promise<void> {
   await checkCluster(scene, operator);
   end ??= performance.now() + options.minutes * 60_000;
   const checkGrowth = watchGrowth(scene);
+  const stopWatching = watchFailovers(scene);
+  stopBusy = await startBusy(options.busy, { seed: options.seed, say: (text) => report.say(text) });
+  for (const id of options.busy ? OF_BUSY_HOST : []) scene.intended.add(id);
+  // The step that is under way then ends at full speed.
+  const timer = setTimeout(stopBusy, end - performance.now());
   try {
     while (hasStepsLeft()) {
       const step = steps.next().value ?? {};
@@ -37,11 +47,14 @@ async function operate(scene: Scene): Promise<void> {
       await takeStep(scene, operator, step);
       await scene.saveJournals();
     }
+    stopBusy();
     report.begin('final checks');
     await finish(scene, operator);
     await checkCluster(scene, operator);
     await checkNewestBackup(scene, operator);
   } finally {
+    clearTimeout(timer);
+    stopWatching();
     checkGrowth();
   }
 }
@@ -60,6 +73,9 @@ do {
   await Promise.race([operate(scene), stopped]).catch((error) =>
     report.violation(messageOf(error)),
   );
+  stopBusy();
+  // A step that failed has not been checked.
+  await checkFailovers(scene);
   const { acknowledged, announced } = scene.clients.ledger;
   report.say(`${acknowledged} rows acknowledged, of which plans gave up ${announced}`);
   report.say(scene.clients.lists.summary);
@@ -72,6 +88,7 @@ const { violations } = report;
 for (const violation of violations) console.log(`VIOLATION in ${violation}`);
 if (violations.length > 0 && taken.length > 0)
   console.log(`To repeat: npm run chaos -- --machines --steps ${taken.join(',')}`);
+console.log(report.failoverTotals);
 console.log(
   `${taken.length} steps, ${violations.length} violations (machines${options.steps ? '' : `, seed ${options.seed}`})`,
 );

@@ -17,6 +17,8 @@ const NOT_TYPED = /^Only if| -W$|edit-config shop$|journalctl/;
 /** An error's remedy that gives nothing up but a rollback. */
 const ADVICE =
   /(?:run|with) (?:sudo )?tenurectl ((?:upgrade|backup restore --in-place) --finish|restart --rolling(?: --pending)?)/;
+/** The commands that may promote another member without a switchover. */
+const PROMOTES = /tenurectl (--strict )?(recover|failover)\b|--rollback --force/;
 const CONSUMER_WARNING = new RegExp(`[Ll]ogical (consumer|slot)|\\b${SLOT}\\b`);
 
 export interface Attempt {
@@ -52,9 +54,10 @@ export class Operator {
 
   /** Types a line, and takes note of what its plan announces. */
   async type(machine: Machine, line: string): Promise<Outcome> {
-    const { report, clients, cues } = this.#scene;
+    const { report, clients, cues, failovers } = this.#scene;
     report.say(`${machine.name}$ ${line.replace(/--token \S+/, '--token …')}`);
     cues.dispatchEvent(new Event('command'));
+    if (PROMOTES.test(line)) failovers.expect({ what: line, machines: [], endsLeases: true });
     const outcome = await within(
       PATIENCE_MS * 1.5,
       machine.type(`echo $$ > ${COMMAND_PID}; trap 'rm -f ${COMMAND_PID}' EXIT\n${line}`),

@@ -2,12 +2,14 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
+import { type Judged, totalsOf } from './failovers.ts';
 import type { Sample } from './growth.ts';
 
 const stamped = (text: string): string => `${new Date().toISOString().slice(11, 19)} ${text}`;
 
 export class Report {
   readonly violations: string[] = [];
+  readonly #failovers: Judged[] = [];
   readonly #folder: string | undefined;
   #stage = '';
 
@@ -32,6 +34,18 @@ export class Report {
   violation(text: string): void {
     this.violations.push(`${this.#stage}: ${text}`);
     this.say(`VIOLATION: ${text}`);
+  }
+
+  failover(judged: Judged): void {
+    this.#failovers.push(judged);
+    const { record, explanation } = judged;
+    const text = `${record.to} replaced ${record.from} at ${record.at} (${record.cause})`;
+    if (explanation === undefined) this.violation(`without a fault, ${text}`);
+    else this.say(`after ${explanation}, ${text}`);
+  }
+
+  get failoverTotals(): string {
+    return totalsOf(this.#failovers);
   }
 
   /** Appends what the machine has logged since the last call. */

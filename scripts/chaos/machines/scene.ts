@@ -3,6 +3,7 @@ import { psql } from '../../../test/e2e/containers/cluster-checks.ts';
 import { type Machine, Machines } from '../../../test/e2e/containers/machines.ts';
 import type { Acknowledgement } from '../history.ts';
 import { APP, Clients } from './clients.ts';
+import { Failovers } from './failovers.ts';
 import { Receiver } from './receiver.ts';
 import type { Report } from './report.ts';
 import type { Role } from './schedule.ts';
@@ -26,11 +27,12 @@ export const COMMANDS = {
 export class Scene {
   readonly machines = new Machines(`198.19.${process.pid % 256}.`, { ownDisks: true });
   readonly clients = new Clients();
+  readonly failovers = new Failovers();
   readonly receiver: Receiver;
   readonly report: Report;
   /** The machines that an operation has switched off or taken out. */
   readonly away = new Set<string>();
-  /** The ids of the findings that the operator's own work causes, such as an open upgrade. */
+  /** The ids of the findings that the run causes on purpose, such as an open upgrade. */
   readonly intended = new Set<string>();
   /** Emits `command` and `off`, at which a fault may begin, and `check`. */
   readonly cues = new EventTarget();
@@ -70,6 +72,7 @@ export class Scene {
     this.away.add(machine.name);
     if (this.fault?.victims.includes(machine)) await this.fault.over;
     await this.report.saveJournal(machine);
+    this.failovers.expect({ what: `the removal of ${machine.name}`, machines: [machine.name] });
   }
 
   /** As the superuser, in the applications' database. */

@@ -14,8 +14,8 @@ const INIT =
 const SETTINGS = [
   '-p wal_level=logical',
   '-s tenure.backup.schedule.incremental=5min',
-  // All machines share the host's processors, and faults come more often than the limit allows.
-  '-s tenure.takeover_after=3s -s tenure.standby_timeout=5s -s tenure.takeover_limit=1000',
+  // Faults come more often than the limit allows.
+  '-s tenure.takeover_limit=1000',
 ].join(' ');
 /** With an hour of old revisions, etcd would grow for the whole run. */
 const SHORT_HISTORY = `sudo -u postgres sed -i '/^auto-compaction-retention/s/1h/1m/' /etc/tenure/etcd.yml`;
