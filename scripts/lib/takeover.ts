@@ -1,12 +1,6 @@
 /** Takeover in the clusters that the scripts start. */
 import { type Cluster, waitFor } from '../../test/support/lab/index.ts';
 
-/** For `bootstrap.dcs`. The budget is raised because the scripts inject faults in quick succession. */
-export const QUORUM_WITH_TAKEOVER = {
-  synchronous_mode: 'quorum',
-  tenure: { takeover_after: '1s', takeover_limit: 1000 },
-} as const;
-
 /**
  * Waits until /sync names every standby (quorum mode) or one (priority mode), as a takeover requires.
  * @param only in quorum mode, the standbys to wait for, where some are not expected to vote
