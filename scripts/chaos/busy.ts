@@ -1,25 +1,28 @@
 /** Busy processes beside a cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
+import { waitFor } from '../../test/support/lab/wait.ts';
 
 const TICK_MS = 10;
 
 interface BusyOptions {
   readonly seed: number;
   readonly say: (text: string) => void;
+  /** The nice value of each one's autogroup. */
+  readonly groupNice?: number;
 }
 
 /**
- * Each has a session, and so an autogroup, of its own, so it weighs as much as a process of a lab, or as one of four
- * machines (scripts/env/engine.sh). In one session, all of them together would weigh only that much.
+ * Each has a session, and so an autogroup, of its own, like every process of a lab. In one session, all of them together
+ * would weigh as much as one process.
  * @returns a function that ends them, and says what share of the processors they took
  */
 export async function startBusy(
   count: number | undefined,
-  { seed, say }: BusyOptions,
+  { seed, say, groupNice }: BusyOptions,
 ): Promise<() => void> {
   if (!count) return () => {};
   const began = performance.now();
@@ -34,6 +37,15 @@ export async function startBusy(
     for (const child of children) child.kill('SIGKILL');
   });
   await Promise.all(children.map((child) => once(child, 'spawn')));
+  for (const { pid } of children) {
+    const file = `/proc/${pid}/autogroup`;
+    if (groupNice === undefined || !existsSync(file)) break;
+    // Without root, the kernel allows one change in 100 ms.
+    await waitFor(`a write to ${file}`, 30_000, () => {
+      writeFileSync(file, `${groupNice}`);
+      return true;
+    });
+  }
   say(`${count} busy processes run on ${cpus().length} processors`);
   return () => {
     const running = children.splice(0).filter((one) => (one.exitCode ?? one.signalCode) === null);

@@ -15,6 +15,11 @@ import { formatStep, type Step, stepsOf } from './schedule.ts';
 import { createCluster } from './setup.ts';
 import { takeStep } from './step.ts';
 
+/**
+ * The engine's four machines share one scheduling group. With this nice value a busy process has a quarter of a group's
+ * weight, so it competes like one more machine.
+ */
+const LIKE_A_MACHINE = 6;
 /** What `doctor` rightly finds on a busy host, and no remedy can mend. */
 const OF_BUSY_HOST = ['etcd.slow', 'etcd.slow-disk'];
 
@@ -36,7 +41,11 @@ async function operate(scene: Scene): Promise<void> {
   end ??= performance.now() + options.minutes * 60_000;
   const checkGrowth = watchGrowth(scene);
   const stopWatching = watchFailovers(scene);
-  stopBusy = await startBusy(options.busy, { seed: options.seed, say: (text) => report.say(text) });
+  stopBusy = await startBusy(options.busy, {
+    seed: options.seed,
+    say: (text) => report.say(text),
+    groupNice: LIKE_A_MACHINE,
+  });
   for (const id of options.busy ? OF_BUSY_HOST : []) scene.intended.add(id);
   // The step that is under way then ends at full speed.
   const timer = setTimeout(stopBusy, end - performance.now());
