@@ -20,16 +20,6 @@
 # (docker.io, debootstrap, docker-compose). Images and packages stay in a cache: see cache.sh and images.sh.
 set -eu
 cd "$(dirname "$0")/../.."
-# The former names of tasks.
-task=${1:-}
-case $task in
-  bench) shift; set -- run machine scripts/bench/setup/main.ts "$@" ;;
-  benchmark) shift; set -- run benchmark scripts/bench/tutorial/main.ts "$@" ;;
-  chaos) shift; set -- run chaos scripts/chaos/machines/main.ts "$@" ;;
-  time_hosts) shift; set -- run hosts scripts/bench/setup/hosts.ts "$@" ;;
-  time_compose) shift; set -- run compose scripts/bench/setup/compose.ts "$@" ;;
-  time_adoption) shift; set -- run patroni scripts/bench/setup/adoption.ts "$@" ;;
-esac
 . scripts/env/images.sh
 usage() {
   echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption] [postgres N] [ARGS FOR VITEST]
@@ -124,7 +114,6 @@ prepare_compose() {
 prepare_hosts() {
   prepare_compose
   image_on trixie docker-host $here/docker-host.Dockerfile
-  image_on_tenure two-versions $here/two-versions.Dockerfile
   cached image-file "$(image_id tenure-test/tenure)" '' save_image
   image_file=$entry/tenure.tar
 }
@@ -169,7 +158,7 @@ images=tenure-test
 beside_containers() {
   [ -z "$own" ] || set -- nsenter --net="/proc/$engine_pid/ns/net" "$@"
   env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
-    TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$images/trixie" TENURE_TEST_COMPOSE="$compose" \
+    TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$images/trixie" TENURE_TEST_COMPOSE="$compose" \
     TENURE_TEST_MACHINE="$images/$machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
     TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni" TENURE_TEST_IMAGE_FILE="$image_file" \
     TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
