@@ -1,15 +1,24 @@
 /** Real servers for the tests in this folder, with their directories, ports and guaranteed cleanup. */
-import { mkdtempSync, readdirSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from 'pg';
 import { RealClock } from '../../src/base/clock.ts';
 import type { Upstream } from '../../src/core/model/model.ts';
+import { Tools } from '../../src/postgres/exec/tools.ts';
 import { LocalPostgres } from '../../src/postgres/local.ts';
 import type { LocalPostgresOptions } from '../../src/postgres/options.ts';
 import type { ServerSettings } from '../../src/postgres/postgres.ts';
 import { reservePort } from '../support/lab/ports.ts';
 import { freeSharedMemory } from '../support/lab/shared-memory.ts';
+import { intervalAfter } from '../support/lab/wait.ts';
 
 export const clock = new RealClock();
 export const noProgress = (): void => undefined;
@@ -32,12 +41,13 @@ export async function until(
   what: string,
   holds: () => boolean | Promise<boolean>,
   ms = 60_000,
-  lookMs = 10,
+  lookMs?: number,
 ): Promise<void> {
-  const deadline = clock.now() + ms;
+  const begun = clock.now();
   while (!(await holds())) {
-    if (clock.now() > deadline) throw new Error(`not in ${ms} ms: ${what}`);
-    await clock.wait(lookMs);
+    const waitedMs = clock.now() - begun;
+    if (waitedMs > ms) throw new Error(`not in ${ms} ms: ${what}`);
+    await clock.wait(lookMs ?? intervalAfter(waitedMs, 10));
   }
 }
 
@@ -178,13 +188,26 @@ export function settings(more: Partial<ServerSettings> = {}): ServerSettings {
   };
 }
 
+/** An initdb that keeps its results for the whole test run. */
+export function cachedInitdb(lab: Lab, binDir?: string): string {
+  const words = [
+    join(import.meta.dirname, 'cached-initdb.pl'),
+    process.env.TENURE_LAB_CACHE ?? lab.folder,
+    new Tools(binDir).find('initdb', null),
+  ];
+  const file = join(mkdtempSync(join(lab.folder, 'bin-')), 'initdb');
+  writeFileSync(file, `#!/bin/sh\nexec perl '${words.join("' '")}' "$@"\n`, { mode: 0o755 });
+  return file;
+}
+
 /** A bootstrapped primary. */
 export async function primary(
   lab: Lab,
   name: string,
   more: Partial<LocalPostgresOptions> = {},
 ): Promise<Node> {
-  const node = await lab.node(name, more);
+  const binNames = { initdb: cachedInitdb(lab, more.binDir) };
+  const node = await lab.node(name, { binNames, ...more });
   await node.postgres.configure(settings());
   await node.postgres.bootstrap(noProgress, never);
   return node;

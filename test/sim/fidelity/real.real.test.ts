@@ -1,5 +1,5 @@
 /** The stories of scenarios.ts with real PostgreSQL. */
-import { Lab, settings, until } from '../../postgres/lab.ts';
+import { cachedInitdb, Lab, settings, until } from '../../postgres/lab.ts';
 import { describeReplay } from './replay.ts';
 import { describeFidelity, type Rig, type Subject } from './scenarios.ts';
 
@@ -8,7 +8,7 @@ class RealRig implements Rig {
 
   async node(name: string): Promise<Subject> {
     const lab = this.#lab;
-    const node = await lab.node(name);
+    const node = await lab.node(name, { binNames: { initdb: cachedInitdb(lab) } });
     await node.postgres.configure(settings());
     return {
       name,
