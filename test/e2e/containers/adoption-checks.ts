@@ -1,8 +1,8 @@
 /** A former cluster under a writer, and the checks that the tests of its adoption share. */
 import { setTimeout } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, vi } from 'vitest';
 import { guarantee, type SteadyWriter } from '../../support/lab/index.ts';
-import { psql, stopAtFirstFailure } from './cluster-checks.ts';
+import { printStepTimes, psql, stopAtFirstFailure } from './cluster-checks.ts';
 import { FormerCluster, type Kind } from './former-cluster.ts';
 import type { Machine } from './machines.ts';
 import { Tutorial } from './tutorial.ts';
@@ -17,13 +17,6 @@ interface Status {
   readonly tenure?: object;
 }
 
-/** @returns a function that prints the seconds since now. Vitest hides the console of a test that passes. */
-function stopwatch(step: string): () => void {
-  const began = performance.now();
-  return () =>
-    process.stderr.write(`${Math.round((performance.now() - began) / 1000)} s: ${step}\n`);
-}
-
 /** Registers the hooks of a suite. */
 export class AdoptionScene extends FormerCluster {
   readonly tutorial = new Tutorial(this.machines);
@@ -36,13 +29,11 @@ export class AdoptionScene extends FormerCluster {
     super(subnet, kind);
     vi.setConfig({ testTimeout: 600_000 });
     beforeAll(async () => {
-      const printTime = stopwatch('the former cluster starts');
       await this.start();
       this.writer = await this.startWriter();
       this.#watching = this.#watch();
-      printTime();
     });
-    beforeEach(({ task }) => stopwatch(task.name));
+    printStepTimes();
     afterEach(() => guarantee('two writers', () => expect(this.#violations).toEqual([])));
     afterAll(async () => {
       this.#ended = true;
