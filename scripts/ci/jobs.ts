@@ -89,7 +89,7 @@ export const SLOW_JOBS: readonly Job[] = [
   }),
   job(2, 'mutants', 'check npm run --silent guards', { sources: `{${HA_LOOP},test/mutants/**}` }),
   job(2, 'takeovers', 'check in_memory npm run --silent takeovers -- --count 6', {
-    sources: `{${HA_LOOP},scripts/chaos/**}`,
+    sources: `{${HA_LOOP},scripts/{chaos,lib}/**}`,
   }),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
     job(
@@ -97,7 +97,7 @@ export const SLOW_JOBS: readonly Job[] = [
       `chaos-${mode}`,
       `check in_memory npm run --silent chaos -- --mode ${mode} --seed 20 --minutes 0.5`,
       {
-        sources: `{${HA_LOOP},scripts/chaos/*}`,
+        sources: `{${HA_LOOP},scripts/{chaos,lib}/**}`,
       },
     ),
   ),
