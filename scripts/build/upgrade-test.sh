@@ -1,6 +1,6 @@
 #!/bin/sh
-# npm run test:upgrade [-- [--no-machines] VITEST OPTIONS]: builds the earlier releases from git history, and runs
-# test/e2e/upgrade with each of them and the working tree. Then it upgrades the clusters that `init` of d07aee3a and
+# npm run test:upgrade [-- [--no-machines] VITEST OPTIONS]: builds the earlier releases from git history, once, and
+# runs test/e2e/upgrade with each of them and the working tree. Then it upgrades the clusters that `init` of d07aee3a and
 # 9ce8cb05 make on systemd machines, and the Compose volumes and the chart of 9ce8cb05. Needs the npm registry.
 #   --no-machines   only test/e2e/upgrade; the others need Docker or root
 set -eu
@@ -8,26 +8,14 @@ releases="9ce8cb059bd32dd12858372caf087131afd17e4f d07aee3aefd9e58bc4bd4c4e8aa6e
 machines=yes
 [ "${1:-}" != --no-machines ] || { machines=; shift; }
 cd "$(dirname "$0")/../.."
-for release in $releases; do
-  git cat-file -e "$release^{commit}" 2> /dev/null || {
-    echo "upgrade test: an earlier release, commit $release, is not in this checkout. In a shallow clone, run 'git fetch --unshallow'." >&2
-    exit 1
-  }
+. scripts/env/cache.sh
+previous=
+for one in $releases; do
+  earlier_release "$one"
+  previous=${previous:+$previous:}$(printf %.8s "$one")=$release
 done
 sh scripts/build/build.sh
 sh scripts/env/system-packages.sh
-umask 022
-previous=$(mktemp -d "${TMPDIR:-/tmp}/tenure-previous.XXXXXX")
-trap 'rm -rf "$previous"' EXIT
-trap 'exit 130' INT TERM HUP
-chmod 755 "$previous"
-for release in $releases; do
-  folder=$previous/$(printf %.8s "$release")
-  mkdir "$folder"
-  git archive "$release" | tar -xf - -C "$folder"
-  # With the libraries of its own lockfile.
-  (cd "$folder" && npm run --silent --prefer-offline build)
-done
 
 status=0
 TENURE_TEST_PREVIOUS=$previous \

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { RecordFile } from '../../../src/base/record-file.ts';
+import { FAST_FAILOVER } from '../../../src/machines/daemon/config.ts';
 import { extract } from '../../ctl/report/reports.ts';
 import {
   CHECKOUT,
@@ -17,7 +18,7 @@ import {
 import { guardIs } from '../cluster/guarded.ts';
 import { everyRow } from '../cluster/rows.ts';
 
-/** A folder with one built checkout for each earlier release. */
+/** `NAME=FOLDER:…`, with the built checkout of each earlier release. */
 const RELEASES = process.env.TENURE_TEST_PREVIOUS;
 if (!RELEASES) throw new Error('run this file with `npm run test:upgrade`');
 
@@ -68,21 +69,26 @@ beforeEach(async () => {
 });
 afterAll(() => lab?.close());
 
-const CASES = readdirSync(RELEASES).flatMap((release) =>
-  ['off', 'on'].map((mode) => [release, mode, join(RELEASES, release)] as const),
-);
+/** Every release meets both modes, and so does every step, because the releases begin in different ones. */
+const CASES = RELEASES.split(':').map((release, index) => {
+  const [name = '', previous = ''] = release.split('=');
+  return { name, previous, isSynchronousFirst: index % 2 === 0 };
+});
 
 it.each(CASES)(
-  'upgrades from %s node by node under a writer, with synchronous_mode %s',
+  'upgrades from $name node by node under a writer, with synchronous_mode $isSynchronousFirst and then the opposite',
   { timeout: 400_000 },
-  async (_release, mode, previous) => {
+  async ({ previous, isSynchronousFirst }) => {
+    let isSynchronous = isSynchronousFirst;
     const cluster = await Cluster.start(lab, {
       daemon: daemonOf(previous),
       dcs: {
         ttl: 30,
+        loop_wait: 10,
         retry_timeout: 10,
-        synchronous_mode: mode === 'on',
+        synchronous_mode: isSynchronous,
         synchronous_node_count: 2,
+        tenure: FAST_FAILOVER,
       },
     });
     const first = await cluster.healthy();
@@ -94,7 +100,7 @@ it.each(CASES)(
     const expectLeader = async (leader: Node): Promise<void> => {
       expect((await cluster.healthy()).name).toBe(leader.name);
       await guardIs(leader, 'armed');
-      const role = mode === 'on' ? '/sync' : '/replica';
+      const role = isSynchronous ? '/sync' : '/async';
       for (const node of cluster.others(leader.name))
         await waitFor(
           `${role} on ${node.name}`,
@@ -128,6 +134,16 @@ it.each(CASES)(
       `${third.name}, configuration and logs: its daemon: it runs Patroni or an older Tenure`,
     );
     await switchOver(CHECKOUT, first);
+    isSynchronous = !isSynchronous;
+    await tenurectl(
+      CHECKOUT,
+      first,
+      'edit-config',
+      '--force',
+      '-s',
+      `synchronous_mode=${isSynchronous}`,
+    );
+    await expectLeader(first);
     await switchOver(previous, third);
     await restartWith(CHECKOUT, second);
     await expectLeader(third);
