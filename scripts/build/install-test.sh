@@ -4,6 +4,7 @@
 # As root, the .deb is installed and purged afterwards. Without root, or where Tenure is installed, it is only unpacked.
 set -eu
 cd "$(dirname "$0")/../.."
+. scripts/env/cache.sh
 sh scripts/env/setup.sh
 sh scripts/env/system-packages.sh zsh bash-completion
 umask 022
@@ -22,7 +23,8 @@ trap 'exit 130' INT TERM HUP
 # Users have the machine's own Node.js, not the one that `npm run` puts first in PATH.
 PATH=$(printf '%s\n' "$PATH" | tr : '\n' | grep -v '/node_modules/' | paste -sd :)
 export npm_config_prefer_offline=true npm_config_audit=false npm_config_fund=false
-echo "install test: Node $(node -v), npm $(npm -v)"
+tools="Node $(node -v), npm $(npm -v), $(uname -m)"
+echo "install test: $tools"
 
 # step FOLDER CMD...: runs CMD in $work/FOLDER, and shows its output only if it fails.
 step() (
@@ -46,26 +48,29 @@ tenure_is_installed() {
   dpkg-query --status tenure > /dev/null 2>&1
 }
 
-git init -q "$work/repository"
-snapshot() { git --git-dir="$work/repository/.git" --work-tree=. "$@"; }
-snapshot add --all
-snapshot -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q -m 'Working tree'
-
-(
-  install_globally git-global "git+file://$work/repository"
+# npm builds the package for each installation from git, so these are kept like packages.
+install_from_git() {
+  work=$1
+  snapshot "$work/repository"
+  install_globally git-global "git+file://$work/repository" &
   install_locally git-local "git+file://$work/repository"
   step git-local npm install
+  wait $!
+  rm -rf "$work/repository"
+}
+install_libraries() {
+  work=$1
+  cp -r test/e2e/install/libraries "$work/libraries"
+  step libraries npm ci --ignore-scripts
+}
+(
+  cached git-installations "$tools" "$package_inputs" install_from_git
+  cp -a "$entry/git-global" "$entry/git-local" "$work"
 ) &
 from_git=$!
 
-git clone -q "$work/repository" "$work/clone"
-# An earlier build, which must stay out of the packages.
-install -D /dev/null "$work/clone/dist/build-stale/lib/agent.cjs"
-step clone npm run package
-mv "$work"/clone/dist/packages/tenure-client-*.tgz "$work/tenure-client.tgz"
-mv "$work"/clone/dist/packages/*.tgz "$work/tenure.tgz"
-mv "$work"/clone/dist/packages/*.deb "$work/tenure.deb"
-rm -rf "$work/clone"
+checkout_packages
+cp "$packages"/* "$work"
 install_globally tarball-global "$work/tenure.tgz"
 # 8.16.3 is the oldest pg that the client supports. An application's next `npm install` restores missing links.
 install_locally tarball-local pg@8.16.3 --save-exact
@@ -75,8 +80,8 @@ install_locally client-alone "$work/tenure-client.tgz"
 step client-alone npm install
 install_locally client-old-pg pg@8.16.3 --save-exact
 step client-old-pg npm install "$work/tenure-client.tgz" @types/pg@8.16.0
-cp -r test/e2e/install/libraries "$work/libraries"
-step libraries npm ci --ignore-scripts
+cached libraries "$tools" test/e2e/install/libraries install_libraries
+cp -a "$entry/libraries" "$work"
 step libraries npm install --ignore-scripts "$work/tenure-client.tgz"
 install_locally tarball-no-scripts "$work/tenure.tgz" --ignore-scripts
 if [ "$(id -u)" = 0 ] && ! tenure_is_installed; then
