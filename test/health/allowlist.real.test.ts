@@ -3,8 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { MEMBER_KEY_HEADER } from '../../src/protocol/health-schemas.ts';
-import { SCALED } from '../machines/site.ts';
-import { Cluster, Lab, type Node } from '../support/lab/index.ts';
+import { Cluster, Lab, type Node, SCALED_TIME } from '../support/lab/index.ts';
 
 const SOON = { timeout: 150_000, interval: 1000 };
 
@@ -25,7 +24,7 @@ it('compares the members, remembers since when, and clears after the remedy', {
     nodes: 2,
     haproxy: false,
     dcs: { ttl: 30, retry_timeout: 10 },
-    env: SCALED,
+    env: SCALED_TIME,
     config,
   });
   const [n1, n2] = cluster.nodes as [Node, Node];

@@ -10,9 +10,9 @@ import { readMachine } from '../../src/machines/settings.ts';
 import { issue } from '../../src/machines/tls/certificates.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { etcdctl, valueOn } from '../machines/etcd/etcd-site.ts';
-import { found, PORTS, SCALED, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
 import { canMount, OWN_MOUNTS } from '../machines/small-disks.ts';
-import { CHECKOUT, Lab, waitFor } from '../support/lab/index.ts';
+import { CHECKOUT, Lab, SCALED_TIME, waitFor } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
 import { ask, healthOn } from './machine-api.ts';
 
@@ -26,7 +26,7 @@ describe('the machines of init', { timeout: 300_000 }, () => {
 
   beforeAll(async () => {
     lab = Lab.open();
-    const machine = siteIn(lab, SCALED);
+    const machine = siteIn(lab, SCALED_TIME);
     [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
     await found([db1, db2, witness], '--pgbouncer', '--certificate-lifetime', '1d');
   }, 400_000);

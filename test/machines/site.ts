@@ -16,9 +16,6 @@ export const OFFSET = 1100;
 export const PORTS = portsOf({ port_offset: OFFSET });
 export const INIT = ['init', '--scope', 'shop', '--port-offset', String(OFFSET)];
 
-/** For services whose intervals and hold-down times a test would wait for. Their rounds then cost more CPU time. */
-export const SCALED = { TENURE_TEST_TIME_SCALE: '5' };
-
 /** The units' RestartSec. */
 const RESTART_MS = 500;
 const ETCD_STOP_MS = 1000;

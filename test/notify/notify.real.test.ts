@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { INIT, SCALED, siteIn, succeeded, type TestMachine, tokenIn } from '../machines/site.ts';
-import { Lab, waitFor } from '../support/lab/index.ts';
+import { INIT, siteIn, succeeded, type TestMachine, tokenIn } from '../machines/site.ts';
+import { Lab, SCALED_TIME, waitFor } from '../support/lab/index.ts';
 import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
 
 const TOKEN = 'T0K3N';
@@ -28,7 +28,7 @@ const journalOf = ({ layout }: TestMachine) =>
 beforeAll(async () => {
   lab = Lab.open();
   receiver = await startReceiver();
-  const machine = siteIn(lab, SCALED);
+  const machine = siteIn(lab, SCALED_TIME);
   [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
   const text = await db1.setUp(...INIT);
   expect(text).toContain('sudo tenurectl secret set notify-webhook');

@@ -17,8 +17,8 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { isReachable } from '../../../src/base/net/accepts.ts';
 import { occupy } from '../../../src/machines/system/network.ts';
 import { issue } from '../../../src/machines/tls/certificates.ts';
-import { Lab } from '../../support/lab/index.ts';
-import { found, INIT, PORTS, SCALED, siteIn, type TestMachine } from '../site.ts';
+import { Lab, SCALED_TIME } from '../../support/lab/index.ts';
+import { found, INIT, PORTS, siteIn, type TestMachine } from '../site.ts';
 import {
   dataDirOf,
   doctorErrors,
@@ -42,7 +42,7 @@ async function replicates(value: string): Promise<void> {
 
 beforeAll(async () => {
   lab = Lab.open();
-  const machine = siteIn(lab, SCALED);
+  const machine = siteIn(lab, SCALED_TIME);
   [db1, witness] = [machine('db1'), machine('witness')];
   await found([db1, witness]);
 });

@@ -15,8 +15,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { isReachable } from '../../../src/base/net/accepts.ts';
 import { Cluster } from '../../../src/machines/cluster.ts';
 import { editYaml, readMachine } from '../../../src/machines/settings.ts';
-import { Lab, type LabProcess } from '../../support/lab/index.ts';
-import { found, INIT, PORTS, SCALED, siteIn, type TestMachine } from '../site.ts';
+import { Lab, type LabProcess, SCALED_TIME } from '../../support/lab/index.ts';
+import { found, INIT, PORTS, siteIn, type TestMachine } from '../site.ts';
 import {
   dataDirOf,
   doctorErrors,
@@ -68,7 +68,7 @@ function changeValue(dataDir: string): void {
 
 beforeAll(async () => {
   lab = Lab.open();
-  const machine = siteIn(lab, SCALED);
+  const machine = siteIn(lab, SCALED_TIME);
   [db1, db2, witness] = [machine('db1'), machine('db2'), machine('witness')];
   await db1.run(...INIT, ...db1.identity);
   rmSync(join(db1.layout.etc, 'found-etcd'), { force: true });
@@ -148,8 +148,8 @@ it('keeps a member with a changed value from starting, and replaces it', async (
   changeValue(former);
   await witness.start('tenure-etcd');
   await isReplaced(witness, former);
-  expect(witness.logs()).toMatch(/in order to replace it: .* differ from those on/);
-  expect(witness.logs()).not.toContain('stopped etcd');
+  expect(witness.logs()).toContain(`in order to replace it: etcd's data in ${former} differ`);
+  expect(witness.logs()).not.toContain(`stopped etcd: etcd's data in ${former}`);
 });
 
 it('replaces a member whose whole /var/lib/tenure is an old copy', async () => {

@@ -2,9 +2,9 @@
 
 import type pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Lab } from '../../support/lab/index.ts';
+import { Lab, SCALED_TIME } from '../../support/lab/index.ts';
 import { logs } from '../etcd/etcd-site.ts';
-import { found, PORTS, SCALED, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
 import {
   expectEtcdToReject,
   expectStreaming,
@@ -28,7 +28,7 @@ let started: unknown;
 
 beforeAll(() => {
   lab = Lab.open();
-  const machine = siteIn(lab, SCALED);
+  const machine = siteIn(lab, SCALED_TIME);
   [db1, db2, witness] = [machine('db1'), machine('db2'), machine('witness')];
 });
 afterAll(() => lab.close());

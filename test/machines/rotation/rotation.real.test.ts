@@ -1,9 +1,9 @@
 /** `tenurectl rotate` on three machines with PgBouncer, under a writer. Each test builds on the previous one. */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect, guarantee, Lab, SteadyWriter } from '../../support/lab/index.ts';
+import { connect, guarantee, Lab, SCALED_TIME, SteadyWriter } from '../../support/lab/index.ts';
 import { etcdctl } from '../etcd/etcd-site.ts';
-import { found, PORTS, SCALED, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
 import {
   expectEtcdToReject,
   expectStreaming,
@@ -31,7 +31,7 @@ let formerCa: string;
 
 beforeAll(() => {
   lab = Lab.open();
-  const machine = siteIn(lab, SCALED);
+  const machine = siteIn(lab, SCALED_TIME);
   [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
 });
 afterAll(async () => {
