@@ -73,7 +73,7 @@ export const target: Target<Settled> = {
           await run.repeat(row, [TENURE], () => ({ machines, options }));
       } else {
         await createCluster(machines);
-        await fill(machines.get('db1'), options);
+        await fill((await settle(machines)).primary, options);
       }
       if (options['no-patroni'] || operations || baseline)
         return measure(run, machines, rows, ours);
