@@ -66,7 +66,7 @@ it.each([
 });
 
 it('gives two builds at once the same whole entry', async () => {
-  const untilBothBuild = 'until grep -q xx builds; do sleep 0.05; done';
+  const untilBothBuild = 'while grep -qx x builds; do sleep 0.05; done';
   const [one, other] = await Promise.all([entry(untilBothBuild), entry(untilBothBuild)]);
   expect([other, readdirSync(one), readdirSync(dirname(one)).length]).toEqual([
     one,
