@@ -1,6 +1,7 @@
 /** Three nodes with the sample's settings behind HAProxy and PgBouncer, a load on them, and `tenurectl`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type pg from 'pg';
 import { expect } from 'vitest';
 import {
   ACCOUNTS,
@@ -17,6 +18,7 @@ import {
   SteadyWriter,
   waitFor,
 } from '../../support/lab/index.ts';
+import { disconnect } from '../../support/lab/postgres.ts';
 import { sampleSettings } from '../../support/lab/sample.ts';
 
 export const DEADLINE_MS = 180_000;
@@ -179,17 +181,34 @@ export async function watchPrimaries(
   all: readonly Node[],
   goesOn: () => boolean,
 ): Promise<string[]> {
-  const primaries = async (nodes: readonly Node[]): Promise<Node[]> => {
-    const sql = 'SELECT WHERE NOT pg_is_in_recovery()';
-    const rows = await Promise.all(nodes.map((node) => node.query(sql).catch(() => [])));
-    return nodes.filter((_node, index) => rows[index]?.length === 1);
+  const sessions = new Map<Node, pg.Client>();
+  const isPrimary = async (node: Node): Promise<boolean> => {
+    // A drain does not wait for sessions of this name.
+    const session = sessions.get(node) ?? (await node.connect({ applicationName: 'Tenure' }));
+    sessions.set(node, session);
+    const answer = await session.query('SELECT WHERE NOT pg_is_in_recovery()').catch((error) => {
+      disconnect(session);
+      sessions.delete(node);
+      throw error;
+    });
+    return answer.rowCount === 1;
   };
-  while (goesOn()) {
+  const primaries = async (nodes: readonly Node[]): Promise<Node[]> => {
+    // The second attempt has a new session, for a server that has restarted.
+    const ask = (node: Node) =>
+      isPrimary(node)
+        .catch(() => isPrimary(node))
+        .catch(() => false);
+    const answers = await Promise.all(nodes.map(ask));
+    return nodes.filter((_node, index) => answers[index]);
+  };
+  let together: Node[] = [];
+  while (goesOn() && together.length < 2) {
+    await pause(250);
     const first = await primaries(all);
     // The answers of one round are not simultaneous.
-    const second = first.length > 1 ? await primaries(first) : [];
-    if (second.length > 1) return second.map(({ name }) => name);
-    await pause(250);
+    if (first.length > 1) together = await primaries(first);
   }
-  return [];
+  for (const session of sessions.values()) disconnect(session);
+  return together.length > 1 ? together.map(({ name }) => name) : [];
 }
