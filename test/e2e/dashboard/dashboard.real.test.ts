@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { member, NOW, status, troubled } from '../../dashboard/fixtures.ts';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, Lab, type Node, SCALED_TIME, waitFor } from '../../support/lab/index.ts';
 import { logged, logMark } from '../daemon/watching.ts';
 import { launchChromium, logIn } from './browser.ts';
 
@@ -25,7 +25,8 @@ let faults: string[];
 beforeAll(async () => {
   lab = Lab.open();
   browser = await launchChromium(lab.path('browser'));
-  cluster = await Cluster.create(lab, { haproxy: false, dcs: { ttl: 15, retry_timeout: 5 } });
+  const dcs = { ttl: 15, retry_timeout: 5 };
+  cluster = await Cluster.create(lab, { haproxy: false, dcs, env: SCALED_TIME });
   n3 = cluster.node('n3');
   n3.configure({ tags: { nofailover: true, note: MARKUP } });
   for (const node of cluster.others('n3')) node.configure({ restapi: { authentication: LOGIN } });

@@ -2,7 +2,14 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SCALED_TIME,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { instanceOf, startPrometheus } from './prometheus.ts';
 import { DASHBOARD, QUERIES, RULES, selectorsOf } from './shipped.ts';
 
@@ -17,7 +24,7 @@ beforeAll(async () => {
   archiveWorks = join(lab.folder, 'archive-works');
   const parameters = { archive_mode: 'on', archive_command: `test -f ${archiveWorks}` };
   const dcs = { ttl: 10, retry_timeout: 4, synchronous_mode: true, postgresql: { parameters } };
-  cluster = await Cluster.create(lab, { nodes: 2, haproxy: false, dcs });
+  cluster = await Cluster.create(lab, { nodes: 2, haproxy: false, dcs, env: SCALED_TIME });
   prometheus = await startPrometheus(lab, cluster.nodes);
   await cluster.startDaemons();
   await cluster.healthy();
