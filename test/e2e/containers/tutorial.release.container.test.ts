@@ -30,6 +30,7 @@ const EDITS = `cd /etc/tenure
   systemctl reload tenure@main`;
 const IN_FORCE = `SELECT setting FROM pg_settings WHERE name IN ('archive_command', 'archive_mode', 'random_page_cost', 'shared_buffers', 'work_mem') ORDER BY name;
   SELECT type, database, user_name, address, auth_method FROM pg_hba_file_rules`;
+const STARTED = 'SELECT pg_postmaster_start_time()';
 
 describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
   let writer: SteadyWriter;
@@ -38,11 +39,13 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
   beforeAll(async () => {
     await machines.boot(3);
     await installOptional(machines.all);
-    for (const one of machines.all) {
-      await one.run('mv tenure_*.deb new.deb');
-      await one.upload(told('TENURE_TEST_PREVIOUS_DEB'));
-      await one.run('sudo dpkg -i tenure_*.deb');
-    }
+    await Promise.all(
+      machines.all.map(async (one) => {
+        await one.run('mv tenure_*.deb new.deb');
+        await one.upload(told('TENURE_TEST_PREVIOUS_DEB'));
+        await one.run('sudo dpkg -i tenure_*.deb');
+      }),
+    );
     await ctl(1, 'init --scope shop --stop-postgresql --backup-repository /mnt/backups');
     for (const number of [2, 3]) await joinThrough(db(1), db(number));
     if (!FIRST_WITH_INIT)
@@ -67,11 +70,15 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     );
   });
 
-  it('runs the new release after one rolling restart, with the same settings', async () => {
-    for (const number of FIRST_WITH_INIT ? [2, 3] : [1, 2, 3])
-      await db(number).run('sudo dpkg -i new.deb');
+  it('runs the new release after one rolling restart, with the same servers and settings', async () => {
+    const outdated = machines.all.slice(FIRST_WITH_INIT ? 1 : 0);
+    await Promise.all(outdated.map((one) => one.run('sudo dpkg -i new.deb')));
     await eventually(db(1), 'sudo tenurectl doctor || true', /services\.outdated/);
-    await ctl(1, 'restart --rolling --pending --force');
+    const servers = await onAll(STARTED);
+    expect(await ctl(1, 'restart --rolling --pending --force')).toMatch(
+      /Renewed etcd on db1.*Renewed the daemon on db1/s,
+    );
+    expect(await onAll(STARTED)).toEqual(servers);
     expect((await db(1).type('sudo tenurectl doctor')).output).not.toContain('services.outdated');
     // tenure-machine has added the hold to the edited haproxy.cfg, and HAProxy runs with it.
     for (const one of machines.all)
@@ -115,10 +122,12 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     await expectNoLostRow(db(2), writer);
   });
 
-  it('rotates its credentials, and still takes a backup', async () => {
+  it('rotates its credentials without a failover, and still takes a backup', async () => {
     await writer.stop();
+    const servers = await onAll(`${STARTED}, pg_is_in_recovery()`);
     await ctl(2, 'rotate --force');
     await ctl(2, 'rotate --finish --force');
+    expect(await onAll(`${STARTED}, pg_is_in_recovery()`)).toEqual(servers);
     await ctl(2, 'backup create --type incr');
     await eventually(db(1), 'sudo tenurectl doctor', /0 errors, .* 0 incomplete/);
   });

@@ -39,27 +39,35 @@ export class Tutorial {
   }
 
   /** The page shows the installation once, for every machine. */
-  async install(): Promise<void> {
+  async install(machines = this.#machines.all): Promise<void> {
     const major = process.env.TENURE_TEST_POSTGRES;
     for (const step of this.#steps('Install the packages')) {
       const command = step.command.replace(' postgresql ', major ? ` postgresql-${major} ` : '$&');
       await Promise.all(
-        this.#machines.all.map(({ name }) => this.#type({ ...step, command, machine: name })),
+        machines.map(({ name }) => this.#type({ ...step, command, machine: name })),
       );
     }
   }
 
-  /** Types the commands under a heading of the tutorial or another guide. Each must succeed and print what the page shows. */
+  /**
+   * Types the commands under a heading of the tutorial or another guide. Each must succeed and print what the page shows.
+   * @param adapt runs before each command, and returns what to type
+   */
   async follow(
     heading: string,
     page?: string,
-    adapt = (command: string): string => command,
+    adapt = (command: string): string | Promise<string> => command,
   ): Promise<void> {
     for (const shown of this.#steps(heading, page)) {
-      const step = { ...shown, command: adapt(shown.command) };
+      const step = { ...shown, command: await adapt(shown.command) };
       if (!REPORTS.test(step.command)) await this.#type(step);
       else await waitFor(step.command, 150_000, () => this.#type(step), 1000);
     }
+  }
+
+  /** Types a section on another machine than its prompts name. */
+  async followOn({ name }: Machine, heading: string, page: string): Promise<void> {
+    for (const step of this.#steps(heading, page)) await this.#type({ ...step, machine: name });
   }
 
   async #type(step: Step): Promise<true> {

@@ -1,4 +1,4 @@
-/** The tests on systemd machines type the manual by heading. This test finds a section that they leave out. */
+/** The journey on systemd machines types the manual by heading. This test finds a section that it leaves out. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -8,7 +8,7 @@ import { stepsUnder } from './transcript.ts';
 const OTHER_CLUSTERS = ['If the data directory cannot be renamed', 'Replacing your own etcd'];
 
 const read = (file: string) => readFileSync(join(import.meta.dirname, file), 'utf8');
-const tests = globSync('tutorial.*.test.ts', { cwd: import.meta.dirname }).map(read);
+const tests = globSync('journey/*.ts', { cwd: import.meta.dirname }).map(read);
 const quotes = (test: string, text: string) =>
   test.includes(`'${text}'`) || test.includes(`"${text}"`);
 

@@ -8,26 +8,18 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import type { Browser, Page } from 'playwright-core';
 import { expect } from 'vitest';
-import type { Message } from '../../../src/notify/message.ts';
-import type { Finding, TrackedFinding } from '../../../src/protocol/health.ts';
-import { waitFor } from '../../support/lab/index.ts';
-import { launchChromium, logIn } from '../dashboard/browser.ts';
-import { eventually, installOptional, joinThrough } from './cluster-checks.ts';
-import type { Machine, Machines } from './machines.ts';
-import type { Tutorial } from './tutorial.ts';
+import type { Message } from '../../../../src/notify/message.ts';
+import type { Finding, TrackedFinding } from '../../../../src/protocol/health.ts';
+import { waitFor } from '../../../support/lab/index.ts';
+import { launchChromium, logIn } from '../../dashboard/browser.ts';
+import type { Machine, Machines } from '../machines.ts';
 
-const INIT = 'init --scope shop --stop-postgresql --pgbouncer --backup-repository /mnt/backups';
-/** A busy host must not move the primary. */
-const TIMEOUTS =
-  '-s tenure.takeover_after=10s -s tenure.standby_timeout=20s -s tenure.hang_timeout=60s';
-
-/** `disk.space on db2`, or the id alone for a finding of the cluster. */
+/** `services.stopped on db2`, or the id alone for a finding of the cluster. */
 const nameOf = ({ id, member }: Finding): string => (member ? `${id} on ${member}` : id);
 
 export class HealthViews {
   readonly messages: Message[] = [];
   readonly #machines: Machines;
-  readonly #home = mkdtempSync(join(tmpdir(), 'health-views-'));
   readonly #receiver = createServer(async (request, response) => {
     await json(request).then(
       (message) => this.messages.push(message as Message),
@@ -35,6 +27,7 @@ export class HealthViews {
     );
     response.end();
   });
+  #home: string | undefined;
   #browser: Browser | undefined;
   #token = '';
   page!: Page;
@@ -48,22 +41,17 @@ export class HealthViews {
     return this.#machines.get('db3');
   }
 
-  /** Creates the tutorial's cluster with backups, PgBouncer and a webhook, and waits until it is healthy. */
-  async createCluster(tutorial: Tutorial): Promise<void> {
-    const { all, subnet } = this.#machines;
-    const first = this.#machines.get('db1');
-    await tutorial.install();
-    await installOptional(all);
-    await first.run(`sudo tenurectl ${INIT}`);
-    await first.run(`sudo tenurectl edit-config --force ${TIMEOUTS}`);
-    this.#token = await first.run('sudo tenurectl token create views --role viewer 2> /dev/null');
-    for (const one of all.slice(1)) await joinThrough(first, one);
-    await eventually(first, 'sudo tenurectl backup list', /\d{8}-\d{6}F/);
-    await this.healthy();
-    await once(this.#receiver.listen(0, `${subnet}1`), 'listening');
-    const url = `http://${subnet}1:${(this.#receiver.address() as AddressInfo).port}/hook`;
-    await first.run(`echo ${url} | sudo tenurectl secret set notify-webhook`);
-    await first.run('sudo tenurectl notify test');
+  /** @returns the URL of the webhook */
+  async listen(): Promise<string> {
+    await once(this.#receiver.listen(0, `${this.#machines.subnet}1`), 'listening');
+    const { address, port } = this.#receiver.address() as AddressInfo;
+    return `http://${address}:${port}/hook`;
+  }
+
+  /** Opens the dashboard. The status and the metric use the same token. */
+  async logIn(token: string): Promise<void> {
+    this.#token = token;
+    this.#home = mkdtempSync(join(tmpdir(), 'health-views-'));
     this.#browser = await launchChromium(this.#home, this.#machine.address);
     this.page = await this.#browser.newPage({ ignoreHTTPSErrors: true });
     await this.page.goto(`https://${this.#machine.address}:8008/ui`);
@@ -157,6 +145,6 @@ export class HealthViews {
     await this.#browser?.close();
     this.#receiver.close();
     this.#receiver.closeAllConnections();
-    rmSync(this.#home, { recursive: true, force: true });
+    if (this.#home) rmSync(this.#home, { recursive: true, force: true });
   }
 }

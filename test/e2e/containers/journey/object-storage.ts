@@ -1,6 +1,6 @@
-import { RCLONE } from '../../backup/object-storage.ts';
-import { asRoot } from './cluster-checks.ts';
-import type { Machine } from './machines.ts';
+import { RCLONE } from '../../../backup/object-storage.ts';
+import { asRoot } from '../cluster-checks.ts';
+import type { Machine } from '../machines.ts';
 
 /** Serves /srv/s3 as S3 on port 9000 of a database machine, and makes its cluster trust the certificate. */
 export async function serveBucket(machine: Machine, bucket: string): Promise<void> {

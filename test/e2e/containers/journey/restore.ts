@@ -1,0 +1,99 @@
+/** After a wrong DELETE: copies of the earlier data on new machines, and a restore in place. */
+import { expect, it } from 'vitest';
+import type { Finding } from '../../../../src/protocol/health.ts';
+import { guarantee, waitFor } from '../../../support/lab/index.ts';
+import {
+  asRoot,
+  expectNoLostRow,
+  installOptional,
+  killAtEachStep,
+  psql,
+} from '../cluster-checks.ts';
+import type { Machine } from '../machines.ts';
+import {
+  archiveWal,
+  db,
+  machines,
+  PATIENTLY,
+  stopWriter,
+  tutorial,
+  writeThrough,
+} from './cluster.ts';
+
+const ORDERS = 'SELECT id FROM orders ORDER BY id';
+const SMALL_DISK = `systemctl stop 'postgresql*' etcd; rm -r /var/lib/etcd/*
+  cp -a /var/lib /var/lib.copy; mount -t tmpfs -o size=1g tmpfs /var/lib; cp -a /var/lib.copy/. /var/lib`;
+const JUNK = `INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 16000)`;
+
+async function newDb4(): Promise<Machine> {
+  const machine = await machines.bootNew('db4');
+  await tutorial.install([machine]);
+  await installOptional([machine]);
+  return machine;
+}
+
+export function restore(): void {
+  /** A time before the DELETE, and the rows of then. */
+  let target: string;
+  let orders: string;
+  const atTarget = (line: string): string => line.replace('10 minutes ago', target);
+  const expectOrders = (machine: Machine): Promise<void> =>
+    guarantee('bad restore', async () => expect(await psql(machine, ORDERS)).toBe(orders));
+
+  it('A copy of earlier data', async () => {
+    await writeThrough(db(3), 'orders');
+    // The lock keeps the writer from committing between the two queries.
+    const locked = `BEGIN; LOCK orders; SELECT clock_timestamp(); ${ORDERS}; COMMIT`;
+    const [time = '', ...ids] = (await psql(db(1), locked)).split('\n');
+    [target, orders] = [time, ids.join('\n')];
+    await psql(db(1), 'DELETE FROM orders');
+    await stopWriter();
+    await archiveWal(db(1));
+    await (await newDb4()).run(asRoot(SMALL_DISK));
+    await tutorial.follow('A copy of earlier data', 'restoring', atTarget);
+    await expectOrders(db(4));
+  });
+
+  it("a runaway table fills the copy's disk, and the command that doctor prints drops it", async () => {
+    const readOnly = () => psql(db(4), 'SHOW default_transaction_read_only');
+    await psql(db(4), 'CREATE UNLOGGED TABLE junk (filler text)');
+    await expect
+      .poll(() => psql(db(4), JUNK).catch(String), { ...PATIENTLY, interval: 100 })
+      .toContain('read-only transaction');
+    const command = await waitFor('the remedy', PATIENTLY.timeout, async (seen) => {
+      const { output } = await db(4).type('sudo tenurectl doctor -f json 2> /dev/null');
+      seen(output);
+      const findings: Finding[] = JSON.parse(output).findings;
+      const full = findings.find(({ id, problem }) => id === 'disk.full' && /junk/.test(problem));
+      return full?.remedy.flatMap(({ text }) => text.match(/(?<=run there: ).*/) ?? [])[0];
+    });
+    await db(4).run(command.replace('TABLE name', 'TABLE junk').replace('DATABASE', 'postgres'));
+    await expect.poll(readOnly, PATIENTLY).toBe('off');
+  });
+
+  it('a copy continues after a power loss at each step, although systemd starts its units', async () => {
+    const machine = await newDb4();
+    const copy = `init --restore-from /mnt/backups --scope copy --time '${target}' --stop-postgresql --force`;
+    const losses = await killAtEachStep(machine, copy, async () => {
+      await machine.cutPower();
+      await machine.powerOn();
+    });
+    expect(losses).toBeGreaterThan(4);
+    await expectOrders(machine);
+    await machines.discard('db4');
+  });
+
+  it('Preview the restored data', async () => {
+    const writer = await writeThrough(db(3), 'abandoned');
+    await tutorial.follow('Preview the restored data', 'restoring', atTarget);
+    await expectNoLostRow(db(1), writer);
+  });
+
+  it('Switch to the restored data', async () => {
+    await tutorial.follow('Switch to the restored data', 'restoring');
+    for (const number of [1, 2, 3]) await expectOrders(db(number));
+    expect(await psql(db(2), "SELECT to_regclass('abandoned')")).toBe('');
+  });
+
+  it('Finish the restore', () => tutorial.follow('Finish the restore', 'restoring'));
+}
