@@ -1,5 +1,4 @@
 /** The journey's machines, and the states of their cluster from which a part can start. */
-import { expect } from 'vitest';
 import { SteadyWriter, waitFor } from '../../../support/lab/index.ts';
 import {
   eventually,
@@ -75,10 +74,13 @@ async function switchToDb1(timeout: number): Promise<void> {
 /** The pages assume that db1 leads, and that both standbys stream. */
 export async function leadFromDb1(timeout = PATIENTLY.timeout): Promise<void> {
   await switchToDb1(timeout);
-  await expect.poll(() => standbys(db(1)), { ...PATIENTLY, timeout }).toEqual(['db2', 'db3']);
-  await expect
-    .poll(() => ctl(1, 'list'), { ...PATIENTLY, timeout })
-    .toMatch(/(Quorum Standby \| streaming.*){2}/s);
+  const bothStream = async (seen: (text: string) => void): Promise<boolean> => {
+    const list = await ctl(1, 'list');
+    seen(list);
+    const listed = /(Quorum Standby \| streaming.*){2}/s.test(list);
+    return listed && (await standbys(db(1))).join() === 'db2,db3';
+  };
+  await waitFor('db2 and db3 to stream', timeout, bothStream, 500);
 }
 
 /** Also deletes the backups. */
