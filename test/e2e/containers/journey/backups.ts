@@ -1,5 +1,5 @@
 /** The cluster gets the hardened unit, PgBouncer and backups, which the later parts keep. */
-import { expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { asRoot, eventually, installOptional, psql } from '../cluster-checks.ts';
 import {
   ctl,
@@ -21,6 +21,8 @@ const fullBackups = async (): Promise<Set<string>> =>
   new Set((await ctl(1, 'backup list')).match(new RegExp(FULL_BACKUP, 'g'))?.sort());
 
 export function backups(): void {
+  afterAll(() => machines.discard('db4'));
+
   it('the unit gives the daemon priority over PostgreSQL', async () => {
     const nice = (pid: string) => db(1).run(`cut -d' ' -f19 /proc/$(sudo ${pid})/stat`);
     expect(await nice('systemctl show --value -p MainPID tenure@main')).toBe('-10');
@@ -81,7 +83,6 @@ export function backups(): void {
     expect(await psql(db(4), 'SHOW data_directory')).toBe('/disk/shop');
     expect(await pooled(db(4))).toBe('42');
     await ctl(4, 'leave --force');
-    await machines.discard('db4');
   });
 
   types(

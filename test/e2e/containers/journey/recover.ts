@@ -47,7 +47,7 @@ export function recover(): void {
     const writer = await writeThrough(db(3), 'before_loss');
     // Their daemons keep running, and will have to learn of the recovery without tenure-machine.
     await onEach(lost(), 'sudo systemctl stop tenure-machine');
-    await onEach(lost(), 'sudo ip link set eth0 down');
+    await onEach(lost(), 'sudo ip link set eth0 down; sudo umount --lazy /mnt/backups');
     await stopWriter();
     await follow('Recover on a survivor');
     const [, time] = /Any commit after (.* UTC)/.exec(tutorial.transcript.at(-1) ?? '') ?? [];
@@ -71,8 +71,8 @@ export function recover(): void {
     const before = await db(1).run(CONTROL);
     await onEach(lost(), 'sudo ip link set eth0 up');
     for (const machine of lost()) await stopsItself(machine);
-    await db(1).reboot();
-    await stopsItself(db(1));
+    await Promise.all(lost().map((machine) => machine.reboot()));
+    for (const machine of lost()) await stopsItself(machine);
     await guarantee('two writers', async () => expect(await db(1).run(CONTROL)).toBe(before));
   });
 

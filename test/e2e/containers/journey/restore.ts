@@ -1,5 +1,5 @@
 /** After a wrong DELETE: copies of the earlier data on new machines, and a restore in place. */
-import { expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import type { Finding } from '../../../../src/protocol/health.ts';
 import { guarantee, waitFor } from '../../../support/lab/index.ts';
 import {
@@ -16,6 +16,7 @@ import {
   machines,
   PATIENTLY,
   stopWriter,
+  succeeds,
   tutorial,
   writeThrough,
 } from './cluster.ts';
@@ -39,8 +40,11 @@ export function restore(): void {
   const atTarget = (line: string): string => line.replace('10 minutes ago', target);
   const expectOrders = (machine: Machine): Promise<void> =>
     guarantee('bad restore', async () => expect(await psql(machine, ORDERS)).toBe(orders));
+  afterAll(() => machines.discard('db4'));
 
   it('A copy of earlier data', async () => {
+    // Little WAL has to be replayed then, which the small disk can hold.
+    await succeeds(db(1), 'sudo tenurectl backup create --type incr');
     await writeThrough(db(3), 'orders');
     // The lock keeps the writer from committing between the two queries.
     const locked = `BEGIN; LOCK orders; SELECT clock_timestamp(); ${ORDERS}; COMMIT`;
@@ -80,7 +84,6 @@ export function restore(): void {
     });
     expect(losses).toBeGreaterThan(4);
     await expectOrders(machine);
-    await machines.discard('db4');
   });
 
   it('Preview the restored data', async () => {
