@@ -117,7 +117,7 @@ prepare_hosts() {
   cached image-file "$(image_id tenure-test/tenure)" '' save_image
   image_file=$entry/tenure.tar
 }
-save_image() { docker save tenure-test/tenure > "$1/tenure.tar"; }
+save_image() { docker save tenure-test/tenure:latest > "$1/tenure.tar"; }
 prepare_machine() {
   checkout_deb
   rclone=$(sh scripts/env/rclone.sh)

@@ -17,7 +17,7 @@ copy() { mkdir -p $2; rm -rf $2/image $2/overlay2; cp -a $1/image $2/; cp -al $1
 if [ -d loaded ]; then
   systemctl stop docker.socket docker; copy loaded $(hostname); systemctl start docker
 else
-  docker load -i /tenure.tar; docker tag $(docker images -q) tenure; copy $(hostname) loaded
+  docker load -i /tenure.tar; docker tag $IMAGE tenure; copy $(hostname) loaded
 fi`;
 
 export function dockerHosts(subnet: string): Machines {
@@ -30,7 +30,7 @@ export function dockerHosts(subnet: string): Machines {
       ],
       upload: join(CHECKOUT, 'deploy/containers/host/compose.yml'),
       beforeBoot: DATA_ROOT,
-      prepare: `sudo flock /engines sh -ec '${LOAD_IMAGE}' && sudo chown 999 /mnt/backups`,
+      prepare: `sudo IMAGE=${told('TENURE_IMAGE')} flock /engines sh -ec '${LOAD_IMAGE}' && sudo chown 999 /mnt/backups`,
       log: 'docker logs tenure 2>&1 | grep -v ^tenure-etcd:.{ | tail -n 70',
     },
   });
