@@ -2,7 +2,7 @@
 # npm test: types, lint, build, unit tests, fixed simulator seeds and the main paths on real servers.
 # Arguments go to vitest, and select among all tests. Every step runs, even after one has failed.
 # TENURE_TEST_REPORT=FILE: vitest's results as JSON in FILE, those of the other steps in FILE.checks.
-# TENURE_TEST_PART=rest|files: only vitest, for the remainder of CI's common part or for the given files.
+# TENURE_TEST_PART=files: only vitest, for the given files.
 set -eu
 cd "$(dirname "$0")/../.."
 sh scripts/env/setup.sh
@@ -35,7 +35,7 @@ check() {
   if "$@"; then result=passed; else result=failed; status=1; fi
   [ -z "$report" ] || echo "$name $result" >> "$report.checks"
 }
-if [ "${TENURE_TEST_PART:-}" != rest ] && [ "${TENURE_TEST_PART:-}" != files ]; then
+if [ "${TENURE_TEST_PART:-}" != files ]; then
   check type-check npm run --silent typecheck
   check lint biome check --error-on-warnings
   # The tests run what users run, and a built daemon starts three times faster.
