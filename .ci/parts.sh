@@ -30,13 +30,7 @@ unstable() {
   TENURE_TEST_REPORT=$folder/$1 sh scripts/env/test-unstable.sh "${@:2}" || failed
 }
 
-# Runs a command with its files in memory, where a slow disk cannot stall etcd.
-in_memory() (
-  if [ "$(df --output=avail /dev/shm | tail -n 1)" -gt 8000000 ] && ! findmnt /dev/shm | grep -q noexec; then
-    export TMPDIR=/dev/shm
-  fi
-  "$@"
-)
+in_memory() { sh scripts/env/in-memory.sh "$@"; }
 
 # Lets containers.sh tell the enclosing `check` that Docker cannot run.
 with_docker() { TENURE_TEST_REPORT=$folder/$name "$@"; }

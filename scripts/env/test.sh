@@ -43,7 +43,7 @@ if [ "${TENURE_TEST_PART:-}" != files ]; then
 fi
 # The native loader reads vitest.config.ts in place; the bundling one would write into the checkout.
 echo "== tests"
-set -- sh scripts/env/unprivileged.sh vitest run --configLoader native "$@"
+set -- sh scripts/env/in-memory.sh sh scripts/env/unprivileged.sh vitest run --configLoader native "$@"
 if [ "$status" = 0 ]; then exec "$@"; fi
 "$@" || true
 exit "$status"
