@@ -162,6 +162,12 @@ it('loses nothing that a nofailover standby has in an asynchronous failover to a
   await write(primary, 'not_replayed', delayed);
   await stopWalsender(primary, delayed);
   await write(primary, 'asynchronous', tagged);
+  // Only the published LSN makes a candidate wait for this WAL, however slowly it arrives.
+  const [written] = await tagged.query("SELECT pg_last_wal_receive_lsn() - '0/0' AS lsn");
+  await waitFor('the LSN in /status', DEADLINE_MS, async () => {
+    const { optime } = await key('status');
+    return optime >= Number(written?.lsn);
+  });
   await failsOverTo(primary, delayed, 'asynchronous');
   expect(readFileSync(delayed.log, 'utf8')).toContain('[campaign.fast-forward]');
 });

@@ -83,6 +83,12 @@ it('an upgrade of all daemons in pause stops no PostgreSQL and moves no leader',
   await pause(true);
   await upgrade(replica);
   await upgrade(primary);
+  // The lease may have expired meanwhile, and the lab's retry_timeout leaves little time for a new one.
+  await waitFor('a renewed lease of the leader key', DEADLINE_MS, async () => {
+    const { status, json } = await primary.rest('/leader');
+    const { tenure } = json as { tenure: { lease?: { time_left_ms: number } } };
+    return status === 200 && (tenure.lease?.time_left_ms ?? 0) > (TTL * 1000) / 2;
+  });
   await pause(false);
 
   expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
