@@ -16,10 +16,10 @@ import { createCluster } from './setup.ts';
 import { takeStep } from './step.ts';
 
 /**
- * The engine's four machines share one scheduling group. With this nice value a busy process has a quarter of a group's
- * weight, so it competes like one more machine.
+ * The engine's machines share one scheduling group. With this nice value a busy process has a ninth of a group's weight,
+ * as much as the daemon, PostgreSQL or etcd of one of the three members.
  */
-const LIKE_A_MACHINE = 6;
+const LIKE_A_SERVER = 10;
 /** What `doctor` rightly finds on a busy host, and no remedy can mend. */
 const OF_BUSY_HOST = ['etcd.slow', 'etcd.slow-disk'];
 
@@ -44,7 +44,7 @@ async function operate(scene: Scene): Promise<void> {
   stopBusy = await startBusy(options.busy, {
     seed: options.seed,
     say: (text) => report.say(text),
-    groupNice: LIKE_A_MACHINE,
+    groupNice: LIKE_A_SERVER,
   });
   for (const id of options.busy ? OF_BUSY_HOST : []) scene.intended.add(id);
   // The step that is under way then ends at full speed.
