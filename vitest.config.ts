@@ -1,7 +1,13 @@
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
-import { QUICK_FILES, SERIAL_FILES, WORKERS } from './test/support/files.ts';
+import {
+  ISOLATED_FILES,
+  QUICK_FILES,
+  SERIAL_FILES,
+  UNIT_FILES,
+  WORKERS,
+} from './test/support/files.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 import { Retries } from './test/support/retries.ts';
 import { Skips } from './test/support/skips.ts';
@@ -21,14 +27,18 @@ const filesOf = (kind: string): string[] =>
 
 const unit: Project = {
   name: 'unit',
-  include: ['test/**/*.test.ts'],
-  exclude: [
-    'test/**/*.{real,sim,install,container,kubernetes,release}.test.ts',
-    '**/node_modules/**',
-  ],
+  include: UNIT_FILES.filter((file) => !ISOLATED_FILES.includes(file)),
+  isolate: false,
   maxWorkers: 3,
   testTimeout: 60_000,
   sequence: { groupOrder: 0 },
+};
+
+const isolated: Project = {
+  ...unit,
+  name: 'unit-isolated',
+  include: [...ISOLATED_FILES],
+  isolate: true,
 };
 
 /** Runs at a low priority, on the processor time that the real servers leave. */
@@ -122,7 +132,7 @@ export default defineConfig({
       : ['default'],
     slowTestThreshold: 60_000,
     ...(report ? { outputFile: { json: report }, includeTaskLocation: true } : {}),
-    projects: [unit, simulation, integration, serial, ...prepared].map((test) => ({
+    projects: [unit, isolated, simulation, integration, serial, ...prepared].map((test) => ({
       extends: true,
       test,
     })),

@@ -6,6 +6,7 @@ import {
   QUICK_FILES,
   REAL_FILES,
   SERIAL_FILES,
+  UNIT_FILES,
   WORKERS,
 } from '../../test/support/files.ts';
 
@@ -38,19 +39,9 @@ const fileJob = (half: Job['half'], file: string, more: Partial<Job> = {}): Job 
     ...more,
   });
 
-const isElsewhere = (file: string): boolean =>
-  /\.(install|container|kubernetes|release)\.test\.ts$/.test(file);
-
 /** They run for every commit. */
 export const COMMON_JOBS: readonly Job[] = [
-  job(1, 'quick', 'suite npm test', {
-    files: [
-      ...find('test/**/*.test.ts').filter(
-        (file) => !/\.(real|sim)\./.test(file) && !isElsewhere(file),
-      ),
-      ...QUICK_FILES,
-    ],
-  }),
+  job(1, 'quick', 'suite npm test', { files: [...UNIT_FILES, ...QUICK_FILES] }),
   job(1, 'rest', `files ${COMMON_FILES.join(' ')}`, { files: COMMON_FILES }),
 ];
 

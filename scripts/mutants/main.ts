@@ -72,7 +72,7 @@ async function copyTree(): Promise<string> {
 
 /** True when the mutant's test passes in `copy`. */
 async function passes(copy: string, mutant: Mutant): Promise<boolean> {
-  const project = mutant.real ? 'integration' : 'unit';
+  const project = mutant.real ? 'integration*' : 'unit*';
   const result = await execa(
     process.execPath,
     [

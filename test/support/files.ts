@@ -7,6 +7,21 @@ export const ROOT = join(import.meta.dirname, '../..');
 export const find = (pattern: string): string[] =>
   globSync(pattern, { cwd: ROOT, exclude: ['**/node_modules'] }).sort();
 
+const mentions = (file: string, pattern: RegExp): boolean =>
+  pattern.test(readFileSync(join(ROOT, file), 'utf8'));
+
+export const UNIT_FILES: readonly string[] = find('test/**/*.test.ts').filter(
+  (file) => !/\.(real|sim|install|container|kubernetes|release)\.test\.ts$/.test(file),
+);
+
+/** These replace modules or change their process, so each gets its own. The other unit tests share the loaded modules. */
+export const ISOLATED_FILES: readonly string[] = UNIT_FILES.filter((file) =>
+  mentions(
+    file,
+    /\bvi\.(mock|doMock|resetModules|stub|spyOn|useFakeTimers|setConfig)|\bprocess\.(env\.\w+ =|chdir|umask|on)/,
+  ),
+);
+
 export const REAL_FILES: readonly string[] = find('test/**/*.real.test.ts');
 
 /** What `npm test` runs beside the unit tests. */
@@ -41,8 +56,7 @@ export const COMMON_FILES: readonly string[] = [
 /** Each of these keeps two cores busy, as clusters of whole machines do, so they run one at a time. */
 export const SERIAL_FILES: readonly string[] = REAL_FILES.filter(
   (file) =>
-    file.startsWith('test/ctl/maintenance/restore/') ||
-    /\b(siteIn|inNamespaces)\(/.test(readFileSync(join(ROOT, file), 'utf8')),
+    file.startsWith('test/ctl/maintenance/restore/') || mentions(file, /\b(siteIn|inNamespaces)\(/),
 );
 
 /** How many of the other real-server files run at once. That is more than the cores, because they mostly wait. */

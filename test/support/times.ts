@@ -14,7 +14,11 @@ export class LongestFirst extends BaseSequencer {
     // A file without a record takes roughly a second for each 200 bytes.
     const weight = ({ moduleId }: TestSpecification): number =>
       seconds[relative(ROOT, moduleId)] ?? statSync(moduleId).size / 200;
-    return files.toSorted((one, other) => weight(other) - weight(one));
+    // A worker keeps its modules only while the files are of one project.
+    const isShared = ({ project }: TestSpecification): number => Number(!project.config.isolate);
+    return files.toSorted(
+      (one, other) => isShared(other) - isShared(one) || weight(other) - weight(one),
+    );
   }
 }
 
