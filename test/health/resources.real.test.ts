@@ -14,6 +14,7 @@ import { needs } from '../support/needs.ts';
 
 const DEADLINE_MS = 90_000;
 const MB = 1024 ** 2;
+const SEGMENT = "SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()";
 const ROWS = "SELECT repeat('x', 1000) AS x FROM generate_series(1, 150000)";
 
 describe('early warnings', needs(canMount, 'mount namespaces', { timeout: 240_000 }), () => {
@@ -122,8 +123,7 @@ describe('early warnings', needs(canMount, 'mount namespaces', { timeout: 240_00
   }
 
   async function writeWal(): Promise<void> {
-    const segment = "SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()";
-    await session(n1, ...Array<string>(12).fill(segment), 'CHECKPOINT');
+    await session(n1, ...Array<string>(12).fill(SEGMENT), 'CHECKPOINT');
   }
 
   it('names a slot that holds the space, and the time left', async () => {
@@ -133,6 +133,27 @@ describe('early warnings', needs(canMount, 'mount namespaces', { timeout: 240_00
     const found = await finds('disk.space', /full in \d.*outside PostgreSQL.*slot gone/);
     expect(found).toMatchObject({ severity: 'warning', member: 'n1', subject: disk });
     await repairs(found);
+  });
+
+  it('names a slot that has lost its WAL', async () => {
+    const keep = (max_slot_wal_keep_size: string | null) =>
+      n1.rest('/config', {
+        method: 'PATCH',
+        body: { postgresql: { parameters: { max_slot_wal_keep_size } } },
+      });
+    await keep('64MB');
+    await session(n1, "SELECT pg_create_physical_replication_slot('dead', true)");
+    // One segment at a time, so that the standby's slot keeps up.
+    await waitFor('the loss of the slot', DEADLINE_MS, async () => {
+      for (const statement of [SEGMENT, 'CHECKPOINT']) await n1.query(statement);
+      const lost = "SELECT FROM pg_replication_slots WHERE wal_status = 'lost'";
+      return (await n1.query(lost)).length > 0;
+    });
+    await keep(null);
+    await repairs(await finds('slots.lost', /slot dead is invalidated/));
+    expect(await n1.query('SELECT slot_name FROM pg_replication_slots')).toEqual([
+      { slot_name: 'n2' },
+    ]);
   });
 
   it('names unarchived WAL', async () => {

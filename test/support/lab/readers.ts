@@ -1,5 +1,6 @@
 /** Reports on the standbys: long queries that hold a snapshot and a lock on a table. */
 import type pg from 'pg';
+import { REPLAY_BLOCKED } from '../../../src/postgres/replication/conflicts.ts';
 import type { Lab } from './lab.ts';
 import type { Node } from './node.ts';
 import { pause, waitFor } from './wait.ts';
@@ -90,8 +91,8 @@ export async function blockReplay(
   const reader = new Reader(lab, standby, table, queryMs);
   await reader.reading(DEADLINE_MS);
   await primary.query(`TRUNCATE ${table}`);
-  const sql =
-    "SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event_type = 'Lock'";
+  // Another reader's snapshot may block replay first, and use up max_standby_streaming_delay.
+  const sql = `SELECT WHERE ${REPLAY_BLOCKED}`;
   await waitFor(
     `replay on ${standby.name} to wait for a query`,
     DEADLINE_MS,
