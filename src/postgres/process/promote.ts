@@ -40,7 +40,10 @@ const REPEAT_MS = 20;
 const REPEAT_UNTIL_MS = 700;
 /** Timeout for one query, ms. */
 const QUERY_MS = 2000;
-/** Replay that has stalled for this long during a promotion may be blocked by queries, ms. */
+/**
+ * After this time, a query that blocks replay is terminated at once, ms. A new delay for each conflict would add up:
+ * PostgreSQL doubles its sleep while it waits, and by its end the client is back and blocks the next record.
+ */
 const CONFLICT_MS = 1000;
 
 /** Resumes paused replay, because promoting a paused standby takes a second longer. */
@@ -195,7 +198,6 @@ async function untilWritable(
   const { session, clock, postmaster } = parts;
   let replayed: string | null = null;
   const begunAt = clock.now();
-  let endConflictsAt = begunAt + CONFLICT_MS;
   let againMs = REPEAT_MS;
   for (;;) {
     try {
@@ -205,11 +207,8 @@ async function untilWritable(
         againMs *= 2;
         await session.query(promotion(requested.reserved, true), QUERY_MS);
       }
-      if (row?.replayed && row.replayed !== replayed) {
-        replayed = row.replayed;
-        endConflictsAt = clock.now() + CONFLICT_MS;
-      } else if (clock.now() >= endConflictsAt) {
-        endConflictsAt = clock.now() + CONFLICT_MS;
+      replayed = row?.replayed ?? replayed;
+      if (clock.now() - begunAt >= CONFLICT_MS) {
         await terminateConflicts(parts, 'during promotion');
         await stopBlockedSync(parts);
       }

@@ -1,7 +1,10 @@
 /** Standby queries that could block replay for ever must not prevent a promotion. */
 import { afterAll, expect, test } from 'vitest';
+import { pause } from '../../support/lab/wait.ts';
 import { caughtUp, granted, Lab, primary, settings, standby, until } from '../lab.ts';
 
+/** A client's delay after its session has ended. */
+const RECONNECT_MS = 250;
 const lab = new Lab();
 afterAll(async () => await lab.close());
 
@@ -55,4 +58,43 @@ test('a promotion ends a cursor whose buffer pin its replay waits for', async ()
 
   expect(await d.postgres.promote(2, 20_000, granted)).toBe(2);
   await expect(report.query('SELECT 1')).rejects.toThrow();
+});
+
+test('a client that reconnects does not block each further conflict', async () => {
+  const conflicts = 12;
+  const e = await primary(lab, 'e');
+  const f = await standby(lab, 'f', e);
+  await f.postgres.configure(settings({ parameters: { max_standby_streaming_delay: '-1' } }));
+  await lab.ask(e, 'CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT 0 AS x');
+  await caughtUp(f, e);
+  /** The versions of the row at which a snapshot of the client held replay. */
+  const seen = new Set();
+  let isPromoted = false;
+  const reading = (async () => {
+    while (!isPromoted) {
+      const report = await lab.sql(f);
+      report.on('error', () => undefined);
+      try {
+        await report.query('BEGIN ISOLATION LEVEL REPEATABLE READ');
+        seen.add((await report.query('TABLE t')).rows[0].x);
+        while (!isPromoted) await report.query('SELECT pg_sleep(0.05)');
+      } catch {
+        await pause(RECONNECT_MS);
+      }
+    }
+  })();
+  await until('the first snapshot', async () => seen.size > 0);
+  for (let version = 1; version <= conflicts; version++) {
+    await lab.ask(e, `UPDATE t SET x = ${version}`);
+    await lab.ask(e, 'VACUUM (TRUNCATE off) t');
+  }
+  await lab.ask(e, 'CREATE TABLE flushed ()');
+  const [{ lsn } = {}] = await lab.ask(e, 'SELECT pg_current_wal_flush_lsn() AS lsn');
+  const received = `SELECT WHERE pg_last_wal_receive_lsn() >= '${lsn}'`;
+  await until('all WAL', async () => (await lab.ask(f, received)).length > 0);
+
+  expect(await f.postgres.promote(2, 20_000, granted)).toBe(2);
+  isPromoted = true;
+  await reading;
+  expect(seen.size).toBeLessThan(conflicts / 2);
 });
