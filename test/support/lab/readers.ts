@@ -89,14 +89,11 @@ export async function blockReplay(
   const table = `truncated_${truncatedTables}`;
   await createReportTable(primary, table);
   const reader = new Reader(lab, standby, table, queryMs);
-  await reader.reading(DEADLINE_MS);
-  await primary.query(`TRUNCATE ${table}`);
-  // Another reader's snapshot may block replay first, and use up max_standby_streaming_delay.
-  const sql = `SELECT WHERE ${REPLAY_BLOCKED}`;
-  await waitFor(
-    `replay on ${standby.name} to wait for a query`,
-    DEADLINE_MS,
-    async () => (await standby.query(sql)).length > 0,
-  );
+  // Another reader may block replay first and use up max_standby_streaming_delay, so one TRUNCATE may not be enough.
+  await waitFor(`replay on ${standby.name} to wait for a query`, DEADLINE_MS, async () => {
+    if ((await standby.query(`SELECT WHERE ${REPLAY_BLOCKED}`)).length > 0) return true;
+    await primary.query(`TRUNCATE ${table}`);
+    return false;
+  });
   await reader.stop();
 }
