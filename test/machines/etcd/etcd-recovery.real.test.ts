@@ -64,6 +64,8 @@ it.each<[string, (member: string) => void]>([
 
 it("does not start a new member on the former member's database", async () => {
   const former = dataDirOf(witness);
+  // Until tenure-machine has seen the member run, it is held back with another message.
+  await expect.poll(() => existsSync(witness.layout.etcdUnstarted), PATIENTLY).toBe(false);
   await witness.stop('serve-machine');
   await witness.stop('tenure-etcd');
   await db1.stop('serve-machine');
