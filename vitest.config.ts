@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import {
   ISOLATED_FILES,
+  NOT_UNIT,
   QUICK_FILES,
   SERIAL_FILES,
-  UNIT_FILES,
   WORKERS,
 } from './test/support/files.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
@@ -27,7 +27,8 @@ const filesOf = (kind: string): string[] =>
 
 const unit: Project = {
   name: 'unit',
-  include: UNIT_FILES.filter((file) => !ISOLATED_FILES.includes(file)),
+  include: ['test/**/*.test.ts'],
+  exclude: [NOT_UNIT, ...ISOLATED_FILES],
   isolate: false,
   maxWorkers: 3,
   testTimeout: 60_000,
@@ -38,6 +39,7 @@ const isolated: Project = {
   ...unit,
   name: 'unit-isolated',
   include: [...ISOLATED_FILES],
+  exclude: [],
   isolate: true,
 };
 

@@ -10,8 +10,10 @@ export const find = (pattern: string): string[] =>
 const mentions = (file: string, pattern: RegExp): boolean =>
   pattern.test(readFileSync(join(ROOT, file), 'utf8'));
 
+const OTHER_KINDS = ['real', 'sim', 'install', 'container', 'kubernetes', 'release'];
+export const NOT_UNIT = `test/**/*.{${OTHER_KINDS.join()}}.test.ts`;
 export const UNIT_FILES: readonly string[] = find('test/**/*.test.ts').filter(
-  (file) => !/\.(real|sim|install|container|kubernetes|release)\.test\.ts$/.test(file),
+  (file) => !OTHER_KINDS.some((kind) => file.endsWith(`.${kind}.test.ts`)),
 );
 
 /** These replace modules or change their process, so each gets its own. The other unit tests share the loaded modules. */
