@@ -70,26 +70,17 @@ async function copyTree(): Promise<string> {
   return copy;
 }
 
-/** True when the mutant's test passes in `copy`. */
-async function passes(copy: string, mutant: Mutant): Promise<boolean> {
-  const project = mutant.real ? 'integration*' : 'unit*';
+/** True when the tests of these mutants pass in `copy`. */
+async function passes(copy: string, ...some: readonly Mutant[]): Promise<boolean> {
+  const files = [...new Set(some.map(({ test }) => test))];
+  const names = some.map(({ name }) => name).join('|');
   const result = await execa(
     process.execPath,
-    [
-      'node_modules/vitest/vitest.mjs',
-      'run',
-      '--configLoader',
-      'native',
-      '--project',
-      project,
-      mutant.test,
-      '-t',
-      mutant.name,
-    ],
+    ['node_modules/vitest/vitest.mjs', 'run', '--configLoader', 'native', ...files, '-t', names],
     { cwd: copy, reject: false, all: true, env: { NO_COLOR: '1' } },
   );
   if (/No test files found|\b0 passed|no tests|Tests\s+\d+ skipped/i.test(result.all))
-    throw new Error(`${mutant.id}: ${mutant.test} has no test named "${mutant.name}"`);
+    throw new Error(`${files.join(', ')} has no test named "${names}"`);
   return result.exitCode === 0;
 }
 
@@ -103,8 +94,10 @@ async function passesMutated(copy: string, mutant: Mutant): Promise<boolean> {
   }
 }
 
-async function verdict(copy: string, mutant: Mutant): Promise<string> {
-  if (!(await passes(copy, mutant))) return 'FAILED: the test fails on the unchanged source';
+/** @param isSound its test is known to pass on the unchanged source */
+async function verdict(copy: string, mutant: Mutant, isSound: boolean): Promise<string> {
+  if (!isSound && !(await passes(copy, mutant)))
+    return 'FAILED: the test fails on the unchanged source';
   return (await passesMutated(copy, mutant)) ? 'FAILED: the test passes with the bug' : 'detected';
 }
 
@@ -125,8 +118,11 @@ async function main(): Promise<number> {
   const rows: string[][] = [['bug', 'rule', 'test', 'result']];
   const failed: string[] = [];
   try {
+    // A start of vitest takes longer than most unit tests. A test on servers may depend on the one before it.
+    const units = chosen.filter((mutant) => !mutant.real);
+    const sound = units.length > 1 && (await passes(copy, ...units)) ? units : [];
     for (const mutant of chosen) {
-      const result = await verdict(copy, mutant);
+      const result = await verdict(copy, mutant, sound.includes(mutant));
       if (result !== 'detected') failed.push(mutant.id);
       rows.push([mutant.id, mutant.rule, mutant.test, result]);
       process.stdout.write(`${mutant.id} ${result}\n`);
