@@ -61,5 +61,5 @@ export const SERIAL_FILES: readonly string[] = REAL_FILES.filter(
     file.startsWith('test/ctl/maintenance/restore/') || mentions(file, /\b(siteIn|inNamespaces)\(/),
 );
 
-/** How many of the other real-server files run at once. That is more than the cores, because they mostly wait. */
-export const WORKERS = 4;
+/** How many of the other real-server files run at once. Three keep two cores busy, and more only slow each of them. */
+export const WORKERS = 3;
