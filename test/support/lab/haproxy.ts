@@ -1,6 +1,6 @@
 /** HAProxy for a lab, with the very settings of a file in deploy/haproxy; only addresses differ. */
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { findProgram } from '../../../src/machines/system/programs.ts';
@@ -139,7 +139,7 @@ export class HAProxy {
     });
     const listens = waitFor('HAProxy to listen', 5000, (seen) => {
       if (!running.isAlive()) seen(`it ended: ${running.tail()}`);
-      return accepts(ports.stats);
+      return (adminSocket === undefined || existsSync(adminSocket)) && accepts(ports.stats);
     });
     await fixture(listens);
     return new HAProxy(ports, running);
