@@ -25,7 +25,7 @@ import type { Layout } from '../../../machines/layout.ts';
 import { withEtcdFailed } from '../../../machines/registry.ts';
 import { type Machine, readMachine, readPasswords } from '../../../machines/settings.ts';
 import { SETUP_TIMEOUT_SECONDS } from '../../../procedures/procedure.ts';
-import { refuseProblems, runSteps, type Step, waitFor } from '../../../procedures/step-list.ts';
+import { refuseProblems, type Step, waitFor } from '../../../procedures/step-list.ts';
 import type { SetupOptions } from '../arguments.ts';
 import { identityFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
@@ -157,22 +157,11 @@ const recordsAdoption: ready.Condition = async (cluster) => {
   return null;
 };
 
-/**
- * Starts Tenure's services. On the last member, it goes on to replace the daemons.
- * @param first the steps that bring about machine.yml
- * @returns how many machines have yet to join
- */
-export async function prepareMember(
-  host: Host,
-  machine: Machine,
-  first: { readonly steps: readonly Step[]; readonly found?: Survey | undefined },
-  { dryRun, timeout = SETUP_TIMEOUT_SECONDS }: SetupOptions,
-): Promise<number> {
-  const { layout, terminal } = host;
+/** They follow the steps that bring about machine.yml. @param found absent in a repeated run */
+export function memberSteps(host: Host, machine: Machine, found?: Survey): Step[] {
   const writeFiles = writeFilesStep(host, machine);
-  const steps = [
-    ...first.steps,
-    { ...writeFiles, run: () => convertSettings(host, first.found).then(writeFiles.run) },
+  return [
+    { ...writeFiles, run: () => convertSettings(host, found).then(writeFiles.run) },
     startStep(host, machine),
     ready.waitStep(
       host,
@@ -183,7 +172,15 @@ export async function prepareMember(
       ready.machinesAgree,
     ),
   ];
-  if (!(await runSteps(terminal, steps, dryRun))) return 0;
+}
+
+/** On the last member, it goes on to replace the daemons. @returns how many machines have yet to join */
+export async function continueWhenAllJoined(
+  host: Host,
+  machine: Machine,
+  { timeout = SETUP_TIMEOUT_SECONDS }: SetupOptions,
+): Promise<number> {
+  const { layout, terminal } = host;
   const record = await readFormerRecord(layout);
   const snapshot = await withCluster(layout, (cluster) => cluster.read());
   const isJoining = record !== null && snapshot.registry.adoption?.phase === 'joining';

@@ -27,7 +27,8 @@ const RESTART_MS = 3_600_000;
 export const NOT_SHARED =
   /^(ssl|ssl_cert_file|ssl_key_file|unix_socket_directories|stats_temp_directory|synchronous_standby_names)$/;
 
-export interface Adoption {
+/** A single server, running or on a volume, as it was found. */
+export interface AdoptedServer {
   readonly server: Inventory;
   readonly adopted: Adopted;
   readonly hasPassword: boolean;
@@ -38,7 +39,7 @@ export async function inspectServer(
   { owner, layout }: Host,
   address: string,
   dsn = '',
-): Promise<Adoption> {
+): Promise<AdoptedServer> {
   const words = parseConninfo(dsn);
   const host = words.get('host') ?? layout.sockets;
   const port = words.get('port') ?? String(DEFAULT_PORTS.postgres);

@@ -38,8 +38,9 @@ import { refuseProblems, runSteps, type Step } from '../../../procedures/step-li
 import type { Terminal } from '../../../procedures/terminal.ts';
 import {
   adoptionProblems,
+  continueWhenAllJoined,
   memberIdentity,
-  prepareMember,
+  memberSteps,
   recordFormerStep,
 } from '../adopt/prepare.ts';
 import type { Survey } from '../adopt/survey.ts';
@@ -100,7 +101,8 @@ export async function join(
     ? await resume(existing, token, options)
     : await begin(host, address, token, options, found);
   if (found || (await readFormerRecord(host.layout))) {
-    await prepareMember(host, machine, { steps, found }, options);
+    if (await runSteps(terminal, [...steps, ...memberSteps(host, machine, found)], options.dryRun))
+      await continueWhenAllJoined(host, machine, options);
     return;
   }
   const etcd = ready.waitStep(host, 'Wait for etcd', ready.ownEtcdRuns, ready.etcdRests);

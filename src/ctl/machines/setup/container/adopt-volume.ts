@@ -13,7 +13,7 @@ import { output } from '../../../../machines/system/programs.ts';
 import type { Step } from '../../../../procedures/step-list.ts';
 import { serverProcesses } from '../../leave/processes.ts';
 import { waitStep } from '../../readiness.ts';
-import { type Adoption, keepRules } from '../adopt.ts';
+import { type AdoptedServer, keepRules } from '../adopt.ts';
 import type { Host } from '../install.ts';
 import { startServer, stopServer, withPrivateServer } from './private-server.ts';
 import { rebuildIndexes } from './sort-order.ts';
@@ -38,7 +38,7 @@ export async function adoptsVolume(host: Host, dsn: string | undefined): Promise
 }
 
 /** Precedes main.yml, after which a repeated run no longer inspects the volume. */
-export function recordStep(host: Host, { server }: Adoption): Step {
+export function recordStep(host: Host, { server }: AdoptedServer): Step {
   return {
     title: `Keep the settings of PostgreSQL ${server.version} in ${server.dataDir}`,
     details: [Object.keys(server.settings).join(', ')],

@@ -4,8 +4,6 @@ import { hbaRules } from '../../../../machines/daemon/config.ts';
 import { editYaml, type Machine, readDocument } from '../../../../machines/settings.ts';
 import { failureOf, run } from '../../../../postgres/exec/run.ts';
 import type { Step } from '../../../../procedures/step-list.ts';
-import type { InitOptions } from '../../arguments.ts';
-import type { Host } from '../install.ts';
 
 const SCRIPT = '/usr/lib/tenure/containers/initdb.sh';
 
@@ -14,9 +12,6 @@ async function runScript(action: 'check' | 'save' | 'forget'): Promise<string> {
   if (result.exitCode !== 0) throw new Error(result.stderr.trim() || failureOf(result));
   return result.stdout.trim();
 }
-
-export const runsInitdb = ({ container }: Host, { adopt, restoreFrom }: InitOptions): boolean =>
-  container && !adopt && restoreFrom === undefined;
 
 /** @returns the role that gets POSTGRES_PASSWORD, or ''. @throws Error names the variable or script at fault */
 export const checkInitdb = (): Promise<string> => runScript('check');

@@ -13,7 +13,7 @@ import type { Inventory } from '../../../../postgres/probe/inventory.ts';
 import { requirementProblems } from '../../../../postgres/requirements/check.ts';
 import { readRequirements } from '../../../../postgres/requirements/read.ts';
 import type { InitOptions } from '../../arguments.ts';
-import { type Adoption, adoptedFrom, trustProblems } from '../adopt.ts';
+import { type AdoptedServer, adoptedFrom, trustProblems } from '../adopt.ts';
 import type { Host } from '../install.ts';
 import { findPostgres } from '../postgres-version.ts';
 import { readFormerSettings } from './former-settings.ts';
@@ -89,7 +89,7 @@ async function sortOrderProblems(
 async function inspectRoles(
   { owner, terminal }: Host,
   sql: Sql,
-): Promise<Pick<Adoption, 'hasPassword' | 'problems'> & { readonly method: string }> {
+): Promise<Pick<AdoptedServer, 'hasPassword' | 'problems'> & { readonly method: string }> {
   const [[isUsable, hasPassword] = [true, false]] = await sql(
     `SELECT rolsuper AND rolcanlogin, rolpassword IS NOT NULL FROM pg_authid WHERE rolname = ${literal(owner.name)}`,
   );
@@ -113,7 +113,7 @@ export async function inspectVolume(
   host: Host,
   { scope, address }: { readonly scope: string; readonly address: string },
   options: InitOptions,
-): Promise<Adoption> {
+): Promise<AdoptedServer> {
   const target = join(VOLUME, scope);
   const dataDir = await findSource(host, target, options.dryRun);
   const version = Number.parseInt(await readFile(join(dataDir, 'PG_VERSION'), 'utf8'), 10);

@@ -1,18 +1,25 @@
-/** `tenurectl init --adopt` on a member of a running cluster. */
-import type { Former } from '../../../machines/adoption/files.ts';
-import { hostPort, portsOf } from '../../../machines/layout.ts';
-import { type ClusterSettings, machineOf } from '../../../machines/settings.ts';
-import { refuseProblems } from '../../../procedures/step-list.ts';
-import type { InitOptions } from '../arguments.ts';
-import { occupyPorts, programProblems, warnAboutEtcd } from '../setup/checks.ts';
-import { externalEtcdFrom, inspectExternalEtcd } from '../setup/external-etcd.ts';
-import { secretsStep } from '../setup/first-secrets.ts';
-import type { Host } from '../setup/install.ts';
-import { reportText } from './plan-text.ts';
-import { freePorts } from './ports.ts';
-import { adoptionProblems, memberIdentity, recordFormerStep } from './prepare.ts';
-import { adoptedCluster } from './settings.ts';
-import { survey } from './survey.ts';
+/** `tenurectl init --adopt` on a member of a running cluster, which Patroni or a hand-written Tenure manages. */
+import type { Former } from '../../../../machines/adoption/files.ts';
+import { hostPort, portsOf } from '../../../../machines/layout.ts';
+import { type Machine, machineOf } from '../../../../machines/settings.ts';
+import { refuseProblems } from '../../../../procedures/step-list.ts';
+import { reportText } from '../../adopt/plan-text.ts';
+import { freePorts } from '../../adopt/ports.ts';
+import {
+  adoptionProblems,
+  memberIdentity,
+  memberSteps,
+  recordFormerStep,
+} from '../../adopt/prepare.ts';
+import { adoptedCluster } from '../../adopt/settings.ts';
+import { survey } from '../../adopt/survey.ts';
+import type { InitOptions } from '../../arguments.ts';
+import { occupyPorts, programProblems, warnAboutEtcd } from '../checks.ts';
+import { externalEtcdFrom, inspectExternalEtcd } from '../external-etcd.ts';
+import { clusterFrom } from '../first-machine.ts';
+import { secretsStep } from '../first-secrets.ts';
+import type { Host } from '../install.ts';
+import type { Plan } from './steps.ts';
 
 function refuseNewSettings(options: InitOptions): void {
   const given = Object.entries({
@@ -28,14 +35,13 @@ function refuseNewSettings(options: InitOptions): void {
     );
 }
 
-/** @param usual the settings of a new cluster with these options */
-export async function beginAdoption(
-  host: Host,
-  former: Former,
-  usual: ClusterSettings,
-  options: InitOptions,
-) {
+export function resumeFromPatroni(host: Host, machine: Machine): Plan {
+  return { machine, steps: memberSteps(host, machine) };
+}
+
+export async function fromPatroni(host: Host, options: InitOptions, former: Former): Promise<Plan> {
   const { layout, owner, terminal } = host;
+  const usual = clusterFrom(host, options);
   refuseNewSettings(options);
   const external = await externalEtcdFrom(options);
   const found = await survey(former, owner.name);
@@ -82,6 +88,7 @@ export async function beginAdoption(
   const steps = [
     recordFormerStep(host, machine, found),
     secretsStep(host, machine, external, true),
+    ...memberSteps(host, machine, found),
   ];
-  return { machine, steps, found };
+  return { machine, steps };
 }

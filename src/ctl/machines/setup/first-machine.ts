@@ -1,0 +1,229 @@
+/** Makes the first machine's settings from the options of `init`, and checks the host for them. Changes nothing. */
+
+import { exists } from '../../../base/files.ts';
+import { hostPort, portsOf } from '../../../machines/layout.ts';
+import { type ClusterSettings, type Machine, machineOf, NAME } from '../../../machines/settings.ts';
+import type { Inventory } from '../../../postgres/probe/inventory.ts';
+import { refuseProblems, type Step } from '../../../procedures/step-list.ts';
+import type { InitOptions } from '../arguments.ts';
+import { durationFrom, identityFrom, nameFrom, onlyAddress, wholeFrom } from '../option-values.ts';
+import { accessFrom } from './access-options.ts';
+import type { AdoptedServer } from './adopt.ts';
+import { refuseOtherBackups } from './backups/options.ts';
+import { type BackupSetup, readBackupSetup } from './backups/setup.ts';
+import {
+  debianProblems,
+  fileProblems,
+  occupyPorts,
+  programProblems,
+  warnAboutEtcd,
+} from './checks.ts';
+import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
+import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
+import { debianClusters } from './debian.ts';
+import { type ExternalEtcd, externalEtcdFrom, inspectExternalEtcd } from './external-etcd.ts';
+import { secretsStep } from './first-secrets.ts';
+import { type Host, refuseOtherOptions, stopDebianSteps } from './install.ts';
+import { findPostgres, majorVersionIn, wantedVersion } from './postgres-version.ts';
+
+const MAX_PORT_OFFSET = 57_000;
+const MIN_CERTIFICATE_SECONDS = 20;
+
+/** The machine as it will be, and the steps that bring about its machine.yml. A repeated run has none. */
+export interface Beginning {
+  readonly machine: Machine;
+  readonly steps: readonly Step[];
+}
+
+/** What the options say, whatever the origin of the data is. */
+interface Request {
+  readonly host: Host;
+  readonly options: InitOptions;
+  readonly scope: string;
+  readonly identity: ReturnType<typeof identityFrom>;
+  readonly backups: BackupSetup;
+  readonly external: ExternalEtcd | null;
+}
+
+/** @throws Error an option contradicts the run that has set up `machine` */
+export async function refuseOtherInit(
+  host: Host,
+  machine: Machine,
+  options: InitOptions,
+): Promise<void> {
+  const { cluster } = machine;
+  const wanted = clusterFrom(host, options);
+  const access = accessFrom(options);
+  const version = wantedVersion(options.postgresVersion, null) ?? undefined;
+  await refuseOtherBackups(machine, options);
+  refuseOtherOptions(machine, 'init', {
+    '--scope': [options.scope, machine.scope],
+    '--name': [options.name, machine.name],
+    '--address': [options.address, machine.address],
+    '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
+    '--zone': [options.zone, machine.zone],
+    '--postgres-version': [
+      version,
+      version && machine.bin_dir && (await majorVersionIn(machine.bin_dir)),
+    ],
+    '--pgbouncer': [options.pgbouncer, cluster.pgbouncer],
+    '--client-networks': [access.client_networks?.join(), machine.access?.client_networks?.join()],
+    '--dns-name': [access.dns_names?.join(), machine.access?.dns_names?.join()],
+    '--etcd': [wanted.own_etcd, cluster.own_etcd],
+    '--port-offset': [wanted.port_offset, cluster.port_offset],
+    '--certificate-lifetime': [wanted.certificate_seconds, cluster.certificate_seconds],
+    '--adopt': [options.adopt, cluster.adopted !== undefined],
+  });
+}
+
+export function clusterFrom(host: Host, options: InitOptions, server?: Inventory): ClusterSettings {
+  const { certificateLifetime: lifetime } = options;
+  // An adopted server may have roles of the usual names, whose passwords must not change.
+  const prefix = server ? 'tenure_' : '';
+  return {
+    port_offset: wholeFrom('--port-offset', options.portOffset, 0, MAX_PORT_OFFSET),
+    postgres_port: server?.port,
+    certificate_seconds:
+      durationFrom('--certificate-lifetime', lifetime, MIN_CERTIFICATE_SECONDS) / 1000,
+    own_etcd: options.etcd === undefined,
+    pgbouncer: options.pgbouncer === true,
+    stop_postgresql: host.container ? undefined : (options.stopPostgresql ?? options.adopt),
+    roles: {
+      superuser: host.owner.name,
+      replication: `${prefix}replicator`,
+      rewind: `${prefix}rewinder`,
+    },
+    adopted: server && { hba: [...server.hba], ident: [...server.ident] },
+  };
+}
+
+/**
+ * For data that initdb or a restore will create.
+ * @param keepsPassword whether the superuser gets a password that the operator has chosen
+ */
+export async function beginWithoutData(
+  host: Host,
+  options: InitOptions,
+  keepsPassword: () => Promise<boolean> = async () => false,
+): Promise<Beginning> {
+  const request = await requestFrom(host, options);
+  const { scope, backups, external } = request;
+  const hasPassword = await keepsPassword();
+  const cluster = backups.withSource(clusterFrom(host, options));
+  const postgres = await findPostgres(wantedVersion(options.postgresVersion, backups.version));
+  if (postgres.notice) host.terminal.say(postgres.notice);
+  const machine = machineFrom(
+    request,
+    cluster,
+    postgres.binDir,
+    defaultDataDir(host.layout, scope),
+  );
+  const debian = await debianClusters(host.layout, machine.ports.postgres);
+  await checkHost(request, machine, {
+    problems: [...postgres.problems, ...(await backups.problems(machine, undefined))],
+    inTheWay: options.stopPostgresql ? [] : debianProblems(debian, machine),
+    serverRuns: debian.some(({ online }) => online),
+  });
+  const steps = [
+    ...(await backups.approve(machine)),
+    ...stopDebianSteps(host, debian),
+    secretsStep(host, machine, external, hasPassword, backups),
+  ];
+  return { machine, steps };
+}
+
+interface Source {
+  readonly runs: boolean;
+  inspect(machine: Pick<Machine, 'scope' | 'address'>): Promise<AdoptedServer>;
+}
+
+/** For the data of a single server. A repeated run inspects them only until main.yml has their settings. */
+export async function beginWithData(
+  host: Host,
+  options: InitOptions,
+  existing: Machine | null,
+  source: Source,
+): Promise<Beginning & { readonly found: AdoptedServer | undefined }> {
+  if (existing) {
+    const found = (await exists(host.layout.tenure)) ? undefined : await source.inspect(existing);
+    refuseProblems(host.terminal, found?.problems ?? []);
+    return { machine: existing, steps: [], found };
+  }
+  const request = await requestFrom(host, options);
+  const { scope, identity, backups, external } = request;
+  const found = await source.inspect({ scope, ...identity });
+  const { server, hasPassword } = found;
+  const machine = machineFrom(
+    request,
+    clusterFrom(host, options, server),
+    server.binDir ?? undefined,
+  );
+  await checkHost(request, machine, {
+    problems: [...found.problems, ...(await backups.problems(machine, server.dataDir))],
+    inTheWay: [],
+    serverRuns: source.runs,
+  });
+  return { machine, steps: [secretsStep(host, machine, external, hasPassword, backups)], found };
+}
+
+async function requestFrom(host: Host, options: InitOptions): Promise<Request> {
+  const backups = await readBackupSetup(host, options);
+  const scope =
+    options.restoreFrom && NAME.test(backups.scope)
+      ? backups.scope
+      : nameFrom('--scope', backups.scope);
+  const identity = host.container
+    ? await containerIdentity(options, requireAddress)
+    : identityFrom(options, onlyAddress);
+  return { host, options, scope, identity, backups, external: await externalEtcdFrom(options) };
+}
+
+function machineFrom(
+  { host: { layout }, options, scope, identity, external }: Request,
+  cluster: ClusterSettings,
+  binDir: string | undefined,
+  usualDataDir?: string,
+): Machine {
+  const ownHost = hostPort(identity.address, portsOf(cluster).etcdClient);
+  return machineOf(layout, {
+    scope,
+    ...identity,
+    first: true,
+    witness: false,
+    data_dir: dataDirFrom(options.dataDir, layout, scope) ?? usualDataDir,
+    bin_dir: binDir,
+    access: accessFrom(options),
+    peers: [],
+    etcd3: external?.etcd3 ?? { hosts: [ownHost], protocol: 'https' },
+    cluster,
+  });
+}
+
+/** What the origin has found out about the data. */
+interface Findings {
+  readonly problems: readonly string[];
+  /** Other servers that would have to stop. */
+  readonly inTheWay: readonly string[];
+  /** A known server holds PostgreSQL's port. */
+  readonly serverRuns: boolean;
+}
+
+/** @throws Error after naming all problems, those of the origin included */
+async function checkHost(
+  { host, options, scope, backups, external }: Request,
+  machine: Machine,
+  { problems, inTheWay, serverRuns }: Findings,
+): Promise<void> {
+  const ports = await occupyPorts(machine, !serverRuns);
+  for (const server of ports.servers) server.close();
+  refuseProblems(host.terminal, [
+    ...problems,
+    ...(await programProblems(machine, null)),
+    ...inTheWay,
+    ...ports.problems,
+    ...(host.container ? await containerProblems(machine, options.backupRepository) : []),
+    ...(await fileProblems(machine, host, false, backups.owns(machine))),
+    ...(external ? (await inspectExternalEtcd(external, scope)).problems : []),
+  ]);
+  await warnAboutEtcd(machine, host);
+}
