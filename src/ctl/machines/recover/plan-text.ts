@@ -87,8 +87,8 @@ function losses(plan: Plan): string[] {
 function kept(plan: Plan): string[] {
   const { own, archive, keys } = plan;
   const source = {
-    etcd: `The settings, tokens, secrets and history, from etcd's data on ${keys?.holder}.`,
-    copy: `The settings, tokens, secrets and history, from the copy that tenure-machine keeps on ${keys?.holder}.`,
+    etcd: `The settings, tokens, secrets and failover history, from etcd's data on ${keys?.holder}.`,
+    copy: `The settings, tokens, secrets and failover history, from the copy that tenure-machine keeps on ${keys?.holder}.`,
     daemon: `The settings and API tokens, as the daemon of ${keys?.holder} last saved them.`,
   }[keys?.source ?? 'daemon'];
   if (archive?.commit)
