@@ -7,6 +7,7 @@ import { messageOf } from '../base/errors.ts';
 import { isMissing, makePrivateFolder, writeIfChanged } from '../base/files.ts';
 import { Redactor } from '../base/log/redact.ts';
 import { hasBehavior } from '../base/program-versions.ts';
+import { isSecretName } from '../base/secret-names.ts';
 import { pgbackrestFile, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import {
@@ -14,7 +15,6 @@ import {
   FILE_OPTION,
   KEEP_ALL,
   PASSPHRASE_OPTION,
-  SECRET_OPTION,
   STORED_OPTION,
 } from '../config/schema/backup.ts';
 import { failureOf, type RunRequest, type RunResult } from '../postgres/exec/run.ts';
@@ -256,8 +256,6 @@ async function readSecrets(config: Config): Promise<Record<string, string>> {
 
 function secretVariables(): string[] {
   return Object.entries(process.env).flatMap(([name, value = '']) =>
-    name.startsWith('PGBACKREST_') && SECRET_OPTION.test(name.toLowerCase().replaceAll('_', '-'))
-      ? [value]
-      : [],
+    name.startsWith('PGBACKREST_') && isSecretName(name) ? [value] : [],
   );
 }

@@ -1,5 +1,6 @@
 /** A file with more faults than this is probably not a configuration. */
 import { valueAt } from '../base/objects.ts';
+import { mayBeSecretName } from '../base/secret-names.ts';
 
 const MAX_LINES = 50;
 
@@ -17,12 +18,9 @@ export class ConfigError extends Error {
   }
 }
 
-/** Matches the keys of secrets, whose values never appear in a message. */
-const SECRET_NAME =
-  /password|passphrase|secret(?!s_dir$)|token(?!s$)|^auth$|^repo\d-.*-(key|pass)$/i;
-
+/** The values of such keys never appear in a message. */
 export function isSecretPath(path: readonly PropertyKey[]): boolean {
-  return path.some((part) => SECRET_NAME.test(String(part)));
+  return path.some((part) => mayBeSecretName(String(part)));
 }
 
 /** A secret, a pooler's URL, or a login that was written as one value in place of its map. */

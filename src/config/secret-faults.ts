@@ -1,7 +1,8 @@
 /** Finds secrets that a change would put into `/config`, which viewers and witnesses can read. */
 import { isObject, valueAt } from '../base/objects.ts';
+import { mayBeSecretName } from '../base/secret-names.ts';
 import type { Tree } from './merge.ts';
-import { FILE_OPTION, SECRET_OPTION } from './schema/backup.ts';
+import { FILE_OPTION } from './schema/backup.ts';
 
 /** Returns one line for each secret, without its value. Keys that are misplaced or misspelled count too. */
 export function secretFaults(before: Tree, after: Tree): string[] {
@@ -26,7 +27,7 @@ export function secretAt(path: readonly string[], text: string): string | null {
   if (/^\w+:\/\/.*:.*@/.test(text)) return 'repo1-s3-key repo1-s3-key-secret';
   const mayBePath = path.at(-2) === 'option_files' || FILE_OPTION.test(name);
   if (mayBePath && text.startsWith('/')) return null;
-  if (SECRET_OPTION.test(name) || /secret|pass(word|phrase)/.test(name)) return name;
+  if (mayBeSecretName(name)) return name;
   if (text.includes('PRIVATE KEY-----')) return name;
   // Options that were written as a list or as one text.
   return /repo1-[a-z\d-]+-(key|secret|token|pass)(?=["=:])/.exec(text)?.[0] ?? null;

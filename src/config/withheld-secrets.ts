@@ -1,14 +1,12 @@
 /** Keeps secrets out of the configuration history, where they would outlast their removal from `/config`. Pure. */
 import { isObject } from '../base/objects.ts';
+import { isSecretName } from '../base/secret-names.ts';
 import type { Tree } from './merge.ts';
 import { secretAt } from './secret-faults.ts';
 import { SECRET } from './shared-keys.ts';
 
 export const WITHHELD = '(secret withheld)';
 
-/** Only the end of a name counts, because `password_encryption` is no secret. */
-const SECRET_KEY =
-  /(passw(or)?d|passphrase(_command)?|secrets?|token|credentials?|(^|[_.-])(pass|pwd|key|auth))$/i;
 /** Further forms in commands: `AZURE_KEY=…`, `--token …`, `curl -u name:…`, a header, and a PEM key. */
 const SECRET_ARGUMENT =
   /[_-]key\s*=|-(?:pass|passphrase|secret|token|key)\s|\s(?:-u|--user)[\s=]?[^\s:]+:|sshpass\s|authorization:|-----BEGIN /i;
@@ -28,7 +26,7 @@ export function withheld(value: unknown, path: readonly string[]): unknown {
   const text = String(value);
   const isSecret = path.includes('backup')
     ? secretAt(path, text) !== null
-    : path.join('.').startsWith('postgresql.authentication') || SECRET_KEY.test(path.at(-1) ?? '');
+    : path.join('.').startsWith('postgresql.authentication') || isSecretName(path.at(-1) ?? '');
   if (isSecret) return WITHHELD;
   const starts = [SECRET, SECRET_ARGUMENT].map((form) => text.search(form)).filter((at) => at >= 0);
   return starts.length === 0 ? value : text.slice(0, Math.min(...starts)) + WITHHELD;

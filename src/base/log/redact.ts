@@ -1,7 +1,7 @@
 /** Keeps secrets out of the log: by the name of a field, and by the value wherever it occurs. */
+import { mayBeSecretName } from '../secret-names.ts';
 
 const HIDDEN = '***';
-const SECRET_FIELD = /pass(word|wd|file|phrase)|secret|token|authorization|cookie|credential/i;
 /** Deeper structures are truncated, which also ends cycles. */
 const DEEPEST = 6;
 
@@ -10,7 +10,7 @@ export function secretsAmong(words: readonly string[]): readonly string[] {
   return words.flatMap((word, index) => {
     const [, name, own] = /^--([\w-]+)(?:=(.+))?$/s.exec(word) ?? [];
     const value = own ?? words[index + 1];
-    return name !== undefined && value !== undefined && SECRET_FIELD.test(name) ? [value] : [];
+    return name !== undefined && value !== undefined && mayBeSecretName(name) ? [value] : [];
   });
 }
 
@@ -42,7 +42,7 @@ export class Redactor {
     return Object.fromEntries(
       Object.entries(value).map(([name, item]) => [
         name,
-        SECRET_FIELD.test(name) && item !== null && item !== undefined
+        mayBeSecretName(name) && item !== null && item !== undefined
           ? HIDDEN
           : this.fields(item, depth + 1),
       ]),

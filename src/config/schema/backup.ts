@@ -1,5 +1,6 @@
 /** The `tenure.backup` section. */
 import * as z from 'zod';
+import { isSecretName } from '../../base/secret-names.ts';
 import { boolean, duration, integer, text } from './values.ts';
 
 const DAY_MS = 86_400_000;
@@ -15,7 +16,6 @@ export const FETCH_TIMEOUT_MS = 5000;
 /** pgBackRest's highest retention. */
 export const KEEP_ALL = 9_999_999;
 export const STANZA_NAME = /^[\w-]+$/;
-export const SECRET_OPTION = /-(key|key-secret|token|pass|passphrase)$/;
 /** Options whose value is the name of a file. With a key type of token, repo1-gcs-key is a secret instead. */
 export const FILE_OPTION = /-file$|^repo1-gcs-key$/;
 export const PASSPHRASE_OPTION = 'repo1-cipher-pass';
@@ -58,7 +58,7 @@ function optionFault(name: string, value: unknown, inFile: boolean): string | nu
   if (/^repo(?!1-)|^repo1-host/.test(name))
     return `${name} is not supported: use repo1, without a repository host`;
   const isPath = FILE_OPTION.test(name) && String(value).startsWith('/');
-  if (!inFile && !isPath && SECRET_OPTION.test(name))
+  if (!inFile && !isPath && isSecretName(name))
     return `${name} is a secret: use option_files or tenurectl secret set`;
   if (typeof value === 'object' || !/^\P{Cc}+$/u.test(String(value)))
     return `${name} needs one line of text`;

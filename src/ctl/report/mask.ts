@@ -1,6 +1,7 @@
 /** Hides secrets by the name of their key, by the form of the text around them, and by their value wherever it occurs. */
 import { Redactor, secretsAmong } from '../../base/log/redact.ts';
 import { isObject } from '../../base/objects.ts';
+import { SECRET_WORD } from '../../base/secret-names.ts';
 import { isSecretPath } from '../../config/errors.ts';
 import { withoutQueryText } from './query-text.ts';
 
@@ -8,16 +9,14 @@ const HIDDEN = '***';
 /** A shorter value that only might be a secret would hide ordinary words. */
 const SHORTEST_GUESS = 8;
 
-const SECRET_KEY = /passwd|credential|extra_headers|(^|[_.-])(pass|pwd)$|([_.-]|api)key([_-]id)?$/i;
-const HARMLESS_KEY = /^(password_encryption|samplePasswords)$/;
+/** No secrets, but a report leaves the company. */
+const PRIVATE_KEY_NAME = /extra_headers|key[_-]id$/i;
 const COMMAND_KEY = /command$|^(callbacks|pre_promote|before_stop|post_bootstrap|post_init)$/i;
 /** Below these, `command` is one that Tenure has written for the operator to type. */
 const ADVICE_KEY = /^(remedy|procedure)$/;
 const PARAMETERS_KEY = /parameters|settings|pending_?restart/i;
 const PLAIN_VALUE = /^(on|off|true|false|-?[\d.]{1,7} ?([kMGT]?B|ms|s|min|h|d)?|)$/;
 
-const SECRET_WORD =
-  '(?:passw(?:or)?d|passphrase|secrets?|token|authorization|pwd|sshpass|[_-]pass|(?:[_-]|api)key(?:[_-]id)?)';
 /** As in the remedies that use etcdctl. */
 const KEY_FILE = String.raw`-key=/[\w/.-]{1,200}\.(?:key|pem)\s`;
 const ASSIGNED = new RegExp(String.raw`${SECRET_WORD}=["']?([^\s"']+)`, 'gi');
@@ -113,9 +112,9 @@ export class Mask {
 /** `opaque`: only the operator knows what it holds, as with an application's own parameter or the option of a script. */
 function kindOf(path: Path, value: string): 'secret' | 'command' | 'opaque' | 'plain' {
   const has = (pattern: RegExp): boolean => path.some((key) => pattern.test(key));
-  if (has(HARMLESS_KEY) || has(ADVICE_KEY)) return 'plain';
+  if (has(ADVICE_KEY)) return 'plain';
   const isLogin = /authentication(\.(superuser|replication|rewind))?$/.test(path.join('.'));
-  if (isSecretPath(path) || has(SECRET_KEY) || isLogin) return 'secret';
+  if (isSecretPath(path) || has(PRIVATE_KEY_NAME) || isLogin) return 'secret';
   if (has(COMMAND_KEY)) return 'command';
   const isCustom = path.some(
     (key, at) => key.includes('.') && PARAMETERS_KEY.test(path[at - 1] ?? ''),

@@ -31,11 +31,7 @@ function valueLines(label: string, key: string, value: unknown): string[] {
   const text = (one: unknown): string =>
     typeof one === 'string' && /^\P{Cc}+$/u.test(one) ? one : JSON.stringify(one);
   if (value == null) return [`${label}: (not set)`];
-  if (
-    isSecret(key, value) ||
-    /header/.test(key) ||
-    isSecretPath([key.replace('password_encryption', '')])
-  )
+  if (isSecret(key, value) || /header/.test(key) || isSecretPath([key]))
     return [`${label}: (secret)`];
   return Array.isArray(value)
     ? section(`${label}:`, value.map(text))
