@@ -19,8 +19,11 @@ import { clipped, type Outgoing } from './message.ts';
 const HTTP_MS = 10_000;
 const COMMAND_MS = 30_000;
 const BAD_MESSAGE_STATUSES: readonly number[] = [400, 403, 409, 413, 422];
-/** healthchecks.io says so with status 200. */
-const UNKNOWN_CHECK = 'OK (not found)';
+/** healthchecks.io ignores these calls, but answers with status 200. */
+const IGNORED_CALLS: ReadonlyMap<string, string> = new Map([
+  ['OK (not found)', 'answered that it does not know the check in the URL'],
+  ['OK (rate limited)', 'answered that it dropped the call, because it gets too many'],
+]);
 const TLS = { insecure: false, names: { authority: 'notify-ca', own: 'none' } };
 
 export interface Outcome {
@@ -81,8 +84,8 @@ export class Transport {
       status: response.statusCode ?? 0,
       body: message ? '' : await bodyOf(response).catch(() => ''),
     }));
-    if (body.trim() === UNKNOWN_CHECK)
-      return { ok: false, text: 'answered that it does not know the check in the URL' };
+    const ignored = IGNORED_CALLS.get(body.trim());
+    if (ignored !== undefined) return { ok: false, text: ignored };
     return {
       ok: status >= 200 && status < 300,
       text: `answered with HTTP status ${status}`,

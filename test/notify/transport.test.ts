@@ -82,7 +82,7 @@ it('gives a Teams workflow an Adaptive Card whose text is not Markdown', () => {
 
 it.each([
   ['OK', true, 'answered with HTTP status 200'],
-  ['OK (rate limited)', true, 'answered with HTTP status 200'],
+  ['OK (rate limited)', false, 'answered that it dropped the call, because it gets too many'],
   ['OK (not found)', false, 'answered that it does not know the check in the URL'],
 ])('judges a heartbeat that is answered with "%s"', async (body, ok, text) => {
   receiver.body = body;
