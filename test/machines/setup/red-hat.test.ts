@@ -31,6 +31,7 @@ it('keeps the data directory of a machine that recorded none', () => {
 
 it('names dnf, and the repository that has etcd', () => {
   expect(pgloaderAdvice('redhat')).toBe('dnf install pgloader');
+  expect(installAdvice('pgbackrest', 'pgbackrest', 'redhat')).toContain('EPEL');
   expect(installAdvice('etcd-server', 'etcd', 'redhat')).toMatch(/^dnf install etcd .*extras/);
 });
 
