@@ -75,6 +75,15 @@ export const BEHAVIORS = {
     ],
     text: 'It can revoke live leases after a member was frozen, which risks two primaries. `init`, `join` and `doctor` warn.',
   },
+  readsStale: {
+    program: 'etcd',
+    ranges: [
+      { from: '3.4', before: '3.4.42' },
+      { from: '3.5', before: '3.5.28' },
+      { from: '3.6', before: '3.6.9' },
+    ],
+    text: 'A leader that was frozen and replaced can, rarely, answer a linearizable read with stale data. That [can delay a fence](../design/guarantees.md#stale-reads-of-etcd).',
+  },
   // etcd 3.6 reads the members from a store in which 3.5.1 to 3.5.19 do not record a learner's promotion. Later versions
   // can inherit that record in a snapshot.
   hindersUpgrade: {
