@@ -369,9 +369,15 @@ export class ClusterStore implements Store {
     return this.#writeAsLeader(leadership, this.#calls.keys.initialize, systemIdentifier);
   }
 
-  writeConfig(leadership: Leadership, config: Readonly<Record<string, unknown>>): Promise<boolean> {
+  /** @param isFirst the cluster begins with existing data, so no bootstrap has written `/config` */
+  writeConfig(
+    leadership: Leadership,
+    config: Readonly<Record<string, unknown>>,
+    isFirst = false,
+  ): Promise<boolean> {
     const text = compactJson(config);
-    this.#configHistory.expectOwnWrite(text, 'the replacement of a lost /config');
+    const via = isFirst ? 'the bootstrap' : 'the replacement of a lost /config';
+    this.#configHistory.expectOwnWrite(text, via);
     return this.#writeAsLeader(leadership, this.#calls.keys.config, text);
   }
 

@@ -155,7 +155,11 @@ export interface Store {
   writeStatus(leadership: Leadership, status: StatusContent): Promise<boolean>;
   writeHistory(leadership: Leadership, history: readonly HistoryEntry[]): Promise<boolean>;
   writeInitialize(leadership: Leadership, systemIdentifier: string): Promise<boolean>;
-  writeConfig(leadership: Leadership, config: Readonly<Record<string, unknown>>): Promise<boolean>;
+  writeConfig(
+    leadership: Leadership,
+    config: Readonly<Record<string, unknown>>,
+    isFirst?: boolean,
+  ): Promise<boolean>;
   writeFailsafe(
     leadership: Leadership,
     members: Readonly<Record<string, string>>,

@@ -26,14 +26,13 @@ import { castVote } from './vote.ts';
 
 export { StepRefused } from './start-job.ts';
 
+import type { PolicySource } from '../policy-source.ts';
+
 export interface ActOptions extends JobStarterOptions {
   readonly store: Store;
   readonly failsafe: Pick<Failsafe, 'standing'>;
   readonly measures: Pick<Measures, 'elected'>;
-  /** The values for `/config`: `initialConfig` for a new cluster, `lastConfig` to restore a deleted key. */
-  readonly policy: Readonly<
-    Record<'initialConfig' | 'lastConfig', Readonly<Record<string, unknown>>>
-  >;
+  readonly policy: Pick<PolicySource, 'initialConfig' | 'lastConfig' | 'seenConfig'>;
 }
 
 const ORPHANS_TIMEOUT_MS = 5_000;
@@ -187,7 +186,8 @@ export class Act {
   ): Promise<boolean> {
     const { store, policy, log } = this.#options;
     const leadership = this.#leadership();
-    if (step.do === 'writeConfig') return store.writeConfig(leadership, policy.lastConfig);
+    if (step.do === 'writeConfig')
+      return store.writeConfig(leadership, policy.lastConfig, policy.seenConfig === null);
     if (step.do === 'writeDemotion')
       return store.writeDemotion(leadership, {
         leader: this.#options.name,

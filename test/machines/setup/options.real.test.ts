@@ -143,6 +143,9 @@ it(
       expect(readFileSync(join(old.dataDir, 'pg_hba.conf.before-tenure'), 'utf8')).toBe(rules);
       expect(text).toContain("The adopted server's pg_hba rules apply");
       expect(await db2.join(db1, tokenIn(text))).toContain('etcd: external.');
+      await expect
+        .poll(async () => (await db1.ctl('config-history')).text, SOON)
+        .toContain('the bootstrap');
       // The lab's password still works: adoption has left it alone.
       const sql =
         "SELECT id, current_setting('work_mem') AS memory, pg_is_in_recovery() FROM orders";
