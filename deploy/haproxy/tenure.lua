@@ -35,10 +35,12 @@ end
 -- A node is a server in two backends, under the same name.
 local function daemon(name) return leader.servers[name] end
 local function postgres(name) return core.backends.primary.servers[name] end
+-- For the log, because a name such as m1 does not identify a machine.
+local function address(name) return ", at " .. tostring(postgres(name):get_addr()) end
 
 local function hold_clients(why)
   usable, changed_at = false, now()
-  core.Warning("holding new connections: " .. primary .. " " .. why)
+  core.Warning("holding new connections: " .. primary .. " " .. why .. address(primary))
 end
 
 -- Choosing the primary
@@ -95,7 +97,7 @@ local function follow_checks()
   highest_timeline = math.max(highest_timeline, timeline)
   unreachable_at, fast_pollers = 0, {}
   usable, changed_at = true, now()
-  core.Warning(name .. " is the primary")
+  core.Warning(name .. " is the primary" .. address(name))
 end
 
 local function close_replaced_sessions()

@@ -29,6 +29,8 @@ const proxies: HAProxy[] = [];
 afterEach(async () => {
   const logs = proxies.splice(0).map(({ process }) => process.tail(10_000));
   await lab.close();
+  // The servers of init are called m1, m2 and so on, so only the address identifies a machine.
+  expect(logs.join('').match(/is the primary(?!, at 127\.[\d.]+:\d+).*/g)).toBeNull();
   // HAProxy goes on after an error in the script.
   expect(logs.join('').match(/.*(?<!changed from )\bh?lua\b.*/gi)).toBeNull();
 });
