@@ -2,12 +2,13 @@
 import { randomInt } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { parse } from 'yaml';
 import type { DoctorReport } from '../../src/ctl/doctor/with-history.ts';
 import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
+import { type RestartRule, servicesOf } from '../../src/machines/system/services.ts';
 import { CHECKOUT, killAllIn, type Lab, type LabProcess, waitFor } from '../support/lab/index.ts';
 import type { ConnectOptions } from '../support/lab/postgres.ts';
 
@@ -208,15 +209,22 @@ export class TestMachine {
     this.#wanted.set(command, running);
     void running.exited
       .then(async ({ code, signal }) => {
-        const clean = code === 0 || code === 143 || signal === 'SIGTERM' || signal === 'SIGINT';
-        const always = name === 'tenure-etcd' || name === 'tenure-pgbouncer';
-        if (always ? code === 3 : clean) return;
+        const { when, success, thenRestart } = this.#restartRule(name);
+        const clean = code === 0 || code === success || signal === 'SIGTERM' || signal === 'SIGINT';
+        const override = code === success ? thenRestart : undefined;
+        if (!(override ?? (when === 'always' || !clean))) return;
         await setTimeout(RESTART_MS);
         if (this.#wanted.get(command) === running && !existsSync(this.layout.removed))
           await this.#start(command);
       })
       // The lab refuses to start anything while it closes.
       .catch(() => undefined);
+  }
+
+  #restartRule(program: string): RestartRule {
+    const all = servicesOf({ layout: this.layout, witness: false, cluster: { own_etcd: true } });
+    const service = all.find(({ command }) => basename(command[0] ?? '') === program);
+    return service?.restart ?? { when: 'on-failure' };
   }
 
   #spawnCommand(args: readonly string[]): Promise<LabProcess> {

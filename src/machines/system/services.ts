@@ -8,14 +8,49 @@ import { findProgram } from './programs.ts';
 /** The exit status with which tenure-machine asks to be started again. */
 export const RESTART_STATUS = 75;
 
-/** The launcher takes PgBouncer's place while that is turned off. */
-const LAUNCHER_RESTART = 'Restart=always\nRestartPreventExitStatus=3\nSuccessExitStatus=3';
+/** The exit status of a launcher on a machine that was removed from its cluster, or has left it. */
+const OUT_OF_SERVICE_STATUS = 3;
+
+export interface RestartRule {
+  readonly when: 'always' | 'on-failure';
+  /** An exit status that is no failure. */
+  readonly success?: number;
+  /** Overrides `when` for that status. */
+  readonly thenRestart?: boolean;
+}
+
+/** etcd exits when its member is removed, and may return as a learner. The launcher takes PgBouncer's place while that is turned off. */
+const LAUNCHER: RestartRule = {
+  when: 'always',
+  success: OUT_OF_SERVICE_STATUS,
+  thenRestart: false,
+};
+
+/** When systemd starts a service again. The daemon's unit is in the package. In a container, runit restarts them all. */
+const RESTART_RULES = {
+  'tenure-etcd': LAUNCHER,
+  'tenure-machine': { when: 'on-failure', success: RESTART_STATUS, thenRestart: true },
+  'tenure@main': { when: 'on-failure' },
+  'tenure-haproxy': { when: 'on-failure', success: 143 },
+  'tenure-pgbouncer': LAUNCHER,
+} as const satisfies Record<string, RestartRule>;
+
+function restartLines({ when, success, thenRestart }: RestartRule): string {
+  return [
+    `Restart=${when}`,
+    ...(thenRestart === undefined
+      ? []
+      : [`Restart${thenRestart ? 'Force' : 'Prevent'}ExitStatus=${success}`]),
+    ...(success === undefined ? [] : [`SuccessExitStatus=${success}`]),
+  ].join('\n');
+}
 
 const quoted = (word: string): string => (/\s/.test(word) ? `"${word}"` : word);
 
 export interface Service {
   readonly unit: string;
   readonly command: readonly string[];
+  readonly restart: RestartRule;
   /** The file to write below /etc/systemd/system, and its text. */
   readonly file: readonly [path: string, text: string];
 }
@@ -27,10 +62,11 @@ export function shipped(path: string): string {
 }
 
 function service(
-  unit: string,
+  unit: keyof typeof RESTART_RULES,
   command: readonly string[],
   lines: { readonly unit: readonly string[]; readonly service: readonly string[] },
 ): Service {
+  const restart = RESTART_RULES[unit];
   const text = `# Written by tenurectl init or join, which never overwrite it.
 [Unit]
 ${lines.unit.join('\n')}
@@ -43,7 +79,7 @@ Type=exec
 User=postgres
 Group=postgres
 ExecStart=${command.map(quoted).join(' ')}
-${lines.service.join('\n')}
+${[...lines.service, restartLines(restart)].join('\n')}
 RestartSec=500ms
 NoNewPrivileges=yes
 LimitNOFILE=65536
@@ -52,7 +88,7 @@ UMask=0077
 [Install]
 WantedBy=multi-user.target
 `;
-  return { unit, command, file: [`${unit}.service`, text] };
+  return { unit, command, restart, file: [`${unit}.service`, text] };
 }
 
 /** Root writes the units, so no text from machine.yml may reach them. */
@@ -72,27 +108,16 @@ export function servicesOf({
   const root = layout.root === '/' ? [] : ['--root', layout.root];
   const etcd = service('tenure-etcd', [shipped('bin/tenure-etcd'), layout.etcd], {
     unit: ['Description=etcd for Tenure', `RequiresMountsFor=${layout.lib}`],
-    service: [
-      '# etcd exits when its member is removed, and may then return as a learner.',
-      'Restart=always',
-      'RestartPreventExitStatus=3',
-      'SuccessExitStatus=3',
-      'OOMScoreAdjust=-900',
-      'StateDirectory=tenure',
-      'StateDirectoryMode=0700',
-    ],
+    service: ['OOMScoreAdjust=-900', 'StateDirectory=tenure', 'StateDirectoryMode=0700'],
   });
   const machine = service('tenure-machine', [shipped('bin/tenurectl'), 'serve-machine', ...root], {
     unit: ["Description=Tenure's joins, certificates and etcd membership"],
-    service: [
-      'Restart=on-failure',
-      `RestartForceExitStatus=${RESTART_STATUS}`,
-      `SuccessExitStatus=${RESTART_STATUS}`,
-    ],
+    service: [],
   });
   const daemon: Service = {
     unit: 'tenure@main',
     command: [shipped('bin/tenure'), layout.tenure],
+    restart: RESTART_RULES['tenure@main'],
     file: [
       join('tenure@main.service.d', 'machine.conf'),
       `# At a shutdown, the daemon hands over while etcd and the proxies still run.
@@ -107,8 +132,6 @@ ${unlessRemoved}
     service: [
       `ExecReload=${program('haproxy')} -c -q -f ${layout.haproxy}`,
       'ExecReload=/bin/kill -USR2 $MAINPID',
-      'Restart=on-failure',
-      'SuccessExitStatus=143',
     ],
   });
   const pgbouncer = service(
@@ -120,7 +143,6 @@ ${unlessRemoved}
         'ExecReload=/bin/kill -HUP $MAINPID',
         '# SIGINT and then SIGTERM end every version at once, and cleanly.',
         'ExecStop=-/bin/kill -INT $MAINPID',
-        LAUNCHER_RESTART,
       ],
     },
   );
@@ -139,5 +161,5 @@ export function withLauncher(unit: string, { pgbouncer }: Layout): string {
   if (!text.includes(former)) return text;
   return text
     .replace(former, () => `\nExecStart=${quoted(shipped('bin/tenure-pgbouncer'))} ${pgbouncer}\n`)
-    .replace(/^Restart=on-failure$/m, LAUNCHER_RESTART);
+    .replace(/^Restart=on-failure$/m, restartLines(LAUNCHER));
 }
