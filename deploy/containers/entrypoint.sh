@@ -8,7 +8,7 @@ default=/etc/tenure/tenure.yml
 case ${1:-} in
   init | join | machine) exec "${0%/*}/machine.sh" "$@" ;;
   '')
-    [ ! -d /var/lib/postgresql/tenure.d ] || exec "${0%/*}/machine.sh"
+    if [ -d /var/lib/postgresql/tenure.d ] || [ -e /var/local/tenure/set-up ]; then exec "${0%/*}/machine.sh"; fi
     set -- "$default"
     ;;
   -*) ;;

@@ -27,6 +27,11 @@ check() {
   if mountpoint -q /etc/tenure/; then fail "nothing may be mounted at /etc/tenure, which is a part of the volume $volume"; fi
   exec 9< $volume
   flock --nonblock 9 || fail "another container uses this volume"
+  if [[ -e $runtime/set-up && ! -e $state/set-up ]]; then
+    # This file also stops init in the next container.
+    echo "a container with this volume ran $(< $runtime/set-up)" > $volume/former-cluster
+    fail "this container ran $(< $runtime/set-up), but its volume has lost that machine; mount the volume, or run tenurectl member remove on another host and start a container with join here"
+  fi
 }
 
 start_runit() {
@@ -53,6 +58,9 @@ start_runit() {
   done
 }
 
+# The container's own files outlast the loss of its volume.
+remember() { cp $state/set-up $runtime/set-up; }
+
 runs() { [ -s "$SVDIR/$1/supervise/pid" ]; }
 
 shut_down() {
@@ -77,7 +85,7 @@ set_up() {
   setup=$!
   wait $setup || status=$?
   setup=
-  [ ! -e $state/set-up ] || return 0
+  if [ -e $state/set-up ]; then remember && return; fi
   : > $SVDIR/.failed
   # tenure-health --wait would otherwise end with the container, and print nothing.
   [ -e $state/lib/services ] || { sleep 2 && shut_down $status; }
@@ -89,6 +97,7 @@ set_up() {
 [ "$(id -u)" != 0 ] || exec "$here/change-owner.sh" "$@"
 umask 077
 check
+[ ! -e $state/set-up ] || remember
 setup=
 start_runit
 trap 'shut_down 0' TERM INT

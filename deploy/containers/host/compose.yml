@@ -1,7 +1,7 @@
 # One host of a cluster (docs/guide/docker-hosts.md). Copy this file to each host, and write a file .env beside it:
 #   on the first host   TENURE_SETUP_SCOPE and TENURE_SETUP_ADDRESS
 #   on the others       TENURE_SETUP_JOIN and TENURE_SETUP_TOKEN
-# Every option of init and join has such a variable. They act once, on a new volume.
+# Every option of init and join has such a variable. They act on a new volume, so empty .env after the set-up.
 services:
   tenure:
     image: ${TENURE_IMAGE:-tenure}

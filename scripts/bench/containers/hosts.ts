@@ -4,7 +4,6 @@ import {
   EXEC,
   leaderSeenBy,
   PAGE,
-  startNewCluster,
 } from '../../../test/e2e/containers/docker-hosts.ts';
 import type { Machines } from '../../../test/e2e/containers/machines.ts';
 import { Tutorial } from '../../../test/e2e/containers/tutorial.ts';
@@ -22,7 +21,7 @@ const setUp: Row<Machines> = {
   rounds: once,
   measure: async (hosts) => {
     const tutorial = new Tutorial(hosts);
-    const first = await secondsOf(() => startNewCluster(tutorial));
+    const first = await secondsOf(() => tutorial.follow('Start the first host', PAGE));
     const others = await secondsOf(() => tutorial.follow('Join the other hosts', PAGE));
     return { values: { setup: first + others, first } };
   },

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { CHECKOUT } from '../../support/lab/index.ts';
 import { told } from './composed.ts';
 import { type Machine, Machines } from './machines.ts';
-import type { Tutorial } from './tutorial.ts';
 
 export const PAGE = 'docker-hosts';
 export const EXEC = 'docker exec tenure';
@@ -34,13 +33,6 @@ export function dockerHosts(subnet: string): Machines {
       log: 'docker logs tenure 2>&1 | grep -v ^tenure-etcd:.{ | tail -n 70',
     },
   });
-}
-
-/** The page's variant for a new database. */
-export function startNewCluster(tutorial: Tutorial): Promise<void> {
-  return tutorial.follow('Start the first host', PAGE, (command) =>
-    command.startsWith('docker stop') ? 'true' : command.replace(' --adopt', ''),
-  );
 }
 
 export async function leaderSeenBy(host: Machine): Promise<string | undefined> {

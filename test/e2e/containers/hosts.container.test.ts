@@ -9,8 +9,8 @@ import { Tutorial } from './tutorial.ts';
 
 const PASSWORD = 'of-the-single-database';
 /** No registry is reached, so this makes the volume as the official image does: the data at its root, in en_US.utf8. */
-const SINGLE_DATABASE = `docker run --rm -u root -v pgdata:/data tenure chown postgres: /data
-docker run -d --name postgres --stop-signal SIGINT -p 5432:5432 -v pgdata:/var/lib/postgresql/data \
+const SINGLE_DATABASE = `docker run --rm -u root -v tenure:/data tenure chown postgres: /data
+docker run -d --name postgres --stop-signal SIGINT -p 5432:5432 -v tenure:/var/lib/postgresql/data \
   -e LANG=en_US.utf8 -e PGDATA=/var/lib/postgresql/data tenure bash -ec '
   initdb --no-sync --pwfile <(echo ${PASSWORD})
   echo host all all all scram-sha-256 >> $PGDATA/pg_hba.conf
@@ -96,7 +96,12 @@ it("adopts a single database's volume, and joins two hosts", { timeout: LONG }, 
   const single = { host: db(1).address, port: 5432, password: PASSWORD };
   await waitFor('the single database', 120_000, () => query(single, 'SELECT'), 500);
   await query(single, 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
-  await follow('Start the first host');
+  // As "Coming from the postgres image" says.
+  await db(1).run('docker stop --time 3600 postgres');
+  await follow('Start the first host', (command) =>
+    command.replace(/tenure init .*/, '$& --adopt'),
+  );
+  expect(await db(1).run("docker inspect -f '{{.Args}}' tenure")).not.toContain('init');
   await follow('Join the other hosts');
   await follow('Connect');
   for (const port of [5000, 6432])
@@ -123,11 +128,19 @@ it("replaces the primary's host after a power loss", { timeout: LONG }, async ()
 
 it('founds no second cluster on a host that has lost its volume', async () => {
   await db(4).run('docker stop tenure');
-  const { code, output } = await db(4).type(
-    `timeout 60 docker run --rm --network host tenure init --scope shop --address ${db(4).address}`,
-  );
-  expect(output).toContain('this host belongs to a running cluster');
-  expect(code).toBe(1);
+  const run = (flags: string, command: string) =>
+    db(4).type(`timeout 60 docker run --rm -v lost:/var/lib/postgresql ${flags} tenure ${command}`);
+  const refusal = await run('--network host', `init --scope shop --address ${db(4).address}`);
+  expect(refusal).toMatchObject({ code: 1, output: expect.stringContaining('has a member at') });
+  // No etcd calls here, as after member remove or while the other hosts are off.
+  const alone = () =>
+    run('--network none -h db4', 'init --scope shop --address 127.0.0.1 --dry-run');
+  expect(await alone()).toMatchObject({
+    code: 1,
+    output: expect.stringContaining('has a member at'),
+  });
+  await run('', 'rm former-cluster');
+  expect((await alone()).code).toBe(0);
 });
 
 it('rolls out a new image, and the leader switches over as it stops', {

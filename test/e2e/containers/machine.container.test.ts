@@ -192,6 +192,25 @@ it('names the new programs when it leaves', async () => {
   expect(await exec('tenurectl leave --force')).toContain('  /usr/lib/postgresql/17/bin/pg_ctl');
 });
 
+it('founds no second cluster after the loss of its volume, also in a new container', async () => {
+  const asRoot = ['run', '--rm', '--network=none', '--user=root', '-v', `${folder}:/folder`];
+  const refusal = async () => {
+    await expect
+      .poll(() => docker('inspect', '-f', '{{.State.Running}}', name), POLL)
+      .toBe('false');
+    return await docker('logs', '--tail', '5', name);
+  };
+  // A read-only container keeps no file of its own.
+  await recreate(ONLY_17);
+  await expect.poll(() => docker('logs', name), POLL).toContain('tenure: ');
+  await docker('stop', '-t', '60', name);
+  await docker(...asRoot, ONLY_17, 'find', '/folder/data', '-mindepth', '1', '-delete');
+  await docker('start', name);
+  expect(await refusal()).toContain('this container ran db1 of cluster shop');
+  await recreate(ONLY_17);
+  expect(await refusal()).toContain('a container with this volume ran db1 of cluster shop');
+});
+
 it('is restored from its backups alone, with their version', async () => {
   await docker('rm', '-f', name);
   const command = `init --restore-from ${BACKUPS} --force ${OWN}`;

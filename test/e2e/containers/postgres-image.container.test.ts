@@ -156,6 +156,9 @@ describe('a volume of the postgres image', () => {
 
     before = await fingerprint();
     expect(await refusal([], ADOPT)).toMatch(/sorted by glibc 2\.17.*\(databases shop\)/);
+    // Early images of PostgreSQL 18 made this link.
+    await shell(mount('data'), 'ln -s . data');
+    before = await fingerprint();
     const dry = await start([...host(1), ...mount('data')], [...ADOPT, '--reindex', '--dry-run']);
     expect(await docker('wait', dry)).toBe('0');
     expect(await fingerprint()).toBe(before);
@@ -175,6 +178,10 @@ describe('a volume of the postgres image', () => {
     const token = await tokenOf(first);
     expect(await local(first, 'shop', 'SHOW data_directory')).toBe(`${HOME}/shop`);
     expect(await remote(first, 'shop@127.0.0.1:5432', 'SELECT 1', '')).toContain('no password');
+    // The image's own rule admits every address.
+    const rejects = "SELECT count(*) > 0 FROM pg_hba_file_rules WHERE auth_method = 'reject'";
+    expect(await local(first, 'postgres', rejects)).toBe('t');
+    expect(await docker('exec', first, 'tenurectl', 'show-config')).toContain('192.168.0.0/16');
     const own = ['--address', `${SUBNET}.12`, '--memory', '512MB'];
     const other = await start(
       [...host(2), ...mount('data2'), ...flags],

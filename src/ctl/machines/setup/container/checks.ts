@@ -5,12 +5,13 @@ import { statSync } from 'node:fs';
 import { connect, createServer, isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { clock } from '../../../../base/clock.ts';
-import { notOnVolume, VOLUME } from '../../../../base/container.ts';
+import { FORMER_CLUSTER_FILE, notOnVolume, VOLUME } from '../../../../base/container.ts';
+import { exists, readIfThere, writeAtomically } from '../../../../base/files.ts';
 import { listenAddress } from '../../../../machines/layout.ts';
 import type { Machine, Settings } from '../../../../machines/settings.ts';
 import { nearestExisting } from '../../../../machines/system/folders.ts';
 import { isOwnAddress } from '../../../../machines/system/network.ts';
-import type { SetupOptions } from '../../arguments.ts';
+import type { InitOptions, SetupOptions } from '../../arguments.ts';
 import { identityFrom } from '../../option-values.ts';
 import { otherDataProblems } from './volume.ts';
 
@@ -96,19 +97,35 @@ export async function publishingProblems(machine: Machine): Promise<string[]> {
   ];
 }
 
-/**
- * A container keeps its command. After the loss of its volume, `init` would run again, and serve an empty database at an
- * address that the applications know.
- */
-export async function formerClusterProblems(machine: Machine): Promise<string[]> {
-  if (!machine.first || !machine.cluster.own_etcd) return [];
+/** Why this host seems to have an etcd member, or null. */
+async function callingPeers(machine: Machine): Promise<string | null> {
+  if (!machine.cluster.own_etcd) return null;
   const peers = await whileListening(machine, machine.ports.etcdPeer, async (received) => {
     await clock.wait(PEERS_MS);
     return [...received].flatMap(([peer, data]) => (data[0] === TLS_HANDSHAKE ? peer : []));
   });
-  if (!peers?.length) return [];
+  if (!peers?.length) return null;
+  return `the etcd on ${peers.sort().join(', ')} has a member at ${machine.address}`;
+}
+
+/**
+ * A container keeps its command. After the loss of its volume, `init` would run again, and serve an empty database at an
+ * address that the applications know. Docker repeats a refused command until the peers stop calling, so the refusal is stored.
+ */
+async function formerClusterProblems(machine: Machine, dryRun = false): Promise<string[]> {
+  if (!machine.first) return [];
+  const stored = await readIfThere(FORMER_CLUSTER_FILE);
+  const cause = stored?.trim() ?? (await callingPeers(machine));
+  if (cause === null) return [];
+  // After leave, the operator types the command, and nothing repeats it.
+  const stores = stored === null && !dryRun && !(await exists(machine.layout.left));
+  if (stores) await writeAtomically(FORMER_CLUSTER_FILE, `${cause}\n`, 0o600);
+  const override =
+    stores || stored !== null
+      ? `. To found a new cluster instead, delete ${FORMER_CLUSTER_FILE}`
+      : '';
   return [
-    `the etcd on ${peers.sort().join(', ')} has a member at ${machine.address}, so this host belongs to a running cluster; mount its volume, or run tenurectl member remove there and use join here`,
+    `${cause}, so this host belongs to a running cluster; mount its volume, or run tenurectl member remove there and start a container with join here${override}`,
   ];
 }
 
@@ -121,11 +138,14 @@ export function volumeProblems(paths: readonly (string | undefined)[]): string[]
   );
 }
 
-export async function containerProblems(machine: Machine, repository?: string): Promise<string[]> {
+export async function containerProblems(
+  machine: Machine,
+  { backupRepository, dryRun }: Pick<InitOptions, 'backupRepository' | 'dryRun'> = {},
+): Promise<string[]> {
   return [
-    ...volumeProblems([VOLUME, machine.data_dir, repository]),
+    ...volumeProblems([VOLUME, machine.data_dir, backupRepository]),
     ...(await otherDataProblems(machine)),
     ...(await publishingProblems(machine)),
-    ...(await formerClusterProblems(machine)),
+    ...(await formerClusterProblems(machine, dryRun)),
   ];
 }

@@ -1,4 +1,5 @@
 /** Finds the data that another container has left on the volume, and moves them to a directory that can be renamed. */
+import { realpathSync } from 'node:fs';
 import { chmod, readdir, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MACHINE_FOLDER, VOLUME } from '../../../../base/container.ts';
@@ -43,7 +44,9 @@ export async function findDataDirs(folder = VOLUME, depth = SEARCH_DEPTH): Promi
 
 /** @throws Error the machine's own files would be on an anonymous volume */
 export function refuseFormerMount(chosenDataDir?: string): void {
-  if (isMountPoint(FORMER_MOUNT) && !chosenDataDir?.startsWith(`${FORMER_MOUNT}/`))
+  // Early images of version 18 left a link there, to the volume's root.
+  const isMounted = isMountPoint(FORMER_MOUNT) && realpathSync(FORMER_MOUNT) !== VOLUME;
+  if (isMounted && !chosenDataDir?.startsWith(`${FORMER_MOUNT}/`))
     throw new Error(
       `a volume is mounted at ${FORMER_MOUNT}; mount it at ${VOLUME} instead, where Tenure keeps all its files`,
     );
