@@ -65,11 +65,15 @@ export function defaultClientNetworks(address: string, subnets: readonly string[
   return [...new Set([...PRIVATE_NETWORKS, ...own.flatMap((one) => networkOf(one) ?? [])])];
 }
 
-/** The keys of `tenure` in a new cluster's `/config`. An adopted server has clients already, and gets no default. */
-export function initialAccess({ address, access, cluster }: Machine): AccessValues {
+export function usualClientNetworks(address: string): string[] {
   const subnets = Object.values(networkInterfaces()).flatMap(
     (list) => list?.flatMap(({ cidr }) => cidr ?? []) ?? [],
   );
-  const usual = cluster.adopted ? undefined : defaultClientNetworks(address, subnets);
+  return defaultClientNetworks(address, subnets);
+}
+
+/** The keys of `tenure` in a new cluster's `/config`. An adopted server has clients already, and gets no default. */
+export function initialAccess({ address, access, cluster }: Machine): AccessValues {
+  const usual = cluster.adopted ? undefined : usualClientNetworks(address);
   return { ...access, client_networks: access?.client_networks ?? usual };
 }

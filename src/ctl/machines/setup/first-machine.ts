@@ -134,6 +134,8 @@ export async function beginWithoutData(
 
 interface Source {
   readonly runs: boolean;
+  /** The default of `--client-networks`. Without it, the server's own rules decide. */
+  usualClients?(address: string): readonly string[];
   inspect(machine: Pick<Machine, 'scope' | 'address'>): Promise<AdoptedServer>;
 }
 
@@ -153,8 +155,9 @@ export async function beginWithData(
   const { scope, identity, backups, external } = request;
   const found = await source.inspect({ scope, ...identity });
   const { server, hasPassword } = found;
+  const clientNetworks = options.clientNetworks ?? source.usualClients?.(identity.address).join();
   const machine = machineFrom(
-    request,
+    { ...request, options: { ...options, ...(clientNetworks && { clientNetworks }) } },
     clusterFrom(host, options, server),
     server.binDir ?? undefined,
   );
@@ -221,7 +224,7 @@ async function checkHost(
     ...(await programProblems(machine, null)),
     ...inTheWay,
     ...ports.problems,
-    ...(host.container ? await containerProblems(machine, options.backupRepository) : []),
+    ...(host.container ? await containerProblems(machine, options) : []),
     ...(await fileProblems(machine, host, false, backups.owns(machine))),
     ...(external ? (await inspectExternalEtcd(external, scope)).problems : []),
   ]);

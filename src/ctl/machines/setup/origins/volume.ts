@@ -1,4 +1,5 @@
 /** `tenurectl init --adopt` for the volume of a stopped postgres container. */
+import { usualClientNetworks } from '../../../../machines/client-networks.ts';
 import type { Machine } from '../../../../machines/settings.ts';
 import type { InitOptions } from '../../arguments.ts';
 import { restartStep } from '../adopt.ts';
@@ -15,6 +16,8 @@ export async function fromVolume(
 ): Promise<Plan> {
   const { machine, steps, found } = await beginWithData(host, options, existing, {
     runs: false,
+    // The image's rule admits every address, and relied on Docker's network for the rest.
+    usualClients: usualClientNetworks,
     inspect: (planned) => inspectVolume(host, planned, options),
   });
   return {
