@@ -124,6 +124,7 @@ function tenureFields(snapshot: Snapshot): Fields {
     guard: snapshot.guard.state,
     watchdog: snapshot.watchdog.state,
     job: job && jobFields(job, now),
+    ...(snapshot.cloneError && { clone_error: snapshot.cloneError }),
     ...receivingFields(snapshot),
     ...(isDiskStalled(snapshot) && { disk_stalled: true }),
     ...claimedField(snapshot),

@@ -6,12 +6,12 @@ import { isPaused } from '../core/model/cluster.ts';
 import { switchProblem } from '../core/model/in-progress.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import type { Answer } from '../peers/member-api.ts';
-import { ANSWER_MS, runningPhase, type State, stateOf } from '../peers/member-status.ts';
+import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
-import { JobFailures, jobFailureOf } from '../procedures/job-failures.ts';
 import type { Done, Session } from '../procedures/session.ts';
 import { postAndWait } from './long-request.ts';
 import { confirmAction, leaderFirst, type Role, select } from './member-selection.ts';
+import { type Reinitialized, stateBefore, untilReinitialized } from './reinit-wait.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
 
 export interface MemberOptions {
@@ -181,14 +181,15 @@ export async function reinit(
   const upgrading = switchProblem(view);
   if (upgrading !== null) throw new CtlError(upgrading);
   if (!force) await confirmAction(session, 'reinitialize', members);
-  const begun: (readonly [Member, State | string])[] = [];
+  let done = true;
+  const begun: Reinitialized[] = [];
   for (const member of members) {
-    const before = options.wait ? await stateOf(session, member) : '';
-    if (await reinitOne(session, member, options)) begun.push([member, before]);
+    const before = options.wait ? await stateBefore(session, member) : null;
+    if (!(await reinitOne(session, member, options))) done = false;
+    else if (before !== null) begun.push(before);
   }
-  if (options.wait)
-    await Promise.all(begun.map(([member, before]) => untilCopied(session, member, before)));
-  return begun.length === members.length;
+  await untilReinitialized(session, begun);
+  return done;
 }
 
 async function reinitOne(
@@ -204,62 +205,6 @@ async function reinitOne(
   if (force || !text.endsWith(' already in progress')) return false;
   if (!(await terminal.confirm('Do you want to cancel it and reinitialize anyway?'))) return false;
   return (await sendAndPrint(...send, { ...body, force: true })).status < 400;
-}
-
-/** The start time of the member's postmaster, if it reports one. */
-function startOf(report: State | string): string | undefined {
-  return typeof report === 'string' ? undefined : report.postmaster_start_time;
-}
-
-/** Why the clone is not proceeding, or ''. */
-function troubleOf(report: State | string): string {
-  if (typeof report === 'string') return `no answer: ${report}`;
-  const { kind, outcome } = report.tenure?.job ?? {};
-  return outcome?.ok === false ? `the last ${kind} failed: ${outcome.why}` : '';
-}
-
-const WORKING_STATES = ['stopping', 'creating replica', 'starting'];
-const REINIT_IDLE_MS = 300_000;
-
-/** Patroni reports no jobs, so its state is used. */
-function isWorking({ tenure, state }: State): boolean {
-  return tenure ? tenure.job?.outcome === null : WORKING_STATES.includes(state ?? '');
-}
-
-/**
- * Waits for a new postmaster. A clone has no time limit.
- * @throws CtlError the clone keeps failing, or none is running
- */
-async function untilCopied(
-  session: Session,
-  member: Member,
-  before: State | string,
-): Promise<void> {
-  const { clock, terminal } = session;
-  terminal.say(`Waiting for reinitialize to complete on: ${member.name}`);
-  let lastTrouble = troubleOf(before);
-  let lastPhase: string | undefined;
-  const failures = new JobFailures();
-  const whyNotDone = async (onProgress: () => void): Promise<string | null> => {
-    const now = await stateOf(session, member);
-    const live = typeof now === 'string' ? {} : now;
-    if (live.state === 'running' && startOf(now) !== startOf(before)) return null;
-    const trouble = troubleOf(now);
-    if (trouble !== '' && trouble !== lastTrouble) terminal.warn(`${member.name}: ${trouble}`);
-    lastTrouble = trouble;
-    const phase = runningPhase(now);
-    // Any other phase is brief, or is a line of a custom method's output.
-    if (phase?.includes('%') && phase !== lastPhase) terminal.say(`${member.name}: ${phase}`);
-    lastPhase = phase;
-    if (isWorking(live)) onProgress();
-    const failing = failures.note(jobFailureOf(member.name, live), clock.now());
-    if (failing !== null) throw new CtlError(`${failing}. Its daemon keeps trying`);
-    return trouble || (live.tenure?.why ?? `its state is ${live.state}`);
-  };
-  const times = { everyMs: POLL_MS, limitMs: REINIT_IDLE_MS, waitFirst: true };
-  const why = await pollUntil(clock, times, whyNotDone, (reason) => reason === null);
-  if (why !== null) throw new CtlError(`${member.name} is not being copied: ${why}`);
-  terminal.say(`Reinitialize is completed on: ${member.name}`);
 }
 
 export async function flush(

@@ -154,6 +154,7 @@ export class Runtime {
       clock,
       lease: this.#lease,
       job,
+      cloneError: () => this.#jobs.cloneError,
       guard: () => this.#fence.guard,
       watchdog: () => this.#fence.watchdog,
       scheduledRestart: () => this.requests.scheduled,

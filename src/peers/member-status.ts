@@ -41,6 +41,7 @@ export interface State {
     readonly rule?: string | null;
     readonly why?: string | null;
     readonly job?: Job | null;
+    readonly clone_error?: string;
     readonly last_timeout_ms?: number;
     readonly unarchived_files?: number;
     readonly config_revision?: number;

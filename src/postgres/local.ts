@@ -491,8 +491,12 @@ export class LocalPostgres implements Postgres {
     const beside = marker !== null && marker.folder !== null && !marker.swapping;
     const kind = beside ? marker.replaces : (marker?.kind ?? null);
     if (marker === null || kind === null) return;
+    const cause =
+      marker.swapping && this.#cleanupError !== null
+        ? ` (${this.#cleanupError}); the daemon finishes it once that is repaired`
+        : '';
     throw new PostgresError(
-      `cannot use the data directory: a ${kind} started at ${marker.startedAt} and never finished`,
+      `cannot use the data directory: a ${kind} started at ${marker.startedAt} and never finished${cause}`,
     );
   }
 

@@ -3,7 +3,7 @@ import { access, constants } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { readProcess } from '../base/proc.ts';
 import type { Parts } from '../postgres/parts.ts';
-import { isMountPoint, mountBelow } from '../postgres/provision/mounts.ts';
+import { isMountPoint, mountBelow, renameRefusal } from '../postgres/provision/mounts.ts';
 import { localSession } from '../postgres/sql/local-session.ts';
 
 const CONTAINER_INITS = ['tini', 'docker-init', 'dumb-init', 'catatonit'];
@@ -40,6 +40,11 @@ export async function renameProblems(
   const mounted = (await isMountPoint(dataDir)) ? dataDir : await mountBelow(dataDir);
   if (mounted !== null)
     problems.push(`${mounted} is a mount point, so the data directory cannot be renamed`);
+  const refusal = mounted === null ? await renameRefusal(dataDir, dirname(dataDir)) : null;
+  if (refusal !== null)
+    problems.push(
+      `${dataDir} cannot be renamed (${refusal}); move the data directory to a volume or a plain directory`,
+    );
   await access(dirname(dataDir), constants.W_OK).catch(() =>
     problems.push(
       `the daemon's user cannot write to ${dirname(dataDir)}, where the former data are kept`,

@@ -86,6 +86,8 @@ export interface Snapshot {
   readonly leaderlessSince: number | null;
   readonly decision: Pick<Decision, 'rule' | 'why'> | null;
   readonly job: JobState | null;
+  /** Why the latest clone of this daemon failed. */
+  readonly cloneError?: string | undefined;
   /** When the next HA cycle is due at the latest, in monotonic ms. */
   readonly nextTickDue: number;
   readonly pendingRestart: readonly PendingSetting[];
@@ -148,6 +150,7 @@ export class Status implements StatusSource {
   readonly #clock: Clock;
   readonly #lease: LeaseSource;
   readonly #job: () => JobState | null;
+  readonly #cloneError: (() => string | undefined) | undefined;
   readonly #guard: () => GuardFacts;
   readonly #watchdog: () => WatchdogFacts;
   readonly #scheduledRestart: () => ScheduledRestart | null;
@@ -191,6 +194,7 @@ export class Status implements StatusSource {
       readonly clock: Clock;
       readonly lease: LeaseSource;
       readonly job: () => JobState | null;
+      readonly cloneError?: () => string | undefined;
       readonly guard: () => GuardFacts;
       readonly watchdog: () => WatchdogFacts;
       readonly scheduledRestart: () => ScheduledRestart | null;
@@ -205,6 +209,7 @@ export class Status implements StatusSource {
     this.#clock = sources.clock;
     this.#lease = sources.lease;
     this.#job = sources.job;
+    this.#cloneError = sources.cloneError;
     this.#guard = sources.guard;
     this.#watchdog = sources.watchdog;
     this.#scheduledRestart = sources.scheduledRestart;
@@ -359,6 +364,7 @@ export class Status implements StatusSource {
     const sql = postgres?.sql.known === true ? postgres.sql.value : null;
     const member = this.#member(postgres);
     const memory = this.#memory;
+    const cloneError = this.#cloneError?.();
     return {
       now,
       scope: this.#identity.scope,
@@ -382,6 +388,7 @@ export class Status implements StatusSource {
       leaderlessSince: this.#memory?.leaderlessSince ?? null,
       decision: this.#decision,
       job: this.#job(),
+      cloneError: cloneError && this.#mask(cloneError),
       nextTickDue: this.#nextTickDue,
       pendingRestart: sql?.pendingRestart ?? NOTHING_PENDING,
       configRevision: this.#configRevision(),

@@ -1,4 +1,5 @@
 /** `switchover --dry-run` and `why` against a real cluster: what they predict is what then happens. */
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -81,6 +82,23 @@ describe('switchover --dry-run', () => {
     expect(await ctl('--strict', 'switchover', '--force')).toMatchObject({ exitCode: 0 });
     expect((await cluster.healthy()).name).toBe('n3');
   });
+});
+
+it('reinit --wait fails with the cause of a failed clone, and succeeds once that is gone', async () => {
+  const unreadable = join((await cluster.healthy()).dataDir, 'pg_hba.conf.orig');
+  writeFileSync(unreadable, '', { mode: 0 });
+  const reinit = () => ctl('reinit', 'shop', 'n1', '--force', '--wait');
+  const failed = await reinit().finally(() => rmSync(unreadable));
+  expect(failed).toMatchObject({
+    exitCode: 1,
+    stdout: expect.not.stringContaining('completed'),
+    stderr: expect.stringMatching(/Error: n1 was not reinitialized.*pg_hba\.conf\.orig/),
+  });
+  expect(await reinit()).toMatchObject({
+    exitCode: 0,
+    stdout: expect.stringMatching(/completed on: n1$/),
+  });
+  await cluster.healthy();
 });
 
 describe('why', () => {

@@ -1,5 +1,6 @@
 /** What is asked of members, and what changes the cluster's keys. */
 import { describe, expect, it, vi } from 'vitest';
+import { drive } from './maintenance/drive.ts';
 import { Scene } from './scene.ts';
 
 describe('restart', () => {
@@ -184,6 +185,42 @@ describe('reload, reinit and flush', () => {
     expect(scene.person.warnings).toEqual([
       'n2: the last reinitialize failed: no space left on device',
     ]);
+  });
+
+  /** Runs `reinit --wait` on members with Tenure, whose PostgreSQL starts again in any case. */
+  async function reinitWith(after: Record<string, { incarnation: string; clone_error?: string }>) {
+    const scene = await Scene.of();
+    const names = Object.keys(after);
+    for (const name of names)
+      await scene.change(`members/${name}`, { tenure: { version: '1', incarnation: 'old' } });
+    const asked = new Set<string>();
+    scene.reply = async (name, request) => {
+      if (request.startsWith('POST')) asked.add(name);
+      if (!asked.has(name)) return { text: '{"state":"running","postmaster_start_time":"old"}' };
+      const job = { kind: 'start', outcome: { ok: true, why: '' } };
+      const tenure = { version: '1', job, ...after[name] };
+      await scene.change(`members/${name}`, { tenure });
+      return { text: JSON.stringify({ state: 'running', postmaster_start_time: 'new', tenure }) };
+    };
+    const result = await drive(scene, scene.run('reinit', 'bench', ...names, '--force', '--wait'));
+    return { result, completed: scene.person.output.match(/(?<=completed on: ).*/g) };
+  }
+
+  it('reinit --wait fails for each member that has started on its former data', async () => {
+    const failed = { incarnation: 'old', clone_error: 'Permission denied' };
+    expect(await reinitWith({ n2: failed, n3: { incarnation: 'new' } })).toEqual({
+      result: expect.stringMatching(
+        /n2 was not reinitialized, and runs on its former data: Permission denied$/,
+      ),
+      completed: ['n3'],
+    });
+    // An earlier release, or a daemon that was restarted during the clone, reports no cause.
+    expect(await reinitWith({ n2: { incarnation: 'old' }, n3: failed })).toEqual({
+      result: expect.stringMatching(
+        /n2 was not reinitialized.*see its log; n3 was not reinitialized/,
+      ),
+      completed: null,
+    });
   });
 
   it('flush withdraws scheduled restarts and switchovers', async () => {

@@ -48,6 +48,7 @@ export const nodeStatus = (): z.ZodType =>
       guard: z.string(),
       watchdog: z.string(),
       job: anyObject().nullable(),
+      clone_error: z.string().optional().describe('Why the latest clone failed.'),
       last_timeout_ms: z
         .number()
         .optional()

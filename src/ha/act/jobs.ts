@@ -28,6 +28,8 @@ export function reportStage(progress: Progress, stage: keyof typeof STAGE_TEXT):
   progress(STAGE_TEXT[stage], undefined, stage);
 }
 
+const clones = (kind: Job['kind']): boolean => kind === 'clone' || kind === 'reinitialize';
+
 export class Jobs {
   readonly #clock: Clock;
   readonly #onEnd: (job: JobState) => void;
@@ -35,6 +37,7 @@ export class Jobs {
   #state: JobState | null = null;
   #abort: AbortController | null = null;
   #ended: JobState | null = null;
+  #cloneError: string | undefined;
   #fencedAt = Number.NEGATIVE_INFINITY;
   #current: Promise<void> = Promise.resolve();
 
@@ -51,6 +54,11 @@ export class Jobs {
   /** The job in progress, or the last one that ended. */
   get state(): JobState | null {
     return this.#state;
+  }
+
+  /** Why the latest clone failed. It outlasts `state`, because a start on the former data follows at once. */
+  get cloneError(): string | undefined {
+    return this.#cloneError;
   }
 
   get running(): boolean {
@@ -76,6 +84,7 @@ export class Jobs {
       throw new Error(`${this.#state?.kind ?? 'a job'} is in progress, ${kind} cannot begin`);
     const abort = new AbortController();
     this.#abort = abort;
+    if (clones(kind)) this.#cloneError = undefined;
     const startedAt = this.#clock.now();
     const first = { stage: 'beginning', phase: STAGE_TEXT.beginning } as const;
     this.#state = { kind, ...purposeOf(job), startedAt, outcome: null, ...first };
@@ -123,6 +132,7 @@ export class Jobs {
     const outcome = { ok, why, endedAt: this.#clock.now(), ...how };
     this.#state = { ...this.#state, outcome };
     this.#ended = this.#state;
+    if (!ok && clones(this.#state.kind)) this.#cloneError = why;
     this.#onEnd(this.#state);
   }
 }

@@ -1,5 +1,29 @@
-/** Finds mount points, which can be neither renamed nor removed. */
-import { readFile } from 'node:fs/promises';
+/** Finds mount points, which can be neither renamed nor removed, and other directories that cannot be renamed. */
+import { randomUUID } from 'node:crypto';
+import { mkdir, readFile, rename, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+
+const REFUSALS = ['EXDEV', 'EPERM', 'EACCES', 'EBUSY'];
+
+/**
+ * Tries to rename a directory into `folder`, onto a directory that is not empty. That always fails, but the kernel
+ * first reports what else forbids it, such as a lower layer of an overlayfs or a project quota.
+ * @returns the error's code, or null if nothing is known to forbid the rename
+ */
+export async function renameRefusal(path: string, folder: string): Promise<string | null> {
+  const target = join(folder, `.rename-trial.${randomUUID()}`);
+  const content = join(target, 'content');
+  try {
+    await mkdir(target);
+    await mkdir(content);
+    const code = await rename(path, target).catch((error: NodeJS.ErrnoException) => error.code);
+    return REFUSALS.find((one) => one === code) ?? null;
+  } catch {
+    return null;
+  } finally {
+    for (const made of [content, target]) await rmdir(made).catch(() => undefined);
+  }
+}
 
 /** Also detects bind mounts from the same file system, as in containers. */
 export async function isMountPoint(path: string): Promise<boolean> {

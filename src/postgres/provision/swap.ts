@@ -16,13 +16,21 @@ import {
   stat,
 } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { entriesOf, exists, isMissing, makePrivateFolder, syncFolder } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import {
+  entriesOf,
+  exists,
+  isMissing,
+  makePrivateFolder,
+  removeIfThere,
+  syncFolder,
+} from '../../base/files.ts';
 import type { Log } from '../../base/log/log.ts';
 import { removeTree } from '../../base/remove-tree.ts';
 import type { Places } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 import { isIncarnation, type Markers, type WorkMarker } from './markers.ts';
-import { isMountPoint, mountBelow, onOneMount } from './mounts.ts';
+import { isMountPoint, mountBelow, onOneMount, renameRefusal } from './mounts.ts';
 import { removePostgresFiles } from './tablespaces.ts';
 
 const COPY = 'clone.';
@@ -63,6 +71,7 @@ export async function canBeRenamed(dataDir: string, stateDir: string): Promise<b
   const [from, to] = await Promise.all([stat(stateDir), stat(parent)]);
   if (from.dev !== to.dev || (await isMountPoint(dataDir))) return false;
   if (!(await onOneMount(await realpath(stateDir), parent))) return false;
+  if ((await renameRefusal(dataDir, stateDir)) !== null) return false;
   return await access(parent, constants.W_OK).then(
     () => true,
     () => false,
@@ -141,7 +150,19 @@ export async function swapIn(
   await finishSwap(places, markers, { ...marker, folder, swapping: true });
 }
 
-/** Completes a swap, including one that a previous run of the daemon began. */
+/** A rename failed, and the former data are complete and in their place. */
+class SwapUndone extends PostgresError {
+  constructor(dataDir: string, cause: unknown) {
+    super(
+      `clone: the copy cannot replace ${dataDir} (${messageOf(cause)}); the data directory is unchanged`,
+    );
+  }
+}
+
+/**
+ * Completes a swap, including one that a previous run of the daemon began.
+ * @throws PostgresError a rename failed. The clone is given up if the former data are intact, so that they can run.
+ */
 export async function finishSwap(
   places: Places,
   markers: Markers,
@@ -149,18 +170,34 @@ export async function finishSwap(
 ): Promise<void> {
   const dataDir = await realDataDir(places);
   const { folder } = marker;
-  if (folder !== null && dirname(folder) === dataDir) {
-    await exchange(dataDir, basename(folder).slice(COPY.length));
-  } else if (folder !== null && (await exists(folder))) {
-    if (await exists(dataDir)) {
-      await rename(dataDir, join(places.stateDir, `${OLD}${basename(folder).slice(COPY.length)}`));
-    }
-    await rename(folder, dataDir);
-    await syncFolder(dirname(dataDir));
-    await syncFolder(places.stateDir);
+  try {
+    if (folder !== null && dirname(folder) === dataDir)
+      await exchange(dataDir, basename(folder).slice(COPY.length));
+    else if (folder !== null && (await exists(folder))) await replace(dataDir, folder);
+  } catch (error) {
+    if (error instanceof SwapUndone) await markers.abandon(marker);
+    throw error;
   }
   if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
   await markers.end();
+}
+
+/** Renames the data directory into the directory that holds the copy, and the copy into its place. */
+async function replace(dataDir: string, copy: string): Promise<void> {
+  const old = join(dirname(copy), `${OLD}${basename(copy).slice(COPY.length)}`);
+  try {
+    if (await exists(dataDir)) await rename(dataDir, old);
+    await rename(copy, dataDir);
+  } catch (error) {
+    if (!(await exists(dataDir))) {
+      if (!(await exists(old))) throw error;
+      await rename(old, dataDir);
+    }
+    throw new SwapUndone(dataDir, error);
+  } finally {
+    await syncFolder(dirname(dataDir));
+    await syncFolder(dirname(copy));
+  }
 }
 
 /**
@@ -201,7 +238,7 @@ async function exchange(dataDir: string, id: string): Promise<void> {
   ) as [string, string, string];
   if (await exists(copy)) {
     await mkdir(old, { recursive: true, mode: 0o700 });
-    await moveEntries(dataDir, old, 'first');
+    await vacate(dataDir, old);
     await rename(copy, rising);
     await syncFolder(dataDir);
   }
@@ -213,14 +250,40 @@ async function exchange(dataDir: string, id: string): Promise<void> {
   }
 }
 
-async function moveEntries(from: string, to: string, global: 'first' | 'last'): Promise<void> {
+/** Moves the former entries into `old`. Those in a lower layer of an overlayfs cannot be moved, and are deleted last. */
+async function vacate(dataDir: string, old: string): Promise<void> {
+  const unmovable: string[] = [];
+  try {
+    await moveEntries(dataDir, old, 'first', (from, to) =>
+      rename(from, to).catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== 'EXDEV') throw error;
+        unmovable.push(from);
+      }),
+    );
+  } catch (error) {
+    if (!(await holdsCluster(dataDir)) && !(await holdsCluster(old))) throw error;
+    await moveEntries(old, dataDir, 'last');
+    throw new SwapUndone(dataDir, error);
+  }
+  if (unmovable.length === 0) return;
+  // Without pg_control, what remains is neither started nor moved back.
+  for (const root of [dataDir, old]) await removeIfThere(join(root, 'global', 'pg_control'));
+  for (const path of unmovable) await removeTree(path);
+}
+
+async function moveEntries(
+  from: string,
+  to: string,
+  global: 'first' | 'last',
+  move: (from: string, to: string) => Promise<void> = rename,
+): Promise<void> {
   const names = (await readdir(from)).filter(
     (name) => name !== 'global' && !isNonClusterEntry(name),
   );
   const order = global === 'first' ? ['global', ...names] : [...names, 'global'];
   for (const name of order) {
     if (name === 'global') await syncFolder(to);
-    if (await exists(join(from, name))) await rename(join(from, name), join(to, name));
+    if (await exists(join(from, name))) await move(join(from, name), join(to, name));
   }
   await syncFolder(to);
   await syncFolder(from);

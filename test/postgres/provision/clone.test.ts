@@ -26,6 +26,7 @@ vi.mock('../../../src/postgres/provision/mounts.ts', () => ({
   isMountPoint: async () => false,
   mountBelow: async () => mounts.below,
   onOneMount: async () => true,
+  renameRefusal: async () => null,
 }));
 
 const SEGMENT = '000000010000000000000007';

@@ -12,11 +12,13 @@ import {
   readFileSync,
   rmSync,
   statfsSync,
+  writeFileSync,
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import type { Upstream } from '../../../src/core/model/model.ts';
 import type { LocalPostgresOptions } from '../../../src/postgres/options.ts';
+import { renameProblems } from '../../../src/replacement/inspect.ts';
 import { waitFor } from '../../support/lab/index.ts';
 import { Lab, type Node, never, noProgress, settings, streaming } from '../lab.ts';
 
@@ -99,6 +101,26 @@ async function node(name: string, more: Partial<LocalPostgresOptions>): Promise<
   return made;
 }
 
+/** A data directory in the lower layer of an overlayfs, as in a committed container, cannot be renamed. */
+async function inLowerLayer(): Promise<unknown> {
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=400m,mode=0700', 'tmpfs', disk]);
+  const [lower = '', upper, work] = ['lower', 'upper', 'work'].map((name) => join(disk, name));
+  for (const name of ['lower', 'upper', 'work']) mkdirSync(join(disk, name));
+  const dataDir = join(lower, 'data');
+  const layered = await node('layered', { dataDir });
+  await stop(layered);
+  writeFileSync(join(dataDir, 'base', 'old'), '');
+  const layers = `lowerdir=${lower},upperdir=${upper},workdir=${work},userxattr`;
+  execFileSync('mount', ['-t', 'overlay', '-o', layers, 'overlay', lower]);
+  const refusals = await renameProblems(dataDir, []);
+  const cloned = await layered.postgres
+    .clone(upstream, noProgress, never)
+    .then(() => 'done', messageOf);
+  const started = await startAndStream(layered).then(() => 'done', messageOf);
+  await stop(layered);
+  return { refusals, cloned, started, old: existsSync(join(dataDir, 'base', 'old')) };
+}
+
 async function story(): Promise<unknown> {
   mkdirSync(disk);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=44m,mode=0700', 'tmpfs', disk]);
@@ -174,8 +196,9 @@ async function story(): Promise<unknown> {
     /^(clone|old)\./.test(name),
   );
   await stop(two);
+  const layered = await inLowerLayer();
   const clones = { inPlace, before, unmarked, untouched, failed, pieces, repaired };
-  return { ...clones, promotion, started, mounted, beside, cramped, roomy, left };
+  return { ...clones, promotion, started, mounted, beside, cramped, roomy, left, layered };
 }
 
 try {

@@ -22,7 +22,7 @@ beforeAll(async () => {
 afterAll(async () => await lab.close());
 
 test(
-  'a disk for one copy, a full disk, a promotion without room, a mount point',
+  'a disk for one copy, a full disk, a promotion without room, a mount point, an overlayfs',
   needs(allowed, 'mount namespaces', { timeout: 120_000 }),
   async () => {
     const script = new URL('./small-disk-agent.ts', import.meta.url).pathname;
@@ -45,5 +45,11 @@ test(
     expect(told).toMatchObject({ mounted: true, beside: [] });
     // Where there is room for both, the old cluster is whole until the new one is.
     expect(told).toMatchObject({ cramped: false, roomy: true, left: [] });
+    expect(told.layered).toEqual({
+      refusals: [expect.stringMatching(/cannot be renamed \(EXDEV\)/)],
+      cloned: 'done',
+      started: 'done',
+      old: false,
+    });
   },
 );
