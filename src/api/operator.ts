@@ -3,6 +3,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { PeerTls } from '../base/net/http.ts';
 import type { Drain } from '../core/model/drain.ts';
+import type { Known } from '../core/model/known.ts';
 import type {
   ClusterView,
   LocalRequest,
@@ -17,6 +18,7 @@ import type { ConfigChange, ConfigCheck } from '../protocol/config-check.ts';
 import type { ConfigVersion } from '../protocol/config-history.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { EtcdVoter } from '../protocol/etcd-voters.ts';
+import type { Inventory } from '../protocol/inventory.ts';
 import type { TestReply } from '../protocol/notifications.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { PublicKeys } from '../protocol/public-keys.ts';
@@ -145,6 +147,7 @@ export interface Operator {
   }) => Promise<{ readonly status: number; readonly text: string } | null>;
   /** This member's part of `tenurectl report`. */
   readonly report?: ((queryText: boolean) => Promise<{ gzip: string }>) | undefined;
+  readonly inventory?: () => Promise<Known<Inventory>>;
   readonly diagnose?: () => Promise<Diagnostics>;
   /** The last collection. Null: there is none, or the key is not that of a member. */
   readonly diagnosticsFor?: (memberKey: string) => Promise<Diagnostics | null>;

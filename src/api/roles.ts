@@ -48,6 +48,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'PUT /api/db/keys/procedure': 'operator',
   'PUT /api/db/keys/drained': 'operator',
   'PUT /api/db/keys/silences': 'operator',
+  'GET /api/db/inventory': 'operator',
   'GET /api/db/etcd': 'operator',
   'PUT /api/db/etcd/leader': 'operator',
   'POST /failover/check-health': 'operator',

@@ -16,6 +16,7 @@ import { SESSION_ROUTES } from './dashboard/session.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
+import { INVENTORY_ROUTE } from './inventory.ts';
 import { KEY_ROUTES } from './keys.ts';
 import { metricsAnswer } from './metrics/metrics.ts';
 import { MONITORING_ROUTES } from './monitoring/routes.ts';
@@ -289,6 +290,7 @@ export const ROUTES: readonly Route[] = [
   CONFIG_CHECK_ROUTE,
   CONFIG_HISTORY_ROUTE,
   DIAGNOSTICS_ROUTE,
+  INVENTORY_ROUTE,
   REPORT_ROUTE,
   ...NOTIFICATION_ROUTES,
   ...TOKEN_ROUTES,

@@ -1,7 +1,7 @@
 /** `GET /api/db/switchover/plan`: runs the checks of `POST /switchover` and then the leader's own, without writing. */
 
 import { z } from 'zod';
-import type { FailoverRequest } from '../core/model/model.ts';
+import type { ClusterView, FailoverRequest } from '../core/model/model.ts';
 import {
   candidateProblem,
   candidatesFor,
@@ -9,6 +9,7 @@ import {
   objection,
 } from '../core/operations/switchover.ts';
 import { memberNamed } from '../core/situation.ts';
+import { lackWarning, unloggedWarning } from '../protocol/inventory.ts';
 import type { SwitchoverPlan } from '../protocol/switchover-plan.ts';
 import { type ClusterSample, ClusterSampler } from './cluster-sampler.ts';
 import { PROBLEMS } from './errors.ts';
@@ -36,6 +37,10 @@ const switchoverPlan = (): z.ZodType<SwitchoverPlan> =>
     leader: z.string().nullable(),
     candidate: z.string().nullable().describe('The member that would be promoted.'),
     reason: z.string().describe('What would happen, or why the switchover would be refused.'),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe('Software that a candidate lacks, and the unlogged tables.'),
     members: z.array(
       z.object({
         name: z.string(),
@@ -98,7 +103,25 @@ async function plan(
   const request = { ...body, scheduledAt: null, modRevision: cluster.revision };
   const refusal = whyNotConsidered(facts) ?? objection(facts, request);
   if (refusal !== null) return refused(refusal);
-  return { possible: true, leader, ...outcome(facts, request), members };
+  const warnings = await warningsOf(operator, cluster, candidatesFor(facts, request).able);
+  const made = { possible: true, leader, ...outcome(facts, request), members };
+  return warnings.length === 0 ? made : { ...made, warnings };
+}
+
+/** Every member's catalogs list the unlogged tables. */
+async function warningsOf(
+  { inventory }: Operator,
+  cluster: ClusterView,
+  candidates: readonly string[],
+): Promise<string[]> {
+  const own = await inventory?.();
+  const unlogged = own?.known
+    ? unloggedWarning(own.value)
+    : own && `unlogged tables were not checked: ${own.why}`;
+  return [
+    ...candidates.flatMap((name) => lackWarning(memberNamed(cluster, name)) ?? []),
+    ...(unlogged ? [unlogged] : []),
+  ];
 }
 
 /** The request has to reach etcd, and only a running primary acts on it. */

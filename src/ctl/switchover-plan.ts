@@ -8,6 +8,7 @@ import type { Session } from '../procedures/session.ts';
 import type { SwitchoverPlan } from '../protocol/switchover-plan.ts';
 import { printRows } from './formats.ts';
 import { type HandoverOptions, wishOf } from './switchover.ts';
+import { switchoverWarnings } from './switchover-warnings.ts';
 
 /** The daemon reads etcd and asks every member first. */
 const PLAN_MS = 15_000;
@@ -25,6 +26,7 @@ export async function dryRun(session: Session, options: HandoverOptions): Promis
   const { leader, candidate } = await wishOf(session, view, { ...options, force: true });
   const member = memberNamed(view, leader ?? '');
   if (member === null) throw new CtlError(`the leader ${leader} has no member key in etcd`);
+  const { lines } = await switchoverWarnings(session, view, candidate);
   const plan = await planOf(session, member, candidate);
   const rows = plan.members.map(({ name, eligible, lagBytes, reason }) => [
     name,
@@ -34,6 +36,7 @@ export async function dryRun(session: Session, options: HandoverOptions): Promis
   ]);
   printRows(session.terminal, 'pretty', COLUMNS, rows);
   if (!plan.possible) throw new CtlError(`the switchover would be refused: ${plan.reason}`);
+  for (const line of lines) session.terminal.say(line);
   session.terminal.say(`Dry run: ${plan.reason}. Nothing was changed.`);
 }
 

@@ -8,10 +8,12 @@ import { INVOKING_USER } from '../base/users/account.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { takesWrites } from '../core/operations/switchover-result.ts';
+import { memberNamed } from '../core/situation.ts';
 import type { Answer } from '../peers/member-api.ts';
 import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
 import type { Done, Session } from '../procedures/session.ts';
+import { lackWarning } from '../protocol/inventory.ts';
 import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { postAndWait } from './long-request.ts';
 import { printMembers } from './member-table.ts';
@@ -19,6 +21,7 @@ import { isUnconfirmed } from './refusals.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
 import { isStandby } from './sites/site.ts';
 import { timestamp } from './status-commands.ts';
+import { switchoverWarnings } from './switchover-warnings.ts';
 
 export interface HandoverOptions {
   readonly action: 'switchover' | 'failover';
@@ -47,10 +50,22 @@ export async function handOver(session: Session, options: HandoverOptions): Prom
   terminal.say('Current cluster topology');
   printMembers(session, view);
   const wish = await wishOf(session, view, options);
+  for (const line of await warningsOf(session, view, wish)) terminal.say(line);
   if (!options.force) await confirm(session, view, wish);
   const outcome = await carryOut(session, view, wish);
   if (outcome !== 'refused') await showAgain(session);
   return outcome === 'done';
+}
+
+/** A failover must not wait for any member, so its warning comes from the candidate's key. */
+async function warningsOf(
+  session: Session,
+  view: ClusterView,
+  { action, candidate }: Wish,
+): Promise<readonly string[]> {
+  if (action === 'switchover') return (await switchoverWarnings(session, view, candidate)).lines;
+  const lacks = lackWarning(memberNamed(view, candidate ?? ''));
+  return lacks === null ? [] : [`Warning: ${lacks}.`];
 }
 
 /** The request has taken effect, so a failure to read etcd must not make a script repeat it. */

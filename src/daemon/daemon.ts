@@ -48,6 +48,7 @@ import { localScripts } from '../postgres/exec/scripts.ts';
 import type { ToolName } from '../postgres/exec/tools.ts';
 import { LocalPostgres } from '../postgres/local.ts';
 import { watchLogins } from '../postgres/process/logins.ts';
+import { RequirementsWatch } from '../postgres/requirements/watch.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
 import { withUsablePgpass } from '../postgres/sql/pgpass-place.ts';
 import { DecisionLogFile } from '../state/decision-log.ts';
@@ -105,6 +106,7 @@ export class Daemon {
   readonly #runtime: Runtime;
   readonly #backups: Backups;
   readonly #health: HealthService;
+  readonly #requirements: RequirementsWatch;
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
@@ -202,7 +204,18 @@ export class Daemon {
     this.#poolerLoader = this.#newPoolerLoader();
     [this.#tokens, this.#fullDisk] = [this.#newTokens(), this.#newFullDisk()];
     this.#replacements = this.#newReplacements();
-    this.#health = this.#newHealth(machines);
+    [this.#requirements, this.#health] = [this.#newRequirements(), this.#newHealth(machines)];
+  }
+
+  #newRequirements(): RequirementsWatch {
+    return new RequirementsWatch({
+      parts: this.#postgres.parts,
+      callbacks: () => this.#policy.scripts.callbacks,
+      onChange: (missing) => {
+        this.#runtime.status.missing = missing.map(({ what }) => what);
+        this.#runtime.hint('the missing software has changed');
+      },
+    });
   }
 
   #newStore(): ClusterStore {
@@ -265,6 +278,7 @@ export class Daemon {
       policy: this.#policy,
       credentials: this.#credentials,
       postgres: this.#postgres.diagnostics,
+      software: () => this.#requirements.inventory('checks'),
     };
     return new HealthService({
       clock: this.#clock,
@@ -321,8 +335,10 @@ export class Daemon {
   }
 
   #onObserved(): Promise<void> {
-    const { postgres, cluster } = this.#runtime.status.snapshot();
+    const { postgres, cluster, job } = this.#runtime.status.snapshot();
     this.#postgres.archive.receiveReports(cluster?.members ?? []);
+    if (postgres?.sql.known && job?.outcome !== null)
+      this.#requirements.observed(postgres.sql.value);
     const saving = this.#policy.saveCache(postgres?.incarnation);
     // A hung data disk must not block the HA loop.
     return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
@@ -574,6 +590,7 @@ export class Daemon {
       agree: (request) => this.#runtime.failsafe.agree(request),
       pools: () => this.#poolerLoader.poolers?.pools(),
       diagnose: () => this.#health.diagnose(),
+      inventory: () => this.#requirements.inventory('plan'),
       report: this.#report,
       diagnosticsFor: (key) => this.#health.diagnosticsFor(key),
       notifications: this.#notifications,

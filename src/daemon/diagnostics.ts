@@ -18,12 +18,14 @@ import {
   watchdogOptions,
 } from '../config/index.ts';
 import { effectiveTiming, wantedTiming } from '../config/timing.ts';
+import type { Known } from '../core/model/known.ts';
 import { slotName } from '../core/model/names.ts';
 import { watchdogSeconds, watchdogTimeoutProblem } from '../core/model/watchdog.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { isControlled } from '../postgres/conf/commandline.ts';
 import type { DiagnosticsReader } from '../postgres/diagnostics/reader.ts';
 import type { CertificateDates, Diagnostics, MemberPolicy } from '../protocol/diagnostics.ts';
+import type { Inventory } from '../protocol/inventory.ts';
 import type { Snapshot, StatusSource } from '../status/status.ts';
 import { inspectEtcd } from '../store/etcd/inspect.ts';
 import type { Credentials } from './credentials.ts';
@@ -48,12 +50,23 @@ interface Sources {
   readonly policy: Policy;
   readonly credentials: Credentials;
   readonly postgres: DiagnosticsReader;
+  readonly software?: () => Promise<Known<Inventory>>;
   readonly backups?: () => Promise<Diagnostics['backup']>;
   readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
 export async function collectDiagnostics(
-  { clock, local, status, policy, credentials, postgres, backups, poolers: readPoolers }: Sources,
+  {
+    clock,
+    local,
+    status,
+    policy,
+    credentials,
+    postgres,
+    software,
+    backups,
+    poolers: readPoolers,
+  }: Sources,
   { unattended, earlier, earlierEtcd }: CollectionOptions,
 ): Promise<Diagnostics> {
   const snapshot = status.snapshot();
@@ -64,7 +77,7 @@ export async function collectDiagnostics(
   const inTurn = staggered(clock, STEP_MS[unattended ? 'unattended' : 'doctor']);
   const wasOverloaded = watchOverload(clock);
   let overloaded = false;
-  const [poolers, server, etcd, backup] = await Promise.all([
+  const [poolers, server, etcd, backup, inventory] = await Promise.all([
     inTurn(() => readPoolers?.()),
     inTurn(() => postgres.read(earlier ? [] : others)),
     earlierEtcd ??
@@ -72,6 +85,7 @@ export async function collectDiagnostics(
         inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
       ),
     inTurn(() => backups?.()),
+    inTurn(() => software?.()),
   ]).finally(() => {
     overloaded = wasOverloaded();
   });
@@ -89,6 +103,7 @@ export async function collectDiagnostics(
     certificates: loadedCertificates(credentials.tls, local()),
     ...server,
     ...(earlier && loginsOf(earlier, server.logicalSlots)),
+    software: inventory,
     access: accessOf(snapshot),
     backup,
     etcd,

@@ -92,8 +92,10 @@ export class Schedule {
   /** Also for the collections that `doctor` asks for. */
   collected(at: number, diagnostics: Diagnostics, extent: Extent): void {
     const { settings, hba, rewind, collations, archive, logins, logicalSlots } = diagnostics;
+    const { software } = diagnostics;
     const complete =
       !diagnostics.overloaded &&
+      (software === undefined || (software.known && software.value.unknown.length === 0)) &&
       [diagnostics.namedCollations, diagnostics.commitSettings].every(
         (one) => one?.known !== false,
       ) &&

@@ -1,6 +1,7 @@
 /** The body of `POST /api/db/diagnostics`, for `tenurectl doctor`. It holds no password, command or pg_hba option. */
 import * as z from 'zod';
 import type { Known } from '../core/model/known.ts';
+import { inventorySchema } from './inventory.ts';
 import type { Parsed } from './parsed.ts';
 
 const names = (): z.ZodType<string[]> => z.array(z.string());
@@ -204,6 +205,21 @@ const commitSettings = () =>
     defaults: z.array(z.object({ role: text(), database: text(), value: z.string() })),
   });
 
+const ranges = () => z.array(z.tuple([z.number(), z.number(), z.number()]));
+
+const archive = () =>
+  z.object({
+    mode: z.string(),
+    /** It has an archive_command or archive_library as the primary. */
+    hasCommand: z.boolean(),
+    archived: ranges(),
+    /** The whole segments of earlier timelines that a restore replays. Empty on a standby. */
+    needed: ranges(),
+    /** Files that the daemon still has to archive, and those of them that failed. */
+    pending: z.number(),
+    failed: z.number(),
+  });
+
 export function diagnosticsSchema() {
   const certificates = z.array(
     z.object({
@@ -212,7 +228,6 @@ export function diagnosticsSchema() {
       ...dates(),
     }),
   );
-  const ranges = z.array(z.tuple([z.number(), z.number(), z.number()]));
   const mismatch = z.object({ database: z.string(), recorded: z.string(), actual: z.string() });
   return z.object({
     scope: z.string(),
@@ -259,19 +274,9 @@ export function diagnosticsSchema() {
     namedCollations: known(
       z.array(mismatch.extend({ name: z.string(), indexes: names() })),
     ).optional(),
-    archive: known(
-      z.object({
-        mode: z.string(),
-        /** It has an archive_command or archive_library as the primary. */
-        hasCommand: z.boolean(),
-        archived: ranges,
-        /** The whole segments of earlier timelines that a restore replays. Empty on a standby. */
-        needed: ranges,
-        /** Files that the daemon still has to archive, and those of them that failed. */
-        pending: z.number(),
-        failed: z.number(),
-      }),
-    ),
+    archive: known(archive()),
+    /** Older daemons omit it. */
+    software: known(inventorySchema()).optional(),
     /** Older daemons omit it. */
     logicalSlots: known(logicalSlots()).optional(),
     /** Whether `tenure.backup` is in force, and why the repository cannot be used. Older daemons omit it. */

@@ -144,6 +144,8 @@ export interface Identity {
 
 const NOTHING_PENDING: readonly PendingSetting[] = [];
 const KEPT_DECISIONS = 20;
+/** Every member reads the member keys in each cycle. */
+const PUBLISHED_MISSING = 10;
 
 export class Status implements StatusSource {
   readonly #identity: Identity;
@@ -186,6 +188,8 @@ export class Status implements StatusSource {
    * meanwhile, so that no other member assumes that this node would be fenced (rule S1).
    */
   writesUnbounded: () => boolean = () => false;
+  /** What the data or the settings need, and this machine was last found to lack. */
+  missing: readonly string[] = [];
 
   constructor(
     identity: Identity,
@@ -477,6 +481,7 @@ export class Status implements StatusSource {
       maintenance: true,
       failoverSlots: true,
       usableSlots: this.#usableSlots,
+      missing: this.missing.slice(0, PUBLISHED_MISSING),
       ...(postgres?.copyableSlots && { slotCopy: isBusy ? 'restarting' : 'waiting' }),
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),

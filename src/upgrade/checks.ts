@@ -6,10 +6,10 @@ import { exists, readIfThere } from '../base/files.ts';
 import { NEWEST_VERSION } from '../base/program-versions.ts';
 import { readSetting, settingLine } from '../postgres/conf/conftext.ts';
 import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
-import { runOrThrow } from '../postgres/exec/run.ts';
-import { ctlTimeout, type Parts } from '../postgres/parts.ts';
+import type { Parts } from '../postgres/parts.ts';
 import { unreadableOwnFile } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
+import { missingModules, moduleFolders } from '../postgres/requirements/check.ts';
 import { roomFor } from '../postgres/reserve/room.ts';
 import type {
   CheckRequest,
@@ -35,6 +35,7 @@ import {
   type DatabaseInventory,
   readCluster,
   readDatabases,
+  readNeededModules,
   readReplication,
 } from './inventory.ts';
 import { checkBesideServer, createCluster } from './pg-upgrade.ts';
@@ -94,7 +95,7 @@ async function checkUpgrade(
     UPGRADE_TOOLS,
   );
   const databases = await readDatabases(parts, inventory);
-  const installed = await readInstalled(parts, newBinDir, version, inventory, databases);
+  const installed = await readInstalled(parts, newBinDir, version, databases);
   const problems = [
     ...(await directoryProblems(parts, dataDir, inventory, databases)),
     ...installed.missing,
@@ -214,38 +215,30 @@ async function readInstalled(
   parts: Parts,
   binDir: string,
   version: number,
-  { preloaded }: ClusterInventory,
   databases: readonly DatabaseInventory[],
 ): Promise<{ readonly missing: string[]; readonly outdated: string[] }> {
-  const { stdout } = await runOrThrow({
-    file: toolsIn(parts, binDir).find('pg_config', version),
-    args: ['--sharedir', '--pkglibdir'],
-    clock: parts.clock,
-    timeoutMs: ctlTimeout(parts.options),
-  });
-  const [shared = '', libdir = ''] = stdout.split('\n');
-  const [missing, outdated] = [new Set<string>(), [] as string[]];
+  const folders = await moduleFolders(
+    toolsIn(parts, binDir).find('pg_config', version),
+    parts.clock,
+  );
+  const missing = await missingModules(await readNeededModules(parts), folders, version);
+  const outdated: string[] = [];
   for (const { name, extensions } of databases) {
     const older: string[] = [];
     for (const [extension, installed] of Object.entries(extensions)) {
-      const control = await readIfThere(join(shared, 'extension', `${extension}.control`));
-      if (control === null) missing.add(`the extension ${extension} (database ${name})`);
-      else if (readSetting(control, 'default_version') !== installed) older.push(extension);
+      const control = await readIfThere(join(folders.share, 'extension', `${extension}.control`));
+      if (control !== null && readSetting(control, 'default_version') !== installed)
+        older.push(extension);
     }
     if (older.length > 0) outdated.push(`${older.join(', ')} in the database "${name}"`);
   }
-  const configured = preloaded.split(',').map((name) => name.trim().replace(/^"(.*)"$/, '$1'));
-  for (const library of new Set([
-    ...configured,
-    ...databases.flatMap(({ libraries }) => libraries),
-  ])) {
-    const path = library.startsWith('/')
-      ? library
-      : join(libdir, library.replace(/^\$libdir\//, ''));
-    if (library !== '' && !(await exists(path)) && !(await exists(`${path}.so`)))
-      missing.add(`the library ${library}`);
-  }
-  return { missing: [...missing].map((what) => `PostgreSQL ${version} lacks ${what}`), outdated };
+  return {
+    missing: missing.map(
+      ({ what, databases: users, advice }) =>
+        `PostgreSQL ${version} lacks ${what}${users ? ` (database ${shortened(users).join(', ')})` : ''}: ${advice}`,
+    ),
+    outdated,
+  };
 }
 
 async function rejectedSettings(

@@ -2,6 +2,7 @@
 
 import { within } from '../base/clock.ts';
 import type { Parts } from '../postgres/parts.ts';
+import { type Requirements, readRequirements } from '../postgres/requirements/read.ts';
 import { collationsQuery, type UsedCollation } from '../postgres/sql/collations.ts';
 import type { Replication } from '../protocol/upgrade.ts';
 import { select } from '../replacement/inspect.ts';
@@ -29,7 +30,6 @@ export interface ClusterInventory {
   readonly settings: readonly Setting[];
   /** What the new server needs in order to restore the schema. */
   readonly restoreSettings: Readonly<Record<string, string>>;
-  readonly preloaded: string;
   readonly tablespaces: readonly string[];
   readonly logicalSlots: readonly string[];
   readonly idlePhysicalSlots: readonly string[];
@@ -63,8 +63,6 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
     WHERE name IN ('shared_preload_libraries', 'dynamic_library_path', 'max_locks_per_transaction',
         'max_connections', 'max_worker_processes', 'wal_level', 'max_replication_slots')
       OR name LIKE '%.%' AND source = 'configuration file') AS "restoreSettings",
-  (SELECT string_agg(setting, ',') FROM pg_settings WHERE name IN ('shared_preload_libraries', 'archive_library'))
-    || ',' || (SELECT reset_val FROM pg_settings WHERE name = 'session_preload_libraries') AS preloaded,
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
   ${REPLICATION},
   EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method = 'radius') AS "usesRadius",
@@ -77,7 +75,6 @@ export interface DatabaseInventory {
   readonly name: string;
   /** The installed version of each extension. */
   readonly extensions: Readonly<Record<string, string>>;
-  readonly libraries: readonly string[];
   /** pg_upgrade links the tables, but writes the catalogs anew. */
   readonly catalogBytes: number;
   readonly tables: number;
@@ -85,7 +82,6 @@ export interface DatabaseInventory {
 
 const DATABASE = `SELECT current_database() AS name,
   (SELECT coalesce(json_object_agg(extname, extversion), '{}') FROM pg_extension) AS extensions,
-  ARRAY(SELECT DISTINCT probin FROM pg_proc WHERE prolang = 13 AND probin IS NOT NULL AND oid >= 16384) AS libraries,
   (SELECT count(*) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'p', 'm')) AS tables,
   (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
     WHERE relnamespace = 11 AND relkind = 'r' AND relname <> 'pg_largeobject') AS "catalogBytes"`;
@@ -107,6 +103,21 @@ export async function readDatabases(
   const found: DatabaseInventory[] = [];
   for (const name of databases) found.push(await select(parts, DATABASE, name));
   return found;
+}
+
+/**
+ * Without the plugins of logical slots, which an upgrade abandons. pg_upgrade itself demands them from version 17 on.
+ * @throws Error a database cannot be read
+ */
+export async function readNeededModules(parts: Parts): Promise<Requirements> {
+  const requirements = await readRequirements(async (sql, database) => {
+    const all = `SELECT coalesce(json_agg(r), '[]') AS rows FROM (${sql}) r`;
+    const { rows } = await select<{ rows: object[] }>(parts, all, database);
+    return rows.map((row) => Object.values(row)).filter(([name]) => name !== 'plugin');
+  });
+  const [unknown] = requirements.unknown;
+  if (unknown !== undefined) throw new Error(`cannot read ${unknown}`);
+  return requirements;
 }
 
 export async function readCollations(

@@ -1,5 +1,5 @@
 /** `switchover --dry-run` and `why` against a real cluster: what they predict is what then happens. */
-import { rmSync, writeFileSync } from 'node:fs';
+import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -11,13 +11,19 @@ const PLAN = '/api/db/switchover/plan';
 let lab: Lab;
 let cluster: Cluster;
 
+/** The members share one installation, but each has further libraries of its own. */
+const librariesOf = (member: string): string => lab.path(`libraries-${member}`);
+
 beforeAll(async () => {
   lab = Lab.open();
   // `why` has to run before the lease of the killed leader expires.
   const dcs = { ttl: 25, retry_timeout: 5 };
   cluster = await Cluster.create(lab, { scope: 'shop', haproxy: false, dcs });
   for (const [index, node] of cluster.nodes.entries())
-    node.configure({ tags: { failover_priority: index + 1 } });
+    node.configure({
+      tags: { failover_priority: index + 1 },
+      postgresql: { parameters: { dynamic_library_path: `$libdir:${librariesOf(node.name)}` } },
+    });
   await cluster.node('n1').start();
   await cluster.waitForPrimary();
   await Promise.all(cluster.others('n1').map((node) => node.start()));
@@ -85,20 +91,85 @@ describe('switchover --dry-run', () => {
 });
 
 it('reinit --wait fails with the cause of a failed clone, and succeeds once that is gone', async () => {
-  const unreadable = join((await cluster.healthy()).dataDir, 'pg_hba.conf.orig');
+  const { name, dataDir } = await cluster.healthy();
+  const standby = name === 'n1' ? 'n2' : 'n1';
+  const unreadable = join(dataDir, 'pg_hba.conf.orig');
   writeFileSync(unreadable, '', { mode: 0 });
-  const reinit = () => ctl('reinit', 'shop', 'n1', '--force', '--wait');
+  const reinit = () => ctl('reinit', 'shop', standby, '--force', '--wait');
   const failed = await reinit().finally(() => rmSync(unreadable));
   expect(failed).toMatchObject({
     exitCode: 1,
     stdout: expect.not.stringContaining('completed'),
-    stderr: expect.stringMatching(/Error: n1 was not reinitialized.*pg_hba\.conf\.orig/),
+    stderr: expect.stringMatching(/Error: n\d was not reinitialized.*pg_hba\.conf\.orig/),
   });
   expect(await reinit()).toMatchObject({
     exitCode: 0,
-    stdout: expect.stringMatching(/completed on: n1$/),
+    stdout: expect.stringMatching(/completed on: n\d$/),
   });
   await cluster.healthy();
+});
+
+describe('what only some members have', () => {
+  it('the plans name unlogged tables and sequences', async () => {
+    const leader = await cluster.healthy();
+    await leader.query('CREATE DATABASE "my app"');
+    const app = await leader.connect({ database: 'my app' });
+    await app
+      .query(
+        'CREATE UNLOGGED TABLE carts (id serial PRIMARY KEY); CREATE UNLOGGED SEQUENCE visits; CREATE TABLE orders ()',
+      )
+      .finally(() => app.end());
+    const names = 'unlogged sequences: "my app".public.carts, "my app".public.visits';
+    const dryRun = async (...command: string[]) => {
+      const { stdout, stderr } = await ctl(...command, '--dry-run');
+      return stdout + stderr;
+    };
+    // The lab's only etcd shares its machine with every member.
+    const drain = (member = '') => dryRun('drain', member, '--skip-etcd-check');
+    expect.soft(await dryRun('switchover')).toContain(`${names}.`);
+    expect.soft(await drain(leader.name)).toContain(`${names}.`);
+    expect.soft(await dryRun('restart', '--rolling')).toContain(`${names}.`);
+    expect.soft((await plan()).warnings).toEqual([expect.stringContaining(names)]);
+    expect(await drain(cluster.others(leader.name)[0]?.name)).toMatch(/^(?!.*unlogged).*Dry run/s);
+    await leader.query('DROP DATABASE "my app"');
+  });
+
+  it("a standby without an extension's library is reported and passed over", async () => {
+    const leader = await cluster.healthy();
+    const [complete = '', lacking = ''] = cluster.others(leader.name).map(({ name }) => name);
+    const [{ lib } = { lib: '' }] = await leader.query<{ lib: string }>(
+      "SELECT setting AS lib FROM pg_config WHERE name = 'PKGLIBDIR'",
+    );
+    const install = (member: string): void =>
+      cpSync(join(lib, 'hstore.so'), join(librariesOf(member), 'hstore-2.so'));
+    for (const member of [leader.name, complete]) install(member);
+    onTestFinished(() => install(lacking));
+    // Like TimescaleDB: every member has the control file, and the library's name has the version.
+    await leader.query(`CREATE EXTENSION hstore;
+      CREATE FUNCTION keys(hstore) RETURNS text[] LANGUAGE c STRICT AS 'hstore-2', 'hstore_akeys';
+      ALTER EXTENSION hstore ADD FUNCTION keys(hstore)`);
+    // No command asks the standby meanwhile, as before a failover.
+    await expect
+      .poll(() => cluster.etcd.get(`/service/shop/members/${lacking}`), EVENTUALLY)
+      .toMatchObject({ value: expect.stringContaining('the library hstore-2') });
+    expect((await ctl('why')).stdout).toContain(`${lacking} lacks software that the data need`);
+
+    const problem = /the library hstore-2 of the extension hstore \(in postgres\) is not installed/;
+    const { stdout: report } = await ctl('doctor');
+    expect.soft(report).toMatch(problem);
+    expect.soft(report).toMatch(/apt install postgresql-\d+/);
+    expect.soft(report).toContain('software.missing');
+    expect((await ctl('switchover', '--dry-run', '--candidate', lacking)).stdout).toMatch(problem);
+    expect((await ctl('switchover', '--force')).stdout).toContain(`switched over to "${complete}"`);
+    expect(await (await cluster.healthy()).query("SELECT keys('a=>1')")).toEqual([{ keys: ['a'] }]);
+
+    install(lacking);
+    await expect
+      .poll(async () => (await ctl('doctor')).stdout, EVENTUALLY)
+      .toMatch(/Passed.*software/);
+    await ctl('switchover', '--force', '--candidate', leader.name);
+    expect((await cluster.healthy()).name).toBe(leader.name);
+  }, 150_000);
 });
 
 describe('why', () => {

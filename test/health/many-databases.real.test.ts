@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Cluster, withLab } from '../support/lab/index.ts';
 import { doctorOn, typeRemedies } from './doctor-on.ts';
 
-const DATABASES = Number(process.env.TENURE_TEST_DATABASES ?? 60);
+const DATABASES = Number(process.env.TENURE_TEST_DATABASES ?? 90);
 const SOON = { timeout: 90_000, interval: 1000 };
 
 it('examines every database once, and few of them in each later round', { timeout: 400_000 }, () =>
@@ -38,8 +38,8 @@ it('examines every database once, and few of them in each later round', { timeou
     const before = await sessions();
     const { found } = await collation();
     const visited = (await sessions()).filter(({ count }, at) => count > (before[at]?.count ?? 0));
-    // One of the daemon's own rounds may come in between.
-    expect(visited.length).toBeLessThanOrEqual(40);
+    // The collations and the software each take 20, and one of the daemon's own rounds may come in between.
+    expect(visited.length).toBeLessThanOrEqual(80);
 
     await typeRemedies(found);
     await expect.poll(collation, SOON).toEqual({ found: [], passed: true });

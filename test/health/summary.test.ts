@@ -70,6 +70,19 @@ it.each<[text: string, survives: boolean | null, Changes]>([
     { n2: { etcd: [endpoint(), endpoint({ url: 'http://10.0.0.3:2379', readMs: UNKNOWN })] } },
   ],
   [
+    'see software.missing on n2',
+    null,
+    {
+      n2: {
+        software: known({
+          missing: [{ what: 'the extension vector', problem: 'it is missing', advice: null }],
+          unknown: [],
+          unlogged: { count: 0, names: [] },
+        }),
+      },
+    },
+  ],
+  [
     'the daemon of n2 has not answered',
     null,
     {

@@ -40,6 +40,7 @@ import {
 import { isExcludedByFailsafe, whyExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
 import { livePrimary } from './live-primary.ts';
+import { missingOn } from './missing-software.ts';
 import { awaitBetterCandidate, betterCandidate, furthestPeer } from './preferred.ts';
 import { patroniSwitchoverCandidate } from './requested-candidate.ts';
 import { behindUnmetShutdownLsn } from './shutdown-lsn.ts';
@@ -366,6 +367,7 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     // The wait for a higher priority is bounded, because that peer may know of a /sync that excludes it.
     const preferred =
       tags.failoverPriority > settings.tags.failoverPriority &&
+      missingOn(peer.name, cluster) <= missingOn(name, cluster) &&
       !isHeldBack(answer.replay?.obstacle);
     if (equal && name !== first && preferred && situation.leaderlessMs <= 2 * settings.ttlMs) {
       return wait(

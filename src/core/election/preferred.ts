@@ -6,6 +6,7 @@ import { includesName } from '../sync/quorum.ts';
 import { answerOf, type Candidacy, type CandidateSituation, neverLeads } from './candidacy.ts';
 import { isExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
+import { missingOn } from './missing-software.ts';
 import { bestContenders, type Contender, whyPreferred } from './ranking.ts';
 import { patroniSwitchoverCandidate } from './requested-candidate.ts';
 import { slotCopiesOf } from './slot-copies.ts';
@@ -25,6 +26,7 @@ export function betterCandidate(situation: CandidateSituation): string | null {
     listed: isListed(situation.name, situation),
     fastForwards: true,
     slotCopies: slotCopiesOf(situation.name, situation.cluster),
+    missing: missingOn(situation.name, situation.cluster),
   };
   const best = bestContenders([
     own,
@@ -64,8 +66,19 @@ function rival(name: string, situation: CandidateSituation): Contender[] {
   if (syncEligibility(name, situation) === 'no' && !fastForwards) return [];
   const { position: lsn, replay, tags } = answer;
   const listed = activeSync(situation) === null || isSynchronous(name, cluster);
-  const slotCopies = slotCopiesOf(name, cluster);
-  return [{ name, lsn, replay, priority: tags.failoverPriority, listed, fastForwards, slotCopies }];
+  const [slotCopies, missing] = [slotCopiesOf(name, cluster), missingOn(name, cluster)];
+  return [
+    {
+      name,
+      lsn,
+      replay,
+      priority: tags.failoverPriority,
+      listed,
+      fastForwards,
+      slotCopies,
+      missing,
+    },
+  ];
 }
 
 /** The standby on this member's timeline that is furthest ahead of it; null: none is ahead. */

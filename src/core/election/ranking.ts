@@ -1,7 +1,7 @@
 /**
- * Which failover candidate can accept writes soonest, and keeps the most logical slots. The leader race, takeovers,
- * switchovers and the forecast share this order. It is only a preference: whether a candidate holds every commit is
- * decided elsewhere.
+ * Which failover candidate can serve all the data, accepts writes soonest, and keeps the most logical slots. The leader
+ * race, takeovers, switchovers and the forecast share this order. It is only a preference: whether a candidate holds
+ * every commit is decided elsewhere.
  */
 import { isHeldBack, type ReplayLag } from '../model/replay-obstacle.ts';
 
@@ -22,6 +22,8 @@ export interface Contender {
   readonly fastForwards: boolean;
   /** How many of the primary's logical slots would survive its promotion. */
   readonly slotCopies: number;
+  /** How many of the extensions, libraries, locales and files that the data need its machine lacks. */
+  readonly missing: number;
 }
 
 /** Whether the candidate's promotion would have to wait for replay. */
@@ -33,6 +35,7 @@ export function isSlow({ replay }: Pick<Contender, 'replay'>): boolean {
 export function compareContenders(one: Contender, other: Contender): number {
   return (
     Number(held(one)) - Number(held(other)) ||
+    one.missing - other.missing ||
     other.priority - one.priority ||
     replayLsn(other) - replayLsn(one) ||
     other.lsn - one.lsn
@@ -42,18 +45,33 @@ export function compareContenders(one: Contender, other: Contender): number {
 /** The candidates that are tied for the first place, sorted by name. */
 export function bestContenders(all: readonly Contender[]): readonly Contender[] {
   const end = Math.max(...all.map(({ lsn }) => lsn));
-  const near = all.filter(
-    ({ lsn, fastForwards }) => lsn === end || (fastForwards && end - lsn <= FAST_FORWARD_BYTES),
+  const near = withoutSlowLeads(
+    all.filter(
+      ({ lsn, fastForwards }) => lsn === end || (fastForwards && end - lsn <= FAST_FORWARD_BYTES),
+    ),
   );
   // Operators expect a synchronous standby to be promoted: the others may be at a distant site.
   const willDo = near.filter((one) => one.listed && !isSlow(one));
   const ranked = near
-    .filter((one) => one.listed || willDo.every((listed) => savesSlots(one, listed)))
+    .filter(
+      (one) =>
+        one.listed ||
+        willDo.every((listed) => one.missing < listed.missing || savesSlots(one, listed)),
+    )
     .toSorted((a, b) => compareContenders(a, b) || (a.name < b.name ? -1 : 1));
   const prompt = ranked.filter((one) => isAlmostAsGood(one, ranked[0] ?? one));
   const most = Math.max(...prompt.map(({ slotCopies }) => slotCopies));
   const keepers = prompt.filter(({ slotCopies }) => slotCopies === most);
-  return keepers.filter((one) => compareContenders(one, keepers[0] ?? one) === 0);
+  return keepers
+    .filter((one) => compareContenders(one, keepers[0] ?? one) === 0)
+    .flatMap((best) => all.filter(({ name }) => name === best.name));
+}
+
+/** Replay can prolong an outage without a limit, so software gives a slow candidate no lead over the prompt ones. */
+function withoutSlowLeads(all: readonly Contender[]): readonly Contender[] {
+  const prompt = all.filter((one) => !isSlow(one)).map(({ missing }) => missing);
+  const least = prompt.length === 0 ? 0 : Math.min(...prompt);
+  return all.map((one) => ({ ...one, missing: Math.max(one.missing, least) }));
 }
 
 function savesSlots(one: Contender, other: Contender): boolean {
@@ -64,6 +82,7 @@ function savesSlots(one: Contender, other: Contender): boolean {
 function isAlmostAsGood(one: Contender, other: Contender): boolean {
   if (compareContenders(one, other) <= 0) return true;
   return (
+    one.missing <= other.missing &&
     one.priority >= other.priority &&
     (one.replay?.obstacle ?? other.replay?.obstacle) === other.replay?.obstacle &&
     replayLsn(other) - replayLsn(one) <= SMALL_BACKLOG
@@ -76,6 +95,7 @@ export function whyPreferred(best: Contender, own: Contender): string {
 
 function advantage(best: Contender, own: Contender): string {
   if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
+  if (best.missing < own.missing) return `${own.name} lacks software that the data need`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';
   if (best.priority > own.priority) return `it has the higher failover_priority ${best.priority}`;
   if (best.slotCopies > own.slotCopies) return 'it has usable copies of more logical slots';

@@ -7,6 +7,7 @@ import { staysOutOfRace } from '../model/tags.ts';
 import { memberNamed } from '../situation.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 import { mayLead } from './candidacy.ts';
+import { missingOn } from './missing-software.ts';
 import { slotCopiesOf } from './slot-copies.ts';
 
 type SyncSettings = Pick<Settings, 'synchronousMode'>;
@@ -24,6 +25,7 @@ export function rankedFailoverCandidates(
     .sort(
       (a, b) =>
         Number(isHeldBack(a.tenure?.replay)) - Number(isHeldBack(b.tenure?.replay)) ||
+        missingOn(a.name, cluster) - missingOn(b.name, cluster) ||
         b.tags.failoverPriority - a.tags.failoverPriority ||
         Number(a.tenure?.replay === 'blocked') - Number(b.tenure?.replay === 'blocked') ||
         slotCopiesOf(b.name, cluster) - slotCopiesOf(a.name, cluster) ||
@@ -32,22 +34,29 @@ export function rankedFailoverCandidates(
     .map((member) => member.name);
 }
 
-/** Orders the candidates that have the shutdown checkpoint: by failover_priority, then by logical slots. Higher is better. */
+/** Orders the candidates that have the shutdown checkpoint: by their software, failover_priority and logical slots. Higher is better. */
 export function switchoverPreference(name: string, cluster: ClusterView): number {
   const priorityOf = (one: string): number => memberNamed(cluster, one)?.tags.failoverPriority ?? 0;
   const leadOver = (other: string): number =>
+    missingOn(other, cluster) - missingOn(name, cluster) ||
     priorityOf(name) - priorityOf(other) ||
     slotCopiesOf(name, cluster) - slotCopiesOf(other, cluster);
   return cluster.members.filter((other) => leadOver(other.name) > 0).length;
+}
+
+/** Whether `one` would keep more usable than `other`: data that need some software, or logical slots. */
+function keepsMore(one: string, other: string, cluster: ClusterView): boolean {
+  const lead =
+    missingOn(other, cluster) - missingOn(one, cluster) ||
+    slotCopiesOf(one, cluster) - slotCopiesOf(other, cluster);
+  return lead > 0;
 }
 
 /** Whether the leader race may find a better candidate than this synchronous standby. */
 export function mayBeOutranked(name: string, cluster: ClusterView, leader: string): boolean {
   return (
     memberNamed(cluster, name)?.tenure?.replay !== undefined ||
-    candidatesOutsideSync(cluster, leader).some(
-      (other) => slotCopiesOf(other, cluster) > slotCopiesOf(name, cluster),
-    )
+    candidatesOutsideSync(cluster, leader).some((other) => keepsMore(other, name, cluster))
   );
 }
 

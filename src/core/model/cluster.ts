@@ -93,6 +93,8 @@ export interface TenureRecord {
   readonly failoverSlots?: true;
   /** The logical slots that would survive its promotion. Absent: its version neither reports nor considers them. */
   readonly usableSlots?: readonly string[];
+  /** Some of what the data or the settings need and its machine lacks. Absent: its version neither reports nor considers that. */
+  readonly missing?: readonly string[];
   /** The standby needs a restart to copy logical slots. */
   readonly slotCopy?: 'waiting' | 'restarting';
   /** Absent: replay runs freely, or its version does not report this. */

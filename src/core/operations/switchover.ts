@@ -3,6 +3,7 @@
  * D28, D35, D71).
  */
 
+import { missingOn } from '../election/missing-software.ts';
 import { bestContenders, type Contender } from '../election/ranking.ts';
 import { isRequestFinished, requestedFailover } from '../election/requested-candidate.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
@@ -211,8 +212,8 @@ export function candidatesFor(
 const USUAL_BACKLOG = 1024 * 1024;
 
 /**
- * The switchover goes to whichever candidate has the shutdown checkpoint first, so the slower ones are left out. One
- * that has more logical slots stays, because a switchover that would lose a slot is refused.
+ * The switchover goes to whichever candidate has the shutdown checkpoint first, so those that are slower or lack
+ * software are left out. One that has more logical slots stays, because a switchover that would lose a slot is refused.
  */
 function soonest(
   names: readonly string[],
@@ -226,10 +227,15 @@ function soonest(
     const lags = replay && (replay.obstacle !== null || replay.bytes > USUAL_BACKLOG);
     // All of them will have the same WAL, and any of them may lead with it.
     const equal = { lsn: 0, listed: true, fastForwards: false, slotCopies: 0 };
-    return [{ ...equal, name, priority: tags.failoverPriority, ...(lags && { replay }) }];
+    const missing = missingOn(name, cluster);
+    return [{ ...equal, name, missing, priority: tags.failoverPriority, ...(lags && { replay }) }];
   });
-  const best = bestContenders(contenders);
-  const soon = contenders.filter((one) => one.replay === undefined || best.includes(one));
+  // Unlike a failover, a switchover can wait for a backlog while the primary serves.
+  const replaying = contenders.filter(({ replay }) => !isHeldBack(replay?.obstacle));
+  const least = Math.min(...replaying.map(({ missing }) => missing));
+  const complete = contenders.filter(({ missing }) => missing <= least);
+  const best = bestContenders(complete);
+  const soon = complete.filter((one) => one.replay === undefined || best.includes(one));
   const savesSlots = ({ name, replay }: Contender): boolean =>
     !isHeldBack(replay?.obstacle) &&
     soon.every((one) => slotCopiesOf(name, cluster) > slotCopiesOf(one.name, cluster));

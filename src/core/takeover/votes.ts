@@ -1,5 +1,6 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
+import { missingOn } from '../election/missing-software.ts';
 import { bestContenders, type Contender, isSlow, whyPreferred } from '../election/ranking.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
@@ -110,7 +111,16 @@ function expectedVoters(cluster: ClusterView): readonly string[] {
 function contender({ name, lsn, replay, priority }: CastVote, cluster: ClusterView): Contender {
   const fastForwards = supportsFastForward(name, cluster);
   const [listed, slotCopies] = [isSynchronous(name, cluster), slotCopiesOf(name, cluster)];
-  return { name, lsn, replay, priority, listed, fastForwards, slotCopies };
+  return {
+    name,
+    lsn,
+    replay,
+    priority,
+    listed,
+    fastForwards,
+    slotCopies,
+    missing: missingOn(name, cluster),
+  };
 }
 
 function namesOf(some: readonly { readonly name: string }[]): readonly string[] {

@@ -5,8 +5,10 @@ import { isHeldBack } from '../../core/model/replay-obstacle.ts';
 import { refusalOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import { type LiveCluster, liveMember, whyUnready } from '../../procedures/members.ts';
+import type { Plan } from '../../procedures/procedure.ts';
 import type { Session } from '../../procedures/session.ts';
 import { postAndWait } from '../long-request.ts';
+import { switchoverWarnings } from '../switchover-warnings.ts';
 
 /** How long the daemon may be unresponsive during a request. */
 export const SILENCE_MS = 30_000;
@@ -27,6 +29,19 @@ export function switchoverCandidates(cluster: LiveCluster): readonly string[] {
 /** Whether a switchover or failover was requested and has not ended. A scheduled one does not count. */
 export function isSwitchingOver({ failover }: ClusterView): boolean {
   return failover !== null && failover.scheduledAt === null;
+}
+
+/** Adds what the switchover would cost to a plan that has one. `plan` is called again if the candidate may have changed. */
+export async function withSwitchoverWarnings<Made extends Plan<unknown>>(
+  session: Session,
+  view: ClusterView,
+  first: Made,
+  plan: (view: ClusterView) => Promise<Made>,
+): Promise<Made> {
+  if (first.problems.length > 0) return first;
+  const { lines, changesRanking } = await switchoverWarnings(session, view);
+  const made = changesRanking ? await plan(await session.store.read()) : first;
+  return { ...made, lines: [...made.lines, ...lines] };
 }
 
 export type SwitchOver = (leader: string, candidate: string) => Promise<void>;

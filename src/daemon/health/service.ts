@@ -252,7 +252,7 @@ export class HealthService {
       this.#reloads,
       cluster?.config.kind === 'valid' && cluster.config.modRevision,
       cluster?.leader?.name,
-      cluster?.members.map(({ name }) => name),
+      cluster?.members.map(({ name, tenure }) => [name, tenure?.missing]),
       this.#collections.ruleChanges,
     ]);
   }

@@ -30,6 +30,11 @@ function Plan({ plan }: { plan: DryRun }): VNode {
         </strong>
         <p>{plan.reason}</p>
       </div>
+      {plan.warnings?.map((warning) => (
+        <p key={warning} class="banner warning">
+          Warning: {warning}.
+        </p>
+      ))}
       <Candidates
         members={plan.members.filter(({ name }) => name !== plan.leader)}
         winner={plan.possible ? plan.candidate : null}

@@ -20,6 +20,7 @@ import { checkRewind, REWIND_FINDINGS } from './rewind.ts';
 import { checkServices, SERVICES_FINDINGS } from './services.ts';
 import { checkSettings, SETTINGS_FINDINGS } from './settings.ts';
 import { checkSlots, SLOTS_FINDINGS } from './slots.ts';
+import { checkSoftware, SOFTWARE_FINDINGS } from './software.ts';
 import { checkTiming, TIMING_FINDINGS } from './timing.ts';
 import { checkWraparound, WRAPAROUND_FINDINGS } from './wraparound.ts';
 
@@ -41,6 +42,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   timing: { run: checkTiming, finds: TIMING_FINDINGS },
   api: { run: checkApi, finds: API_FINDINGS },
   certificates: { run: checkCertificates, finds: CERTIFICATES_FINDINGS },
+  software: { run: checkSoftware, finds: SOFTWARE_FINDINGS },
   disk: { run: checkDisks, finds: DISK_FINDINGS },
   wraparound: { run: checkWraparound, finds: WRAPAROUND_FINDINGS },
   transactions: { run: checkPreparedTransactions, finds: TRANSACTIONS_FINDINGS },

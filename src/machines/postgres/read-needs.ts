@@ -6,6 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isObject, valueAt } from '../../base/objects.ts';
 import { readBackupSection, sharedBackup } from '../../config/cluster-backup.ts';
 import type { Tree } from '../../config/merge.ts';
+import { filesIn, programsIn } from '../../postgres/requirements/named-files.ts';
 import { readRequirements } from '../../postgres/requirements/read.ts';
 import type { Snapshot } from '../cluster.ts';
 import { localAddress } from '../layout.ts';
@@ -46,31 +47,27 @@ export async function readNeeds(
   const tablespaces = mapped ? [] : await readTablespaces(sql).catch(messageOf);
   const postgres = await readRequirements(sql, parameters);
   if (typeof tablespaces === 'string') postgres.unknown.push(`the tablespaces (${tablespaces})`);
-  const settings = Object.entries({
+  const settings = {
     ...parameters,
     ...section('recovery_conf'),
     ...section('callbacks'),
     ...treeAt(own, 'tenure', 'read_only_api'),
     ...machine.cluster.former?.own_certificate,
-  });
-  const named = (key: RegExp, word: RegExp): Record<string, string> =>
+  };
+  // join brings the files of that directory.
+  const others = (paths: Record<string, string>): Record<string, string> =>
     Object.fromEntries(
-      settings.flatMap(([name, value]) => {
-        const found = key.test(name) && typeof value === 'string' && word.exec(value)?.[0];
-        // join brings the files of that directory.
-        return found && !found.startsWith(`${machine.layout.tls}/`) ? [[name, found]] : [];
-      }),
+      Object.entries(paths).filter(([, path]) => !path.startsWith(`${machine.layout.tls}/`)),
     );
   return {
     postgres,
     tablespaces: typeof tablespaces === 'string' ? [] : tablespaces,
-    programs: named(
-      backup ? /^on_/ : /^on_|^(archive|restore)_command$/,
-      /^(\/[\w./-]+|\w[\w.-]*)(?=\s|$)/,
-    ),
-    files: named(
-      own ? /^(ssl_\w+_|ca|cert|key)file$|^sslrootcert$/ : /^ssl_(ca|crl|dh_params)_file$/,
-      /^\/.*/,
+    programs: others(programsIn(settings, backup ? /^on_/ : /^on_|^(archive|restore)_command$/)),
+    files: others(
+      filesIn(
+        settings,
+        own ? /^(ssl_\w+_|ca|cert|key)file$|^sslrootcert$/ : /^ssl_(ca|crl|dh_params)_file$/,
+      ),
     ),
     backup,
   };

@@ -1,14 +1,17 @@
 /** Compares this machine with what a copy of a server needs. */
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { access, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
-import { failureOf, run } from '../exec/run.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Missing } from '../../protocol/inventory.ts';
+import { run, runOrThrow } from '../exec/run.ts';
 import { localeAdvice, moduleAdvice, serverAdvice } from './packages.ts';
 import type { Requirements } from './read.ts';
 
 const TIMEOUT_MS = 30_000;
 const NAMED_DATABASES = 3;
+
+type Needed = Omit<Requirements, 'unknown'>;
 
 export interface Installation {
   /** Undefined: this version of PostgreSQL is not installed, so none of its modules is. */
@@ -17,61 +20,132 @@ export interface Installation {
   readonly clock: Clock;
 }
 
+/** Where an installation has its control files and its libraries. */
+export interface ModuleFolders {
+  readonly share: string;
+  readonly lib: string;
+}
+
 /** Everything that is missing, each with its package. */
 export async function requirementProblems(
   requirements: Requirements,
-  installation: Installation,
-): Promise<string[]> {
-  const { binDir, version, clock } = installation;
-  const problems = await moduleProblems(requirements, installation);
-  for (const locale of requirements.locales) {
-    const args = [`LC_ALL=${locale}`, 'locale', 'charmap'];
-    // It warns of an unknown locale, and succeeds.
-    if (
-      (await run({ file: 'env', args, clock, timeoutMs: TIMEOUT_MS, cwd: '/' })).stderr.includes(
-        'LC_ALL',
-      )
-    )
-      problems.push(`the locale ${locale} is not installed: ${localeAdvice(locale)}`);
-  }
-  const server = binDir && join(binDir, 'postgres');
-  if (requirements.icu && server && !(await readFile(server)).includes('ucol_strcoll'))
-    problems.push(
-      `the cluster uses ICU collations, but ${server} was built without ICU: ${serverAdvice(version)}`,
-    );
-  return problems;
-}
-
-async function moduleProblems(
-  { extensions, libraries, folders }: Requirements,
   { binDir, version, clock }: Installation,
 ): Promise<string[]> {
-  if (extensions.length + libraries.length === 0) return [];
-  const args = ['--sharedir', '--pkglibdir'];
-  const result = binDir
-    ? await run({ file: join(binDir, 'pg_config'), args, clock, timeoutMs: TIMEOUT_MS, cwd: '/' })
-    : null;
-  if (result !== null && result.exitCode !== 0)
-    return [`the extensions cannot be checked: ${failureOf(result)}`];
-  const [share = '/nonexistent', lib = share] = result?.stdout.split('\n') ?? [];
-  const hasLibrary = (name: string): boolean =>
-    (name.includes('/') ? [name] : [lib, ...folders].map((folder) => join(folder, name)))
-      .map((path) => path.replace(/^\$libdir/, () => lib))
-      .some((path) => existsSync(path) || existsSync(`${path}.so`));
-  const missing = extensions.filter(
-    ({ name }) =>
-      ![share, ...folders].some((one) => existsSync(join(one, 'extension', `${name}.control`))),
-  );
+  const texts = (all: readonly Missing[]): string[] =>
+    all.map(({ problem, advice }) => `${problem}: ${advice}`);
+  const modules = async (): Promise<Missing[]> => {
+    if (requirements.extensions.length + requirements.libraries.length === 0) return [];
+    const folders = binDir ? await moduleFolders(join(binDir, 'pg_config'), clock) : NOT_INSTALLED;
+    return await missingModules(requirements, folders, version);
+  };
+  const server = binDir && join(binDir, 'postgres');
   return [
-    ...missing.map(({ name, databases }) => {
-      const users = databases.slice(0, NAMED_DATABASES).join(', ');
-      const more = databases.length > NAMED_DATABASES ? ' and others' : '';
-      return `the extension ${name} (in ${users}${more}) is not installed: ${moduleAdvice(name, version)}`;
-    }),
-    ...libraries
-      .filter((name) => !hasLibrary(name))
-      .map((name) => name.replace(/^\$libdir\/|\.so$/g, ''))
-      .filter((name) => !missing.some((one) => one.name === name))
-      .map((name) => `the library ${name} is not installed: ${moduleAdvice(name, version)}`),
+    ...(await modules().then(texts, (error: unknown) => [
+      `the extensions cannot be checked: ${messageOf(error)}`,
+    ])),
+    ...texts(await missingLocales(requirements, server, version, clock)),
   ];
+}
+
+const NOT_INSTALLED: ModuleFolders = { share: '/nonexistent', lib: '/nonexistent' };
+
+/** @throws Error pg_config failed */
+export async function moduleFolders(pgConfig: string, clock: Clock): Promise<ModuleFolders> {
+  const args = ['--sharedir', '--pkglibdir'];
+  const { stdout } = await runOrThrow({
+    file: pgConfig,
+    args,
+    clock,
+    timeoutMs: TIMEOUT_MS,
+    cwd: '/',
+  });
+  const [share = '', lib = ''] = stdout.split('\n');
+  return { share, lib };
+}
+
+/** @param server the program `postgres`, if it is installed */
+export async function missingLocales(
+  { locales, icu }: Needed,
+  server: string | undefined,
+  version: number,
+  clock: Clock,
+): Promise<Missing[]> {
+  const missing: Missing[] = [];
+  for (const locale of locales) {
+    const args = [`LC_ALL=${locale}`, 'locale', 'charmap'];
+    const { stderr } = await run({ file: 'env', args, clock, timeoutMs: TIMEOUT_MS, cwd: '/' });
+    // It warns of an unknown locale, and succeeds.
+    if (stderr.includes('LC_ALL'))
+      missing.push(notInstalled(`the locale ${locale}`, localeAdvice(locale)));
+  }
+  if (icu && server && !(await readFile(server)).includes('ucol_strcoll'))
+    missing.push({
+      what: 'ICU',
+      problem: `the cluster uses ICU collations, but ${server} was built without ICU`,
+      advice: serverAdvice(version),
+    });
+  return missing;
+}
+
+/** An extension comes with the databases that use it. */
+type MissingModule = Missing & { readonly databases?: readonly string[] };
+
+/** The extensions and libraries. One that is missing as a whole is named once. */
+export async function missingModules(
+  { extensions, libraries, folders }: Needed,
+  { share, lib }: ModuleFolders,
+  version: number,
+): Promise<MissingModule[]> {
+  const absent = async (names: readonly string[]): Promise<string[]> => {
+    const found: string[] = [];
+    for (const name of names) {
+      const paths = (name.includes('/') ? [name] : [lib, ...folders].map((one) => join(one, name)))
+        .map((path) => path.replace(/^\$libdir/, () => lib))
+        .flatMap((path) => [`${path}.so`, path]);
+      if (!(await anyAccessible(paths))) found.push(name.replace(/^\$libdir\/|\.so$/g, ''));
+    }
+    return found;
+  };
+  const missing: MissingModule[] = [];
+  const named = new Set<string>();
+  for (const { name, databases, libraries: loaded } of extensions) {
+    const more = databases.length > NAMED_DATABASES ? ' and others' : '';
+    const users = ` (in ${databases.slice(0, NAMED_DATABASES).join(', ')}${more})`;
+    const controls = [share, ...folders].map((one) => join(one, 'extension', `${name}.control`));
+    const [advice, lacking] = [moduleAdvice(name, version), await absent(loaded)];
+    if (!(await anyAccessible(controls))) {
+      missing.push({ ...notInstalled(`the extension ${name}`, advice, users), databases });
+      named.add(name);
+    } else
+      for (const library of lacking)
+        missing.push(
+          notInstalled(
+            `the library ${library}`,
+            `${advice}, in a version that has this library`,
+            ` of the extension ${name}${users}`,
+          ),
+        );
+    for (const library of lacking) named.add(library);
+  }
+  for (const name of new Set(await absent(libraries)))
+    if (!named.has(name))
+      missing.push(notInstalled(`the library ${name}`, moduleAdvice(name, version)));
+  return missing;
+}
+
+function notInstalled(what: string, advice: string, usedBy = ''): Missing {
+  return { what, problem: `${what}${usedBy} is not installed`, advice };
+}
+
+/** Asynchronous, because a daemon must outlast a disk that hangs. */
+export async function anyAccessible(paths: readonly string[], mode?: number): Promise<boolean> {
+  for (const path of paths)
+    if (
+      await access(path, mode).then(
+        () => true,
+        () => false,
+      )
+    )
+      return true;
+  return false;
 }

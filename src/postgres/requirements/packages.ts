@@ -14,6 +14,8 @@ const CONTRIB =
   pg_visibility pg_walinspect pgcrypto pgrowlocks pgstattuple postgres_fdw refint seg sslinfo tablefunc tcn
   test_decoding tsm_system_rows tsm_system_time unaccent uuid-ossp xml2`.split(/\s+/);
 
+const REMOVED_IN_17 = ['adminpack', 'old_snapshot'];
+
 export function serverAdvice(version: number | null, system = thisSystem()): string {
   const debian = version === null ? 'postgresql' : `postgresql-${version}`;
   return installAdvice(debian, `postgresql${version ?? ADVISED_VERSION}-server`, system);
@@ -31,6 +33,8 @@ export function moduleAdvice(name: string, version: number, system = thisSystem(
   const advice = (debian: string, redhat: string): string =>
     installAdvice(`postgresql-${debian}`, redhat, system);
   if (!/^[\w-]+$/.test(name)) return 'copy it from another machine';
+  if (version >= 17 && REMOVED_IN_17.includes(name))
+    return 'PostgreSQL 17 has removed it, so drop it';
   if (CONTRIB.includes(name)) return advice(`${version}`, `postgresql${version}-contrib`);
   const language = /plperl|plpython3|pltcl/.exec(name)?.[0];
   if (language) return advice(`${language}-${version}`, `postgresql${version}-${language}`);

@@ -5,7 +5,10 @@ import { messageOf } from '../../base/errors.ts';
 const names = z.array(z.string()).default([]);
 
 export const requirementsSchema = z.object({
-  extensions: z.array(z.object({ name: z.string(), databases: names })).default([]),
+  /** Each with the libraries that its functions load, whose names may contain its version. */
+  extensions: z
+    .array(z.object({ name: z.string(), databases: names, libraries: names }))
+    .default([]),
   /** As PostgreSQL is given them: a name, or a path that may begin with $libdir. */
   libraries: names,
   /** Further directories in which PostgreSQL looks for both. */
@@ -43,14 +46,55 @@ const databaseSchema = z.object({
 });
 
 /** initdb imports every locale of the machine as a collation, so only those in use count. */
-const OF_DATABASE = `SELECT 'extension', extname::pg_catalog.text FROM pg_catalog.pg_extension
-  UNION SELECT 'library', probin FROM pg_catalog.pg_proc p
-    WHERE p.oid OPERATOR(pg_catalog.>=) 16384 AND probin IS NOT NULL AND NOT EXISTS (
-      SELECT FROM pg_catalog.pg_depend WHERE objid ${EQUALS} p.oid AND deptype ${EQUALS} 'e')
-  UNION SELECT collprovider::pg_catalog.text, locale::pg_catalog.text
+const OF_DATABASE = `SELECT 'extension' AS kind, extname::pg_catalog.text AS name, NULL AS extension FROM pg_catalog.pg_extension
+  UNION SELECT 'library', probin, e.extname::pg_catalog.text FROM pg_catalog.pg_proc p
+    LEFT JOIN pg_catalog.pg_depend d ON classid ${EQUALS} p.tableoid AND objid ${EQUALS} p.oid AND deptype ${EQUALS} 'e'
+    LEFT JOIN pg_catalog.pg_extension e ON e.oid ${EQUALS} refobjid
+    WHERE p.oid OPERATOR(pg_catalog.>=) 16384 AND probin IS NOT NULL
+  UNION SELECT collprovider::pg_catalog.text, locale::pg_catalog.text, NULL
     FROM pg_catalog.pg_collation c, LATERAL (VALUES (collcollate), (collctype)) l (locale)
     WHERE EXISTS (SELECT FROM pg_catalog.pg_depend
       WHERE refclassid ${EQUALS} c.tableoid AND refobjid ${EQUALS} c.oid)`;
+
+export interface ServerCatalog {
+  readonly settings: Awaited<ReturnType<Query>>;
+  readonly databases: readonly z.infer<typeof databaseSchema>[];
+}
+
+export async function readServer(query: Query): Promise<ServerCatalog> {
+  const settings = await query(OF_SERVER);
+  const rows = await query(DATABASES);
+  return {
+    settings,
+    databases: rows.map(([row]) => databaseSchema.parse(JSON.parse(String(row)))),
+  };
+}
+
+export function openDatabases({ databases }: ServerCatalog): string[] {
+  return databases.flatMap((one) =>
+    one.datallowconn && one.datconnlimit !== -2 ? one.datname : [],
+  );
+}
+
+/** What one database uses. */
+export interface Use {
+  readonly database: string;
+  /** `extension`, `library`, or the provider of a collation. */
+  readonly kind: unknown;
+  readonly name: string;
+  /** Of a library: the extension whose functions load it. */
+  readonly extension: unknown;
+}
+
+export async function readUses(query: Query, database: string): Promise<Use[]> {
+  const rows = await query(OF_DATABASE, database);
+  return rows.map(([kind, name, extension]) => ({
+    database,
+    kind,
+    name: String(name ?? ''),
+    extension,
+  }));
+}
 
 /**
  * @param query as a superuser
@@ -61,30 +105,39 @@ export async function readRequirements(
   parameters: Readonly<Record<string, unknown>> = {},
 ): Promise<Requirements> {
   const unknown: string[] = [];
-  const ask = (what: string, sql: string, database?: string): ReturnType<Query> =>
-    query(sql, database).catch((error: unknown) => {
+  const noted =
+    (what: string) =>
+    (error: unknown): never[] => {
       unknown.push(`${what} (${messageOf(error)})`);
       return [];
-    });
-  const settings = [...(await ask('the settings', OF_SERVER)), ...Object.entries(parameters)];
+    };
+  const server = await readServer((sql) =>
+    query(sql).catch(noted(sql === DATABASES ? 'the databases' : 'the settings')),
+  );
+  const waiting = openDatabases(server).values();
+  const uses: Use[] = [];
+  const visit = async (): Promise<void> => {
+    for (const database of waiting)
+      uses.push(...(await readUses(query, database).catch(noted(`the database ${database}`))));
+  };
+  await Promise.all(Array.from({ length: CONNECTIONS }, visit));
+  return { ...requirementsOf(server, uses, parameters), unknown };
+}
+
+export function requirementsOf(
+  { settings, databases }: ServerCatalog,
+  uses: readonly Use[],
+  parameters: Readonly<Record<string, unknown>>,
+): Omit<Requirements, 'unknown'> {
   const listed = (pattern: RegExp, separator = ','): string[] =>
-    settings
+    [...settings, ...Object.entries(parameters)]
       .filter(([name]) => pattern.test(String(name)))
       .flatMap(([, value]) => String(value ?? '').split(separator))
       .map((one) => one.trim().replace(/^"(.*)"$/, '$1'));
-  const databases = (await ask('the databases', DATABASES)).map(([row]) =>
-    databaseSchema.parse(JSON.parse(String(row))),
-  );
-  const waiting = databases.filter((one) => one.datallowconn && one.datconnlimit !== -2).values();
-  const found: { kind: unknown; name: string; database: string }[] = [];
-  const visit = async (): Promise<void> => {
-    for (const { datname: database } of waiting)
-      for (const [kind, name] of await ask(`the database ${database}`, OF_DATABASE, database))
-        found.push({ kind, name: String(name ?? ''), database });
-  };
-  await Promise.all(Array.from({ length: CONNECTIONS }, visit));
-  const named = (kind: string): string[] =>
-    found.flatMap((one) => (one.kind === kind ? one.name : []));
+  const named = (kind: string, extension: string | null = null): string[] =>
+    uses.flatMap((one) =>
+      one.kind === kind && (one.extension ?? null) === extension ? one.name : [],
+    );
   const locales = [
     ...databases.flatMap((one) => [one.datcollate, one.datctype]),
     ...listed(/^lc_/i),
@@ -97,7 +150,8 @@ export async function readRequirements(
   return {
     extensions: distinct(named('extension'), 'plpgsql').map((name) => ({
       name,
-      databases: distinct(found.flatMap((one) => (one.name === name ? one.database : []))),
+      databases: distinct(uses.flatMap((one) => (one.name === name ? one.database : []))),
+      libraries: distinct(named('library', name)),
     })),
     libraries: distinct([...libraries, ...plugins, ...named('library')], 'pgoutput'),
     folders: distinct(
@@ -107,7 +161,6 @@ export async function readRequirements(
     ),
     locales: distinct(locales, 'C', 'POSIX'),
     icu: named('i').length > 0 || databases.some((one) => one.datlocprovider === 'i'),
-    unknown,
   };
 }
 

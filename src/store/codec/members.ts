@@ -61,6 +61,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     maintenance: tenure.maintenance,
     failover_slots: tenure.failoverSlots,
     usable_slots: tenure.usableSlots,
+    missing: tenure.missing,
     slot_copy: tenure.slotCopy,
     replay: tenure.replay,
     stream_obstacle: tenure.streamObstacle,
@@ -140,6 +141,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const streamObstacle = STREAM_OBSTACLES.find((one) => one === value.stream_obstacle);
   const promotionObstacle = PROMOTION_OBSTACLES.find((one) => one === value.promotion_obstacle);
   const [awaited, usableSlots] = [names(value.awaited), names(value.usable_slots)];
+  const missing = names(value.missing);
   const outdated = binariesOf(value.outdated);
   return {
     version: value.version,
@@ -151,6 +153,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.maintenance === true && { maintenance: true }),
     ...(value.failover_slots === true && { failoverSlots: true }),
     ...(usableSlots && { usableSlots }),
+    ...(missing && { missing }),
     ...((value.slot_copy === 'waiting' || value.slot_copy === 'restarting') && {
       slotCopy: value.slot_copy,
     }),

@@ -1,4 +1,4 @@
-/** Among equally safe candidates, the one with usable copies of logical slots is promoted. n1 was or is the leader. */
+/** Among equally safe candidates, the one with all software and usable copies of logical slots is promoted. n1 was or is the leader. */
 import { describe, expect, it } from 'vitest';
 import { forecastFailover } from '../../../src/core/election/forecast.ts';
 import {
@@ -6,11 +6,11 @@ import {
   rankedFailoverCandidates,
   switchoverPreference,
 } from '../../../src/core/election/successors.ts';
-import type { ClusterView, Member, SlotFacts } from '../../../src/core/model/model.ts';
+import type { ClusterView, Member, SlotFacts, SyncKey } from '../../../src/core/model/model.ts';
 import type { ReplayLag } from '../../../src/core/model/replay-obstacle.ts';
 import { candidatesFor } from '../../../src/core/operations/switchover.ts';
 import { usableSlots } from '../../../src/core/slots/logical-slots.ts';
-import { type CastVote, whyYield } from '../../../src/core/takeover/votes.ts';
+import { type CastVote, tally, whyYield } from '../../../src/core/takeover/votes.ts';
 import * as given from '../observations.ts';
 import { listing } from './fast-forward-cases.ts';
 
@@ -22,6 +22,8 @@ const status = { optime: LSN, slots: { cdc: 10 }, retainSlots: [] };
 interface Standby {
   /** Absent: it runs an earlier release. */
   readonly slots?: readonly string[];
+  /** Absent: as for `slots`. */
+  readonly missing?: readonly string[];
   readonly lsn?: number;
   readonly priority?: number;
   readonly replay?: ReplayLag;
@@ -29,12 +31,19 @@ interface Standby {
 
 const LACKS: Standby = { slots: [] };
 const KEEPS: Standby = { slots: ['cdc'] };
+const COMPLETE: Standby = { slots: [], missing: [] };
+const INCOMPLETE: Standby = { slots: [], missing: ['the extension vector'] };
+const SLOW: Standby = { ...COMPLETE, replay: { bytes: 18 * MB, obstacle: null } };
 const tagsOf = ({ priority = 1 }: Standby) => ({ ...given.plainTags, failoverPriority: priority });
 
 function scene(standbys: readonly Standby[], view: Partial<ClusterView> = {}) {
   const named = standbys.map((one, index) => ({ lsn: LSN, ...one, name: `n${index + 2}` }));
   const members = named.map((one): Member => {
-    const tenure = { ...RELEASE, ...(one.slots && { usableSlots: one.slots }) };
+    const tenure = {
+      ...RELEASE,
+      ...(one.slots && { usableSlots: one.slots }),
+      ...(one.missing && { missing: one.missing }),
+    };
     return given.member(one.name, { tenure, tags: tagsOf(one), position: one.lsn });
   });
   const votes = named.map(
@@ -85,6 +94,25 @@ describe.each<[string, Standby[], string, Partial<ClusterView>?]>([
   ['a higher failover_priority', [{ ...LACKS, priority: 2 }, KEEPS], 'n2'],
   ['a candidate of an earlier release', [{}, { ...KEEPS, lsn: LSN - 1 }], 'n2'],
   ['an earlier release as the third', [LACKS, { ...KEEPS, lsn: LSN - 1 }, { lsn: LSN - 1 }], 'n2'],
+  ['a missing extension', [INCOMPLETE, COMPLETE], 'n3'],
+  ['a missing extension and a higher priority', [{ ...INCOMPLETE, priority: 2 }, COMPLETE], 'n3'],
+  ['a missing extension and a copy', [{ ...INCOMPLETE, ...KEEPS }, COMPLETE], 'n3'],
+  ['all software after a fast-forward', [INCOMPLETE, { ...COMPLETE, lsn: LSN - MB }], 'n3'],
+  ['all software outside /sync', [INCOMPLETE, COMPLETE], 'n3', listing(['n2'])],
+  ['all software, but too little WAL', [INCOMPLETE, { ...COMPLETE, lsn: LSN - 65 * MB }], 'n2'],
+  ['all software, but a large backlog', [INCOMPLETE, SLOW], 'n2'],
+  [
+    'all software, but blocked replay',
+    [INCOMPLETE, { ...COMPLETE, replay: { bytes: MB, obstacle: 'blocked' } }],
+    'n2',
+  ],
+  [
+    'a large backlog everywhere',
+    [{ ...INCOMPLETE, replay: { bytes: 17 * MB, obstacle: null } }, SLOW],
+    'n3',
+  ],
+  ['a missing extension everywhere', [INCOMPLETE, { ...INCOMPLETE, lsn: LSN - 1 }], 'n2'],
+  ['a candidate that ranks without software', [INCOMPLETE, { ...LACKS, lsn: LSN - 1 }], 'n2'],
 ])('%s', (_what, standbys, winner, view) => {
   const { cluster, votes, peers } = scene(standbys, view);
 
@@ -129,6 +157,34 @@ it('prefers the copy in a switchover without a named candidate, even with a back
   expect(rankedFailoverCandidates(cluster, 'n1', settings)).toEqual(['n3', 'n2']);
   expect(candidatesFor(leader, request).able).toEqual(['n3', 'n2']);
   expect(switchoverPreference('n3', cluster)).toBeGreaterThan(switchoverPreference('n2', cluster));
+});
+
+it('gives up no commit for a standby with all software', () => {
+  const { cluster, votes } = scene([INCOMPLETE, { ...COMPLETE, lsn: LSN - 1 }], listing(['n2']));
+  const [voted, sync] = [{ ...cluster, votes }, cluster.sync as SyncKey];
+  expect(tally(votes[1] as CastVote, voted, sync)).toEqual({
+    waitFor: expect.stringContaining('n2 is ahead'),
+  });
+  expect(whyYield(votes[0] as CastVote, voted, 60_000)).toBeNull();
+});
+
+it('waits no longer for the vote of a standby with all software than for any other', () => {
+  const { cluster, votes } = scene([INCOMPLETE, COMPLETE], listing(['n2']));
+  const [own] = votes as [CastVote];
+  expect(whyYield(own, { ...cluster, votes: [own] }, 249)).toContain('n3');
+  expect(whyYield(own, { ...cluster, votes: [own] }, 250)).toBeNull();
+});
+
+it('switches over to a standby that lacks software only on request', () => {
+  const { cluster, peers } = scene([{ ...INCOMPLETE, priority: 2 }, SLOW]);
+  const settings = given.settings({ synchronousMode: 'quorum' });
+  const leader = { name: 'n1', from: { position: LSN, timeline: 1 }, cluster, settings, peers };
+  const request = { leader: 'n1', candidate: null, scheduledAt: null, modRevision: 9 };
+  expect(candidatesFor(leader, request).able).toEqual(['n3']);
+  expect(candidatesFor(leader, { ...request, candidate: 'n2' }).able).toEqual(['n2']);
+  expect(rankedFailoverCandidates(cluster, 'n1', settings)).toEqual(['n3', 'n2']);
+  expect(switchoverPreference('n3', cluster)).toBeGreaterThan(switchoverPreference('n2', cluster));
+  expect(mayBeOutranked('n2', { ...cluster, ...listing(['n2']) }, 'n1')).toBe(true);
 });
 
 it.each<[Partial<SlotFacts>, number, boolean]>([

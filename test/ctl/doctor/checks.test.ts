@@ -49,6 +49,15 @@ const slot = (name: string, retainedBytes: number | null, more?: Partial<SlotSta
 const mismatch = {
   collations: { value: { mismatches: [{ database: 'app', recorded: '2.31', actual: '2.36' }] } },
 };
+const lacks = (advice: string | null) => ({
+  software: known({
+    missing: [
+      { what: 'the extension vector', problem: 'the extension vector is not installed', advice },
+    ],
+    unknown: [],
+    unlogged: { count: 0, names: [] },
+  }),
+});
 const at = '2030-05-31T23:59:00.000Z';
 const windows = (...ranges: [string, string][]): Changes => ({
   status: {
@@ -363,6 +372,26 @@ const TABLE: Record<string, readonly Row[]> = {
       { both: { collations: { value: { mismatches: null } } } },
       'unchecked collation',
     ],
+  ],
+  software: [
+    [
+      'on a candidate',
+      { n2: lacks('apt install postgresql-17-pgvector') },
+      'error software.missing n2',
+      'sudo apt install postgresql-17-pgvector',
+    ],
+    [
+      'a guessed package',
+      { n2: lacks('try apt install x') },
+      'error software.missing n2',
+      'On n2: try apt install x',
+    ],
+    [
+      'everywhere',
+      { both: lacks(null) },
+      'warning software.missing n1, warning software.missing n2',
+    ],
+    ['unknown', { n2: { software: UNKNOWN } }, 'unchecked software n2'],
   ],
   slots: [
     [

@@ -1,5 +1,5 @@
 /** Compares a joining machine with what the cluster has reported as its needs. */
-import { constants, existsSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { clock } from '../../../base/clock.ts';
 import { isContainerMachine } from '../../../base/container.ts';
 import { mayAccess } from '../../../base/users/account.ts';
@@ -8,16 +8,13 @@ import { dataDirOf } from '../../../machines/daemon/config.ts';
 import type { Offer } from '../../../machines/protocol.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { isEmpty, nearestExisting } from '../../../machines/system/folders.ts';
-import { findProgram } from '../../../machines/system/programs.ts';
 import { requirementProblems } from '../../../postgres/requirements/check.ts';
+import { missingFiles } from '../../../postgres/requirements/named-files.ts';
+import { describeMissing } from '../../../protocol/inventory.ts';
 import { pathsToSetAside } from '../leave/former-data.ts';
 import { volumeProblems } from './container/checks.ts';
 import { spaceProblems } from './disk-space.ts';
 import type { Host } from './install.ts';
-
-/** A command may begin with one of these, which are no programs. */
-const SHELL_WORD =
-  /^(case|cd|command|eval|exec|exit|export|for|if|set|source|trap|ulimit|umask|unset|until|while)$/;
 
 /** The machine as the checks of programs and ports must see it. An earlier release reports no needs. */
 export function withPresentBackup(machine: Machine, { needs }: Offer): Machine {
@@ -55,16 +52,7 @@ export async function needProblems(
     else if (!isEmpty(path) && !vacated.includes(path))
       problems.push(`${path} must be empty for the tablespace ${name}; move its content away`);
   }
-  const isInstalled = (program: string): boolean =>
-    program.startsWith('/')
-      ? mayAccess(program, constants.X_OK)
-      : SHELL_WORD.test(program) ||
-        findProgram(program, `${process.env.PATH}:${machine.bin_dir}`) !== null;
-  for (const [setting, program] of Object.entries(needs.programs))
-    if (!isInstalled(program)) problems.push(`${program}, which ${setting} runs, is not installed`);
-  for (const [setting, path] of Object.entries(needs.files))
-    if (!mayAccess(path, constants.R_OK))
-      problems.push(`${owner.name} cannot read ${path} (${setting}); copy it from another machine`);
+  problems.push(...(await missingFiles(needs, machine.bin_dir, owner.name)).map(describeMissing));
   const { repository = '', files } = needs.backup ?? {};
   if (files !== undefined && !(mayAccess(repository) && files.every((one) => existsSync(one))))
     problems.push(

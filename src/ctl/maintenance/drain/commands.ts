@@ -5,11 +5,11 @@ import { shell } from '../../../health/remedies.ts';
 import { refusalOf } from '../../../peers/member-status.ts';
 import { CtlError } from '../../../procedures/errors.ts';
 import { type LiveCluster, liveMember, observeMembers } from '../../../procedures/members.ts';
-import type { ProcedureDefinition, ProcedureOptions } from '../../../procedures/procedure.ts';
+import type { Plan, ProcedureDefinition, ProcedureOptions } from '../../../procedures/procedure.ts';
 import { roleChanges } from '../../../procedures/role-change.ts';
 import { interruptProcedure, runProcedure } from '../../../procedures/runner.ts';
 import type { Session } from '../../../procedures/session.ts';
-import { switchOverOnce } from '../switchover.ts';
+import { switchOverOnce, withSwitchoverWarnings } from '../switchover.ts';
 import { drainPlan, drainProblems, drainWarnings, noSuchMember } from './checks.ts';
 import { type DrainFacts, drainObserver, ETCD_ANSWER_MS } from './facts.ts';
 import { type DrainAction, nextDrainStep } from './next-step.ts';
@@ -25,20 +25,30 @@ export interface UndrainOptions extends ProcedureOptions {
 
 const drainTitle = (name: string): string => `Draining ${name}`;
 
+function planOf(facts: DrainFacts): Plan<null> {
+  return { state: null, problems: drainProblems(facts), lines: drainPlan(facts) };
+}
+
 export async function drain(session: Session, name: string, options: DrainOptions): Promise<void> {
   const flags = options.skipEtcdCheck ? ['--skip-etcd-check'] : [];
   const switchOver = switchOverOnce(session);
+  const observe = drainObserver(session, name, {
+    checksEtcd: !options.skipEtcdCheck,
+    timeoutMs: options.timeout * 1000,
+  });
   const definition: ProcedureDefinition<DrainFacts, null, DrainAction> = {
     kind: 'drain',
     title: drainTitle(name),
     command: shell('tenurectl', 'drain', session.scope, name, ...flags),
     question: `Drain ${name}?`,
     stateSchema: z.null(),
-    observe: drainObserver(session, name, {
-      checksEtcd: !options.skipEtcdCheck,
-      timeoutMs: options.timeout * 1000,
-    }),
-    plan: (facts) => ({ state: null, problems: drainProblems(facts), lines: drainPlan(facts) }),
+    observe,
+    plan: (facts) =>
+      facts.view.leader?.name === name
+        ? withSwitchoverWarnings(session, facts.view, planOf(facts), (view) =>
+            observe(view).then(planOf),
+          )
+        : planOf(facts),
     roleChanges,
     next: nextDrainStep,
     warnings: (facts) => (drainProblems(facts).length === 0 ? drainWarnings(facts) : []),

@@ -9,7 +9,12 @@ import type { Session } from '../../../procedures/session.ts';
 import type { MachineServices } from '../../../protocol/machine-services.ts';
 import { postAndWait } from '../../long-request.ts';
 import { REFUSED } from '../../member-commands.ts';
-import { SILENCE_MS, type SwitchOver, switchOverOnce } from '../switchover.ts';
+import {
+  SILENCE_MS,
+  type SwitchOver,
+  switchOverOnce,
+  withSwitchoverWarnings,
+} from '../switchover.ts';
 import { type Action, type Facts, type State, stateSchema } from './model.ts';
 import { nextStep } from './next-step.ts';
 import { Observer } from './observe.ts';
@@ -67,7 +72,13 @@ class RollingRestart implements ProcedureDefinition<Facts, State, Action> {
 
   async plan({ cluster }: Facts): Promise<ReturnType<typeof planOf>> {
     const pendingOnly = this.#options.pending === true;
-    let plan = planOf(await this.#observer.settle(cluster), pendingOnly);
+    const planFor = async (seen: Facts['cluster']): Promise<ReturnType<typeof planOf>> =>
+      planOf(await this.#observer.settle(seen), pendingOnly);
+    let plan = await planFor(cluster);
+    if (plan.switchesOver)
+      plan = await withSwitchoverWarnings(this.#session, cluster.view, plan, async (view) =>
+        planFor((await this.observe(view)).cluster),
+      );
     if (this.#services !== null && plan.problems.length === 0)
       plan = await withRenewals(plan, this.#services, pendingOnly, this.#session.clock);
     if (plan.idle) this.question = null;

@@ -19,7 +19,7 @@ import {
   whyInPlace,
 } from './order.ts';
 
-export type RollingPlan = Plan<State> & { readonly idle: boolean };
+export type RollingPlan = Plan<State> & { readonly idle: boolean; readonly switchesOver?: boolean };
 
 /** @param pendingOnly restart only the members with a changed setting or outdated binaries */
 export function planOf(cluster: LiveCluster, pendingOnly: boolean): RollingPlan {
@@ -43,7 +43,9 @@ export function planOf(cluster: LiveCluster, pendingOnly: boolean): RollingPlan 
           ...steps.map((step, index) => `${index + 1}. ${step}`),
           ...warningsOf(cluster, leader, state),
         ];
-  return { state, lines, problems, idle: steps.length === 0 };
+  const switchesOver =
+    dueFor(cluster, state, leader).length > 0 && whyInPlace(cluster, state) === null;
+  return { state, lines, problems, idle: steps.length === 0, switchesOver };
 }
 
 function problemsOf(cluster: LiveCluster): string[] {

@@ -1,0 +1,45 @@
+/** The body of `GET /api/db/inventory`: what a change of the primary would cost the data, as one member sees it. */
+import * as z from 'zod';
+import type { Member } from '../core/model/model.ts';
+import type { Parsed } from './parsed.ts';
+
+const missing = () =>
+  z.object({
+    /** Such as `the extension vector`. */
+    what: z.string(),
+    problem: z.string(),
+    /** A command that installs it, or an instruction. Null: the problem says it all. */
+    advice: z.string().nullable(),
+  });
+
+export const inventorySchema = () =>
+  z.object({
+    /** What the data or the settings need, and the member's machine lacks. */
+    missing: z.array(missing()),
+    /** What could not be read, and why. */
+    unknown: z.array(z.string()),
+    /** The number of unlogged tables and sequences, and the first names, as `database.schema.name`. */
+    unlogged: z.object({ count: z.number(), names: z.array(z.string()) }),
+  });
+
+export type Missing = Parsed<typeof missing>;
+export type Inventory = Parsed<typeof inventorySchema>;
+
+export function describeMissing({ problem, advice }: Missing): string {
+  return advice === null ? problem : `${problem}: ${advice}`;
+}
+
+/** Null: there is none. */
+export function unloggedWarning({ unlogged: { count, names } }: Inventory): string | null {
+  if (count === 0) return null;
+  const more = count > names.length ? ` and ${count - names.length} more` : '';
+  return `the switchover empties unlogged tables and resets unlogged sequences: ${names.join(', ')}${more}`;
+}
+
+/** From the member key, which has no packages' names. Null: the member reports nothing. */
+export function lackWarning(member: Member | null): string | null {
+  const missing = member?.tenure?.missing ?? [];
+  return missing.length === 0
+    ? null
+    : `${member?.name} lacks ${missing.join(', ')}; tenurectl doctor shows the remedy`;
+}
