@@ -32,6 +32,8 @@ export interface ClusterInventory {
   readonly restoreSettings: Readonly<Record<string, string>>;
   readonly tablespaces: readonly string[];
   readonly logicalSlots: readonly string[];
+  /** Of the logical slots. */
+  readonly outputPlugins: readonly string[];
   readonly idlePhysicalSlots: readonly string[];
   readonly subscriptions: readonly string[];
   readonly readers: readonly string[];
@@ -65,6 +67,7 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
       OR name LIKE '%.%' AND source = 'configuration file') AS "restoreSettings",
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
   ${REPLICATION},
+  ARRAY(SELECT DISTINCT plugin FROM pg_replication_slots WHERE plugin IS NOT NULL) AS "outputPlugins",
   EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method = 'radius') AS "usesRadius",
   current_setting('archive_mode') <> 'off'
     AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> '' AS archives,

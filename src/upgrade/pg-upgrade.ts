@@ -89,6 +89,7 @@ export async function createCluster(conversion: Conversion): Promise<string> {
   const from = await dataVersion({ ...parts.places, dataDir });
   const settings = Object.entries({
     ...restoreSettings(inventory, from, version),
+    ...(await pluginSettings(conversion)),
     listen_addresses: '',
   });
   await appendFile(join(folder, 'postgresql.conf'), settingLines(settings));
@@ -99,6 +100,22 @@ export async function createCluster(conversion: Conversion): Promise<string> {
       ctlTimeout(parts.options),
     )
   ).systemIdentifier;
+}
+
+/**
+ * `pg_upgrade --check` demands that the new cluster allows the plugin of each slot, although the conversion leaves the
+ * slots out. Minor releases added the setting, so either server may lack it.
+ */
+async function pluginSettings(conversion: Conversion): Promise<Record<string, string>> {
+  const { parts, dataDir, inventory, version, newBinDir } = conversion;
+  if (inventory.outputPlugins.length === 0) return {};
+  const { stdout } = await runIn(conversion, workFolder(dataDir), {
+    file: toolsIn(parts, newBinDir).find('postgres', version),
+    args: ['--describe-config'],
+  });
+  if (!/^output_plugin_libraries\t/m.test(stdout)) return {};
+  const quoted = inventory.outputPlugins.map((name) => `"${name.replaceAll('"', '""')}"`);
+  return { output_plugin_libraries: quoted.join(', ') };
 }
 
 const settingLines = (settings: readonly (readonly [string, string])[]): string =>

@@ -137,6 +137,9 @@ it(
         'CREATE VIEW outdated AS TABLE pg_stat_wal; CREATE TABLE t AS SELECT 1 AS id; ANALYZE t',
       );
       await node.query("SELECT pg_create_logical_replication_slot('feed', 'test_decoding')");
+      // Under this name, the plugin is not in the default of output_plugin_libraries, like wal2json.
+      await node.query(`SELECT set_config(name, '"test_decoding.so"', false) FROM pg_settings WHERE name = 'output_plugin_libraries';
+        SELECT pg_create_logical_replication_slot('third_party', 'test_decoding.so')`);
       await node.query('INSERT INTO t VALUES (NULL)');
       const upgrade = [...UPGRADE, '--abandon-logical-slots'];
       expect((await tenurectl(lab, node, ...upgrade)).output).toContain('the upgrade failed');
@@ -146,6 +149,9 @@ it(
       expect.soft(changes).toContainEqual({ data: 'table public.t: INSERT: id[integer]:null' });
       await node.query('DROP VIEW outdated');
       await succeeds(lab, node, ...upgrade);
+      expect(await node.query("SELECT FROM pg_file_settings WHERE name ~ 'output_plugin'")).toEqual(
+        [],
+      );
       expect(await node.query("SELECT null_frac FROM pg_stats WHERE tablename = 't'")).toEqual([
         { null_frac: 0 },
       ]);
