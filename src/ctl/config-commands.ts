@@ -11,7 +11,7 @@ import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Session } from '../procedures/session.ts';
+import type { Done, Failed, Session } from '../procedures/session.ts';
 import { limitedText } from '../procedures/terminal.ts';
 import { merge } from '../protocol/merge-patch.ts';
 import { commandAuthor } from './config/author.ts';
@@ -97,7 +97,7 @@ export async function editConfig(
   session: Session,
   tools: EditTools,
   options: EditOptions,
-): Promise<Done> {
+): Promise<Done | Failed> {
   let typed = '';
   const edit: EditTools['edit'] = async (text, name) => {
     typed = await tools.edit(text, name);
@@ -137,7 +137,7 @@ export async function revertConfig(
   session: Session,
   tools: EditTools,
   options: WriteOptions & { readonly to?: number },
-): Promise<Done> {
+): Promise<Done | Failed> {
   const [{ readVersions }, { planRevert }] = await Promise.all([
     import('./config/history.ts'),
     import('./config/revert-plan.ts'),
@@ -162,7 +162,7 @@ async function replaceConfig(
   tools: EditTools,
   { command, view, before, wanted, notes, usedInput }: Proposal,
   options: WriteOptions,
-): Promise<Done> {
+): Promise<Done | Failed> {
   const { store, terminal } = session;
   const text = yamlText(before);
   const warn = (lines: readonly string[] = []): void => {
@@ -209,13 +209,9 @@ async function replaceConfig(
   if (!(await store.replaceConfig(after, modRevision, commandAuthor(command))))
     throw new CtlError('Config modification aborted due to concurrent changes');
   terminal.say('Configuration changed');
-  if (checks !== null && options.wait !== false)
-    await reportRollout(
-      session,
-      { change, checks, warned: warnings.length > 0 },
-      options.quiet === true,
-    );
-  return true;
+  if (checks === null || options.wait === false) return true;
+  const written = { change, checks, warned: warnings.length > 0 };
+  return await reportRollout(session, written, options.quiet === true);
 }
 
 /** The lines of `diff -u`, without file names; [] when the texts are the same. */

@@ -8,7 +8,7 @@ import type { ClusterView, Member } from '../core/model/model.ts';
 import type { Answer } from '../peers/member-api.ts';
 import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Session } from '../procedures/session.ts';
+import type { Done, Failed, Session } from '../procedures/session.ts';
 import { postAndWait } from './long-request.ts';
 import { confirmAction, leaderFirst, type Role, select } from './member-selection.ts';
 import { type Reinitialized, stateBefore, untilReinitialized } from './reinit-wait.ts';
@@ -38,7 +38,7 @@ export async function restart(
   session: Session,
   names: readonly string[],
   options: RestartOptions,
-): Promise<Done> {
+): Promise<Done | Failed> {
   const { clock, store, terminal } = session;
   const { force } = options;
   const view = await store.read();
@@ -68,14 +68,15 @@ export async function restart(
     if (schedule === null && member.name === view.leader?.name) await untilRaised(session, found);
     const outcome = await restartOne(session, member, body, force);
     done = outcome === 'done' && done;
+    if (outcome !== 'down') continue;
     const others = ordered.slice(index + 1).map(({ name }) => name);
-    if (outcome !== 'down' || others.length === 0) continue;
     // A setting with which PostgreSQL cannot start would otherwise stop every member in turn.
     const hint = 'to restart them anyway, repeat the command with their names';
-    terminal.say(
-      `Not restarted: ${others.join(', ')}, because ${member.name} may be down; ${hint}`,
-    );
-    return false;
+    if (others.length > 0)
+      terminal.say(
+        `Not restarted: ${others.join(', ')}, because ${member.name} may be down; ${hint}`,
+      );
+    return 'failed';
   }
   return done;
 }

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
 import { CtlError, NoClusterName } from '../procedures/errors.ts';
-import type { Done, Session } from '../procedures/session.ts';
+import type { Done, Failed, Session } from '../procedures/session.ts';
 import type { Terminal } from '../procedures/terminal.ts';
 import { addBackup, type BackupCommands } from './backup/arguments.ts';
 import { addCompletion } from './completion/arguments.ts';
@@ -165,14 +165,17 @@ class Commands {
     return sessions.map(withConfirmedWrites);
   }
 
-  /** Runs `work` on the cluster. Any result but false counts as success. */
+  /** Runs `work` on the cluster. Any result but false and {@link Failed} counts as success. */
   async on(
     cluster: string | undefined,
     work: (session: Session) => Promise<unknown>,
     inputs?: Inputs,
   ) {
     const [session] = await this.sessions(cluster === undefined ? [] : [cluster], {}, inputs);
-    if (session !== undefined) this.done = (await work(session)) !== false;
+    if (session === undefined) return;
+    const result = await work(session);
+    this.done = result !== false;
+    this.failed ||= result === ('failed' satisfies Failed);
   }
 }
 

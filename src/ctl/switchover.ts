@@ -12,7 +12,7 @@ import { memberNamed } from '../core/situation.ts';
 import type { Answer } from '../peers/member-api.ts';
 import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Session } from '../procedures/session.ts';
+import type { Done, Failed, Session } from '../procedures/session.ts';
 import { lackWarning } from '../protocol/inventory.ts';
 import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { postAndWait } from './long-request.ts';
@@ -38,13 +38,16 @@ interface Wish {
   readonly scheduledAt: string | null;
 }
 
-/** `otherwise`: a member other than the candidate leads, or the outcome is still unknown. */
-type Outcome = 'done' | 'otherwise' | 'refused';
+/**
+ * `otherwise`: a member other than the candidate leads, or the outcome is still unknown. `stored`: the request was left
+ * in etcd, and not waited for.
+ */
+type Outcome = 'done' | 'otherwise' | 'stored' | 'refused';
 
 /** The minimum time for which the daemon may be unresponsive. */
 const LEAST_PATIENCE_MS = 60_000;
 
-export async function handOver(session: Session, options: HandoverOptions): Promise<Done> {
+export async function handOver(session: Session, options: HandoverOptions): Promise<Done | Failed> {
   const { store, terminal } = session;
   const view = await store.read();
   terminal.say('Current cluster topology');
@@ -54,7 +57,7 @@ export async function handOver(session: Session, options: HandoverOptions): Prom
   if (!options.force) await confirm(session, view, wish);
   const outcome = await carryOut(session, view, wish);
   if (outcome !== 'refused') await showAgain(session);
-  return outcome === 'done';
+  return outcome === 'otherwise' ? 'failed' : outcome === 'done';
 }
 
 /** A failover must not wait for any member, so its warning comes from the candidate's key. */
@@ -204,7 +207,7 @@ async function carryOut(session: Session, view: ClusterView, wish: Wish): Promis
     return text.includes(' instead of ') ? 'otherwise' : 'done';
   }
   terminal.say(`${titled(action)} failed, details: ${status}, ${text}${reason}`);
-  return 'refused';
+  return text.includes(' status unknown') ? 'otherwise' : 'refused';
 }
 
 function nobody(name: string | null): Pick<Member, 'name' | 'apiUrl'> {
@@ -258,7 +261,7 @@ async function throughStore(
   terminal.say(`${timestamp(clock.wall())} ${text}`);
   const requestedBy = `${INVOKING_USER} (tenurectl, through etcd)`;
   if (await store.writeFailover({ leader, candidate, scheduledAt, requestedBy }))
-    return scheduledAt === null ? 'otherwise' : 'done';
+    return scheduledAt === null ? 'stored' : 'done';
   terminal.say(
     `${titled(action)} failed, details: another switchover or failover is already in progress`,
   );

@@ -44,3 +44,6 @@ export interface Session {
 
 /** Whether every request of the command succeeded. */
 export type Done = boolean;
+
+/** The command has reported that what it waited for did not happen. Unlike a refusal, that is always exit code 1. */
+export type Failed = 'failed';

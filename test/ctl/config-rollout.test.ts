@@ -1,7 +1,8 @@
 /** `edit-config`: list items and the report after the write. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { type Rollout, rolloutLines } from '../../src/ctl/config/rollout-report.ts';
 import { dependsOnMachines, OLDER_DAEMON } from '../../src/peers/config-checks.ts';
+import { drive } from './maintenance/drive.ts';
 import { Scene } from './scene.ts';
 
 const HBA = 'postgresql.pg_hba';
@@ -36,6 +37,40 @@ it.each([
 });
 
 const running = (config_revision: number) => ({ state: 'running', tenure: { config_revision } });
+
+async function editWith(prepare: (scene: Scene) => void) {
+  const scene = await Scene.of();
+  await scene.change('members/n2', { tenure: { version: '1', maintenance: true } });
+  prepare(scene);
+  const code = scene.run('edit-config', '--force', '-s', 'maximum_lag_on_failover=12345');
+  await drive(scene, code);
+  expect(await scene.value('config')).toContain('12345');
+  return { code: await code, error: scene.person.warnings.find((one) => one.startsWith('Error')) };
+}
+
+it.each([
+  ['has applied the change', running(1e6), undefined],
+  ['is being cloned', { state: 'creating replica' }, undefined],
+  ['is off', new Error('connect ECONNREFUSED'), undefined],
+  ['stays behind', running(1), 'Error: the change is stored, but n2 did not apply it within 30 s'],
+])('has the true exit code if a member %s', async (_what, state, error) => {
+  const reply = state instanceof Error ? state : { text: JSON.stringify(state) };
+  expect(await editWith((scene) => Object.assign(scene, { reply: () => reply }))).toEqual({
+    code: error ? 1 : 0,
+    error,
+  });
+});
+
+it('fails if etcd stops answering before the members are asked', async () => {
+  const result = await editWith(({ session: { store } }) => {
+    const write = store.replaceConfig.bind(store);
+    vi.spyOn(store, 'replaceConfig').mockImplementation((...how) =>
+      write(...how).finally(() => vi.spyOn(store, 'read').mockRejectedValue(new Error('no etcd'))),
+    );
+  });
+  expect(result).toEqual({ code: 1, error: expect.stringMatching(/is stored.*no etcd/) });
+});
+
 const member = (state: Rollout['members'][number]['state']) => ({
   members: [{ name: 'db1', confirms: state !== null, state }],
 });

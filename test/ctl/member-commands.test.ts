@@ -86,9 +86,10 @@ describe('restart', () => {
     const scene = await Scene.of();
     const failed = { status: 503, text: 'restart failed: could not map shared memory' };
     scene.reply = (member, request) => (`${member} ${request}` === 'n2 POST restart' ? failed : {});
-    expect(await scene.run('--strict', 'restart', 'bench', '--force')).toBe(1);
+    expect(await scene.run('restart', 'bench', '--force')).toBe(1);
     expect(scene.requests).toEqual(['n2 POST restart {}']);
     expect(scene.person.output).toContain('Not restarted: n3, n1, because n2 may be down');
+    expect(await scene.run('restart', 'bench', 'n2', '--force')).toBe(1);
   });
 
   it('goes on after a member that has refused it, and stands as it did', async () => {
@@ -96,7 +97,7 @@ describe('restart', () => {
     const text = 'restart conditions are not satisfied: no setting waits for a restart';
     scene.reply = (member, request) =>
       `${member} ${request}` === 'n2 POST restart' ? { status: 503, text } : {};
-    await scene.run('restart', 'bench', '--force', '--pending');
+    expect(await scene.run('restart', 'bench', '--force', '--pending')).toBe(0);
     expect(scene.requests).toHaveLength(3);
   });
 });
@@ -279,7 +280,7 @@ describe('pause', () => {
       for (const name of ['n1', 'n2']) await scene.change(`members/${name}`, { pause: true });
       return {};
     };
-    const code = scene.run('--strict', 'pause', '--wait');
+    const code = scene.run('pause', '--wait');
     const ticking = setInterval(() => scene.clock.advance(1000), 1);
     expect(await code.finally(() => clearInterval(ticking))).toBe(1);
     expect(scene.person.output).toContain("n3 members didn't recognized pause state");

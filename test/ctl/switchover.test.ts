@@ -91,10 +91,16 @@ describe('a switchover', () => {
     expect(await scene.run('--strict', 'switchover', '--force')).toBe(1);
   });
 
-  it('to another member than was asked for is exit code 1 with --strict', async () => {
+  it.each([
+    [{ text: 'Switched over to "n2" instead of "n3"' }, 1],
+    [{ status: 503, text: 'Switchover status unknown' }, 1],
+    [{ why: 'n3 has the leader key, but is not promoted and takes no writes yet' }, 1],
+    [{ status: 503, text: 'Switchover failed', why: 'n3 has not caught up' }, 0],
+    [new Error('connect ECONNREFUSED'), 0],
+  ])('that ends with %o is exit code %i without --strict', async (reply, code) => {
     const scene = await Scene.of();
-    scene.reply = () => ({ text: 'Switched over to "n2" instead of "n3"' });
-    expect(await scene.run('--strict', 'switchover', '--force', '--candidate', 'n3')).toBe(1);
+    scene.reply = (_member, request) => (request.startsWith('POST') ? reply : {});
+    expect(await scene.run('switchover', '--force', '--candidate', 'n3')).toBe(code);
   });
 
   it('is left in the store when the leader gives no answer', async () => {

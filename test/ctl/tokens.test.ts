@@ -25,6 +25,18 @@ it('creates a token past a leader that runs Patroni, and warns about that member
   ]);
 });
 
+it('prints a new token, but fails, if a member does not come to accept it', async () => {
+  scene.reply = async (member, request) => {
+    if (request.startsWith('POST')) return json(201, { ...TOKEN, token: 'the-secret' });
+    if (member === 'n3') await scene.clock.advance(6000);
+    return json(200, { tokens: member === 'n3' ? [] : [TOKEN] });
+  };
+  await expect(scene.run('token', 'create', 'ci', '--role', 'viewer')).rejects.toThrow(
+    'is stored, but is not accepted by n3 yet',
+  );
+  expect(scene.person.output).toBe('the-secret\n');
+});
+
 it('fails a revocation that a member without a member key has not applied', async () => {
   scene.reply = async (member, request) => {
     if (request === 'GET api/db/status')

@@ -57,6 +57,15 @@ export function awaited(rollout: Rollout): string[] {
   return [...daemons, ...services].map(({ name }) => name);
 }
 
+/** The awaited members that should have the change by now. One whose PostgreSQL is down applies it at its start. */
+export function overdue(rollout: Rollout): string[] {
+  const down = rollout.members.filter(
+    ({ state }) =>
+      state !== null && typeof state !== 'string' && !/^(running|unknown)$/.test(state.state ?? ''),
+  );
+  return [...new Set(awaited(rollout))].filter((name) => !down.some((one) => one.name === name));
+}
+
 export function rolloutLines(rollout: Rollout): { applied: string[]; remarks: string[] } {
   const { members, machines, slots, change } = rollout;
   const late = awaited(rollout);

@@ -12,13 +12,14 @@ import {
 } from '../../peers/config-checks.ts';
 import { stateOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
-import type { Session } from '../../procedures/session.ts';
+import type { Failed, Session } from '../../procedures/session.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
-import { awaited, type Rollout, rolloutLines } from './rollout-report.ts';
+import { awaited, overdue, type Rollout, rolloutLines } from './rollout-report.ts';
 
 const CHECK_MS = 60_000;
 const WAIT_MS = 30_000;
 const POLL_MS = 250;
+const UNKNOWN = 'cannot tell where the change applies';
 
 /** @throws CtlError a member could not work with the change, and `refuse` is set */
 export async function checkMembers(
@@ -65,28 +66,39 @@ function keyWarnings({ before, after }: ConfigChange): string[] {
   });
 }
 
-/** Never fails, because the change is stored. */
+/** Never throws, because the change is stored, and the caller would report it as rejected. */
 export async function reportRollout(
   session: Session,
   { change, checks, warned }: Required<Pick<Rollout, 'change' | 'checks' | 'warned'>>,
   quiet: boolean,
-): Promise<void> {
+): Promise<true | Failed> {
   const { terminal } = session;
   try {
     const rollout = await waitForRollout(session, change, checks);
+    if (rollout === null) {
+      terminal.warn(`Warning: ${UNKNOWN}: the configuration has been changed again`);
+      return true;
+    }
     const { applied, remarks } = rolloutLines({ ...rollout, warned });
     if (quiet) for (const line of remarks) terminal.warn(line);
     else for (const line of [...applied, ...remarks]) terminal.say(line);
+    const late = overdue(rollout);
+    if (late.length === 0) return true;
+    terminal.warn(
+      `Error: the change is stored, but ${late.join(', ')} did not apply it within ${WAIT_MS / 1000} s`,
+    );
   } catch (error) {
-    terminal.warn(`Warning: cannot tell where the change applies: ${messageOf(error)}`);
+    terminal.warn(`Error: the change is stored, but tenurectl ${UNKNOWN}: ${messageOf(error)}`);
   }
+  return 'failed';
 }
 
+/** Null: a later change has replaced this one. */
 async function waitForRollout(
   session: Session,
   change: ConfigChange,
   checks: MemberChecks,
-): Promise<Rollout> {
+): Promise<Rollout | null> {
   const { clock, store } = session;
   const deadline = clock.now() + WAIT_MS;
   const view = await store.read();
@@ -94,7 +106,7 @@ async function waitForRollout(
     view.config.kind !== 'valid' ||
     !isDeepStrictEqual(view.config.values, JSON.parse(JSON.stringify(change.after)))
   )
-    throw new CtlError('the configuration has been changed again');
+    return null;
   const known = {
     change,
     checks,

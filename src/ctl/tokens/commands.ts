@@ -40,13 +40,16 @@ export async function create(session: Session, name: string, role: string): Prom
   const { data } = newTokenSchema().safeParse(fieldsOf(sent.answer.text));
   if (data === undefined) throw new CtlError(refusalOf(sent.name, sent.answer));
   terminal.say(data.token);
-  for (const { member, state, why } of await statesOn(session, members, name, 'accepts')) {
-    if (state === 'rejects')
-      terminal.warn(`Warning: ${member} has not read the token from etcd yet`);
-    else if (state !== 'accepts')
+  const states = await statesOn(session, members, name, 'accepts');
+  for (const { member, state, why } of states)
+    if (state === 'unknown' || state === 'unsupported')
       terminal.warn(`Warning: ${member} may not accept the token: ${why}`);
-  }
   terminal.warn(`Created token "${name}" with the role ${role}. It cannot be shown again.`);
+  const late = states.filter(({ state }) => state === 'rejects').map(({ member }) => member);
+  if (late.length > 0)
+    throw new CtlError(
+      `token "${name}" is stored, but is not accepted by ${late.join(', ')} yet; check the connection to etcd there`,
+    );
 }
 
 export async function list(session: Session, format: Format): Promise<void> {
