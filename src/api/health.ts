@@ -107,6 +107,7 @@ function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   const sql = servingPostgres(snapshot);
   if (sql === null || !sql.inRecovery || snapshot.settings.tags.noloadbalance) return false;
   if (snapshot.streamObstacle === 'disk-full' || snapshot.stuck) return false;
+  if (snapshot.postgres?.brokenLogins) return false;
   const wanted = query.get('replication_state') || null;
   if (wanted !== null && wanted !== replicationState(sql) && wanted !== sql.walReceiver?.status)
     return false;

@@ -13,6 +13,7 @@ import { failedDiskRules, unhealthyLeaderRules } from './leader/unhealthy.ts';
 import { lastProbeInMs, UNRESPONSIVE_PROBE_MS } from './memory/unresponsive.ts';
 import type { Decision, Observation } from './model/model.ts';
 import { due } from './model/schedule.ts';
+import { restartBrokenStandby } from './operations/broken-logins.ts';
 import { inProgress } from './operations/job-progress.ts';
 import { pausedRules } from './operations/paused.ts';
 import { restartOrderRules } from './operations/restart-order.ts';
@@ -57,6 +58,7 @@ const rules: readonly Rule[] = [
   ...only(inStandbyCluster, [catchUp]),
   ...runningJobRules,
   diskStalled,
+  restartBrokenStandby,
   ...only(inStandbyCluster, standbyBootstrap),
   ...joinRules,
   ...only(inStandbyCluster, clusterDemotionRules),

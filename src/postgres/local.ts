@@ -6,6 +6,7 @@ import { exists } from '../base/files.ts';
 import { signalProcess } from '../base/proc.ts';
 import type { Activity } from '../core/model/activity.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model.ts';
+import type { FailedLogin } from '../protocol/refusals.ts';
 import { archiverFacts } from './archive/at-shutdown.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
@@ -166,6 +167,11 @@ export class LocalPostgres implements Postgres {
   /** For a major upgrade and a restore in place, which work on the data directory outside the HA loop. */
   get parts(): Parts {
     return this.#parts;
+  }
+
+  /** The daemon's latest new login to its running server, if that failed. */
+  get failedLogin(): FailedLogin | undefined {
+    return this.#probe.failedLogin;
   }
 
   get suspension(): Suspension {

@@ -9,7 +9,7 @@ import { clusterTimeline, isAhead, type Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { ClusterView, Handover, PeerFacts, SyncKey } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
-import { describePromotionObstacle, isDiskObstacle } from '../model/promotion-obstacle.ts';
+import { describePromotionObstacle, needsRepair } from '../model/promotion-obstacle.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import { awaitOthersMs } from '../model/timing.ts';
@@ -95,7 +95,7 @@ function barred(situation: CandidateSituation): Candidacy | null {
   if (staysOutOfRace(settings.tags)) {
     return no(`this member ${whyOutOfRace(cluster, name, settings.tags.raw)}`);
   }
-  if (isDiskObstacle(situation.obstacle))
+  if (needsRepair(situation.obstacle))
     return no(`this member ${describePromotionObstacle(situation.obstacle)}`);
   // In failsafe mode the leader may still run without having asked this member. A manual failover may lose data but
   // must not create two primaries, so it overrides this check only after the leader has released the key.

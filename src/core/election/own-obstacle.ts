@@ -14,6 +14,7 @@ export function promotionObstacle(local: Local): PromotionObstacle | undefined {
   if (isPrimary || settings.standbyCluster) return undefined;
   if (postgres.noRoomToPromote) return 'disk-full';
   if (diskPendingMs(postgres, now) >= hungAfterMs(settings)) return 'disk-hangs';
+  if (postgres.brokenLogins) return 'logins-fail';
   const fails = failedPromotion(memory) !== null || whyPromotionHangs(local) !== null;
   return fails ? 'promotion-failed' : undefined;
 }

@@ -9,6 +9,7 @@ import { failedElectionsFactor } from '../memory/slow-cluster.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
+import { describeBrokenLogins, lastingBrokenLogins } from '../operations/broken-logins.ts';
 import {
   decision,
   isDownAfterFailedJob,
@@ -35,7 +36,13 @@ const SOON_MS = 250;
 /** These rules also apply during the daemon's shutdown: on such a disk a stop never finishes, and the key would stay. */
 export const failedDiskRules: readonly Rule[] = [diskHangs, unreadable];
 
-export const unhealthyLeaderRules: readonly Rule[] = [hung, promotionHangs, stuck, watchdogFailed];
+export const unhealthyLeaderRules: readonly Rule[] = [
+  hung,
+  admitsNobody,
+  promotionHangs,
+  stuck,
+  watchdogFailed,
+];
 
 function downMs({ observation }: Situation): number {
   const { primaryDownSince } = observation.memory;
@@ -75,15 +82,34 @@ function killAndRelease(
  * no other member can lead, it is restarted in place, unless it is waiting for its disk.
  */
 function hung(situation: Situation): Decision | null {
-  const { observation, ours, cluster } = situation;
+  const { observation, ours } = situation;
   const { postmaster, silent } = observation.postgres;
   if (!ours || observation.settings.paused || postmaster.kind !== 'alive' || silent === undefined)
     return null;
   const silentMs = hungMs(observation.memory.silence, observation.now, observation.settings);
   if (silentMs === null || awaitsDisk(observation)) return null;
   const why = `PostgreSQL hangs: no response for ${Math.round(silentMs / 1000)} s (${silent})`;
-  if (failoverPossible(cluster, observation.name, observation.settings))
-    return killAndRelease(situation, 'lead.hung', why, diskAnswers(situation));
+  return failOver(situation, why) ?? restartInPlace(situation, why);
+}
+
+/** The same for a server that no client can log in to. One with damaged files keeps its sessions: it may not start again. */
+function admitsNobody(situation: Situation): Decision | null {
+  const broken = situation.ours ? lastingBrokenLogins(situation.observation) : null;
+  if (broken === null) return null;
+  const why = `PostgreSQL is broken: ${describeBrokenLogins(broken)}`;
+  return (
+    failOver(situation, why) ??
+    (broken.part === 'shared-memory' ? restartInPlace(situation, why) : null)
+  );
+}
+
+function failOver(situation: Situation, why: string): Decision | null {
+  const { observation, cluster } = situation;
+  if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
+  return killAndRelease(situation, 'lead.hung', why, diskAnswers(situation));
+}
+
+function restartInPlace({ observation }: Situation, why: string): Decision {
   return decision(
     observation,
     'lead.hung',

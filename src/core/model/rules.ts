@@ -195,7 +195,7 @@ export const RULES_BY_SUBJECT = {
     },
     'lead.hung': {
       level: 'error',
-      text: 'An unresponsive PostgreSQL is killed, and the leader key is released if another member can take over.',
+      text: 'A PostgreSQL that is unresponsive, or too damaged to admit any login, is killed. The leader key is released if another member can take over.',
     },
     'lead.stuck': {
       level: 'error',
@@ -347,6 +347,10 @@ export const RULES_BY_SUBJECT = {
     'follow.lost-way': {
       level: 'warning',
       text: 'The standby is restarted because its recovery waits for a timeline or LSN that the leader will not send.',
+    },
+    'follow.logins-fail': {
+      level: 'error',
+      text: 'The standby is restarted because it has lost its shared memory files, so that every new login fails.',
     },
     'follow.wal-gone': {
       level: 'error',

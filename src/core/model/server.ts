@@ -1,6 +1,7 @@
 /** Observed facts about a PostgreSQL server, the local one or the leader's. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
+import type { BrokenLogins } from './broken-logins.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 
@@ -170,6 +171,8 @@ export interface PostgresFacts {
   readonly ready: 'accepting' | 'rejecting' | 'no answer';
   /** Set if PostgreSQL did not respond in time to a query or connection attempt: a description of the timeout. */
   readonly silent?: string;
+  /** Absent: the latest new login worked, or its failure need not affect other clients. */
+  readonly brokenLogins?: BrokenLogins;
   /** Since when a read or write of the data disk has been pending. Absent if none is. */
   readonly diskPendingSince?: number;
   readonly sql: Known<SqlFacts>;

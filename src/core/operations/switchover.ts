@@ -17,7 +17,7 @@ import type {
   PeerFacts,
   Step,
 } from '../model/model.ts';
-import { describePromotionObstacle, isDiskObstacle } from '../model/promotion-obstacle.ts';
+import { describePromotionObstacle, needsRepair } from '../model/promotion-obstacle.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { RuleId } from '../model/rules.ts';
 import { due, isImmediateSwitchover } from '../model/schedule.ts';
@@ -263,7 +263,7 @@ export function candidateProblem(
   const { tags } = member;
   if (staysOutOfRace(tags)) return whyOutOfRace(cluster, member.name, tags.raw);
   const obstacle = member.tenure?.promotionObstacle;
-  if (isDiskObstacle(obstacle)) return describePromotionObstacle(obstacle);
+  if (needsRepair(obstacle)) return describePromotionObstacle(obstacle);
   const answer = peers.find((peer) => peer.name === member.name)?.answer;
   if (answer === undefined) return 'has not been queried';
   if (!answer.known) return `does not answer: ${answer.why}`;

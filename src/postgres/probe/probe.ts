@@ -15,6 +15,7 @@ import type {
   SqlFacts,
   WalPoint,
 } from '../../core/model/model.ts';
+import type { FailedLogin } from '../../protocol/refusals.ts';
 import { isGateClosed } from '../conf/client-gate.ts';
 import { type Parts, readControl, timeoutsOf } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
@@ -32,6 +33,7 @@ import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { HangWatch } from './hang-watch.ts';
 import { InstalledBinaries } from './installed-binaries.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
+import { LoginWatch } from './login-watch.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
 import { settingsBlockingReplay } from './required-settings.ts';
@@ -91,6 +93,7 @@ export class ServerProbe {
   #diskSince: number | null = null;
   readonly #diskProbe: DiskProbe;
   readonly #hangWatch: HangWatch;
+  readonly #logins: LoginWatch;
   readonly #standbyWatch: StandbyDiskWatch;
   readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
@@ -117,6 +120,7 @@ export class ServerProbe {
   /** @param wake asks for an HA cycle */
   constructor(parts: Parts, wake: (why: string) => void) {
     this.#parts = parts;
+    this.#logins = new LoginWatch(parts, wake);
     this.#receivedWal = new ReceivedWal(parts);
     this.#diskProbe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
     this.#hangWatch = new HangWatch(parts, this.#diskProbe, wake);
@@ -130,7 +134,12 @@ export class ServerProbe {
     this.#sessions = new SessionPool(parts.clock);
   }
 
+  get failedLogin(): FailedLogin | undefined {
+    return this.#logins.failure;
+  }
+
   close(): void {
+    this.#logins.close();
     this.#hangWatch.stop();
     this.#standbyWatch.set(false);
     this.#sessions.close();
@@ -158,6 +167,8 @@ export class ServerProbe {
     else if (answer.facts.known || postmaster.kind === 'none') this.#hangWatch.stop();
     if (answer.facts.known) this.#standbyWatch.set(!primary);
     if (!stopped || disk.marker !== null) this.#walSearch = null;
+    if (alive !== null) this.#logins.follow(alive);
+    const brokenLogins = postmaster.kind === 'alive' && this.#logins.broken;
     const binaries =
       postmaster.kind === 'alive' &&
       answer.facts.known &&
@@ -170,6 +181,7 @@ export class ServerProbe {
       orphans: orphans.length,
       ready: slowPrimary ? 'accepting' : answer.ready,
       ...(silent === null ? {} : { silent }),
+      ...(brokenLogins && { brokenLogins }),
       ...pending,
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
       ...(gateClosed && { doorShut: true }),
@@ -362,12 +374,13 @@ export class ServerProbe {
     return this.#pinging;
   }
 
-  /** Pings are throttled because each connection costs the server a process. */
+  /** Pings are throttled because each connection costs the server a process. A new login replaces one. */
   async #ping(): Promise<PingResult> {
     const { clock, session, postmaster } = this.#parts;
     // Without a session this observation starts a login, which tests the same thing.
     const needed = session.connected || session.loggingIn;
-    if (!needed || clock.now() - this.#pingedAt < PING_EVERY_MS) return 'unknown';
+    const answeredAt = Math.max(this.#pingedAt, this.#logins.acceptedAt);
+    if (!needed || clock.now() - answeredAt < PING_EVERY_MS) return 'unknown';
     this.#pingedAt = clock.now();
     // Finding the socket reads a file. A hung disk must not count as an unresponsive server.
     const target = await within(clock, PING_MS, 'postmaster.pid', presentTarget(this.#parts)).catch(

@@ -9,7 +9,8 @@ import type { Upstream } from '../../core/model/model.ts';
 import { archiveWatch, killIfRestoreHangs } from '../archive/hung-restore.ts';
 import { abandonGate } from '../conf/client-gate.ts';
 import type { Parts } from '../parts.ts';
-import { PostgresError, type Progress, StillStarting } from '../postgres.ts';
+import { LoginPending, PostgresError, type Progress, StillStarting } from '../postgres.ts';
+import { brokenPart } from '../sql/server-errors.ts';
 import { type LoginWait, sqlState } from '../sql/session.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { recoveryProgress, recoverySegment } from './children.ts';
@@ -20,6 +21,8 @@ const FIRST_TRY_MS = 10;
 const LAST_TRY_MS = 100;
 /** Between two measurements of recovery, which scan /proc, ms. */
 const MEASURE_MS = 1000;
+/** A start fails once every login has shown damage for this long, ms. */
+const BROKEN_MS = 2000;
 
 export interface ReadyRequest {
   readonly as: 'primary' | 'standby';
@@ -129,7 +132,10 @@ export async function untilReady(
   const archiveHangs = archiveWatch(parts, started.identity, request.upstream, request.stallMs);
   const currentDeadline = watchRecovery(parts, started, firstDeadline, request);
   let starting = false;
+  let brokenSince: number | null = null;
   const refused = (error: unknown): string => {
+    if (brokenPart(error) !== null) brokenSince ??= clock.now();
+    else if (!(error instanceof LoginPending)) brokenSince = null;
     starting = sqlState(error) === '57P03';
     loginRejected = sqlState(error)?.startsWith('28') === true;
     return messageOf(error);
@@ -149,6 +155,8 @@ export async function untilReady(
       if (request.signal.aborted) return 'cancelled';
       if (request.as === 'standby' && archiveHangs())
         throw new PostgresError(`PostgreSQL is not ready${await killIfRestoreHangs(parts)}`);
+      if (brokenSince !== null && clock.now() - brokenSince >= BROKEN_MS)
+        throw new PostgresError(`PostgreSQL has started, but admits no login: ${answer}`);
       const deadline = currentDeadline();
       // "Starting up" describes the moment of connecting, however much later a slow login says so.
       if ((starting ? triedAt : clock.now()) >= deadline)
