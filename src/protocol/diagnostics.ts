@@ -3,6 +3,7 @@ import * as z from 'zod';
 import type { Known } from '../core/model/known.ts';
 import { inventorySchema } from './inventory.ts';
 import type { Parsed } from './parsed.ts';
+import { failedLogin, refusedCheck } from './refusals.ts';
 
 const names = (): z.ZodType<string[]> => z.array(z.string());
 const text = (): z.ZodType<string | null> => z.string().nullable();
@@ -220,6 +221,22 @@ const archive = () =>
     failed: z.number(),
   });
 
+const copies = () =>
+  z.object({
+    /** The daemon's user. */
+    user: z.string(),
+    /** Entries of the data directory that this user may not write, or not even read. `owned`: only the mode is wrong. */
+    inaccessible: z.array(
+      z.object({
+        path: z.string(),
+        directory: z.boolean(),
+        owned: z.boolean(),
+        readable: z.boolean(),
+      }),
+    ),
+    failedPrograms: z.array(z.object({ name: z.string(), error: z.string() })),
+  });
+
 export function diagnosticsSchema() {
   const certificates = z.array(
     z.object({
@@ -261,6 +278,12 @@ export function diagnosticsSchema() {
         pgpassProblem: z.string().optional(),
       }),
     ),
+    /** What a rewind and a clone need of its machine. Older daemons omit this field and the next two. */
+    copies: known(copies()).optional(),
+    /** Present if the server answered the login for these diagnostics with an error. */
+    failedLogin: failedLogin().optional(),
+    /** The checks that the server refused after that login. */
+    refusals: z.array(refusedCheck()).optional(),
     collations: known(
       z.object({
         /** Versions of this machine's libraries. Null: no collation in the catalog has one. */
@@ -301,6 +324,8 @@ export type HbaFacts = Parsed<typeof hba>;
 export type HbaRule = HbaFacts['rules'][number];
 export type LoginAttempt = Parsed<typeof login>;
 export type RewindFacts = ValueOf<Diagnostics['rewind']>;
+export type CopyFacts = Parsed<typeof copies>;
+export type InaccessibleFile = CopyFacts['inaccessible'][number];
 export type CollationFacts = ValueOf<Diagnostics['collations']>;
 export type NamedCollationFacts = ValueOf<NonNullable<Diagnostics['namedCollations']>>;
 export type ArchiveFacts = ValueOf<Diagnostics['archive']>;

@@ -13,6 +13,7 @@ import { type Room, roomBeside } from './room.ts';
 import { walFolderOf } from './tablespaces.ts';
 
 const TRIES = 2;
+const UNREADABLE_SOURCE = /ERROR: +could not (open|stat) .*: Permission denied/;
 const NOT_EMPTY_HINT =
   '; if this member left that directory behind, "tenurectl reinit --force" removes PostgreSQL\'s files from it';
 
@@ -44,6 +45,10 @@ export async function copyFiles(
     const failure = failureOf(result, cloneMs);
     if (result.stderr.includes('exists but is not empty'))
       throw new PostgresError(failure + NOT_EMPTY_HINT);
+    if (UNREADABLE_SOURCE.test(result.stderr))
+      throw new PostgresError(
+        `${failure}; on ${request.source.upstream.name}, chown it to the owner of the data directory`,
+      );
     if (result.timedOut) throw new PostgresError(failure + limitHint(result, 'clone_timeout'));
     if (attempt === TRIES) throw new PostgresError(failure);
     parts.log('warning', `retrying the clone: ${failure}`);

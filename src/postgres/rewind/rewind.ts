@@ -22,6 +22,7 @@ import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './archive.ts';
 import { recoverKeepingWal } from './crash-recovery.ts';
+import { whyFilesPreventRewind } from './file-access.ts';
 import { InconsistentData, refuseShortWal, refuseUnreplayed } from './gaps.ts';
 import { RewindOutput, type RewindRequest, rewindOptions, runRewind } from './pg-rewind.ts';
 import { timelineCorrection } from './timeline.ts';
@@ -164,6 +165,8 @@ async function prepare(request: RewindRequest, marker: WorkMarker): Promise<Cont
   const { parts, source, progress, signal } = request;
   const { places, options, configuration, markers } = parts;
   const connected = await checkPrivileges(request);
+  const denied = await whyFilesPreventRewind(request);
+  if (denied !== null) throw new RewindFailed(`cannot run pg_rewind: ${denied}`);
   configuration.required = null;
   // Only a standby's file has restore_command; without standby.signal it does not make a standby.
   await configuration.write({ role: 'standby', upstream: null, forRewind: true });

@@ -1,5 +1,6 @@
 /** Rewinds and clones under ordinary trouble: they succeed, or fail without destroying anything. */
 import {
+  chmodSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -172,6 +173,27 @@ describe('a rewind', () => {
     await expect(old.postgres.rewind(leader.upstream, noProgress)).rejects.toThrow('file list');
     rmdirSync(join(leader.dataDir, 'unreadable'));
     await isIntact(old);
+  });
+
+  test('is not begun while a file that it would copy is unreadable, and copes with read-only ones', async () => {
+    const { old, leader } = await failOver();
+    const copy = (node: Node) => join(node.dataDir, 'pg_hba.conf.orig');
+    for (const node of [old, leader]) {
+      writeFileSync(copy(node), 'a copy', { mode: 0 });
+      writeFileSync(join(node.dataDir, 'server.key'), 'a key', { mode: 0o400 });
+    }
+    writeFileSync(join(old.dataDir, 'only-here'), 'a note', { mode: 0 });
+    for (const [node, text] of [
+      [leader, /file list of leader .*pg_hba\.conf\.orig.* chown/],
+      [old, /may not write .*pg_hba\.conf\.orig; run: chmod/],
+    ] as const) {
+      const failure = await old.postgres.rewind(leader.upstream, noProgress).catch(String);
+      expect(await interrupted(old)).toBeNull();
+      expect(failure).toMatch(text);
+      chmodSync(copy(node), 0o600);
+    }
+    await old.postgres.rewind(leader.upstream, noProgress);
+    await follows(old, leader);
   });
 
   test('whose daemon died in crash recovery can be repeated', async () => {
