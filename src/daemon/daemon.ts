@@ -503,6 +503,7 @@ export class Daemon {
       clock: this.#clock,
       status,
       statistics: () => this.#postgres.statistics.read(),
+      failedLogin: () => this.#postgres.failedLogin,
       disks: this.#postgres.statistics.disks,
       reserve: () => this.#fullDisk.status,
       patroniBody,

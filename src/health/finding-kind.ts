@@ -5,8 +5,9 @@ export interface FindingKind {
   /** Replaces texts that quote what only an admin may read. The status may be open to anyone. */
   readonly publicProblem?: string;
   /**
-   * As an error, it can keep a standby from being elected or from serving. That is the default of the checks `failover`,
-   * `etcd` and `timing`. False: it concerns one standby, which the forecast leaves out, or more than one machine.
+   * As an error, it can keep a member from being elected, from serving or from rejoining. That is the default of the
+   * checks `failover`, `etcd`, `timing` and `rewind`. False: it concerns one standby, which the forecast leaves out, or
+   * more than one machine, or it is the operator's choice.
    */
   readonly endangersFailover?: boolean;
 

@@ -7,7 +7,8 @@ import type { Finding, HealthSummary } from '../protocol/health.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { knowsCommitSettings, WEAK_COMMIT_IDS } from './checks/commits.ts';
 import { kindOf } from './checks/index.ts';
-import { type Facts, hostIn, statusOf } from './facts.ts';
+import { failedLoginOf, refusedChecksOf } from './checks/refusals.ts';
+import { diagnosticsOf, type Facts, hostIn, mayBePrimary, statusOf } from './facts.ts';
 import { isLockedOut, lacksQuorum } from './quorum-loss.ts';
 import { mayServe, SLOW } from './slow-members.ts';
 
@@ -20,7 +21,7 @@ const no = (machine: string, why: string): Resilience => ({
 
 const unknown = (why: string): Resilience => ({
   survivesMachineLoss: null,
-  resilience: `Whether the cluster would survive the loss of a machine is unknown: ${why}.`,
+  resilience: `Whether the cluster can survive the loss of a machine is unknown: ${why}.`,
 });
 
 /** The other machines may have a quorum behind a broken network. */
@@ -37,7 +38,7 @@ export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resili
   if (!status.etcd.reachable) return unknown(`${status.source} cannot read etcd`);
   const leader = status.members.find(({ name }) => name === status.leader?.name);
   if (leader?.stale === NO_REPORT_YET) return unknown(`${leader.name} has not reported yet`);
-  if (!leader?.server && !mayServe(status))
+  if ((!leader?.server && !mayServe(status)) || leader?.resources?.failedLogin?.broken)
     return { survivesMachineLoss: false, resilience: 'The cluster has no working primary now.' };
   if (findings.some(({ id }) => id === SLOW)) return unknown('members answer too slowly');
   if (!leader?.server) return unknown(`${leader?.name} has its lease, but does not answer`);
@@ -140,7 +141,30 @@ function doubt(
   const gone = facts.members.find(
     ({ name, unreachable }) => unreachable && statusOf(facts, name)?.server,
   );
-  return gone ? unknown(`the daemon of ${gone.name} has not answered`) : null;
+  if (gone) return unknown(`the daemon of ${gone.name} has not answered`);
+  const untried = status.members.flatMap((member) => whyUntried(facts, member) ?? []);
+  return untried[0] === undefined ? null : unknown(untried[0]);
+}
+
+/** A check that a running server refuses or leaves unanswered has shown nothing, whatever the finding's severity. */
+function whyUntried(facts: Facts, { name, server, drained }: MemberStatus): string | null {
+  if (drained) return null;
+  const diagnostics = diagnosticsOf(facts, name);
+  const login = failedLoginOf(facts, name);
+  if (login) return `a new login to ${name} fails (${login.error})`;
+  const [refusal] = refusedChecksOf(facts, name);
+  if (refusal) return `${name} refuses the check of ${refusal.what}`;
+  if (server === null || diagnostics === undefined) return null;
+  const { settings, logins, policy } = diagnostics;
+  if (!settings.known) return `${name} has not answered the checks (${settings.why})`;
+  const refused = (logins.known ? logins.value : []).find(
+    ({ outcome, purpose, target }) =>
+      outcome === 'unknown' &&
+      (purpose === 'replication' || policy.usePgRewind) &&
+      mayBePrimary(facts, target) &&
+      statusOf(facts, target)?.server,
+  );
+  return refused ? `${refused.target} refuses a login of ${name} (${refused.error})` : null;
 }
 
 function endangersFailover({ etcd }: ClusterStatus, { id, severity, subject }: Finding): boolean {
@@ -150,7 +174,8 @@ function endangersFailover({ etcd }: ClusterStatus, { id, severity, subject }: F
       ({ host, healthy, drained }) => (healthy === false || drained) && host === hostIn(subject),
     );
   return (
-    severity === 'error' && (kindOf(id).endangersFailover ?? /^(failover|etcd|timing)\./.test(id))
+    severity === 'error' &&
+    (kindOf(id).endangersFailover ?? /^(failover|etcd|timing|rewind)\./.test(id))
   );
 }
 

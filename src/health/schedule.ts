@@ -56,7 +56,10 @@ export class Schedule {
     const { at, status, suspected } = situation;
     const settled = isSettled(status);
     const settledAt = this.#leader.since(settled ? `${status.leader?.name}` : '', at);
-    const configuredAt = this.#configuration.since(situation.configuration, at);
+    const configuredAt = this.#configuration.since(
+      situation.configuration + refusalsIn(status),
+      at,
+    );
     const serversAt = this.#servers.since(serversOf(status), at);
     if (!settled) return null;
     const logins =
@@ -96,7 +99,7 @@ export class Schedule {
     const complete =
       !diagnostics.overloaded &&
       (software === undefined || (software.known && software.value.unknown.length === 0)) &&
-      [diagnostics.namedCollations, diagnostics.commitSettings].every(
+      [diagnostics.namedCollations, diagnostics.commitSettings, diagnostics.copies].every(
         (one) => one?.known !== false,
       ) &&
       [settings, hba, rewind, collations, archive].every(({ known }) => known);
@@ -155,6 +158,12 @@ function isSettled({
   );
   const moves = state === 'failover_in_progress' || procedure?.running === true;
   return etcd.reachable && serves(leader?.name) && serves(source) && rests && !moves;
+}
+
+/** The daemons' own logins that are refused. A shortage comes and goes, and a collection would add to it. */
+function refusalsIn({ members }: ClusterStatus): string {
+  const states = members.map(({ resources }) => resources?.failedLogin?.sqlState ?? '');
+  return states.filter((state) => state !== '' && !state.startsWith('53')).join();
 }
 
 /** The cheap facts whose change makes diagnostics outdated. */

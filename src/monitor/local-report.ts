@@ -2,6 +2,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Known, SqlFacts } from '../core/model/model.ts';
 import type { ReserveStatus } from '../protocol/disk-reserve.ts';
+import type { FailedLogin } from '../protocol/refusals.ts';
 import type { Resources } from '../protocol/resources.ts';
 import type { StatisticsResult } from '../protocol/statistics.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -27,6 +28,7 @@ export interface LocalSources {
     readonly seenSince: number;
   };
   readonly statistics: () => Promise<StatisticsResult>;
+  readonly failedLogin?: () => FailedLogin | undefined;
   readonly reserve?: () => ReserveStatus;
   readonly disks?: {
     read(reserve?: ReserveStatus): Promise<Resources['disks']>;
@@ -70,11 +72,12 @@ export class LocalReport {
     ]);
     const { sql, ...fields } = queried ? this.#server(queried) : withoutServer(notRunning(state));
     const { limits, noConnection } = queried?.result ?? {};
+    const failedLogin = this.#sources.failedLogin?.();
     const snapshot = status.snapshot();
     const postgres = snapshot.postgres && { ...snapshot.postgres, sql };
     const monitor: MonitorFields = {
       ...fields,
-      ...(disks && { resources: { disks, reserve, limits, noConnection } }),
+      ...(disks && { resources: { disks, reserve, limits, noConnection, failedLogin } }),
       ...activity(),
     };
     return { ...patroniBody({ ...snapshot, postgres }), monitor };

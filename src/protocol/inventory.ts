@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import type { Member } from '../core/model/model.ts';
 import type { Parsed } from './parsed.ts';
+import { refusedCheck } from './refusals.ts';
 
 const missing = () =>
   z.object({
@@ -18,6 +19,8 @@ export const inventorySchema = () =>
     missing: z.array(missing()),
     /** What could not be read, and why. */
     unknown: z.array(z.string()),
+    /** Those of them that the server refuses. */
+    refusals: z.array(refusedCheck()).optional(),
     /** The number of unlogged tables and sequences, and the first names, as `database.schema.name`. */
     unlogged: z.object({ count: z.number(), names: z.array(z.string()) }),
   });

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import type { Known } from '../core/model/known.ts';
 import { reserveStatus } from './disk-reserve.ts';
 import type { Parsed } from './parsed.ts';
+import { failedLogin } from './refusals.ts';
 
 const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
   z.union([
@@ -102,6 +103,8 @@ export const resources = () =>
     limits: limits().optional(),
     /** Present while even a superuser gets no connection. `pids`: a few sessions, preferably idle ones. */
     noConnection: z.object({ pids: z.array(z.int().positive()) }).optional(),
+    /** Present while the latest one has failed. */
+    failedLogin: failedLogin().optional(),
   });
 
 export type SpaceHolder = Parsed<typeof holder>;

@@ -4,7 +4,15 @@ import type { Facts } from '../../src/health/facts.ts';
 import type { BackupStatus, RecoveryStatus } from '../../src/protocol/backup-status.ts';
 import type { VoterStatus } from '../../src/protocol/cluster-status.ts';
 import { NO_REPORT_YET } from '../../src/protocol/problem-texts.ts';
-import { type Changes, endpoint, factsWith, known, setting, UNKNOWN } from '../ctl/doctor/facts.ts';
+import {
+  type Changes,
+  endpoint,
+  factsWith,
+  known,
+  login,
+  setting,
+  UNKNOWN,
+} from '../ctl/doctor/facts.ts';
 
 const summarize = (facts: Facts) => examineWithHistory(facts).summary ?? expect.unreachable();
 
@@ -23,6 +31,7 @@ const QUORUM = {
   status: { synchronousMode: 'quorum' },
   standby: { replication: { syncState: 'quorum' } },
 } as const;
+const DAMAGED = { user: 'u', sqlState: '58P01', error: 'could not open', damaged: true };
 const STRICT = { ...QUORUM, status: { ...QUORUM.status, synchronousModeStrict: true } } as const;
 
 it.each<[text: string, survives: boolean | null, Changes]>([
@@ -97,6 +106,34 @@ it.each<[text: string, survives: boolean | null, Changes]>([
   ],
   ['as a standby cluster', true, { primary: { role: 'standby_leader' } }],
   ['no working primary', false, { primary: { server: null } }],
+  [
+    'no working primary',
+    false,
+    { primary: { resources: { failedLogin: { ...DAMAGED, broken: 'files' } } } },
+  ],
+  ['see failover.logins-fail on n1', null, { n1: { failedLogin: DAMAGED } }],
+  [
+    'a new login to n2 fails (too many clients)',
+    null,
+    {
+      standby: {
+        resources: { failedLogin: { user: 'u', sqlState: '53300', error: 'too many clients' } },
+      },
+    },
+  ],
+  [
+    'n2 refuses the check of the database d',
+    null,
+    { n2: { refusals: [{ what: 'the database d', sqlState: '28000', error: 'rejected' }] } },
+  ],
+  ['n2 has not answered the checks', null, { n2: { settings: UNKNOWN } }],
+  [
+    'n2 refuses a login of n1',
+    null,
+    { n1: { logins: known([login({ outcome: 'unknown', error: 'invalid value' })]) } },
+  ],
+  ['see rewind.not-installed on n1', null, { n1: { rewind: { value: { installed: false } } } }],
+  ['any one machine', true, { both: { policy: { usePgRewind: false } } }],
   ['n1: it is paused', false, { status: { paused: true } }],
   ['n1: no standby could be promoted', false, { status: { failoverCandidate: null } }],
   ['no standby could be promoted', false, { standby: { drained: { since: null } } }],
@@ -127,6 +164,9 @@ it.each<[text: string, survives: boolean | null, Changes]>([
     survivesMachineLoss,
     resilience: expect.stringContaining(text),
   });
+  expect(summarize(cluster(changes)).resilience.includes('would survive')).toBe(
+    survivesMachineLoss === true,
+  );
 });
 
 it.each([

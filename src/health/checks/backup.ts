@@ -8,7 +8,7 @@ import { checkBackupMembers, wantsBackups } from './backup-members.ts';
 export const BACKUP_FINDINGS: FindingKinds = {
   'backup.damaged': {},
   'backup.failed': { cluster: true },
-  'backup.member-cannot-archive': {},
+  'backup.member-cannot-archive': { endangersFailover: true },
   'backup.none-usable': { cluster: true },
   'backup.not-configured': { cluster: true, followsConfiguration: true, needs: 'primary' },
   'backup.overdue': { cluster: true },

@@ -20,14 +20,17 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { askWhy, editLocalFile, psql, removeMember, tenurectl } from '../remedies.ts';
+import { checkRefusals, failedLoginOf, replaceData } from './refusals.ts';
 import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
 export const FAILOVER_FINDINGS: FindingKinds = {
+  'failover.check-refused': { causedBy: 'server-away' },
   'failover.cluster-unreadable': { cluster: true },
   'failover.commits-wait': { needs: 'primary' },
   'failover.drained': { causedBy: 'machine-away' },
   'failover.lagging': { passes: 'always', causedBy: 'server-away', needs: 'primary' },
+  'failover.logins-fail': { isRequest: true, passesWhileSlow: true },
   'failover.member-down': { causedBy: 'server-away' },
   'failover.no-access': { cluster: true },
   'failover.no-candidate': {
@@ -204,7 +207,7 @@ function unfinished({
 function* checkPromotable(facts: Facts, { members, problems }: ClusterStatus): Results {
   for (const { name } of members) {
     const problem = problems.find((one) => one.startsWith(`${name}: ${NOT_PROMOTABLE}`));
-    if (problem !== undefined)
+    if (problem !== undefined && !failedLoginOf(facts, name)?.broken)
       yield {
         id: 'failover.not-promotable',
         severity: 'error',
@@ -272,6 +275,8 @@ function* checkMember(
 ): Results {
   for (const cause of problemsOf(facts, name, COMMITS_WAIT)) yield commitsWait(facts, name, cause);
   const leader = leaderOf(facts);
+  yield* checkRefusals(facts, name);
+  if (failedLoginOf(facts, name)?.damaged) return;
   if (server === null)
     yield {
       id: 'failover.member-down',
@@ -283,7 +288,12 @@ function* checkMember(
           ? 'The leader may not be accepting writes.'
           : 'It cannot take over from the primary.',
       remedy:
-        whySilent(facts, name) === null ? [askWhy(facts, name)] : forSilentDaemon(facts, name),
+        whySilent(facts, name) === null
+          ? [
+              askWhy(facts, name),
+              ...(failsToStart(state) && name !== leader ? replaceData(facts, name) : []),
+            ]
+          : forSilentDaemon(facts, name),
     };
   else if (name !== leader && decisions[0]?.why.includes(WAL_REMOVED)) yield walGone(facts, name);
   else if (
@@ -302,6 +312,10 @@ function* checkMember(
       remedy: [askWhy(facts, name)],
     };
 }
+
+/** A standby that lacks WAL for a consistent state keeps starting, and one with other damage keeps exiting. */
+const failsToStart = (state: string): boolean =>
+  ['starting', 'start failed', 'restart failed', 'crashed'].includes(state);
 
 function forSilentDaemon(facts: Facts, name: string): Step[] {
   const start = `Start the daemon on ${name} if it is not running`;

@@ -41,13 +41,21 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     impact: 'New commits exist only on the primary, or wait in strict mode.',
     coveredBy: 'failover.no-candidate',
   },
-  'failover.member-down': { severity: 'warning', impact: NO_CANDIDATE },
+  'failover.member-down': {
+    severity: 'warning',
+    impact: NO_CANDIDATE,
+    coveredBy: 'failover.logins-fail',
+  },
   'failover.no-member-key': {
     severity: 'warning',
     impact: NO_CANDIDATE,
     advice: 'Check that its daemon reaches etcd.',
   },
-  'failover.not-promotable': { severity: 'error', impact: NO_CANDIDATE },
+  'failover.not-promotable': {
+    severity: 'error',
+    impact: NO_CANDIDATE,
+    coveredBy: 'failover.logins-fail',
+  },
   'failover.not-streaming': {
     severity: 'warning',
     impact: 'It falls behind.',

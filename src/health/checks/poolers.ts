@@ -17,7 +17,7 @@ import { editLocalFile } from '../remedies.ts';
 
 export const POOLERS_FINDINGS: FindingKinds = {
   'poolers.login-retry': { cluster: true },
-  'poolers.lookup-fails': { cluster: true },
+  'poolers.lookup-fails': { cluster: true, endangersFailover: true },
   'poolers.min-pool-size': { cluster: true },
   'poolers.not-admin': {},
   'poolers.not-configured': {},

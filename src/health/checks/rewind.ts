@@ -1,5 +1,7 @@
-/** Whether a former primary could rejoin with pg_rewind. Its login is checked in hba.ts. */
-import type { Diagnostics } from '../../protocol/diagnostics.ts';
+/** Whether a member could rejoin with pg_rewind or a clone. Its login is checked in hba.ts. */
+import { isImage } from '../../base/container.ts';
+import { sudo } from '../../base/system-commands.ts';
+import type { CopyFacts, Diagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
   type Facts,
@@ -7,6 +9,7 @@ import {
   leaderOf,
   need,
   type Results,
+  type Step,
   settingOf,
   step,
 } from '../facts.ts';
@@ -19,15 +22,18 @@ import {
   removeOverrides,
   restartPending,
   setParameter,
+  shell,
 } from '../remedies.ts';
 
 export const REWIND_FINDINGS: FindingKinds = {
-  'rewind.disabled': { followsConfiguration: true },
+  'rewind.disabled': { followsConfiguration: true, endangersFailover: false },
+  'rewind.inaccessible-files': {},
   'rewind.no-full-page-writes': {},
   'rewind.no-hints': {},
   'rewind.no-privileges': { cluster: true },
   'rewind.not-installed': {},
   'rewind.pgpass-unwritable': {},
+  'rewind.program-fails': {},
 };
 
 type Consequence = Pick<Finding, 'severity' | 'impact'>;
@@ -46,6 +52,7 @@ export function* checkRewind(facts: Facts): Results {
   for (const member of yield* diagnosed(facts)) {
     const { name, policy } = member;
     yield* checkPgpass(member);
+    yield* checkCopies(facts, member);
     const consequence = policy.clonesWhenDiverged ? CLONES : STAYS_DOWN;
     const local = policy.localKeys.includes('use_pg_rewind');
     if (policy.usePgRewind) {
@@ -76,6 +83,62 @@ function* checkPgpass({ name, rewind }: Diagnostics): Results {
     impact: 'After a switchover or failover, this member cannot follow the new primary.',
     remedy: [step(`On ${name}, make that directory writable for the daemon's user.`)],
   };
+}
+
+/** Paths that a finding names. Its commands have them all. */
+const NAMED = 3;
+
+function* checkCopies(facts: Facts, { name, policy, rewind, copies: fact }: Diagnostics): Results {
+  const copies = fact && (yield* need(name, fact));
+  if (!copies) return;
+  for (const { name: program, error } of copies.failedPrograms) {
+    const isReported = rewind.known && !rewind.value.installed;
+    if (program === 'pg_rewind' && (!policy.usePgRewind || isReported)) continue;
+    yield {
+      id: 'rewind.program-fails',
+      severity: 'error',
+      member: name,
+      subject: program,
+      problem: `${error}.`,
+      impact: `${name} cannot be ${program === 'pg_rewind' ? 'rewound' : 'cloned'} to rejoin the cluster.`,
+      remedy: [step(`On ${name}, install the package of ${program} again.`)],
+    };
+  }
+  // A clone only reads.
+  const files = copies.inaccessible.filter(({ readable }) => policy.usePgRewind || !readable);
+  if (files.length === 0) return;
+  const named = files.slice(0, NAMED).map(({ path }) => path);
+  const more = files.length > NAMED ? ` and ${files.length - NAMED} more` : '';
+  const unreadable = files.some(({ readable }) => !readable);
+  yield {
+    id: 'rewind.inaccessible-files',
+    severity: 'error',
+    member: name,
+    problem: `The user ${copies.user} may not ${unreadable ? 'read or write' : 'write'} ${named.join(', ')}${more}.`,
+    impact: unreadable
+      ? `No member can be rewound or cloned from ${name}, and its own rewind may be refused.`
+      : `After a failover, the rewind of ${name} may be refused.`,
+    remedy: grantAccess(facts, name, { ...copies, inaccessible: files }),
+  };
+}
+
+function grantAccess({ services }: Facts, name: string, { user, inaccessible }: CopyFacts): Step[] {
+  const paths = (owned: boolean): string[] =>
+    inaccessible.filter((file) => file.owned === owned).map(({ path }) => path);
+  const [foreign, own] = [paths(false), paths(true)];
+  const chmod = shell('chmod', '-R', 'u+rwX', ...own);
+  const chown = isImage()
+    ? step(`On the host of ${name}, give them to the owner of the data directory with chown.`)
+    : step(
+        `On ${name}, move them out of the data directory, or change their owner`,
+        sudo(shell('chown', '-R', `${user}:`, ...foreign)),
+      );
+  return [
+    ...(foreign.length > 0 ? [chown] : []),
+    ...(own.length > 0
+      ? [step(`On ${name}, change the mode`, services ? sudo(chmod) : chmod)]
+      : []),
+  ];
 }
 
 function* checkWal(facts: Facts, member: Diagnostics, consequence: Consequence): Results {

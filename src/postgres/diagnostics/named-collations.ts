@@ -42,7 +42,7 @@ export class NamedCollations {
   #databases = new Map<string, Database>();
   #scan: Promise<void> | null = null;
   #turns = 0;
-  #failure: string | null = null;
+  #failure: Error | null = null;
 
   constructor(clock: Clock, readDatabase: ReadDatabase) {
     this.#clock = clock;
@@ -68,7 +68,8 @@ export class NamedCollations {
     const unread = all.filter(({ found }) => found === null).length;
     if (unread === 0) return all.flatMap(({ found }) => found ?? []);
     throw new Error(
-      `the collations of ${unread} of ${all.length} databases have not been read yet${this.#failure ?? ''}`,
+      `the collations of ${unread} of ${all.length} databases have not been read yet${this.#failure ? ` (${this.#failure.message})` : ''}`,
+      { cause: this.#failure },
     );
   }
 
@@ -86,7 +87,7 @@ export class NamedCollations {
         next.found = await this.#readDatabase(next.name, version);
       } catch (error) {
         next.found = null;
-        this.#failure = ` (${next.name}: ${messageOf(error)})`;
+        this.#failure = new Error(`${next.name}: ${messageOf(error)}`, { cause: error });
         return;
       }
       // A repair of one database is likely to be part of a repair of all.

@@ -12,7 +12,7 @@ export type Select = <T>(sql: string) => Promise<T>;
 export function diagnosticsSession(
   parts: Parts,
   database?: string,
-): { readonly select: Select; close(): void } {
+): { readonly select: Select; loginError(): Promise<unknown>; close(): void } {
   const session = localSession(parts, () => undefined, SETTINGS, database);
   return {
     select: async (sql) => {
@@ -23,6 +23,11 @@ export function diagnosticsSession(
       );
       return JSON.parse(row?.json ?? '');
     },
+    loginError: () =>
+      session.connect({ patienceMs: LOGIN_MS }).then(
+        () => null,
+        (error: unknown) => error,
+      ),
     close: () => session.close(),
   };
 }

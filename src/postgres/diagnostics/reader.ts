@@ -4,10 +4,13 @@ import { attempt } from '../../base/attempt.ts';
 import { staggered } from '../../base/staggered.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
+import type { RefusedCheck } from '../../protocol/refusals.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Parts } from '../parts.ts';
+import { failedLogin, refusalOfCheck, serverError } from '../sql/server-errors.ts';
 import type { Row } from '../sql/session.ts';
 import { readCommitSettings } from './commit-settings.ts';
+import { readCopyFacts } from './copies.ts';
 import { readHba } from './hba-rules.ts';
 import { readLogicalSlots } from './logical-slots.ts';
 import { tryLogin } from './logins.ts';
@@ -47,7 +50,12 @@ type ServerDiagnostics = Pick<
   | 'postgresCertificates'
   | 'logins'
   | 'logicalSlots'
+  | 'copies'
+  | 'failedLogin'
+  | 'refusals'
 >;
+
+const byWhat = (one: RefusedCheck, other: RefusedCheck): number => (one.what < other.what ? -1 : 1);
 
 export class DiagnosticsReader {
   readonly #parts: Parts;
@@ -73,7 +81,16 @@ export class DiagnosticsReader {
   async #read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
     const parts = this.#parts;
     const inTurn = staggered(parts.clock, SPREAD_MS / (2 * others.length));
-    const { select, close } = diagnosticsSession(parts);
+    const { select, loginError, close } = diagnosticsSession(parts);
+    const refusals: RefusedCheck[] = [];
+    const part = <T>(name: string, read: () => Promise<T>): Promise<Known<T>> =>
+      this.#part(name, () =>
+        read().catch((error: unknown) => {
+          const refusal = refusalOfCheck(name, error);
+          if (refusal !== null) refusals.push(refusal);
+          throw error;
+        }),
+      );
     const [
       settings,
       commitSettings,
@@ -85,16 +102,18 @@ export class DiagnosticsReader {
       postgresCertificates,
       logins,
       logicalSlots,
+      copies,
+      error,
     ] = await Promise.all([
-      this.#part('settings', () => readSettings(parts, select)),
-      this.#part('commit settings', () => readCommitSettings(select)),
-      this.#part('pg_hba', () => readHba(parts, select)),
-      this.#part('rewind privileges', () => readRewind(parts, select)),
-      this.#part('collations', () => readCollations(select)),
-      this.#part('named collations', () => this.#namedCollations.read(select)),
-      this.#part('archive', () => readArchive(parts, select, this.#archive)),
-      this.#part('certificates', () => readCertificates(parts, select)),
-      this.#part('logins', () =>
+      part('settings', () => readSettings(parts, select)),
+      part('commit settings', () => readCommitSettings(select)),
+      part('pg_hba', () => readHba(parts, select)),
+      part('rewind privileges', () => readRewind(parts, select)),
+      part('collations', () => readCollations(select)),
+      part('named collations', () => this.#namedCollations.read(select)),
+      part('archive', () => readArchive(parts, select, this.#archive)),
+      part('certificates', () => readCertificates(parts, select)),
+      part('logins', () =>
         Promise.all(
           others.flatMap((other) => [
             inTurn(() => tryLogin(parts.options, other, 'replication')),
@@ -102,9 +121,12 @@ export class DiagnosticsReader {
           ]),
         ),
       ),
-      this.#part('logical slots', () => readLogicalSlots(parts, select, others)),
+      part('logical slots', () => readLogicalSlots(parts, select, others)),
+      part('files', () => readCopyFacts(parts)),
+      loginError(),
     ]);
     close();
+    const failed = serverError(error) && failedLogin(parts.options.superuser.username, error);
     return {
       settings,
       commitSettings,
@@ -116,6 +138,8 @@ export class DiagnosticsReader {
       postgresCertificates,
       logins,
       logicalSlots,
+      copies,
+      ...(failed ? { failedLogin: failed } : { refusals: refusals.toSorted(byWhat) }),
     };
   }
 

@@ -5,6 +5,8 @@
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Inventory } from '../../protocol/inventory.ts';
+import type { RefusedCheck } from '../../protocol/refusals.ts';
+import { refusalOfCheck } from '../sql/server-errors.ts';
 import {
   openDatabases,
   type Query,
@@ -40,6 +42,7 @@ interface Database {
   /** The WAL position before it was read. Null: the last read failed. */
   readonly position: string | null;
   readonly failure?: string;
+  readonly refusal?: RefusedCheck | null;
   readonly turn: number;
 }
 
@@ -51,7 +54,7 @@ const UNREAD: Database = {
   turn: 0,
 };
 
-export interface Contents extends Pick<Inventory, 'unlogged' | 'unknown'> {
+export interface Contents extends Pick<Inventory, 'unlogged' | 'unknown' | 'refusals'> {
   readonly server: ServerCatalog;
   readonly uses: readonly Use[];
   /** Every database was read at the present WAL position. */
@@ -91,7 +94,12 @@ export class Catalogs {
       const turn = ++this.#turns;
       const found = await this.#read(name).then(
         (read) => ({ ...read, position }),
-        (error: unknown) => ({ ...before, position: null, failure: messageOf(error) }),
+        (error: unknown) => ({
+          ...before,
+          position: null,
+          failure: messageOf(error),
+          refusal: refusalOfCheck(`the database ${name}`, error),
+        }),
       );
       this.#databases.set(name, { ...found, turn });
       if (this.#clock.now() >= end) break;
@@ -107,6 +115,7 @@ export class Catalogs {
       unknown: [...this.#databases].flatMap(([name, { failure }]) =>
         failure === undefined ? [] : `the database ${name} (${failure})`,
       ),
+      refusals: all.flatMap(({ refusal }) => refusal ?? []),
       isCurrent: all.every((one) => one.position === position),
     };
   }

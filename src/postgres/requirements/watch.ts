@@ -94,7 +94,8 @@ export class RequirementsWatch {
       if (changed) this.#options.onChange(missing);
     }
     this.#isCurrent = contents.isCurrent;
-    return { missing: [...this.#missing], unknown: contents.unknown, unlogged: contents.unlogged };
+    const { unknown, refusals, unlogged } = contents;
+    return { missing: [...this.#missing], unknown, refusals, unlogged };
   }
 
   /** With the settings that this member would have as the primary. */

@@ -7,6 +7,7 @@ import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
 import type {
   ArchiveFacts,
+  CopyFacts,
   LoginAttempt,
   ServerSetting,
 } from '../../../src/protocol/diagnostics.ts';
@@ -58,6 +59,10 @@ const lacks = (advice: string | null) => ({
     unlogged: { count: 0, names: [] },
   }),
 });
+const FOREIGN = { path: '/data/a copy', directory: false, owned: false, readable: true };
+const copies = (value: Partial<CopyFacts>) => ({
+  n2: { copies: known({ user: 'postgres', inaccessible: [], failedPrograms: [], ...value }) },
+});
 const at = '2030-05-31T23:59:00.000Z';
 const windows = (...ranges: [string, string][]): Changes => ({
   status: {
@@ -86,6 +91,27 @@ const off = setting('off');
 
 const TABLE: Record<string, readonly Row[]> = {
   failover: [
+    [
+      'a standby that does not start',
+      { standby: { server: null, state: 'start failed' } },
+      'warning failover.member-down n2, unchecked slots n2, unchecked archive n2, unchecked connections n2',
+      'reinit demo n2 --force',
+    ],
+    [
+      'a refused query',
+      { n2: { refusals: [{ what: 'pg_hba', sqlState: '42501', error: 'permission denied' }] } },
+      'error failover.check-refused n2',
+      'permission denied (SQLSTATE 42501)',
+    ],
+    [
+      'a login without an answer',
+      {
+        standby: {
+          resources: { failedLogin: { user: 'u', sqlState: null, error: 'no answer in 30000 ms' } },
+        },
+      },
+      'warning failover.logins-fail n2',
+    ],
     ['healthy', {}, ''],
     [
       'no leader',
@@ -252,6 +278,28 @@ const TABLE: Record<string, readonly Row[]> = {
     ],
   ],
   rewind: [
+    [
+      "another user's file",
+      copies({ inaccessible: [{ ...FOREIGN, readable: false }] }),
+      'error rewind.inaccessible-files n2',
+      "sudo chown -R postgres: '/data/a copy'",
+    ],
+    [
+      'a read-only file, which a clone can copy',
+      {
+        n2: {
+          ...copies({ inaccessible: [FOREIGN] }).n2,
+          policy: { usePgRewind: false, clonesWhenDiverged: true },
+        },
+      },
+      'warning rewind.disabled',
+    ],
+    [
+      'a program that does not run',
+      copies({ failedPrograms: [{ name: 'pg_basebackup', error: 'libpq.so.5 is missing' }] }),
+      'error rewind.program-fails n2',
+      'libpq.so.5',
+    ],
     [
       'off',
       { both: { policy: { usePgRewind: false } } },
