@@ -2,7 +2,9 @@
 
 import { resolve } from 'node:path';
 import { clock, within } from '../../base/clock.ts';
+import { FALLBACK_DATABASE, lacksDatabase } from '../../postgres/sql/session.ts';
 import { runUserQuery, VARIABLES } from '../../postgres/sql/user-query.ts';
+import type { QueryOutcome } from '../../postgres/sql/user-query-types.ts';
 import { type Machine, readDocument, readPasswords, serverTrust, textAt } from '../settings.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -27,14 +29,14 @@ function sqlAt(
   env: NodeJS.ProcessEnv,
   timeoutMs = TIMEOUT_MS,
 ): Sql {
-  return async (sql, database = 'postgres') => {
+  const run = (sql: string, database: string): Promise<QueryOutcome> => {
     const request = { host, port, username, password: undefined, database, sql, inRecovery: null };
-    const outcome = await within(
-      clock,
-      timeoutMs,
-      `PostgreSQL at ${host}`,
-      runUserQuery(request, env),
-    );
+    return within(clock, timeoutMs, `PostgreSQL at ${host}`, runUserQuery(request, env));
+  };
+  return async (sql, database) => {
+    let outcome = await run(sql, database ?? 'postgres');
+    if (database === undefined && outcome.kind === 'error' && lacksDatabase(outcome.sqlState))
+      outcome = await run(sql, FALLBACK_DATABASE);
     if (outcome.kind === 'error') throw new Error(`PostgreSQL at ${host}: ${outcome.message}`);
     return outcome.kind === 'rows' ? outcome.rows : [];
   };

@@ -1,5 +1,6 @@
 /** Connections to the local server: the persistent session, and separate ones for work that would block or alter it. */
 
+import { type Client, escapeLiteral } from 'pg';
 import type { LocalPostgresOptions } from '../options.ts';
 import { databaseOf, type Parts, timeoutsOf } from '../parts.ts';
 import { isFrozen } from '../probe/liveness.ts';
@@ -10,7 +11,7 @@ import {
   type LocalTarget,
   localTarget,
 } from './connect.ts';
-import { isLoginRejected, Session } from './session.ts';
+import { FALLBACK_DATABASE, isLoginRejected, lacksDatabase, Session, sqlState } from './session.ts';
 
 /** The HA loop uses the persistent session, so its queries wait only this long for a login, ms. */
 const LOGIN_WAIT_MS = 1000;
@@ -42,6 +43,43 @@ function swapSuperusers(options: Changeable): boolean {
   return true;
 }
 
+/** How often a session in template1 looks for its own. */
+const RETURN_MS = 5000;
+
+/** A server without `postgresql.database` still serves its clients, so the daemon must keep observing it. */
+function databaseChoice(options: LocalPostgresOptions) {
+  let isLacking = false;
+  return {
+    /** Each login tries the configured database first. */
+    next(): string {
+      const name = isLacking ? FALLBACK_DATABASE : databaseOf(options);
+      isLacking = false;
+      return name;
+    },
+    fallsBack(error: unknown): boolean {
+      isLacking = lacksDatabase(sqlState(error));
+      return isLacking;
+    },
+  };
+}
+
+/** A session in template1 makes CREATE DATABASE fail, so it ends once its own database is back. Never rejects. */
+async function leaveFallback(
+  { clock, options }: Needed,
+  session: Session,
+  client: Client,
+): Promise<void> {
+  const ended = new AbortController();
+  client.once('end', () => ended.abort());
+  const isBack = `SELECT FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname = ${escapeLiteral(databaseOf(options))}`;
+  for (;;) {
+    await clock.wait(RETURN_MS, ended.signal);
+    if (ended.signal.aborted) return;
+    const rows = await session.query(isBack, RETURN_MS).catch(() => []);
+    if (rows.length > 0) return await session.resetWhenIdle();
+  }
+}
+
 /**
  * Creates a session that connects on first use.
  * @param settings libpq `options`; default: those of the persistent session
@@ -53,8 +91,9 @@ export function localSession(
   database?: string,
 ): Session {
   const { options, places, clock } = parts;
+  const choice = databaseChoice(options);
   let tried = options.superuser;
-  return new Session({
+  const session: Session = new Session({
     clock,
     loginMs: () => timeoutsOf(parts).stallMs,
     patienceMs: settings === undefined ? LOGIN_WAIT_MS : undefined,
@@ -62,27 +101,35 @@ export function localSession(
     target: async () => {
       const target = await presentTarget(parts);
       tried = options.superuser;
-      const config = clientConfig(target, tried, database ?? databaseOf(options), options);
+      const config = clientConfig(target, tried, database ?? choice.next(), options);
       return settings === undefined ? config : { ...config, options: `${ANY_SESSION} ${settings}` };
     },
-    welcome: async (client) => await initLocalSession(client, places),
+    welcome: async (client) => {
+      await initLocalSession(client, places);
+      if (client.database !== (database ?? databaseOf(options)))
+        void leaveFallback(parts, session, client);
+    },
     onEnd,
-    // Another session may have been rejected at the same time, and have swapped the credentials already.
     otherwise: (error) =>
-      isLoginRejected(error) && (tried !== options.superuser || swapSuperusers(options)),
+      (database === undefined && choice.fallsBack(error)) ||
+      // Another session may have been rejected at the same time, and have swapped the credentials already.
+      (isLoginRejected(error) && (tried !== options.superuser || swapSuperusers(options))),
   });
+  return session;
 }
 
 /** Creates a session for replication commands that connects on first use. */
 export function localReplicationSession(parts: Needed): Session {
   const { options, clock } = parts;
+  const choice = databaseChoice(options);
   return new Session({
     clock,
     loginMs: () => timeoutsOf(parts).stallMs,
     target: async () => ({
-      ...clientConfig(await presentTarget(parts), options.superuser, databaseOf(options), options),
+      ...clientConfig(await presentTarget(parts), options.superuser, choice.next(), options),
       replication: 'database',
     }),
+    otherwise: choice.fallsBack,
   });
 }
 

@@ -50,6 +50,13 @@ export function isLoginRejected(error: unknown): boolean {
   return !isUnresponsiveError(error) && (state === null || state.startsWith('28'));
 }
 
+/** Whether a login failed because its database was dropped, renamed or closed. */
+export const lacksDatabase = (state: string | null): boolean =>
+  state === '3D000' || state === '55000';
+
+/** For work that needs no particular database. As a template, it cannot be dropped by mistake. */
+export const FALLBACK_DATABASE = 'template1';
+
 /** A `pg` client configuration, plus the options that this module implements itself. */
 export interface Destination extends ClientConfig {
   /** The TLS setting for a second attempt, if the first fails because of its own. If absent, there is one attempt. */
@@ -397,6 +404,16 @@ export class Session {
   reset(): void {
     for (const client of [this.#client, this.#overdue]) if (client !== null) this.#forget(client);
     this.#failure = null;
+  }
+
+  /** Like {@link reset}, but fails no query. */
+  async resetWhenIdle(): Promise<void> {
+    let awaited: Promise<unknown> | undefined;
+    while (awaited !== this.#free) {
+      awaited = this.#free;
+      await awaited;
+    }
+    this.reset();
   }
 
   close(): void {
