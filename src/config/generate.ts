@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { stringify } from 'yaml';
 import { packageFile } from '../base/assets.ts';
+import { REWIND_FUNCTIONS } from '../base/rewind-functions.ts';
 import { controlledProblem, isControlled } from '../postgres/conf/commandline.ts';
 import type { Inventory } from '../postgres/probe/inventory.ts';
-import { REWIND_FUNCTIONS } from '../postgres/sql/roles.ts';
 import { addressText, isWildcard } from './schema/address.ts';
 
 const EXAMPLE = 'config.example.yaml';

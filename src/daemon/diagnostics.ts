@@ -31,6 +31,7 @@ import { inspectEtcd } from '../store/etcd/inspect.ts';
 import type { Credentials } from './credentials.ts';
 import { watchOverload } from './health/overload.ts';
 import type { Policy } from './policy.ts';
+import { poolerUsers } from './poolers.ts';
 
 /** Between the starts of two parts, unless the first has ended. `doctor` waits 7 s, and a part can take 5.5 s. */
 const STEP_MS = { doctor: 250, unattended: 5000 };
@@ -79,7 +80,7 @@ export async function collectDiagnostics(
   let overloaded = false;
   const [poolers, server, etcd, backup, inventory] = await Promise.all([
     inTurn(() => readPoolers?.()),
-    inTurn(() => postgres.read(earlier ? [] : others)),
+    inTurn(() => postgres.read(earlier ? [] : others, poolerUsers(local()))),
     earlierEtcd ??
       inTurn(() =>
         inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),

@@ -3,6 +3,7 @@ import { type Config, postgresOptions } from '../config/index.ts';
 import type { Context, PoolerSettings } from '../poolers/context.ts';
 import type { MarkerStore } from '../poolers/markers.ts';
 import type { Poolers } from '../poolers/poolers.ts';
+import type { Credentials } from '../postgres/options.ts';
 import { keysOf } from '../store/codec/keys.ts';
 
 export class PoolerLoader {
@@ -36,6 +37,9 @@ export class PoolerLoader {
     this.#loaded.poolers.followReadOnly();
   }
 }
+
+export const poolerUsers = (config: Config): Credentials[] =>
+  settingsOf(config).urls.map(({ user }) => user);
 
 function settingsOf(config: Config): PoolerSettings {
   const { tenure } = config;

@@ -1,6 +1,10 @@
 /** Which findings are only consequences of another one. Pure. */
+import { slotName } from '../core/model/names.ts';
+import { SERVICE_UNITS } from '../protocol/machine-services.ts';
 import { kindOf } from './checks/index.ts';
+import { followsFromLogins, LOGIN_FAILED } from './checks/logins.ts';
 import { type Facts, type Finding, hostIn, statusOf, step } from './facts.ts';
+import { byKey } from './identity.ts';
 import { isTimeout, SLOW, slowMembers } from './slow-members.ts';
 
 /** As an error, `etcd.unreachable` means that the member may have lost its lease. */
@@ -17,24 +21,57 @@ export const isSlowEtcd = ({ id, subject }: Finding): boolean =>
 
 /** Whether `finding` tells nothing that `cause` does not. */
 export function explains(facts: Facts, cause: Finding, finding: Finding): boolean {
-  const { id, member, subject } = finding;
   if (cause.id === SLOW) return followsFromSlowness(facts, finding);
   if (isSlowEtcd(cause)) return isLateRead(finding);
-  if (cause.id === 'etcd.voter-down')
-    return (
-      id === 'etcd.unreachable' &&
-      finding.severity === 'warning' &&
-      hostIn(subject) === voterHost(facts, cause.subject)
-    );
-  if (cause.id === 'failover.member-down')
-    return id === 'poolers.unreachable' && member !== cause.member && isOff(facts, hostIn(subject));
-  // Without a standby to promote or to confirm commits, there is no takeover either.
-  return (
-    ['failover.no-candidate', 'failover.no-synchronous-standby'].includes(cause.id) &&
-    id === 'failover.no-takeover' &&
-    /standby(?! cluster)|nofailover/.test(finding.problem)
-  );
+  if (cause.severity === 'warning' && finding.severity === 'error') return false;
+  return isPartOf(cause, finding) || CONSEQUENCES[cause.id]?.(facts, cause, finding) === true;
 }
+
+type Follows = (facts: Facts, cause: Finding, finding: Finding) => boolean;
+
+/** Without a standby to promote or to confirm commits, there is no takeover either. */
+const lacksStandby: Follows = (_facts, _cause, { id, problem }) =>
+  id === 'failover.no-takeover' && /standby(?! cluster)|nofailover/.test(problem);
+
+/** By the id of the cause. */
+const CONSEQUENCES: Readonly<Record<string, Follows>> = {
+  'failover.member-down': (facts, { member }, finding) => {
+    const { id, subject } = finding;
+    if (id === 'slots.idle') return subject === slotName(member ?? '');
+    const host = statusOf(facts, member ?? '')?.host;
+    if (!host || !isOff(facts, host)) return false;
+    if (id === 'etcd.voter-down') return voterHost(facts, subject) === host;
+    return id === 'poolers.unreachable' && hostIn(subject) === host;
+  },
+  'etcd.voter-down': (facts, cause, { id, subject }) =>
+    id === 'etcd.unreachable' && hostIn(subject) === voterHost(facts, cause.subject),
+  'etcd.no-quorum': (_facts, _cause, { id, subject }) =>
+    id === 'etcd.voter-down' || (id === 'etcd.unreachable' && subject !== undefined),
+  'etcd.slow-disk': (_facts, _cause, { id }) => id === 'etcd.slow',
+  'services.stopped': (facts, { member, subject: unit }, finding) => {
+    const { id, subject } = finding;
+    if (id === 'failover.member-down')
+      return unit === SERVICE_UNITS.daemon && finding.member === member;
+    if (id === 'etcd.voter-down') return unit === SERVICE_UNITS.etcd && subject === member;
+    return (
+      id === 'poolers.unreachable' &&
+      unit === SERVICE_UNITS.pgbouncer &&
+      hostIn(subject) === statusOf(facts, member ?? '')?.host
+    );
+  },
+  'failover.no-candidate': lacksStandby,
+  'failover.no-synchronous-standby': lacksStandby,
+  [LOGIN_FAILED]: followsFromLogins,
+  'hba.replication-rejected': followsFromLogins,
+  // These name what holds the connections.
+  'connections.near-limit': (_facts, { member, subject }, finding) =>
+    subject === 'PostgreSQL' && isFullServer(finding, member),
+  'connections.wal-senders': (_facts, { member }, finding) =>
+    finding.problem.includes('max_wal_senders') && isFullServer(finding, member),
+};
+
+const isFullServer = ({ id, subject, member }: Finding, server: string | null): boolean =>
+  id === LOGIN_FAILED && subject === 'full-server' && member === server;
 
 function followsFromSlowness(facts: Facts, finding: Finding): boolean {
   const { id, member, subject } = finding;
@@ -60,10 +97,56 @@ function isOff({ status }: Facts, host: string): boolean {
   return there.length > 0 && there.every(({ state }) => state === 'unknown');
 }
 
-/** Replaces the findings that slow members or a slow etcd cause by one that lists them. */
-export function withSlownessJoined(facts: Facts, findings: readonly Finding[]): readonly Finding[] {
-  const cause = slowCluster(facts, findings) ?? slowEtcd(findings);
-  return cause ? [cause, ...findings.filter((one) => !explains(facts, cause, one))] : findings;
+/**
+ * Reduces the findings to one for each cause.
+ * @returns also those that were left out
+ */
+export function byCause(
+  facts: Facts,
+  found: readonly Finding[],
+): { readonly causes: Finding[]; readonly consequences: Finding[] } {
+  const slowness = slowCluster(facts, found) ?? slowEtcd(found);
+  const all = [...(slowness ? [slowness] : []), ...joinedFindings(found), ...found];
+  const effects = new Map(
+    all.map((cause) => [cause, all.filter((one) => explains(facts, cause, one))]),
+  );
+  const consequences = new Set([...effects.values()].flat());
+  const causes = all
+    .filter((one) => !consequences.has(one))
+    .map((cause) => {
+      const direct = cause === slowness ? [] : (effects.get(cause) ?? []);
+      const ids = direct.flatMap((one) => [one, ...(effects.get(one) ?? [])]).map(({ id }) => id);
+      const others = listed(ids.filter((id) => id !== cause.id));
+      return others ? { ...cause, impact: `${cause.impact} It also explains ${others}.` } : cause;
+    });
+  return { causes, consequences: [...consequences] };
+}
+
+/** One fault causes these for each of etcd's members, or for each member that sees it. The field is what differs. */
+const JOINED: Readonly<Record<string, 'subject' | 'member'>> = {
+  'etcd.slow-disk': 'subject',
+  'etcd.quota': 'subject',
+  'poolers.unreachable': 'member',
+};
+
+function isPartOf(joined: Finding, { id, member, subject }: Finding): boolean {
+  if (joined.id !== id) return false;
+  if (JOINED[id] === 'subject') return joined.subject === undefined && subject !== undefined;
+  return JOINED[id] === 'member' && joined.subject === subject && !joined.member && member !== null;
+}
+
+function* joinedFindings(found: readonly Finding[]): Generator<Finding> {
+  const joinable = found.filter(({ id }) => id in JOINED);
+  const keyOf = ({ id, subject }: Finding): string => (JOINED[id] === 'member' ? id + subject : id);
+  for (const group of Map.groupBy(joinable, keyOf).values()) {
+    const worst = group.find(({ severity }) => severity === 'error') ?? group[0];
+    if (worst === undefined || group.length < 2) continue;
+    const parts = group.map((one): Finding => {
+      const { subject, ...part } = { ...one, member: null, severity: worst.severity };
+      return JOINED[one.id] === 'member' ? { ...part, subject } : part;
+    });
+    yield* byKey(parts).values();
+  }
 }
 
 const listed = (values: readonly (string | null | undefined)[]): string =>

@@ -1,23 +1,21 @@
 /** Runs the checks, and tells which facts each finding rests on. Pure. */
 import type { TrackedFinding } from '../protocol/health.ts';
-import { explains } from './causes.ts';
 import { kindOf } from './checks/index.ts';
 import { contradictionOf } from './contradictions.ts';
 import { belongsTo, withCrowdsJoined } from './crowds.ts';
-import { examine, type Report } from './examine.ts';
+import { allFindings, examine, type Report } from './examine.ts';
 import { type Facts, type Finding, leaderOf, statusOf, whySilent } from './facts.ts';
 import { byKey, checkOf } from './identity.ts';
 import { isUnjudged } from './unjudged.ts';
 
-function tracked(facts: Facts, { findings: all }: Report): Map<string, Finding> {
-  const causes = all.filter((one) => !all.some((cause) => explains(facts, cause, one)));
-  return byKey(withCrowdsJoined(facts, causes));
+function tracked(facts: Facts, { findings }: Report): Map<string, Finding> {
+  return byKey(withCrowdsJoined(facts, findings));
 }
 
 export class Evidence {
   readonly facts: Facts;
   readonly report: Report;
-  /** Without the consequences of others, and with one for many of a kind. `doctor` lists them all. */
+  /** With one for many of a kind, which `doctor` lists one by one. */
   readonly findings: ReadonlyMap<string, Finding>;
   #withoutDiagnostics: Report | undefined;
   #cheapFindings: ReadonlyMap<string, Finding> | undefined;
@@ -30,9 +28,10 @@ export class Evidence {
 
   /** Whether a finding that was not found may stand all the same. @param gaps those that it had when it was found */
   mayHide(finding: TrackedFinding, gaps: readonly string[]): boolean {
+    const found = allFindings(this.report);
     return (
-      this.report.findings.some((one) => belongsTo(one, finding)) ||
-      isUnjudged(this.facts, this.report.findings, finding) ||
+      found.some((one) => belongsTo(one, finding)) ||
+      isUnjudged(this.facts, found, finding) ||
       this.gaps(finding, finding.costly === true).some((gap) => !gaps.includes(gap))
     );
   }

@@ -1,6 +1,6 @@
 /** Runs every check over the facts. Pure. */
 
-import { withSlownessJoined } from './causes.ts';
+import { byCause } from './causes.ts';
 import { backupAges, backupOf } from './checks/backup.ts';
 import { remainingFaults } from './checks/faults.ts';
 import { CHECKS } from './checks/index.ts';
@@ -16,6 +16,8 @@ export interface Report {
   readonly warnings: number;
   /** Errors first. */
   readonly findings: readonly Finding[];
+  /** The findings that one of those explains. */
+  readonly consequences: readonly Finding[];
   readonly unchecked: readonly (Unchecked & { readonly checks: readonly string[] })[];
   /** The checks that ran in full and found nothing. */
   readonly passed: readonly string[];
@@ -24,6 +26,11 @@ export interface Report {
   /** The ages of the last backups. Absent without `tenure.backup`. */
   readonly backups?: string;
 }
+
+export const allFindings = ({ findings, consequences }: Report): Finding[] => [
+  ...findings,
+  ...consequences,
+];
 
 /** As errors, these prevent a failover and are the likely cause of other findings. */
 const isEtcdOutage = ({ id }: Finding): boolean => id === 'etcd.unreachable' || id === 'etcd.alarm';
@@ -67,7 +74,7 @@ export function examine(facts: Facts): Report {
         });
     }
   }
-  const all = withSlownessJoined(facts, [...findings.values()]);
+  const { causes: all, consequences } = byCause(facts, [...findings.values()]);
   const errors = all.filter(({ severity }) => severity === 'error');
   const warnings = all.filter(({ severity }) => severity === 'warning');
   const cause = isLockedOut(facts) ? 'certificates.locked-out' : 'etcd.no-quorum';
@@ -75,12 +82,13 @@ export function examine(facts: Facts): Report {
   const outages = errors.filter(isEtcdOutage);
   const isSlow = all.some(({ id }) => id === SLOW);
   const holds = (check: string): boolean =>
-    check !== 'failover' || (outages.length === 0 && !isSlow);
+    check !== 'failover' || (outages.length + causes.length === 0 && !isSlow);
   return {
     cluster: facts.scope,
     errors: errors.length,
     warnings: warnings.length,
     findings: [...new Set([...causes, ...outages, ...errors]), ...warnings],
+    consequences,
     unchecked: [...unchecked.values()],
     passed: passed.filter(holds),
     partlyPassed: partlyPassed.filter(holds),

@@ -4,7 +4,12 @@ import type { Known } from '../core/model/known.ts';
 import type { LogicalSlot } from '../core/model/settings.ts';
 import { parseTags, staysOutOfRace } from '../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
-import type { Diagnostics, EtcdEndpointFacts } from '../protocol/diagnostics.ts';
+import type {
+  Diagnostics,
+  EtcdEndpointFacts,
+  OwnLoginFacts,
+  OwnRoles,
+} from '../protocol/diagnostics.ts';
 import type { Finding, Step } from '../protocol/health.ts';
 import type { MachineReport } from '../protocol/machine-services.ts';
 
@@ -81,6 +86,15 @@ export interface RotationFacts {
   /** The command that continues it. */
   readonly unfinished: string | null;
   readonly lockedOut: readonly { readonly name: string; readonly remedy: string }[];
+  /** Absent on a witness. */
+  readonly passwords?: PasswordFacts | undefined;
+}
+
+export interface PasswordFacts {
+  /** The roles whose passwords a rotation replaces. */
+  readonly roles: readonly string[];
+  /** passwords.yml has the password that the daemon has for the superuser. */
+  readonly superuserInFile: boolean;
 }
 
 export const step = (text: string, command: string | null = null): Step => ({ text, command });
@@ -130,6 +144,18 @@ export function problemsOf({ status }: Facts, name: string, kind: string): strin
 export function diagnosticsOf({ members }: Facts, name: string): Diagnostics | undefined {
   const found = members.find((member) => member.name === name)?.diagnostics;
   return found?.known ? found.value : undefined;
+}
+
+export function ownLoginOf(facts: Facts, name: string): OwnLoginFacts | undefined {
+  const found = diagnosticsOf(facts, name)?.ownLogin;
+  return found?.known ? found.value : undefined;
+}
+
+/** Tenure's roles on that member, or else on another. A standby may not have replayed a change yet. */
+export function catalogOf(facts: Facts, name: string): OwnRoles | undefined {
+  return [name, leaderOf(facts) ?? name, ...facts.members.map((one) => one.name)]
+    .map((member) => diagnosticsOf(facts, member)?.ownRoles)
+    .find((found) => found?.known === true)?.value;
 }
 
 /** Why the member's daemon gave no answer. Null: it answered, if only with a refusal. */

@@ -1,8 +1,19 @@
 /** Builds commands for the operator to paste. Every name is quoted for SQL, libpq, YAML and the shell as needed. */
 
+import { dirname, join, resolve } from 'node:path';
 import { asUser, sudo } from '../base/system-commands.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
-import { diagnosticsOf, type Facts, type Finding, type Step, statusOf, step } from './facts.ts';
+import {
+  catalogOf,
+  diagnosticsOf,
+  type Facts,
+  type Finding,
+  ownLoginOf,
+  type Step,
+  statusOf,
+  step,
+} from './facts.ts';
+import { admits } from './hba-verdict.ts';
 
 export function shell(...words: readonly string[]): string {
   return words.map(shellWord).join(' ');
@@ -29,16 +40,36 @@ const needsSudo = ({ services, options }: Facts): boolean =>
 
 const PRIVILEGED = /^(tenurectl|systemctl|journalctl|sed) /;
 
-/** Adds sudo to the commands of a remedy that need it on this machine. */
+/** These commands find the machine's files by `--root`, and not by `-c`. */
+const TAKES_ROOT = /^(sudo )?tenurectl (rotate|migrate-config|connection|member (list|remove))\b/;
+
+/** The directory of the machine's files, as the option `-c` of this run names it. */
+export function filesOf({ options }: Facts): string | undefined {
+  return options[0] === '-c' ? dirname(resolve(options[1] ?? '')) : undefined;
+}
+
+/** Adds what the commands of a remedy need on this machine: sudo, or its `--root`. */
 export function withSudo(facts: Facts, finding: Finding): Finding {
-  if (!needsSudo(facts)) return finding;
+  const root = facts.services && /^(.+)\/etc\/tenure$/.exec(filesOf(facts) ?? '')?.[1];
+  const completed = (command: string): string => {
+    if (root && TAKES_ROOT.test(command)) return `${command} ${shell('--root', root)}`;
+    return needsSudo(facts) && PRIVILEGED.test(command) ? sudo(command) : command;
+  };
   const remedy = finding.remedy.map(({ text, command }) =>
-    step(text, command && PRIVILEGED.test(command) ? sudo(command) : command),
+    step(text, command && completed(command)),
   );
   return { ...finding, remedy };
 }
 
-const WITH_PASSWORD = `PGPASSWORD=$(${sudo('awk')} '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml)`;
+function withPassword(facts: Facts): string {
+  const folder = filesOf(facts);
+  const awk = shell(
+    'awk',
+    '/^superuser:/ { print $2 }',
+    join(folder ?? '/etc/tenure', 'passwords.yml'),
+  );
+  return `PGPASSWORD=$(${folder === undefined ? sudo(awk) : awk})`;
+}
 
 export function tenurectl(
   facts: Facts,
@@ -68,30 +99,61 @@ export function addressOptions(facts: Facts, member: string): string[] {
   return host && port ? ['-h', host, '-p', String(port)] : [];
 }
 
-/** As the superuser, over the member's published address. */
+/** Whether the printed command could not log in as the superuser over the network. */
+function needsSocket(facts: Facts, member: string, user: string, database: string): boolean {
+  const { role, host, resources } = statusOf(facts, member) ?? {};
+  // Such a primary admits the superuser only through its socket.
+  if (role === 'primary' && resources?.reserve?.refuses === 'clients') return true;
+  if (!ownLoginOf(facts, member)?.host.startsWith('/')) return false;
+  const { hba } = diagnosticsOf(facts, member) ?? {};
+  const isRejected = (ssl: boolean): boolean =>
+    hba?.known === true &&
+    admits(hba.value.rules, { database, user, address: host ?? '', ssl }) === false;
+  const found = catalogOf(facts, member)?.roles.find(({ name }) => name === user);
+  return (
+    (isRejected(true) && isRejected(false)) ||
+    found?.expired === true ||
+    found?.hasConfiguredPassword === false ||
+    (facts.rotation?.known === true && facts.rotation.value?.passwords?.superuserInFile === false)
+  );
+}
+
+/**
+ * As the superuser, over the member's published address if that works, and otherwise on the member itself.
+ * @param settings for PGOPTIONS
+ */
 export function psql(
   facts: Facts,
   member: string,
   statements: readonly string[],
   database?: string,
+  settings?: string,
 ): string {
   const policy = diagnosticsOf(facts, member)?.policy;
-  const name = database ?? policy?.database ?? 'postgres';
+  const catalog = catalogOf(facts, member);
+  const isUnusable = catalog !== undefined && !catalog.database?.allowsConnections;
+  const name = database ?? (isUnusable ? 'template1' : (policy?.database ?? 'postgres'));
   // psql would read such a name as a connection string.
   const target = /[=:]/.test(name) ? `dbname='${name.replace(/['\\]/g, '\\$&')}'` : name;
-  const superuser = policy?.superuser ?? statusOf(facts, member)?.resources?.limits?.superuser;
-  const { role, port, resources } = statusOf(facts, member) ?? {};
-  // Such a primary admits the superuser only through its socket.
-  const isLocal = role === 'primary' && resources?.reserve?.refuses === 'clients';
-  const line = shell(
-    'psql',
-    ...(isLocal ? ['-p', String(port ?? 5432)] : addressOptions(facts, member)),
-    ...['-U', superuser ?? 'postgres', '-d', target],
-    ...(statements.length > 1 ? ['-v', 'ON_ERROR_STOP=1'] : []),
-    ...statements.flatMap((statement) => ['-c', statement]),
-  );
-  if (isLocal) return [...asUser('postgres'), line].join(' ');
-  return needsSudo(facts) ? `${WITH_PASSWORD} ${line}` : line;
+  const { port, resources } = statusOf(facts, member) ?? {};
+  const superuser = policy?.superuser ?? resources?.limits?.superuser ?? 'postgres';
+  const line = (...address: string[]): string =>
+    shell(
+      ...(settings === undefined ? [] : ['env', `PGOPTIONS=${settings}`]),
+      ...['psql', ...address, '-U', superuser, '-d', target],
+      ...(statements.length > 1 ? ['-v', 'ON_ERROR_STOP=1'] : []),
+      ...statements.flatMap((statement) => ['-c', statement]),
+    );
+  if (!needsSocket(facts, member, superuser, name)) {
+    const remote = line(...addressOptions(facts, member));
+    return facts.services ? `${withPassword(facts)} ${remote}` : remote;
+  }
+  const own = ownLoginOf(facts, member);
+  const socket = own?.host.startsWith('/') ? ['-h', own.host] : [];
+  const local = line(...socket, '-p', String(own?.port ?? port ?? 5432));
+  // On another machine, the same command would reach another server.
+  const where = `# on ${shell(member)}`;
+  return [shell(...asUser(own?.account ?? 'postgres')), local, where].join(' ').trim();
 }
 
 export const RELOAD_SQL = 'SELECT pg_reload_conf()';

@@ -7,6 +7,7 @@ import type { PeerChecks } from '../protocol/health-schemas.ts';
 import { explains, isSlowEtcd } from './causes.ts';
 import { kindOf } from './checks/index.ts';
 import type { Evidence } from './evidence.ts';
+import { allFindings } from './examine.ts';
 import { findingKey } from './identity.ts';
 import { explain } from './maintenance.ts';
 import { SLOW } from './slow-members.ts';
@@ -119,7 +120,7 @@ export class Tracker {
   #mayComeFromSlowness({ id }: Finding, { at, evidence }: Observation): boolean {
     const slow =
       at - this.#slowAt < SLOW_BREAK_MS.suspected ||
-      (id.startsWith('etcd.') && evidence.report.findings.some(isSlowEtcd));
+      (id.startsWith('etcd.') && allFindings(evidence.report).some(isSlowEtcd));
     return slow && kindOf(id).passesWhileSlow === true;
   }
 

@@ -105,10 +105,51 @@ const login = () =>
     /** `hba`: rejected by pg_hba.conf. `refused`: by the password, the role or TLS. */
     outcome: z.enum(['accepted', 'hba', 'refused', 'unreachable', 'unknown']),
     error: text(),
+    /** Earlier releases do not report it. */
+    sqlState: text().optional(),
     /** The client address as the target saw it. */
     address: text(),
     /** The certificate that the target presented. */
     certificate: z.object(dates()).nullable(),
+  });
+
+/** How the daemon reaches its own server, and what an operator needs to get in without the network. */
+const ownLogin = () =>
+  z.object({
+    /** An address, or the directory of the socket. */
+    host: z.string(),
+    port: z.number(),
+    /** The operating system's user that runs PostgreSQL. */
+    account: z.string(),
+    dataDir: z.string(),
+    configFile: z.string(),
+    hba: hba().pick({ file: true, key: true }),
+    postgres: z.string(),
+    pgCtl: z.string(),
+  });
+
+const role = () =>
+  z.object({
+    name: z.string(),
+    canLogin: z.boolean(),
+    isSuperuser: z.boolean(),
+    replicates: z.boolean(),
+    expired: z.boolean(),
+    connectionLimit: z.number(),
+    /** To `postgresql.database`. */
+    mayConnect: z.boolean(),
+    /** Null: this member has no password for it, or cannot compare it. */
+    hasConfiguredPassword: z.boolean().nullable(),
+    /** Those of `ALTER ROLE` and `ALTER DATABASE` that can make a login fail. */
+    settings: z.array(z.object({ name: z.string(), ofRole: z.boolean(), inDatabase: z.boolean() })),
+  });
+
+const ownRoles = () =>
+  z.object({
+    /** `postgresql.database`. Null: it does not exist. */
+    database: z.object({ allowsConnections: z.boolean() }).nullable(),
+    /** Those that exist, of `postgresql.authentication` and `tenure.poolers`. */
+    roles: z.array(role()),
   });
 
 const endpoint = () =>
@@ -237,14 +278,15 @@ const copies = () =>
     failedPrograms: z.array(z.object({ name: z.string(), error: z.string() })),
   });
 
+const certificate = () =>
+  z.object({
+    /** The setting that names the file. */
+    setting: z.string(),
+    ...dates(),
+  });
+
 export function diagnosticsSchema() {
-  const certificates = z.array(
-    z.object({
-      /** The setting that names the file. */
-      setting: z.string(),
-      ...dates(),
-    }),
-  );
+  const certificates = z.array(certificate());
   const mismatch = z.object({ database: z.string(), recorded: z.string(), actual: z.string() });
   return z.object({
     scope: z.string(),
@@ -268,6 +310,9 @@ export function diagnosticsSchema() {
     access: access().optional(),
     /** From this member to every other one. */
     logins: known(z.array(login())),
+    /** Earlier releases report neither. */
+    ownLogin: known(ownLogin()).optional(),
+    ownRoles: known(ownRoles()).optional(),
     rewind: known(
       z.object({
         installed: z.boolean(),
@@ -323,6 +368,9 @@ export type CommitSettingFacts = Parsed<typeof commitSettings>;
 export type HbaFacts = Parsed<typeof hba>;
 export type HbaRule = HbaFacts['rules'][number];
 export type LoginAttempt = Parsed<typeof login>;
+export type OwnLoginFacts = Parsed<typeof ownLogin>;
+export type OwnRoles = Parsed<typeof ownRoles>;
+export type RoleFacts = Parsed<typeof role>;
 export type RewindFacts = ValueOf<Diagnostics['rewind']>;
 export type CopyFacts = Parsed<typeof copies>;
 export type InaccessibleFile = CopyFacts['inaccessible'][number];

@@ -17,7 +17,27 @@ export async function doctorOn(node: Node): Promise<DoctorReport> {
   return JSON.parse((await ctlOn(node, 'doctor', '-f', 'json')).stdout);
 }
 
-export async function typeRemedies(findings: readonly Finding[]): Promise<void> {
-  for (const { command } of findings.flatMap(({ remedy }) => remedy))
-    if (command !== null) await execa('bash', ['-c', command], options());
+/** The lab's servers all run as the tests' own user. */
+const SUDO = 'sudo() { if [ "$1" = -u ]; then shift 2; fi; "$@"; }';
+
+/**
+ * Runs every printed command as it stands. It confirms each question, or takes its default.
+ * @param more `password` is for psql's \password, which reads the input if it has no terminal
+ */
+export async function typeRemedies(
+  findings: readonly Finding[],
+  more: { readonly password?: string; readonly env?: Readonly<Record<string, string>> } = {},
+): Promise<void> {
+  const env = { ...options().env, ...more.env };
+  for (const { command } of findings.flatMap(({ remedy }) => remedy)) {
+    if (command === null) continue;
+    const running = execa('bash', ['-c', `${SUDO}\n${command}`], { env, detached: true });
+    if (command.includes('\\password')) running.stdin.end(`${more.password}\n`.repeat(2));
+    else
+      running.stdout.on('data', (text) => {
+        if (`${text}`.endsWith(']: '))
+          running.stdin.write(`${text}`.endsWith('N]: ') ? 'y\n' : '\n');
+      });
+    await running;
+  }
 }

@@ -15,6 +15,7 @@ import { canMount, OWN_MOUNTS } from '../machines/small-disks.ts';
 import { CHECKOUT, Lab, SCALED_TIME, waitFor } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
 import { ask, healthOn } from './machine-api.ts';
+import { faultsOn, refusedLogins } from './refused-logins.ts';
 
 const DEADLINE_MS = 90_000;
 const SOON = { timeout: DEADLINE_MS, interval: 500 };
@@ -89,10 +90,16 @@ describe('the machines of init', { timeout: 300_000 }, () => {
     await client.end();
   });
 
+  describe("refused logins of Tenure's roles", () => refusedLogins(() => [db1, db2]));
+
   it('names each stopped service', async () => {
     await db2.stop('bin/tenure', 'tenure-pgbouncer', 'haproxy', 'tenure-etcd');
     const units = ['tenure@main', 'tenure-pgbouncer', 'tenure-haproxy', 'tenure-etcd'];
-    await startAsPrinted(db2, await finds(...units.map((unit) => `services.stopped db2 ${unit}`)));
+    const report = await finds(...units.map((unit) => `services.stopped db2 ${unit}`));
+    const others = async () =>
+      (await faultsOn(db1)).flatMap(({ id }) => (id === 'services.stopped' ? [] : id));
+    await expect.poll(others, SOON).toEqual(['failover.no-candidate']);
+    await startAsPrinted(db2, report);
   });
 
   it("finds a witness's certificate that nothing renews", async () => {
@@ -154,13 +161,25 @@ describe('the machines of init', { timeout: 300_000 }, () => {
           'The cluster would survive the loss of any one machine, and lose no synchronous commit.',
         );
       await db2.powerOff();
-      await expect.poll(finding('etcd.voter-down'), SOON).toMatchObject({ subject: 'db2' });
-      expect(await resilience()).toContain('would not survive the loss of db1');
+      await expect.poll(resilience, SOON).toContain('would not survive the loss of db1');
+    });
+
+    it('its daemon, voter and PgBouncer are one finding', async () => {
+      const found = async () => (await faultsOn(db1)).map(({ id, impact }) => ({ id, impact }));
+      await expect.poll(found, SOON).toMatchObject([
+        { id: 'failover.no-candidate' },
+        {
+          id: 'failover.member-down',
+          impact: expect.stringContaining('etcd.unreachable, etcd.voter-down, poolers.unreachable'),
+        },
+      ]);
+      await expect.poll(finding('failover.member-down'), SOON).toBeDefined();
+      expect(await finding('etcd.voter-down')()).toBeUndefined();
     });
 
     it("doctor's etcdctl command logs in to etcd", async () => {
       const { remedy } =
-        (await db1.doctor()).findings.find(({ id }) => id === 'etcd.unreachable') ?? {};
+        (await db1.doctor()).consequences.find(({ id }) => id === 'etcd.unreachable') ?? {};
       const command = `${remedy?.find((one) => one.command)?.command}`.replace(
         db2.address,
         db1.address,

@@ -113,7 +113,7 @@ it('raises a frozen member as down once its lease has expired', () => {
   expect(daemon.sees(30, expired)).toEqual(['failover.no-candidate', 'failover.member-down']);
 });
 
-it("raises a dead machine's member and voter, but not each request to it", () => {
+it("raises a dead machine's member, but neither its voter nor each request to it", () => {
   const voters = [{ name: 'n2', host: '10.0.0.2', healthy: false, drained: false }];
   const dead: Changes = {
     n1: {
@@ -127,11 +127,7 @@ it("raises a dead machine's member and voter, but not each request to it", () =>
       takeover: { afterMs: 1, obstacle: 'the leader n1 has no synchronous standby' },
     },
   };
-  expect(new Daemon().sees(120, dead)).toEqual([
-    'failover.no-candidate',
-    'etcd.voter-down',
-    'failover.member-down',
-  ]);
+  expect(new Daemon().sees(120, dead)).toEqual(['failover.no-candidate', 'failover.member-down']);
 });
 
 it('raises one finding for a mismatch in many databases, which doctor lists one by one', () => {

@@ -2,7 +2,7 @@
 
 import { contradictionOf } from '../../health/contradictions.ts';
 import { belongsTo } from '../../health/crowds.ts';
-import { examine, type Report } from '../../health/examine.ts';
+import { allFindings, examine, type Report } from '../../health/examine.ts';
 import { diagnosticsOf, type Facts, leaderOf } from '../../health/facts.ts';
 import { checkOf, findingKey } from '../../health/identity.ts';
 import { explain, maintenanceIn } from '../../health/maintenance.ts';
@@ -36,7 +36,7 @@ export function examineWithHistory(facts: Facts): DoctorReport {
       ...(silenced && { silenced }),
     };
   });
-  for (const finding of own) tracked.delete(findingKey(finding));
+  for (const finding of allFindings(report)) tracked.delete(findingKey(finding));
   const added = [...tracked.values()]
     .filter((finding) => couldMiss(facts, report, finding))
     .map((finding) => withPossibleSteps(facts, finding));

@@ -33,11 +33,15 @@ export function* checkConnections(facts: Facts): Results {
     for (const proxy of health?.proxies ?? []) yield* checkProxy(name, proxy);
 }
 
-function* checkServer(facts: Facts, { name, server, resources, stale }: MemberStatus): Results {
-  const endIdle = step(
-    `Close the idle sessions on ${name}; their clients have to connect again`,
-    psql(facts, name, [`${END_IDLE} = 'idle'`]),
+export function endIdleSessions(facts: Facts, member: string): Step {
+  return step(
+    `Close the idle sessions on ${member}; their clients have to connect again`,
+    psql(facts, member, [`${END_IDLE} = 'idle'`]),
   );
+}
+
+function* checkServer(facts: Facts, { name, server, resources, stale }: MemberStatus): Results {
+  const endIdle = endIdleSessions(facts, name);
   const lasting = step(
     "Make the applications' pools smaller, use PgBouncer, or raise max_connections, which needs a restart.",
   );

@@ -1,5 +1,4 @@
 /** Whether every member could log in to every other one as its primary, and whether clients would find the same rules there. */
-import { isIP } from 'node:net';
 import type { Diagnostics, HbaFacts, LoginAttempt } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
@@ -10,32 +9,32 @@ import {
   need,
   ownTimeout,
   type Results,
-  type Step,
   settingOf,
   statusOf,
   step,
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { admits, anyOf, ruleText } from '../hba-verdict.ts';
+import { neededLogins, refusalOf } from '../login-causes.ts';
+import { addressOptions, psql, shell, unify } from '../remedies.ts';
+import { checkAccess, checkProxies } from './access.ts';
 import {
-  editConfig,
-  editLocalFile,
-  identifier,
-  psql,
-  RELOAD_SQL,
-  shell,
-  unify,
-} from '../remedies.ts';
-import { checkAccess, checkProxies, listAddress } from './access.ts';
+  admitMembers,
+  clientAddress,
+  editRules,
+  type Rejection,
+  sharedKey,
+} from './hba-remedies.ts';
+import { checkOwnLogins } from './logins.ts';
 
 export const HBA_FINDINGS: FindingKinds = {
   'hba.fast-forward-rejected': { needs: 'login' },
   'hba.invalid': {},
   'hba.key-ignored': { cluster: true },
-  'hba.login-failed': { needs: 'login', endangersFailover: true },
+  'hba.login-failed': { needs: 'login', endangersFailover: true, workedOnBy: ['rotate'] },
   'hba.networks-not-enforced': {},
   'hba.replication-rejected': { needs: 'login', endangersFailover: true },
-  'hba.rewind-rejected': { needs: 'login' },
+  'hba.rewind-rejected': { needs: 'login', endangersFailover: true },
   'hba.rules-differ': { publicProblem: "The pg_hba rules differ from another member's." },
   'hba.session-excluded': { publicProblem: 'A session comes from outside tenure.client_networks.' },
   'hba.unreachable': { passes: 'always', causedBy: 'server-away', isRequest: true },
@@ -50,10 +49,12 @@ const SHOWN = 5;
 
 export function* checkHba(facts: Facts): Results {
   yield* checkProxies(facts);
+  yield* checkOwnLogins(facts);
   const compared: Rules[] = [];
+  const rejections: Rejection[] = [];
   for (const member of yield* diagnosed(facts)) {
     const { name } = member;
-    yield* checkLogins(facts, member);
+    rejections.push(...(yield* checkLogins(facts, member)));
     const hba = yield* need(name, member.hba);
     if (hba === null) continue;
     yield* checkAccess(facts, name, hba);
@@ -84,6 +85,7 @@ export function* checkHba(facts: Facts): Results {
     else if (mayBePrimary(facts, name))
       compared.push({ name, lines: clientRules(facts, member, hba) });
   }
+  yield* reportRejections(facts, rejections);
   const reference = referenceAmong(compared);
   if (reference) for (const rules of compared) yield* compareRules(facts, reference, rules);
 }
@@ -100,26 +102,26 @@ function referenceAmong(all: readonly Rules[]): Rules | undefined {
   return all.toSorted((a, b) => rejects(b) - rejects(a) || members(b) - members(a))[0];
 }
 
-function* checkLogins(facts: Facts, source: Diagnostics): Results {
+function* checkLogins(facts: Facts, source: Diagnostics): Results<Rejection[]> {
   const logins = yield* need(source.name, source.logins);
-  if (logins === null) return;
+  const rejections: Rejection[] = [];
+  if (logins === null) return rejections;
   for (const { name } of facts.members) {
     if (name === source.name) continue;
     const tried = logins.filter(({ target }) => target === name);
-    if (!mayBePrimary(facts, name)) {
-      yield* checkFastForward(facts, source, tried);
-      continue;
-    }
-    if (tried.length === 0)
+    if (!mayBePrimary(facts, name)) yield* checkFastForward(facts, source, tried);
+    else if (tried.length === 0)
       yield {
         member: name,
         reason: `logins to ${name} were not tested from every member: its PostgreSQL address is unknown there`,
       };
-    const address = tried.find((login) => login.address !== null)?.address ?? null;
-    for (const login of tried)
-      if (login.purpose === 'replication' || source.policy.usePgRewind)
-        yield* checkLogin(facts, source, { ...login, address });
   }
+  for (const needed of neededLogins(facts, source)) {
+    const seen = logins.find(({ target, address }) => target === needed.target && address !== null);
+    const login = { ...needed, address: seen?.address ?? null };
+    if (yield* checkLogin(facts, source, login)) rejections.push({ source, login });
+  }
+  return rejections;
 }
 
 /** A member that is never promoted may still be the only one with WAL that a candidate needs. */
@@ -137,41 +139,43 @@ function* checkFastForward(
     member: login.target,
     problem: `pg_hba.conf of ${login.target} rejects the replication login of ${login.user} from ${source.name}.`,
     impact: `If ${login.target} is ahead in a failover, ${source.name} cannot fetch the missing WAL from it.`,
-    remedy: addRule(facts, source, login),
+    remedy: admitMembers(facts, login.target, [{ source, login }]),
   };
 }
 
-function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Results {
-  const { target, purpose, outcome, user, error } = login;
-  const hba = hbaOf(facts, target);
-  const what = `${purpose} login of ${user} from ${source.name}`;
-  const impact = `With ${target} as the primary, ${source.name} cannot ${purpose === 'rewind' ? 'be rewound to rejoin the cluster' : 'connect to stream WAL'}.`;
-  if (outcome === 'unknown' || (outcome === 'unreachable' && !statusOf(facts, target)?.server))
-    return yield { member: target, reason: `logins to it could not be tried: ${error}` };
-  if (outcome === 'unreachable')
-    return yield ownTimeout(source, error) ?? {
+const loginText = ({ purpose, user }: LoginAttempt, from: string): string =>
+  `${purpose} login of ${user} from ${from}`;
+
+const impactOf = ({ purpose }: LoginAttempt, primary: string, standby: string): string =>
+  `With ${primary} as the primary, ${standby} cannot ${purpose === 'rewind' ? 'be rewound to rejoin the cluster' : 'connect to stream WAL'}.`;
+
+/** @returns whether the target's rules as the primary reject it */
+function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Results<boolean> {
+  const { target, outcome, error } = login;
+  const what = loginText(login, source.name);
+  if (refusalOf(facts, source, login) !== null) return false;
+  if (outcome === 'unknown' || (outcome === 'unreachable' && !statusOf(facts, target)?.server)) {
+    yield { member: target, reason: `logins to it could not be tried: ${error}` };
+    return false;
+  }
+  if (outcome === 'unreachable') {
+    yield ownTimeout(source, error) ?? {
       id: 'hba.unreachable',
       subject: source.name,
       severity: 'warning',
       member: target,
       problem: `The ${what} gets no answer: ${error}`,
-      impact,
+      impact: impactOf(login, target, source.name),
       remedy: [
         step(
           `Check the firewall, postgresql.listen and postgresql.connect_address of ${target}, and test from ${source.name}`,
-          psql(facts, target, ['SELECT 1']),
+          shell('pg_isready', ...addressOptions(facts, target)),
         ),
       ],
     };
-  if (outcome === 'refused')
-    return yield {
-      id: 'hba.login-failed',
-      severity: 'error',
-      member: target,
-      problem: `The ${what} fails: ${error}`,
-      impact,
-      remedy: repairAccount(facts, source, login),
-    };
+    return false;
+  }
+  const hba = hbaOf(facts, target);
   const predicted = hba ? predict(facts, source, login, hba) : null;
   // A promotion also reloads a file that was edited since the last reload.
   const admitted = hba?.changesOnPromotion
@@ -184,24 +188,39 @@ function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Re
       reason: `only PostgreSQL can tell whether postgresql.${hba?.key} admits the ${what}`,
       permanent: true,
     };
-  else if (!admitted)
+  return admitted === false;
+}
+
+/** One finding for each purpose and set of rules, which the members may share. */
+function* reportRejections(facts: Facts, all: readonly Rejection[]): Results {
+  const keyOf = ({ login: { purpose, target } }: Rejection): string =>
+    JSON.stringify([purpose, sharedKey(facts, target) ?? [target]]);
+  for (const group of Map.groupBy(all, keyOf).values()) {
+    const { login } = group[0] as Rejection;
+    const listed = (nameOf: (one: Rejection) => string): string =>
+      [...new Set(group.map(nameOf))].sort().join(', ');
+    const [targets, sources] = [
+      listed((one) => one.login.target),
+      listed((one) => one.source.name),
+    ];
+    const what = loginText(login, sources);
+    const isOne = targets === login.target;
     yield {
-      id: `hba.${purpose}-rejected`,
+      id: `hba.${login.purpose}-rejected`,
       severity: 'error',
-      member: target,
-      problem: `pg_hba.conf of ${target} ${outcome === 'hba' ? `rejects the ${what}` : `will reject the ${what} once its rules as the primary are loaded`}.`,
-      impact,
-      remedy: addRule(facts, source, login),
+      member: isOne ? login.target : null,
+      problem: `pg_hba.conf of ${targets} ${login.outcome === 'hba' ? `rejects the ${what}` : `will reject the ${what} once its rules as the primary are loaded`}.`,
+      impact: isOne
+        ? impactOf(login, targets, sources)
+        : impactOf(login, 'one of them', 'the others'),
+      remedy: admitMembers(facts, login.target, group),
     };
+  }
 }
 
 function hbaOf(facts: Facts, name: string): HbaFacts | undefined {
   const hba = diagnosticsOf(facts, name)?.hba;
   return hba?.known ? hba.value : undefined;
-}
-
-function clientAddress(facts: Facts, { name }: Diagnostics, { address }: LoginAttempt): string {
-  return address ?? statusOf(facts, name)?.host ?? name;
 }
 
 function predict(
@@ -216,67 +235,9 @@ function predict(
   const database = purpose === 'rewind' ? source.policy.database : null;
   return anyOf(
     ways.map((ssl) =>
-      admits(rules, { database, user, address: clientAddress(facts, source, login), ssl }),
+      admits(rules, { database, user, address: clientAddress(facts, { source, login }), ssl }),
     ),
   );
-}
-
-function repairAccount(
-  facts: Facts,
-  { name }: Diagnostics,
-  { user, purpose, target }: LoginAttempt,
-): Step[] {
-  const primary = leaderOf(facts) ?? target;
-  return [
-    editLocalFile(
-      facts,
-      name,
-      `correct the password and TLS options of ${user} under postgresql.authentication`,
-    ),
-    step(
-      `Or, if the role lacks an attribute, add it on ${primary}`,
-      psql(facts, primary, [
-        `ALTER ROLE ${identifier(user)} LOGIN${purpose === 'replication' ? ' REPLICATION' : ''}`,
-      ]),
-    ),
-  ];
-}
-
-function addRule(facts: Facts, source: Diagnostics, login: LoginAttempt): Step[] {
-  const { target, purpose, user, sslmode, hasPassword } = login;
-  const address = clientAddress(facts, source, login);
-  const listing = isIP(address) === 0 ? null : listAddress(facts, address);
-  if (listing !== null) return [listing];
-  const tls = /^(require|verify)/.test(sslmode);
-  const passwordMethod =
-    settingOf(source, 'password_encryption') === 'md5' ? 'md5' : 'scram-sha-256';
-  const line = [
-    tls ? 'hostssl' : 'host',
-    purpose === 'rewind' ? identifier(source.policy.database) : 'replication',
-    identifier(user),
-    isIP(address) === 0 ? identifier(address) : `${address}/${isIP(address) === 4 ? 32 : 128}`,
-    tls && !hasPassword ? 'cert' : passwordMethod,
-  ].join(' ');
-  const hba = hbaOf(facts, target);
-  if (hba?.key !== null || /\p{Cc}/u.test(line))
-    return [editRules(facts, target, `put the rule [${line}] first`)];
-  return [
-    step(
-      `On ${target}, add the rule`,
-      shell('sed', '-i', '--follow-symlinks', `1i ${line.replaceAll('\\', '\\\\')}`, hba.file),
-    ),
-    step('Reload', psql(facts, target, [RELOAD_SQL])),
-  ];
-}
-
-/** The change belongs where the rules come from, or the daemon overwrites it. */
-function editRules(facts: Facts, name: string, change: string): Step {
-  const { key, file = 'postgresql.pg_hba, or else pg_hba.conf,' } = hbaOf(facts, name) ?? {};
-  if (!key)
-    return step(`In ${file} on ${name}, ${change}; then reload`, psql(facts, name, [RELOAD_SQL]));
-  if (diagnosticsOf(facts, name)?.policy.localKeys.includes(key))
-    return editLocalFile(facts, name, `under postgresql.${key}, ${change}`);
-  return step(`Under postgresql.${key}, ${change}`, editConfig(facts));
 }
 
 interface Rules {

@@ -3,13 +3,15 @@ import { readFile } from 'node:fs/promises';
 import { Agent } from 'node:https';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import type { Facts, OwnEtcdFacts } from '../../health/facts.ts';
+import type { Facts, OwnEtcdFacts, PasswordFacts } from '../../health/facts.ts';
 import { type ServiceReport, serviceReportSchema } from '../../protocol/machine-services.ts';
 import { revokesLiveLeases } from '../etcd/versions.ts';
 import type { Layout } from '../layout.ts';
+import { inspectPasswords } from '../postgres/role-passwords.ts';
 import { post, readTls } from '../protocol.ts';
 import { failedReport } from '../services-client.ts';
 import { knownVoters, type Machine, readMachine } from '../settings.ts';
+import { stampOf } from '../system/file-stamp.ts';
 import { type Overview, overviewSchema } from './overview.ts';
 
 const ANSWER_MS = 4000;
@@ -30,6 +32,8 @@ export class MachineFacts {
   #listed: Overview['machines'] = [];
   #client: { readonly machine: Machine; readonly agent: Agent; readonly files: string } | null =
     null;
+  #passwords: PasswordFacts | undefined;
+  #passwordsStamp = '';
   #why = 'no tenure-machine has reported on the cluster';
 
   constructor(layout: Layout) {
@@ -52,7 +56,9 @@ export class MachineFacts {
       services:
         machine && reports.length === machines.length ? { known: true, value: reports } : unknown,
       ownEtcd: own === undefined ? unknown : { known: true, value: own },
-      rotation: overview?.rotation ? { known: true, value: overview.rotation } : unknown,
+      rotation: overview?.rotation
+        ? { known: true, value: { ...overview.rotation, passwords: this.#passwords } }
+        : unknown,
     };
   }
 
@@ -60,6 +66,7 @@ export class MachineFacts {
   async refresh(): Promise<void> {
     try {
       const { machine, agent } = await this.#connect();
+      await this.#readPasswords(machine);
       const addresses = this.#machines(machine).map(({ address }) => address);
       for (const address of this.#answers.keys())
         if (!addresses.includes(address)) this.#answers.delete(address);
@@ -79,6 +86,15 @@ export class MachineFacts {
     this.#client?.agent.destroy();
     this.#client = { machine, files, agent: new Agent({ ...tls, keepAlive: true }) };
     return this.#client;
+  }
+
+  /** Only after a change, because parsing main.yml in every round would be a good part of the idle cost. */
+  async #readPasswords(machine: Machine): Promise<void> {
+    const { passwords, tenure } = this.#layout;
+    const stamp = stampOf([passwords, tenure]);
+    if (stamp === this.#passwordsStamp) return;
+    this.#passwords = await inspectPasswords(machine);
+    this.#passwordsStamp = stamp;
   }
 
   async #ask({ ports }: Machine, agent: Agent, host: string): Promise<void> {

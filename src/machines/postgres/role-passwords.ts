@@ -1,8 +1,9 @@
 /** Gives Tenure's own roles their passwords. */
 
-import { REWIND_FUNCTIONS } from '../../postgres/sql/roles.ts';
+import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
+import type { PasswordFacts } from '../../health/facts.ts';
 import { PGBOUNCER_ROLE } from '../pgbouncer/config.ts';
-import { type Machine, type Passwords, readPasswords } from '../settings.ts';
+import { type Machine, type Passwords, readDocument, readPasswords } from '../settings.ts';
 import { ensureRole, identifier, literal, type Sql } from './sql.ts';
 
 /** A setting of the rewind role. It is part of the data, so it goes back with the passwords in a restore or rollback. */
@@ -11,6 +12,21 @@ const ROTATION = 'tenure.rotation';
 /** The password of each role. An adopted server's superuser is left out, unless Tenure made its password. */
 export async function rolePasswords(machine: Machine): Promise<Map<string, string>> {
   return passwordsByRole(machine, await readPasswords(machine.layout));
+}
+
+/** For the health checks. Undefined: this machine has no passwords, or they cannot be read. */
+export async function inspectPasswords(machine: Machine): Promise<PasswordFacts | undefined> {
+  if (machine.witness) return undefined;
+  try {
+    const passwords = await readPasswords(machine.layout);
+    const inFile = (await readDocument(machine.layout.passwords))?.get('superuser');
+    return {
+      roles: [...passwordsByRole(machine, passwords).keys()],
+      superuserInFile: inFile !== undefined && inFile === passwords.superuser,
+    };
+  } catch {
+    return undefined;
+  }
 }
 
 export function passwordsByRole(

@@ -2,6 +2,7 @@
 
 import type { RotationFacts } from '../../health/facts.ts';
 import { withCluster } from '../cluster.ts';
+import { inspectPasswords } from '../postgres/role-passwords.ts';
 import type { Registry } from '../registry.ts';
 import type { Machine } from '../settings.ts';
 import { rejoinAdvice, whyLockedOut } from './missed.ts';
@@ -33,7 +34,7 @@ export function rotationIn(registry: Registry, machine: Machine): RotationFacts 
 export async function inspectRotation(machine: Machine): Promise<RotationFacts> {
   try {
     const { registry } = await withCluster(machine.layout, (cluster) => cluster.read());
-    return rotationIn(registry, machine);
+    return { ...rotationIn(registry, machine), passwords: await inspectPasswords(machine) };
   } catch (error) {
     if ((await whyLockedOut(machine)) === null) throw error;
     return ownLockout(machine);

@@ -21,7 +21,18 @@ interface FileRules {
   readonly invalid: readonly number[];
 }
 
-export async function readHba({ places, configuration }: Parts, select: Select): Promise<HbaFacts> {
+/** The rules that the daemon writes for a primary, and their key. Both are null if it leaves the file alone. */
+export function primaryRules({ configuration }: Parts): {
+  readonly lines: readonly string[] | null;
+  readonly key: string | null;
+} {
+  const { pgHba, byRole, parameters } = configuration.settings;
+  const lines = parameters.hba_file === undefined ? (byRole?.primary.pgHba ?? pgHba) : null;
+  return { lines, key: lines && (lines === pgHba ? 'pg_hba' : 'pg_hba_primary') };
+}
+
+export async function readHba(parts: Parts, select: Select): Promise<HbaFacts> {
+  const { places, configuration } = parts;
   const { standby, file, rules, invalid } = await select<FileRules>(`
     SELECT pg_is_in_recovery() AS standby, current_setting('hba_file') AS file,
       coalesce(json_agg(json_build_object('type', type, 'databases', database, 'users', user_name,
@@ -31,16 +42,16 @@ export async function readHba({ places, configuration }: Parts, select: Select):
     FROM pg_hba_file_rules`);
   if (!standby && (await isGateClosed(places.conf)))
     throw new PostgresError('the client gate is closed, so temporary pg_hba rules are in force');
-  const { pgHba, byRole, parameters, admittedNetworks } = configuration.settings;
+  const { pgHba, byRole, admittedNetworks } = configuration.settings;
   const rejecting = admittedNetworks
     ? parseRules(rejectLinesIn((await readIfThere(file)) ?? ''))
     : [];
-  const asPrimary = parameters.hba_file === undefined ? (byRole?.primary.pgHba ?? pgHba) : null;
+  const { lines: asPrimary, key } = primaryRules(parts);
   const changesOnPromotion =
     standby && asPrimary !== null && !isDeepStrictEqual(asPrimary, byRole?.replica.pgHba ?? pgHba);
   return {
     file,
-    key: asPrimary && (asPrimary === pgHba ? 'pg_hba' : 'pg_hba_primary'),
+    key,
     changesOnPromotion,
     rules: changesOnPromotion
       ? [...rejecting, ...parseRules(asPrimary)]

@@ -56,7 +56,8 @@ export async function tryLogin(
     const outcome = outcomeOf(thrown);
     const address =
       outcome === 'hba' ? error.match(/[\da-f.:]+/g)?.find((word) => isIP(word) !== 0) : null;
-    return { ...login, outcome, error, address: address ?? null, certificate: null };
+    const failure = { outcome, error, sqlState: sqlState(thrown) };
+    return { ...login, ...failure, address: address ?? null, certificate: null };
   } finally {
     session.close();
   }

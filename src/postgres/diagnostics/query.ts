@@ -1,6 +1,7 @@
-/** Queries for diagnostics, which never use the HA loop's session. */
+/** Queries for diagnostics, on sessions of their own. */
 import type { Parts } from '../parts.ts';
 import { localSession } from '../sql/local-session.ts';
+import type { Session } from '../sql/session.ts';
 
 const LOGIN_MS = 3000;
 const QUERY_MS = 4000;
@@ -15,19 +16,21 @@ export function diagnosticsSession(
 ): { readonly select: Select; loginError(): Promise<unknown>; close(): void } {
   const session = localSession(parts, () => undefined, SETTINGS, database);
   return {
-    select: async (sql) => {
-      const [row] = await session.query(
-        `SELECT to_json(q)::text AS json FROM (${sql}) q`,
-        QUERY_MS,
-        { patienceMs: LOGIN_MS },
-      );
-      return JSON.parse(row?.json ?? '');
-    },
+    select: selectOn(session),
     loginError: () =>
       session.connect({ patienceMs: LOGIN_MS }).then(
         () => null,
         (error: unknown) => error,
       ),
     close: () => session.close(),
+  };
+}
+
+export function selectOn(session: Session): Select {
+  return async (sql) => {
+    const [row] = await session.query(`SELECT to_json(q)::text AS json FROM (${sql}) q`, QUERY_MS, {
+      patienceMs: LOGIN_MS,
+    });
+    return JSON.parse(row?.json ?? '');
   };
 }

@@ -6,6 +6,7 @@ import type { Known, Upstream } from '../../core/model/model.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import type { RefusedCheck } from '../../protocol/refusals.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
+import type { Credentials } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import { failedLogin, refusalOfCheck, serverError } from '../sql/server-errors.ts';
 import type { Row } from '../sql/session.ts';
@@ -15,6 +16,7 @@ import { readHba } from './hba-rules.ts';
 import { readLogicalSlots } from './logical-slots.ts';
 import { tryLogin } from './logins.ts';
 import { NamedCollations, readMismatches } from './named-collations.ts';
+import { readOwnLogin, readOwnRoles } from './own-roles.ts';
 import { diagnosticsSession } from './query.ts';
 import {
   readArchive,
@@ -49,6 +51,8 @@ type ServerDiagnostics = Pick<
   | 'archive'
   | 'postgresCertificates'
   | 'logins'
+  | 'ownLogin'
+  | 'ownRoles'
   | 'logicalSlots'
   | 'copies'
   | 'failedLogin'
@@ -74,11 +78,17 @@ export class DiagnosticsReader {
   }
 
   /** Waits for a read in progress. Never rejects. */
-  read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
-    return this.#inTurn(() => this.#read(others));
+  read(
+    others: readonly Upstream[],
+    poolerUsers: readonly Credentials[] = [],
+  ): Promise<ServerDiagnostics> {
+    return this.#inTurn(() => this.#read(others, poolerUsers));
   }
 
-  async #read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
+  async #read(
+    others: readonly Upstream[],
+    poolerUsers: readonly Credentials[],
+  ): Promise<ServerDiagnostics> {
     const parts = this.#parts;
     const inTurn = staggered(parts.clock, SPREAD_MS / (2 * others.length));
     const { select, loginError, close } = diagnosticsSession(parts);
@@ -92,6 +102,8 @@ export class DiagnosticsReader {
         }),
       );
     const [
+      ownLogin,
+      ownRoles,
       settings,
       commitSettings,
       hba,
@@ -105,6 +117,8 @@ export class DiagnosticsReader {
       copies,
       error,
     ] = await Promise.all([
+      this.#part('own login', () => readOwnLogin(parts)),
+      this.#part('own roles', () => readOwnRoles(parts, select, poolerUsers)),
       part('settings', () => readSettings(parts, select)),
       part('commit settings', () => readCommitSettings(select)),
       part('pg_hba', () => readHba(parts, select)),
@@ -128,6 +142,8 @@ export class DiagnosticsReader {
     close();
     const failed = serverError(error) && failedLogin(parts.options.superuser.username, error);
     return {
+      ownLogin,
+      ownRoles,
       settings,
       commitSettings,
       hba,

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { escapeLiteral } from 'pg';
 import { unlessMissing } from '../../base/files.ts';
 import { certificateDates } from '../../base/net/certificates.ts';
+import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
 import type { WalRange } from '../../core/model/archive.ts';
 import type {
   ArchiveFacts,
@@ -16,7 +17,6 @@ import type { ArchiveKeeper } from '../archive/keeper.ts';
 import { timelineOf } from '../archive/wal-files.ts';
 import type { Parts } from '../parts.ts';
 import { pgpassProblem } from '../sql/pgpass-place.ts';
-import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import { readHistory } from '../wal/history.ts';
 import { readHiddenCommitSetting } from './commit-settings.ts';
 import type { Select } from './query.ts';

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { entriesOf } from '../../base/files.ts';
+import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { writeStandbySignal } from '../conf/files.ts';
 import { failureOf, type RunResult } from '../exec/run.ts';
@@ -18,7 +19,6 @@ import {
   saveMemberFiles,
 } from '../provision/member-files.ts';
 import { withSyncfs } from '../provision/syncfs.ts';
-import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './archive.ts';
 import { recoverKeepingWal } from './crash-recovery.ts';

@@ -1,18 +1,11 @@
 /** Creates the database users that the cluster needs. */
 import { escapeIdentifier, escapeLiteral } from 'pg';
+import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
 import type { Credentials, LocalPostgresOptions } from '../options.ts';
 import type { Session } from './session.ts';
 
 /** Timeout for one statement, ms. It may hash a password with many iterations, or wait for a busy disk. */
 const TIMEOUT_MS = 60_000;
-
-/** What pg_rewind calls on its source. */
-export const REWIND_FUNCTIONS = [
-  'pg_ls_dir(text, boolean, boolean)',
-  'pg_stat_file(text, boolean)',
-  'pg_read_binary_file(text)',
-  'pg_read_binary_file(text, bigint, bigint, boolean)',
-] as const;
 
 /**
  * These settings keep passwords out of logs and statistics. Each is sent separately, because all statements of one
