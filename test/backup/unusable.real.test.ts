@@ -1,8 +1,9 @@
 /** No backup restores the present data, and the schedule is off. Each test continues where the previous one ended. */
-import { globSync, rmSync } from 'node:fs';
+import { chmodSync, globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
+import { doctorOn, typeRemedies } from '../health/doctor-on.ts';
 import { flushArchiver } from '../support/lab/archive.ts';
 import { Cluster, Lab, type Node, waitFor } from '../support/lab/index.ts';
 import { CHECKOUT } from '../support/lab/lab.ts';
@@ -60,6 +61,16 @@ async function expectBackupAfter(damage: () => Promise<void> | void): Promise<vo
   });
 }
 
+/** @param removeCause what the remedy asks of the operator */
+async function repairs(id: string, removeCause?: () => void): Promise<void> {
+  const find = async () => (await doctorOn(node)).findings.find((one) => one.id === id);
+  const finding = await waitFor(id, DEADLINE_MS, find);
+  expect(finding.severity).toBe('error');
+  removeCause?.();
+  await typeRemedies([finding]);
+  await expect.poll(find, POLL).toBeUndefined();
+}
+
 beforeAll(async () => {
   lab = Lab.open();
   repository = join(lab.folder, 'repository');
@@ -79,10 +90,19 @@ beforeAll(async () => {
 afterAll(() => lab.close());
 
 it('is an error until the operator takes the first backup', async () => {
-  expect.soft(await ctl('doctor')).toContain('ERROR backup.none-usable');
-  expect(await ctl('backup', 'create')).toContain('created on n1');
+  await repairs('backup.none-usable');
   await expect.poll(status, POLL).toMatchObject({ recovery: { restorable: true } });
   await expect.poll(() => ctl('doctor'), POLL).not.toContain('ERROR backup');
+});
+
+it.each([
+  ['backup.failed', 'create', 'backup/demo'],
+  ['backup.verification-failed', 'verify', 'backup/demo/2*F'],
+])('clears %s with the printed command', async (id, command, pattern) => {
+  const folder = join(repository, globSync(pattern, { cwd: repository }).sort().at(-1) ?? '');
+  chmodSync(folder, command === 'create' ? 0o500 : 0);
+  await ctl('backup', command);
+  await repairs(id, () => chmodSync(folder, 0o750));
 });
 
 it('takes a full backup after a gap', () =>

@@ -97,6 +97,7 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
     await expect.poll(async () => (await weak()).length, { ...SOON, timeout: 30_000 }).toBe(5);
     const found = await weak();
     expect(found[0]).toMatchObject({ id: 'settings.subscription-loses-rows', severity: 'error' });
+    expect(found.at(-1)?.id).toBe('settings.weak-commit');
     await typeRemedies(found);
     await expect.poll(weak, SOON).toEqual([]);
     expect(await primary.query('SELECT subsynccommit FROM pg_subscription')).toEqual([

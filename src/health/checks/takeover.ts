@@ -40,7 +40,8 @@ function* checkTimeouts(facts: Facts, { takeover, ttlMs }: ClusterStatus): Resul
     {
       id: 'failover.no-standby-timeout',
       name: 'standby_timeout',
-      value: '2s',
+      // A shorter one would be a finding itself.
+      value: `${Math.max(2, Math.ceil((takeover?.afterMs ?? 0) / 1000) + 1)}s`,
       impact: `When the last standby is lost, commits wait up to ${ttlMs / 2000} s for it.`,
       cost: 'The primary then continues with one copy of the data sooner',
     },

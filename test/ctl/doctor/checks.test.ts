@@ -12,6 +12,7 @@ import type {
   ServerSetting,
 } from '../../../src/protocol/diagnostics.ts';
 import { NO_REPORT_YET } from '../../../src/protocol/problem-texts.ts';
+import { ADVICE, CHANGES_NOTHING } from '../../health/typed-remedies.ts';
 import {
   type Changes,
   CLIENTS,
@@ -674,8 +675,17 @@ it('prints every privileged command with sudo on the machines of init', () => {
   );
   expect(commands).toContain('sudo tenurectl drain demo n2');
   expect(
-    commands.filter((one) => !/^(sudo (?!sudo)|PGPASSWORD=|pg_basebackup )/.test(one)),
+    commands.filter((one) => !/^(sudo (?!sudo)|PGPASSWORD=|pg_basebackup |pg_isready )/.test(one)),
   ).toEqual([]);
+});
+
+it('prints no repairing command for a finding whose remedy no test has to type', () => {
+  const commands = Object.values(TABLE)
+    .flatMap((rows) => rows.flatMap(([, changes]) => examine(factsWith(changes)).findings))
+    .filter(({ id }) => ADVICE.includes(id))
+    .flatMap(({ remedy }) => remedy.flatMap(({ command }) => command ?? []));
+  expect(commands).toContain('tenurectl why demo');
+  expect(commands.filter((one) => !CHANGES_NOTHING.test(one))).toEqual([]);
 });
 
 it('does not offer a recorded command with shell syntax for pasting', () => {

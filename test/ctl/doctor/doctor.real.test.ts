@@ -1,9 +1,10 @@
 /** The real `tenurectl doctor` on a cluster with TLS everywhere, which is broken and then repaired with the printed commands. */
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Report } from '../../../src/health/examine.ts';
+import { typeRemedies as type } from '../../health/doctor-on.ts';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import {
   Authority,
@@ -14,8 +15,10 @@ import {
   type Node,
   waitFor,
 } from '../../support/lab/index.ts';
+import { ACCOUNTS } from '../../support/lab/postgres.ts';
 
 const DEADLINE_MS = 90_000;
+const QUOTA_BYTES = 4 * 1024 ** 2;
 const TEST_MS = 240_000;
 const authentication = { username: 'operator', password: 'secret' };
 const headers = { authorization: `Basic ${btoa('operator:secret')}` };
@@ -42,6 +45,7 @@ beforeAll(async () => {
   };
   const parameters = {
     ...archive.parameters,
+    max_prepared_transactions: 2,
     ssl: 'on',
     ssl_cert_file: certfile,
     ssl_key_file: keyfile,
@@ -52,12 +56,13 @@ beforeAll(async () => {
     trust: { authority: authority.file },
     etcdOptions: {
       security: { authority: authority.file, server, client: node },
-      arguments: [`--quota-backend-bytes=${4 * 1024 ** 2}`],
+      arguments: [`--quota-backend-bytes=${QUOTA_BYTES}`],
     },
     dcs: { ttl: 30, retry_timeout: 10, postgresql: { parameters } },
     config: {
       restapi: { authentication, certfile, keyfile, cafile: authority.file },
       etcd3: { protocol: 'https', cacert: authority.file, cert: certfile, key: keyfile },
+      bootstrap: { initdb: [{ encoding: 'UTF8' }] },
       postgresql: { pg_hba: undefined },
     },
   });
@@ -99,11 +104,38 @@ function finds(expected: readonly string[], complete = true) {
 }
 
 async function typeRemedies({ findings }: Report, ...ids: string[]): Promise<void> {
-  for (const { command } of findings
-    .filter(({ id }) => ids.includes(id))
-    .flatMap(({ remedy }) => remedy))
-    if (command !== null)
-      await execa('bash', ['-c', command], { env, input: 'y\n', cwd: lab.folder });
+  await type(
+    findings.filter(({ id }) => ids.includes(id)),
+    { env },
+  );
+}
+
+const doctor = async (): Promise<Report> => JSON.parse((await ctl('doctor', '-f', 'json')).stdout);
+
+/** Waits for these findings, types their commands, and sees them clear. @param edit what a remedy asks of the operator */
+async function repairs(ids: readonly string[], edit?: () => void): Promise<void> {
+  const among = (report: Report) =>
+    ids.filter((id) => report.findings.some((one) => one.id === id));
+  const report = await waitFor(`findings [${ids}]`, DEADLINE_MS, async (seen) => {
+    const found = await doctor();
+    seen(`${labels(found)}`);
+    return among(found).length === ids.length && found;
+  });
+  edit?.();
+  await typeRemedies(report, ...ids);
+  await expect.poll(async () => among(await doctor()), { timeout: DEADLINE_MS }).toEqual([]);
+}
+
+function reconfigure(node: Node, changes: Record<string, unknown>): void {
+  node.configure(changes);
+  node.daemon?.signal('SIGHUP');
+}
+
+/** Bypasses the daemon's checks. */
+async function storeConfig(changes: object): Promise<void> {
+  const key = '/service/demo/config';
+  const before = JSON.parse((await cluster.etcd.get(key))?.value ?? '');
+  await cluster.etcd.put(key, JSON.stringify({ ...before, ...changes }));
 }
 
 async function patchConfig(body: object): Promise<void> {
@@ -136,6 +168,122 @@ it(
 );
 
 it(
+  'prints commands that correct the dynamic configuration',
+  async () => {
+    // The next test but one ends it, when it is old enough.
+    await n2.query("BEGIN; PREPARE TRANSACTION 'it''s'");
+    await patchConfig({
+      postgresql: { use_pg_rewind: false },
+      tenure: { takeover_after: '5s', synchronous_cross_zone: true },
+    });
+    await repairs([
+      'rewind.disabled',
+      'failover.no-standby-timeout',
+      'failover.no-hang-timeout',
+      'failover.zone-asynchronous',
+    ]);
+    expect.soft(labels(await doctor())).not.toContain('failover.short-standby-timeout');
+    await patchConfig({ tenure: { standby_timeout: '4s' } });
+    await repairs(['failover.short-standby-timeout', 'failover.zone-missing'], () => {
+      for (const node of [n1, n2]) node.configure({ tags: { zone: node.name } });
+    });
+    reconfigure(n1, { tags: { nofailover: true } });
+    await repairs(['failover.zone-no-candidate', 'failover.no-candidate'], () =>
+      n1.configure({ tags: { nofailover: undefined } }),
+    );
+    await storeConfig({ synchronous_mode: false, tenure: { client_networks: ['192.0.2.0/24'] } });
+    await repairs(['hba.key-ignored']);
+  },
+  TEST_MS,
+);
+
+it(
+  "prints commands that correct a member's own settings",
+  async () => {
+    const hba = join(n1.dataDir, 'pg_hba.conf');
+    const rules = readFileSync(hba);
+    appendFileSync(hba, 'host all stranger all reject\n');
+    await repairs(['hba.rules-differ'], () => {
+      appendFileSync(join(n2.dataDir, 'pg_hba.conf'), 'host all stranger all reject\n');
+    });
+    writeFileSync(join(n2.dataDir, 'pg_hba.conf'), rules);
+    appendFileSync(hba, 'nonsense\n');
+    await repairs(['hba.invalid'], () => writeFileSync(hba, rules));
+
+    await n1.query('ALTER SYSTEM SET full_page_writes = off');
+    const delayed = (recovery_min_apply_delay?: string) => ({
+      recovery_conf: { recovery_min_apply_delay },
+    });
+    const sampled = { authentication: { rewind: { password: 'change-me' } } };
+    reconfigure(n1, {
+      restapi: { authentication: undefined },
+      postgresql: { ...delayed('1ms'), ...sampled },
+    });
+    await repairs(
+      [
+        'rewind.no-full-page-writes',
+        'api.no-password',
+        'api.sample-password',
+        'timing.delayed-candidate',
+      ],
+      () =>
+        n1.configure({
+          restapi: { authentication },
+          postgresql: { authentication: ACCOUNTS },
+          tags: { nofailover: true },
+        }),
+    );
+
+    const authorities = join(lab.folder, 'clients.pem');
+    await execa({
+      cwd: lab.path('tls'),
+    })`openssl x509 -req -days -1 -in node.csr -out ${authorities} -CA ca.pem -CAkey ca.key -set_serial 1`;
+    const trusts = (ssl_ca_file?: string) => ({ parameters: { ssl_ca_file } });
+    reconfigure(n1, {
+      tags: { nofailover: undefined },
+      postgresql: { ...delayed(), ...trusts(authorities) },
+    });
+    await repairs(['certificates.expired'], () => copyFileSync(authority.file, authorities));
+    reconfigure(n1, { postgresql: trusts() });
+
+    expect(await ctl('drain', 'n1', '--force', '--skip-etcd-check')).toMatchObject({ exitCode: 0 });
+    await repairs(['failover.drained']);
+  },
+  TEST_MS,
+);
+
+it(
+  'prints commands that restart members or end sessions',
+  async () => {
+    await patchConfig({ postgresql: { parameters: { wal_log_hints: 'off' } } });
+    await expect
+      .poll(async () => labels(await doctor()), { timeout: DEADLINE_MS })
+      .toEqual(
+        expect.arrayContaining(['n1', 'n2'].map((one) => `settings.pending-restart ${one}`)),
+      );
+    await repairs(['settings.pending-restart']);
+    await repairs(['rewind.no-hints']);
+    await repairs(['transactions.prepared']);
+
+    await n2.query("SELECT pg_create_physical_replication_slot('s' || generate_series(1, 8))");
+    await repairs(['connections.wal-senders', 'slots.near-limit']);
+    await n2.query("SELECT pg_drop_replication_slot('s' || generate_series(1, 8))");
+    if ((await cluster.healthy(DEADLINE_MS)) !== n2) await ctl('switchover', '--force');
+
+    const [{ free = 0 } = {}] = await n2.query(
+      "SELECT current_setting('max_connections')::int - 3 - count(*)::int + 1 AS free FROM pg_stat_activity WHERE backend_type = 'client backend'",
+    );
+    const clients = [];
+    while (clients.length < free) clients.push(await n2.connect());
+    await typeRemedies(await finds(['connections.near-limit n2'], false), 'connections.near-limit');
+    await Promise.all(clients.map((client) => client.end()));
+    await flushArchiver(n2);
+    await finds([]);
+  },
+  TEST_MS,
+);
+
+it(
   'finds many faults at once, shows no secret, and prints remedies that work',
   async () => {
     const hba = join(n1.dataDir, 'pg_hba.conf');
@@ -153,16 +301,8 @@ it(
     );
     await reissue(3);
     await patchConfig({ postgresql: { parameters: { archive_command: 'false secret' } } });
-    const key = '/service/demo/config';
-    await cluster.etcd.put(
-      key,
-      JSON.stringify({
-        ...JSON.parse((await cluster.etcd.get(key))?.value ?? ''),
-        retry_timeout: 30,
-      }),
-    );
-    n1.configure({ restapi: { authentication: undefined } });
-    n1.daemon?.signal('SIGHUP');
+    await storeConfig({ retry_timeout: 30 });
+    reconfigure(n1, { restapi: { authentication: undefined } });
     await n1.query('SELECT pg_reload_conf()');
     await waitFor(
       'the new archive_command',
@@ -245,6 +385,14 @@ it(
     expect(JSON.stringify(findings)).toContain(
       'configuration file of n1, under postgresql.pg_hba_primary',
     );
+    await repairs(['hba.login-failed', 'hba.replication-rejected'], () =>
+      n1.configure({ postgresql: { pg_hba_primary: undefined, authentication: ACCOUNTS } }),
+    );
+
+    await n2.query("ALTER ROLE rewind_user PASSWORD 'changed'");
+    const changed = await finds(['hba.login-failed n2']);
+    await type(changed.findings, { env, password: ACCOUNTS.rewind.password });
+    await finds([]);
   },
   TEST_MS,
 );
@@ -254,6 +402,12 @@ it(
   async () => {
     await n1.killEverything();
     const down = ['failover.member-down n1', 'failover.no-candidate'];
+    await waitFor('etcd to be nearly full', DEADLINE_MS, async () => {
+      await cluster.etcd.etcdctl(['put', '/filler'], undefined, 'x'.repeat(200_000));
+      const status = await cluster.etcd.etcdctl(['endpoint', 'status', '-w', 'json']);
+      return JSON.parse(status)[0].Status.dbSize > 0.8 * QUOTA_BYTES;
+    });
+    await repairs(['etcd.quota']);
     await waitFor('etcd to be full', DEADLINE_MS, () =>
       cluster.etcd.etcdctl(['put', '/filler'], undefined, 'x'.repeat(300_000)).then(
         () => false,

@@ -141,7 +141,9 @@ describe(
       const primary = await settled();
       await expect
         .poll(() => errorsOf(primary), POLL)
-        .toMatchObject([{ problem: expect.stringContaining('plain was lost') }]);
+        .toMatchObject([
+          { id: 'slots.logical-unusable', problem: expect.stringContaining('plain was lost') },
+        ]);
       const [finding] = await errorsOf(primary);
       await execa('sh', ['-c', finding?.remedy.at(-1)?.command ?? 'false']);
       await expect.poll(() => errorsOf(primary), POLL).toEqual([]);

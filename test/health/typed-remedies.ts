@@ -1,0 +1,58 @@
+/** What shows for each finding that its remedy works. Every id is in exactly one of these lists. */
+
+const ids = (text: string): string[] => text.trim().split(/\s+/);
+
+/** By the file that causes the finding, runs the printed commands as they stand, and sees it clear. */
+export const TYPED: Readonly<Record<string, readonly string[]>> = {
+  'test/backup/unusable.real.test.ts': ids(`
+    backup.failed backup.none-usable backup.verification-failed`),
+  'test/ctl/doctor/doctor.real.test.ts': ids(`
+    api.no-password api.sample-password certificates.expired certificates.expiring collation.version-mismatch
+    connections.wal-senders etcd.alarm etcd.quota failover.drained failover.no-candidate failover.no-hang-timeout
+    failover.no-standby-timeout failover.short-standby-timeout failover.zone-asynchronous failover.zone-missing
+    failover.zone-no-candidate hba.invalid hba.key-ignored hba.replication-rejected hba.rewind-rejected hba.rules-differ
+    rewind.disabled rewind.no-full-page-writes rewind.no-hints rewind.no-privileges settings.differ
+    settings.pending-restart slots.idle slots.near-limit timing.contradictory timing.delayed-candidate
+    transactions.prepared`),
+  'test/e2e/cluster/broken-logins.real.test.ts': ids(
+    'failover.logins-fail rewind.inaccessible-files',
+  ),
+  'test/e2e/cluster/logical-slots.real.test.ts': ids('slots.consumer-ahead'),
+  'test/e2e/cluster/slot-consumers.real.test.ts': ids('slots.logical-unusable'),
+  'test/e2e/containers/journey/monitoring.ts': ids('services.stopped'),
+  'test/e2e/containers/journey/restore.ts': ids('disk.full'),
+  'test/health/one-cause.real.test.ts': ids(`
+    settings.subscription-loses-rows settings.weak-commit`),
+  'test/health/refused-logins.ts': ids('hba.login-failed'),
+  'test/health/resources.real.test.ts': ids(`
+    connections.near-limit disk.space failover.paused slots.lost wraparound.multixact wraparound.xid`),
+};
+
+/** A command repairs the finding, but no test types it yet. Do not add to this list. */
+export const NOT_TYPED: readonly string[] = ids(`
+  archive.gap archive.not-configured backup.damaged backup.overdue backup.repository-mismatch
+  backup.verification-overdue backup.wal-gap certificates.not-yet-valid certificates.rejected
+  certificates.rotation-unfinished certificates.two-authorities collation.library-differs etcd.members-differ
+  etcd.voter-down etcd.voters failover.check-refused failover.member-down failover.restore-open failover.unfinished-maintenance
+  failover.upgrade-open failover.wal-gone hba.fast-forward-rejected hba.session-excluded notifications.failing
+  poolers.not-admin poolers.not-configured poolers.startup-hang poolers.unreachable services.haproxy-rules
+  services.outdated settings.not-shared settings.outdated-binaries settings.version-differs slots.not-synchronized
+  software.missing`);
+
+/** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
+export const ADVICE: readonly string[] = ids(`
+  archive.backlog archive.failing archive.recovery-command backup.member-cannot-archive backup.not-configured
+  backup.repository-unreadable backup.retention-not-set certificates.locked-out certificates.unreadable disk.ephemeral
+  disk.inodes etcd.data-lost etcd.no-quorum etcd.slow etcd.slow-disk etcd.unreachable etcd.version
+  failover.cluster-unreadable failover.commits-wait failover.lagging failover.no-access failover.no-daemon
+  failover.no-leader failover.no-member-key failover.no-primary failover.no-remote-stream
+  failover.no-synchronous-standby failover.no-takeover failover.not-demoted failover.not-promotable
+  failover.not-streaming failover.several-primaries failover.slow failover.zone-unprotected hba.networks-not-enforced
+  hba.unreachable hba.void-behind-proxy poolers.login-retry poolers.lookup-fails poolers.min-pool-size poolers.paused
+  poolers.prepared-statements poolers.roles-missing poolers.route-unchecked poolers.session-mode
+  poolers.setting-changed poolers.unidentified poolers.wait-timeout rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
+  settings.version-too-new slots.consumers-wait slots.sync-login timing.watchdog`);
+
+/** Commands that show something, or open an editor. */
+export const CHANGES_NOTHING =
+  /^(sudo )?(tenurectl (why|list|doctor|connection|member list|backup list)\b|tenurectl edit-config \w+$|journalctl |pg_isready |du |etcdctl .* endpoint health$|psql .* -c .SELECT (?!pg_))/;
