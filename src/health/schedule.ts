@@ -115,6 +115,7 @@ export class Schedule {
     const outcomes = logins.known ? logins.value.map(({ outcome }) => outcome) : ['unknown'];
     const failed =
       outcomes.some((one) => one !== 'accepted') ||
+      (logins.known && logins.value.some(({ workError }) => workError !== undefined)) ||
       (logicalSlots?.known === true && logicalSlots.value.refusedLogins.length > 0);
     this.#loginsAt = at;
     this.#failedLogins = failed ? this.#failedLogins + 1 : 0;

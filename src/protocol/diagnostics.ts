@@ -102,6 +102,8 @@ const login = () =>
     user: z.string(),
     sslmode: z.string(),
     hasPassword: z.boolean(),
+    /** The server's error for a harmless part of the user's work, after the login. */
+    workError: z.string().optional(),
     /** `hba`: rejected by pg_hba.conf. `refused`: by the password, the role or TLS. */
     outcome: z.enum(['accepted', 'hba', 'refused', 'unreachable', 'unknown']),
     error: text(),

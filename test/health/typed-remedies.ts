@@ -50,7 +50,7 @@ export const ADVICE: readonly string[] = ids(`
   failover.not-streaming failover.several-primaries failover.slow failover.zone-unprotected hba.networks-not-enforced
   hba.unreachable hba.void-behind-proxy poolers.login-retry poolers.lookup-fails poolers.min-pool-size poolers.paused
   poolers.prepared-statements poolers.roles-missing poolers.route-unchecked poolers.session-mode
-  poolers.setting-changed poolers.unidentified poolers.wait-timeout rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
+  poolers.setting-changed poolers.unidentified poolers.wait-timeout rewind.fails-after-login rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
   settings.version-too-new slots.consumers-wait slots.sync-login timing.watchdog`);
 
 /** Commands that show something, or open an editor. */

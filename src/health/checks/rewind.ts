@@ -27,6 +27,7 @@ import {
 
 export const REWIND_FINDINGS: FindingKinds = {
   'rewind.disabled': { followsConfiguration: true, endangersFailover: false },
+  'rewind.fails-after-login': { cluster: true },
   'rewind.inaccessible-files': {},
   'rewind.no-full-page-writes': {},
   'rewind.no-hints': {},
@@ -54,6 +55,7 @@ export function* checkRewind(facts: Facts): Results {
     yield* checkPgpass(member);
     yield* checkCopies(facts, member);
     const consequence = policy.clonesWhenDiverged ? CLONES : STAYS_DOWN;
+    yield* checkWork(member, consequence);
     const local = policy.localKeys.includes('use_pg_rewind');
     if (policy.usePgRewind) {
       yield* checkWal(facts, member, consequence);
@@ -83,6 +85,25 @@ function* checkPgpass({ name, rewind }: Diagnostics): Results {
     impact: 'After a switchover or failover, this member cannot follow the new primary.',
     remedy: [step(`On ${name}, make that directory writable for the daemon's user.`)],
   };
+}
+
+/** Roles and privileges are the same on all members, so the finding names neither side. */
+function* checkWork({ policy, logins, rewind }: Diagnostics, consequence: Consequence): Results {
+  const isReported = rewind.known && rewind.value.deniedFunctions.length > 0;
+  for (const { purpose, user, workError } of logins.known ? logins.value : []) {
+    const rewinds = purpose === 'rewind';
+    if (workError === undefined || (rewinds && (isReported || !policy.usePgRewind))) continue;
+    yield {
+      id: 'rewind.fails-after-login',
+      ...(rewinds
+        ? consequence
+        : { severity: 'error', impact: 'No standby can connect or be cloned.' }),
+      member: null,
+      subject: purpose,
+      problem: `The ${purpose} user ${user} can log in, but not do its work: ${workError}.`,
+      remedy: [step(`Grant ${user} what the error names, or reset its ALTER ROLE settings.`)],
+    };
+  }
 }
 
 /** Paths that a finding names. Its commands have them all. */

@@ -6,12 +6,21 @@ import type { Upstream } from '../../core/model/model.ts';
 import type { LoginAttempt } from '../../protocol/diagnostics.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import { databaseOf } from '../parts.ts';
+import { refusalOfCheck } from '../sql/server-errors.ts';
 import { isLoginRejected, isUnresponsiveError, sqlState } from '../sql/session.ts';
 import { replicationSession, sqlSession } from '../sql/upstream.ts';
 
 const LOGIN_MS = 3000;
 const QUERY_MS = 1000;
 const INSUFFICIENT_PRIVILEGE = '42501';
+
+/** The harmless part of what each user does after its login. pg_rewind's list of files also reads pg_tablespace. */
+const WORK: Readonly<Record<LoginAttempt['purpose'], string>> = {
+  replication: 'IDENTIFY_SYSTEM',
+  rewind: `SELECT (SELECT count(*) FROM pg_ls_dir('global', true, false)), pg_stat_file('PG_VERSION', true),
+    pg_read_binary_file('PG_VERSION'), pg_read_binary_file('PG_VERSION', 0, 1, true),
+    (SELECT count(pg_tablespace_location(oid)) FROM pg_tablespace)`,
+};
 
 export async function tryLogin(
   options: LocalPostgresOptions,
@@ -44,8 +53,13 @@ export async function tryLogin(
             .query('SELECT host(inet_client_addr()) AS address', QUERY_MS)
             .catch(() => [])
         : [];
+    const refusal = await session.query(WORK[purpose], QUERY_MS).then(
+      () => null,
+      (error: unknown) => refusalOfCheck(purpose, error),
+    );
     return {
       ...login,
+      ...(refusal && { workError: refusal.error }),
       outcome: 'accepted',
       error: null,
       address: row?.address ?? null,

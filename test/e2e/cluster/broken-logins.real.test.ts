@@ -242,6 +242,23 @@ it(
 );
 
 it(
+  'reports a rewind user that has its functions, and still could not list the files',
+  async () => {
+    const primary = await settled();
+    await primary.query('REVOKE SELECT ON pg_tablespace FROM PUBLIC');
+    const { findings, summary } = await doctorOn(primary).finally(() =>
+      primary.query('GRANT SELECT ON pg_tablespace TO PUBLIC'),
+    );
+    expect(findings.filter(({ id }) => id.startsWith('rewind.'))).toMatchObject([
+      { id: 'rewind.fails-after-login', problem: expect.stringContaining('pg_tablespace') },
+    ]);
+    expect(summary?.survivesMachineLoss).not.toBe(true);
+    await clears(primary, 'rewind.fails-after-login');
+  },
+  TEST_MS,
+);
+
+it(
   'reports a file that no member could copy, and prints the command that repairs it',
   async () => {
     const primary = await settled();
