@@ -103,7 +103,7 @@ export function replaceData(facts: Facts, name: string): Step[] {
   if (leaderOf(facts) === null) return [];
   return [
     step(
-      `If its files are damaged, replace them with a clone`,
+      'Only if its files are damaged, replace them with a clone',
       tenurectl(facts, 'reinit', [name], ['--force']),
     ),
   ];
