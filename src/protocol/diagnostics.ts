@@ -124,9 +124,7 @@ const ownLogin = () =>
     /** The operating system's user that runs PostgreSQL. */
     account: z.string(),
     dataDir: z.string(),
-    configFile: z.string(),
     hba: hba().pick({ file: true, key: true }),
-    postgres: z.string(),
     pgCtl: z.string(),
   });
 
@@ -152,6 +150,8 @@ const ownRoles = () =>
     database: z.object({ allowsConnections: z.boolean() }).nullable(),
     /** Those that exist, of `postgresql.authentication` and `tenure.poolers`. */
     roles: z.array(role()),
+    /** One that may log in, for when Tenure's own is locked out. */
+    otherSuperuser: text().optional(),
   });
 
 const endpoint = () =>

@@ -132,9 +132,7 @@ it("proposes no rotation for a password that is the operator's, and does not rea
     port: 5432,
     account: 'postgres',
     dataDir: '/data',
-    configFile: '/data/postgresql.conf',
     hba: { file: '/data/pg_hba.conf', key: null },
-    postgres: 'postgres',
     pgCtl: 'pg_ctl',
   });
   const commands = commandsOf({

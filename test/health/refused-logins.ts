@@ -124,9 +124,9 @@ export function refusedLogins(machines: () => readonly [TestMachine, TestMachine
     await db1.edit('--remove', `postgresql.pg_hba=${rule}`);
   });
 
-  it('lets the superuser in again through single-user mode', async () => {
+  it('lets another superuser admit the one that is locked out', async () => {
     await run(['ALTER ROLE :superuser NOLOGIN']);
-    await repairs('no-login');
-    expect(await db1.values('SELECT pg_is_in_recovery()')).toEqual([false]);
+    await typeRemedies(await finds('hba.login-failed no-login'), { env: { PGPASSWORD: 'dba' } });
+    await finds();
   });
 }

@@ -1,18 +1,16 @@
 /** The steps that remove each cause of a refused login. */
 import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
-import { asUser } from '../../base/system-commands.ts';
 import {
   catalogOf,
   diagnosticsOf,
   type Facts,
   leaderOf,
-  ownLoginOf,
   type Step,
   statusOf,
   step,
 } from '../facts.ts';
 import { type Cause, type Refusal, rotatedRoles } from '../login-causes.ts';
-import { identifier, psql, shell, tenurectl } from '../remedies.ts';
+import { addressOptions, identifier, psql, shell, tenurectl } from '../remedies.ts';
 import { endIdleSessions } from './connections.ts';
 import { admitDaemons } from './hba-remedies.ts';
 
@@ -110,36 +108,24 @@ function onPrimary(facts: Facts, text: string, statements: string[], database?: 
   const isLockedOut =
     /^(28|42501)/.test(state) && statements.some((one) => one.includes(` ROLE ${superuser} `));
   return isLockedOut
-    ? inSingleUserMode(facts, text, statements)
+    ? asOtherSuperuser(facts, text, statements)
     : [step(`${text} on ${primary}`, psql(facts, primary, [UNCONFIRMED, ...statements], database))];
 }
 
-/** A leader that is stopped in a pause is started again when the pause ends. */
-function inSingleUserMode(facts: Facts, text: string, statements: readonly string[]): Step[] {
+/** Single-user mode gets no commands: a daemon turns a stopped primary into a standby, even in a pause. */
+function asOtherSuperuser(facts: Facts, text: string, statements: readonly string[]): Step[] {
   const primary = primaryOf(facts);
-  const own = ownLoginOf(facts, primary);
-  const other = step(`${text} on ${primary}, as another superuser: ${statements.join('; ')}`);
-  if (own === undefined) return [other];
-  const run = (...words: string[]): string => shell(...asUser(own.account), ...words);
-  const settings = [
-    `config_file=${own.configFile}`,
-    'synchronous_commit=local',
-    'exit_on_error=on',
-  ];
-  const single = [own.postgres, '--single', '-D', own.dataDir];
-  return [
-    other,
-    step(
-      'Without another superuser, use single-user mode, which stops all writes for a moment. Pause the cluster',
-      tenurectl(facts, 'pause', [], ['--wait']),
-    ),
-    step(`On ${primary}, stop PostgreSQL`, run(own.pgCtl, 'stop', '-D', own.dataDir)),
-    step(
-      `On ${primary}, make the change`,
-      `${shell('echo', statements.join('; '))} | ${run(...single, ...settings.flatMap((one) => ['-c', one]), 'template1')}`,
-    ),
-    step('Start PostgreSQL again', tenurectl(facts, 'resume')),
-  ];
+  const other = catalogOf(facts, primary)?.otherSuperuser;
+  const sql = statements.join('; ');
+  if (!other)
+    return [
+      step(`${text} on ${primary}, as another superuser: ${sql}`),
+      step(
+        `If there is none, pause the cluster, stop the daemon and PostgreSQL on ${primary}, and use postgres --single. Start PostgreSQL and the daemon before you resume.`,
+      ),
+    ];
+  const login = [...addressOptions(facts, primary), '-U', other, '-d', 'template1'];
+  return [step(`${text} on ${primary}, as ${other}`, shell('psql', ...login, '-c', sql))];
 }
 
 function editFiles(

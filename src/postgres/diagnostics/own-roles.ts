@@ -18,9 +18,7 @@ export async function readOwnLogin(parts: Parts): Promise<OwnLoginFacts> {
     // A container may run with a uid that has no name.
     account: orElse(() => userInfo().username, `#${process.getuid?.()}`),
     dataDir: places.dataDir,
-    configFile: places.conf,
     hba: { file: configuration.hba, key: primaryRules(parts).key },
-    postgres: await toolFor(parts, 'postgres'),
     pgCtl: await toolFor(parts, 'pg_ctl').catch(() => 'pg_ctl'),
   };
 }
@@ -39,8 +37,8 @@ export async function readOwnRoles(
     databaseOf(options),
     users.map(({ username }) => username),
   );
-  type Answer = Pick<OwnRoles, 'database'> & { readonly roles: readonly Found[] };
-  const { database, roles } = await select<Answer>(sql).catch((error: unknown) => {
+  type Answer = Omit<OwnRoles, 'roles'> & { readonly roles: readonly Found[] };
+  const { roles, ...rest } = await select<Answer>(sql).catch((error: unknown) => {
     // The session that is already open is the only one that can show why a login is refused.
     if (!session.connected || !/^(28|42501|58P01)/.test(sqlState(error) ?? '')) throw error;
     return selectOn(session)<Answer>(sql);
@@ -52,11 +50,13 @@ export async function readOwnRoles(
       password === undefined ? null : await matchesVerifier(role.name, password, verifier);
     compared.push({ ...role, hasConfiguredPassword });
   }
-  return { database, roles: compared };
+  return { ...rest, roles: compared };
 }
 
 function rolesQuery(database: string, roles: readonly string[]): string {
   return `SELECT
+    (SELECT min(rolname::text) FROM pg_authid WHERE rolsuper AND rolcanlogin AND rolname <> session_user
+      AND coalesce(rolvaliduntil > now(), true)) AS "otherSuperuser",
     CASE WHEN d.oid IS NOT NULL
       THEN json_build_object('allowsConnections', datallowconn) END AS database,
     ARRAY(SELECT json_build_object('name', rolname, 'canLogin', rolcanlogin, 'isSuperuser', rolsuper,
