@@ -13,8 +13,8 @@ const URGENT_SEARCH_MS = 1000;
 const PATIENCE = {
   /** Deleting large files takes a while, and a new WAL segment takes 16 MB at once. */
   afterEnding: { ms: 5000, bytes: 24 * MB },
-  /** A statement that has failed for lack of space may be deleting its files. */
-  otherwise: { ms: 1000, bytes: MB },
+  /** A statement that has failed by itself may be deleting its files. Further growth would use up the standbys' reserves. */
+  otherwise: { ms: 5000, bytes: MB },
 };
 
 export class Grace {

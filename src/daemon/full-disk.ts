@@ -42,7 +42,7 @@ const CLUSTER_MS = 1000;
 const FREEING_MS = 2000;
 /** More freed space than this shows that files are still being deleted. */
 const FREEING_BYTES = 16 * 1024 ** 2;
-/** A primary refuses for at least this long. A round of the health checks fits into it. */
+/** While its disk stays nearly full, a primary refuses for at least this long. A round of the health checks fits into it. */
 const REFUSAL_MS = 20_000;
 const SWITCHOVER_RETRY_MS = 10_000;
 const SWITCHOVER_EVERY_MS = 300_000;

@@ -129,7 +129,7 @@ export function holderText({ kind, name, bytes, tables = [] }: SpaceHolder): str
     kept: `the data kept in ${name}`,
     state: `Tenure's working files in ${name}`,
     etcd: "etcd's data",
-    other: 'files outside PostgreSQL',
+    other: 'deleted files or files outside PostgreSQL',
   }[kind];
   const largest = tables.map((one) => `${one.name} in ${one.database} ${sizeText(one.bytes)}`);
   return `${what} (${sizeText(bytes)}${largest.length > 0 ? `: ${largest.join(', ')}` : ''})`;

@@ -28,7 +28,13 @@ const never = () => new Promise<boolean>(() => undefined);
 
 it.each([
   ['the disk keeps filling, and no session explains it', (ms: number) => -ms, nobody, [100, 1]],
-  ['other files have filled it', () => -40, nobody, [1000, 1]],
+  ['other files have filled it', () => -40, nobody, [5000, 1]],
+  [
+    'a failed query frees its space after 3 s',
+    (ms: number) => Math.max(ms, 3000),
+    nobody,
+    [null, 1],
+  ],
   ['large files take long to delete', (ms: number) => ms - 1e6, somebody, [null, 1]],
   ['ending sessions does not stop the growth', (ms: number) => -ms, somebody, [600, 3]],
   ['PostgreSQL does not answer', () => -40, never, [10_000, 1]],

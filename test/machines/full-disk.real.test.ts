@@ -1,7 +1,16 @@
 /** Three machines, each with one small file system for PostgreSQL, state_dir and etcd. Each test continues the previous one. */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseDocument } from 'yaml';
@@ -17,6 +26,8 @@ const JUNK = "INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 
 const SWITCH = 'SELECT pg_switch_wal()';
 const UNLIMITED = 'SET temp_file_limit = -1';
 const ENDLESS = "SELECT repeat('x', 999) || generate_series(1, 2000000) AS filler";
+/** How long ext4 took to free the files of a failed sort. */
+const SLOW_DELETION_MS = 2500;
 /** From 1.26 on, PgBouncer keeps default_transaction_read_only for each client. */
 const NEWER_PGBOUNCER = process.env.TENURE_LAB_NEWER_PGBOUNCER_DIR;
 
@@ -34,6 +45,10 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
     disks.path(join(layout.databases, 'shop/pg_wal'));
   const logOf = ({ layout }: TestMachine): string =>
     readFileSync(join(layout.root, 'tenure.log'), 'utf8');
+
+  const daemonOf = ({ layout }: TestMachine): number =>
+    JSON.parse(readFileSync(disks.path(join(layout.databases, 'shop.tenure/daemon.json')), 'utf8'))
+      .pid;
 
   /** Commits a numbered row together with `sql`. @returns the error, or `done` */
   async function write(sql = 'SELECT', begin = 'BEGIN'): Promise<string> {
@@ -220,6 +235,53 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
     expect((await primary()).name).toBe('db1');
   });
 
+  /**
+   * A sort fails for lack of space while db1's daemon is stopped. A tmpfs frees a deleted file at once, so an open
+   * descriptor stands for a file system that takes longer.
+   * @returns the function that frees the space
+   */
+  async function failUnobserved(): Promise<() => void> {
+    const folder = disks.path(join(db1.layout.databases, 'shop/base/pgsql_tmp'));
+    const daemon = daemonOf(db1);
+    // In a pause, the primary stays.
+    succeeded(await db1.ctl('pause', '--wait'));
+    onTestFinished(async () => void succeeded(await db1.ctl('resume', '--wait')));
+    process.kill(daemon, 'SIGSTOP');
+    try {
+      const failure = asOperator(db1, UNLIMITED, `${ENDLESS} ORDER BY 1`).catch(String);
+      const name = await waitFor(
+        'the temporary file',
+        POLL.timeout,
+        () => readdirSync(folder)[0],
+        5,
+      );
+      const file = openSync(join(folder, name), 'r');
+      expect(await failure).toContain('No space left');
+      return () => closeSync(file);
+    } finally {
+      process.kill(daemon, 'SIGCONT');
+    }
+  }
+
+  it('refuses no write for a query that has failed by itself', async () => {
+    const from = logOf(db1).length;
+    const free = await failUnobserved();
+    await setTimeout(SLOW_DELETION_MS).then(free);
+    const log = () => logOf(db1).slice(from);
+    await expect.poll(log, POLL).toMatch(/has room again|this member refuses/);
+    expect(log()).not.toContain('this member refuses');
+  });
+
+  it('ends a refusal as soon as the space of such a query is back', async () => {
+    const from = logOf(db1).length;
+    const free = await failUnobserved();
+    const log = () => logOf(db1).slice(from);
+    await expect.poll(log, POLL).toContain('this member refuses').finally(free);
+    expect.soft(log()).toMatch(/is full of deleted files or files outside PostgreSQL/);
+    // Half of the time for which a disk that stays nearly full is refused.
+    await expect.poll(() => write(), { ...POLL, timeout: 10_000 }).toBe('done');
+  });
+
   it("makes PgBouncer's clients read-only, and writable again", async () => {
     const clients = Array.from({ length: 4 }, () => pooled());
     await allHave('off', clients);
@@ -284,12 +346,7 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
 
   it('has a primary again after all disks had no byte left', async () => {
     const former = await primary();
-    const pids = all.map(
-      ({ layout }): number =>
-        JSON.parse(
-          readFileSync(disks.path(join(layout.databases, 'shop.tenure/daemon.json')), 'utf8'),
-        ).pid,
-    );
+    const pids = all.map(daemonOf);
     writeFileSync(broken, '');
     // Stopped daemons stand for a writer that is faster than their measurements.
     for (const pid of pids) process.kill(pid, 'SIGSTOP');

@@ -85,7 +85,7 @@ export class Reserve {
 
   /**
    * Measures the free space, and releases or allocates accordingly. Calls must not overlap.
-   * @param growsTo no released part is taken back beyond this number
+   * @param growsTo no released part is taken back beyond this number, unless the disk has room to spare
    */
   async adjust(
     folder: string,
@@ -101,12 +101,14 @@ export class Reserve {
     if (wanted === 0) return await this.remove();
     if (this.#file !== null && this.#file.device !== (await stat(folder)).dev) await this.remove();
     // A reserve is made or enlarged only with room to spare, so that it never fills the disk itself.
-    const bytes = freeBytes >= 2 * wanted ? wanted : Math.min(wanted, this.#bytes);
+    const hasRoom = freeBytes >= 2 * wanted;
+    const bytes = hasRoom ? wanted : Math.min(wanted, this.#bytes);
     if (bytes === 0) return;
+    const most = hasRoom ? PARTS : Math.max(this.#parts, growsTo);
     const parts =
       this.#file === null
         ? partsAfterRestart(bytes, freeBytes)
-        : Math.min(nextParts(this.#parts, bytes, freeBytes), Math.max(this.#parts, growsTo));
+        : Math.min(nextParts(this.#parts, bytes, freeBytes), most);
     if (this.#file !== null && parts === 0 && keepsLast) return;
     if (this.#file === null || parts !== this.#parts || bytes !== this.#bytes)
       await this.#hold(folder, bytes, parts);
