@@ -12,8 +12,14 @@ import { messageOf } from './base/errors.ts';
 import { become, isRoot, withAccountHint, withSudoHint } from './base/users/account.ts';
 import { keptListing, readable } from './base/users/kept-files.ts';
 import type { Globals, Inputs } from './ctl/inputs.ts';
+import { leftoverNote, leftoverVariables, namesAnotherCluster } from './ctl/patroni-leftovers.ts';
 import { run, type Wiring } from './ctl/program.ts';
-import { layoutOf, layoutWithDaemonFile, machineConfigFile } from './machines/layout.ts';
+import {
+  adoptionFolder,
+  layoutOf,
+  layoutWithDaemonFile,
+  machineConfigFile,
+} from './machines/layout.ts';
 import type { Machine } from './machines/settings.ts';
 import { HttpMemberApi } from './peers/member-api.ts';
 import { CtlError, NoClusterName } from './procedures/errors.ts';
@@ -26,8 +32,6 @@ const STORE_MS = 10_000;
 const WRONG_USAGE = 2;
 /** Variables that describe the local site, and so must not override the file of another one. */
 const SITE_VARIABLE = /^(DCS_URL$|(TENURE|PATRONI)_(SCOPE|NAMESPACE|ETCD|CTL_|RESTAPI_))/;
-/** Variables that select a cluster. */
-const OTHER_CLUSTER = /^(DCS_URL$|(TENURE|PATRONI)_(CONFIGURATION$|ETCD))/;
 
 const { env, stdin, stdout, stderr } = process;
 // The image names the file of a container that runs only the daemon.
@@ -35,6 +39,7 @@ if (env.TENURECTL_CONFIG_FILE === '/etc/tenure/tenure.yml' && isContainerMachine
   delete env.TENURECTL_CONFIG_FILE;
 /** In the home directory of the user who started the command. */
 let usualFile: string | undefined;
+let hasNotedLeftovers = false;
 const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stderr });
 
 /** The `postgresql` section of the configuration file, once a session is open. */
@@ -53,9 +58,10 @@ const wiring: Wiring = {
     (await import('./postgres/sql/user-query.ts')).runUserQuery(request, env),
   backup: async (globals) => {
     const { Commands } = await import('./ctl/backup/commands.ts');
-    const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
     const path = configFile(globals);
+    const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
     await leaveRoot(path, {});
+    if (storeUrl === undefined) await checkAdoption(path);
     return new Commands({ path, storeUrl, insecure }, env, terminal);
   },
   machines: async () => (await import('./ctl/machines/commands.ts')).machineCommands(terminal),
@@ -131,7 +137,7 @@ async function open(
     const shared = { clock: new RealClock(), members: new HttpMemberApi(client), terminal };
     return await api.sessionsThroughApi(shared, client.urls, clusters);
   }
-  if (storeUrl === undefined) await noteFormerDaemon(path);
+  if (storeUrl === undefined && !globals.otherSite) await checkAdoption(path);
   const config = loadClient({ path, storeUrl, insecure }, variables);
   localPostgresql = config.postgresql;
   const scopes = clusters.length > 0 ? clusters : [config.scope];
@@ -165,12 +171,23 @@ async function open(
   });
 }
 
-async function noteFormerDaemon(path: string | undefined): Promise<void> {
-  const layout = path === undefined ? null : layoutWithDaemonFile(path);
-  if (layout !== null && (await import('./machines/adoption/files.ts')).formerManages(layout))
-    terminal.warn(
-      'Note: the former daemon manages this member, so use its tools. tenurectl adopt --dry-run shows where the adoption stands.',
-    );
+/** @throws CtlError `path` is Patroni's file of this adopted member, as in an alias or a script */
+async function checkAdoption(path: string | undefined): Promise<void> {
+  if (path === undefined) return;
+  const layout = layoutWithDaemonFile(path);
+  if (layout !== null) {
+    if ((await import('./machines/adoption/files.ts')).formerManages(layout))
+      terminal.warn(
+        'Note: the former daemon manages this member, so use its tools. tenurectl adopt --dry-run shows where the adoption stands.',
+      );
+  } else if (wiring.isMachine?.() && !isRoot()) {
+    const { formerProductOf } = await import('./machines/adoption/former-file.ts');
+    const product = await formerProductOf(layoutOf('/'), path);
+    const problem = `${path} names the store from before the adoption, which no member reads; leave out -c, and unset TENURECTL_CONFIG_FILE`;
+    if (product === 'Patroni') throw new CtlError(problem);
+    // No other tool reaches a former Tenure's store, which a rollback needs.
+    if (product === 'Tenure') terminal.warn(`Warning: ${problem}`);
+  }
 }
 
 async function machineOf(path: string | undefined): Promise<Machine | null> {
@@ -202,18 +219,36 @@ function machineParts(path: string | undefined, scope: string): Partial<Session>
 
 /** Undefined: the environment alone. @throws CtlError a file that was named is not there */
 function configFile({ configFile: option, dcsUrl, otherSite }: Globals): string | undefined {
-  const named = option ?? (env.TENURECTL_CONFIG_FILE || env.PATRONICTL_CONFIG_FILE || undefined);
+  const chosen = option ?? (env.TENURECTL_CONFIG_FILE || undefined);
+  usualFile ??= join(env.XDG_CONFIG_HOME || join(homedir(), '.config'), 'patroni/patronictl.yaml');
+  const ownFile = dcsUrl === undefined && !otherSite ? machineFile(chosen, usualFile) : undefined;
+  if (ownFile !== undefined) return ownFile;
+  const named = chosen ?? (env.PATRONICTL_CONFIG_FILE || undefined);
   if (named !== undefined) {
     if (keptListing(named) || existsSync(readable(named))) return named;
     const hint = `Check the ${otherSite ? '--to-config-file' : '-c/--config-file'} parameter`;
     throw new CtlError(`Provided config file ${named} not existing or no read rights. ${hint}`);
   }
-  usualFile ??= join(env.XDG_CONFIG_HOME || join(homedir(), '.config'), 'patroni/patronictl.yaml');
-  if (existsSync(readable(usualFile))) return usualFile;
   // A cluster that is named in another way must not get the login and certificates of this machine's.
-  const elsewhere =
-    dcsUrl !== undefined || Object.keys(env).some((name) => OTHER_CLUSTER.test(name));
-  return elsewhere ? undefined : machineConfigFile(layoutOf('/'));
+  return existsSync(readable(usualFile)) ? usualFile : undefined;
+}
+
+/**
+ * The machine's own file, unless the command is for another cluster. Patroni's leftovers do not count. Their variables
+ * are deleted, so that no later reader of the configuration finds them.
+ */
+function machineFile(chosen: string | undefined, patronictlFile: string): string | undefined {
+  const layout = chosen === undefined ? layoutOf('/') : layoutWithDaemonFile(chosen);
+  const path = layout === null ? undefined : machineConfigFile(layout);
+  if (layout === null || path === undefined) return undefined;
+  const variables = leftoverVariables(env, existsSync(adoptionFolder(layout)));
+  if (chosen === undefined && namesAnotherCluster(env, variables)) return undefined;
+  for (const name of variables) delete env[name];
+  const hasFile = chosen === undefined && existsSync(patronictlFile);
+  const ignored = hasFile ? [...variables, patronictlFile] : variables;
+  if (ignored.length > 0 && !hasNotedLeftovers) terminal.warn(leftoverNote(ignored));
+  hasNotedLeftovers = true;
+  return chosen ?? path;
 }
 
 /** Formats any error as one line. */

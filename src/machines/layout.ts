@@ -67,6 +67,9 @@ export function newDataFolder({ root, databases }: Layout): string {
   return existsSync(redHat) && !existsSync(databases) ? redHat : databases;
 }
 
+/** Exists on a member that was adopted from another daemon, also after `--finish`. */
+export const adoptionFolder = ({ etc }: Layout): string => join(etc, 'adoption');
+
 /** The file for `tenurectl` on a machine that `init` or `join` set up. A witness has no main.yml. */
 export function machineConfigFile({ machine, tenure }: Layout): string | undefined {
   if (!existsSync(machine)) return undefined;

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
 import { MOVE_AWAY, readJson } from '../../base/json-file.ts';
-import type { Layout } from '../layout.ts';
+import { adoptionFolder, type Layout } from '../layout.ts';
 
 const POLL_MS = 100;
 
 /** They are no part of the layout, because `leave` must not let the former daemon start again. */
-export function adoptionFiles({ etc }: Layout) {
-  const folder = join(etc, 'adoption');
+export function adoptionFiles(layout: Layout) {
+  const folder = adoptionFolder(layout);
   return {
     folder,
     record: join(folder, 'former.json'),
@@ -21,7 +21,7 @@ export function adoptionFiles({ etc }: Layout) {
     /** A write to it makes systemd start the former daemon. */
     startFormer: join(folder, 'start-former'),
     /** The place of a hand-written main.yml while the adoption is open. */
-    movedFile: join(etc, 'former.yml'),
+    movedFile: join(layout.etc, 'former.yml'),
   };
 }
 

@@ -106,7 +106,12 @@ export class FormerDaemon {
 
   /** Runs a command of patronictl or tenurectl on the former cluster. */
   async ctl(command: string, ...more: readonly string[]): Promise<string> {
-    const { ctl, file, environment: env } = this.former;
+    const { ctl, file, product, environment } = this.former;
+    // On an adopted member, tenurectl ignores Patroni's names for its variables.
+    const renamed = Object.entries(product === 'Tenure' && !file ? environment : {}).map(
+      ([name, value]) => [name.replace(/^PATRONI_/, 'TENURE_'), value],
+    );
+    const env = { ...Object.fromEntries(renamed), ...environment };
     const args = [...(file ? ['-c', file] : []), command, this.config.scope, ...more];
     const request = { file: ctl, args, env, clock, timeoutMs: CTL_MS, cwd: '/' };
     return (await runOrThrow({ ...request, locale: 'inherited' })).stdout;

@@ -108,7 +108,7 @@ function forOperators(survey: Survey, { address, ports, cluster }: Machine): (st
     ...(ownEtcd ? [ports.etcdClient, ports.etcdPeer] : []),
   ];
   return [
-    `Changes need tenurectl, or a login at ${httpsUrl(address, ports.rest)}. The former address refuses them.`,
+    `Changes need tenurectl, or a login at ${httpsUrl(address, ports.rest)}. The former address refuses them, and patronictl no longer reaches the members.`,
     `The machines must reach each other on the ports ${opened.join(', ')}${ownEtcd ? "; the last two are Tenure's own etcd" : ''}.`,
     `The roles ${roles.replication} and ${roles.rewind} are added, with their rules. pg_hba is then changed with tenurectl edit-config.`,
     ...packagedMethods(survey).map((name) => `pg_basebackup replaces the replica method ${name}.`),
