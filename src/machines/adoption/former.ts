@@ -119,12 +119,19 @@ export class FormerDaemon {
 
   /** Unlike `dynamic`, it needs no daemon. */
   async storedConfig(): Promise<Tree> {
-    return parseYaml(await this.ctl('show-config'), 'show-config');
+    const stored = parseYaml(await this.ctl('show-config'), 'show-config');
+    // patronictl prints nothing, and exits with 0, if it finds no keys. That must not read as "not paused".
+    if (Object.keys(stored).length === 0) throw new Error('the former store has no configuration');
+    return stored;
   }
 
   /** Writes to the store, because the REST API may admit no change from this machine. */
   async setPause(paused: boolean): Promise<void> {
     await this.ctl('edit-config', '--force', '-q', '-s', `pause=${paused || null}`);
+  }
+
+  async setParameter(name: string, value: string): Promise<void> {
+    await this.ctl('edit-config', '--force', '-q', '-p', `${name}=${value}`);
   }
 
   ruleFiles(): [hba: string, ident: string] {

@@ -3,6 +3,7 @@ import * as z from 'zod';
 import { runReportPart } from '../../postgres/exec/report-part.ts';
 import { restartRequestSchema } from '../../protocol/machine-services.ts';
 import { adoptionReport } from '../adoption/report.ts';
+import { inspectWayBack } from '../adoption/way-back.ts';
 import type { Cluster } from '../cluster.ts';
 import { answerEditSettings, answerOwnSettings, fileEditSchema } from '../daemon/requests.ts';
 import type { Overview } from '../health/overview.ts';
@@ -98,6 +99,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     ...(await adoptionReport(databaseCluster(on).machine)),
     problems: (await on.rounds().overview()).problems,
   })),
+  '/way-back': route('database', noBody, (on) => inspectWayBack(databaseCluster(on).machine)),
   // It never has query text, because a removed machine's certificate is enough.
   '/report': route('database', z.object({}), ({ layout }) =>
     runReportPart({ configFile: machineConfigFile(layout), environment: {}, queryText: false }),

@@ -62,7 +62,14 @@ const ADMITTED = [
     ['database', 'removed', 'witness'],
   ],
   [
-    ['/adoption', '/report', '/recovery/report', '/recovery/hold', '/recovery/release'],
+    [
+      '/adoption',
+      '/way-back',
+      '/report',
+      '/recovery/report',
+      '/recovery/hold',
+      '/recovery/release',
+    ],
     ['database', 'removed'],
   ],
   [['/own-settings', '/edit-settings'], ['database']],

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { clock } from '../../../base/clock.ts';
 import { pollUntil } from '../../../base/wait.ts';
 import { loadClient } from '../../../config/client.ts';
-import type { Tree } from '../../../config/merge.ts';
+import { overlay, type Tree } from '../../../config/merge.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import type { FormerDaemon } from '../../../machines/adoption/former.ts';
 import type { Adoption, Phase } from '../../../machines/adoption/record.ts';
@@ -15,6 +15,7 @@ import { EtcdAdmin } from '../../../store/etcd/admin.ts';
 import { replicationOf } from '../../unused-features.ts';
 import type { Action } from './next-step.ts';
 import { adoptedConfig } from './settings.ts';
+import { askWayBack, IDLE_ARCHIVE, needsIdleArchive } from './way-back.ts';
 
 const SWITCHOVER_MS = 300_000;
 const BECOMES_SYNCHRONOUS = { limitMs: 30_000, everyMs: 250 };
@@ -151,10 +152,16 @@ async function formerKeys({ cluster: { machine }, former }: Context): Promise<Va
 async function recordReturn({ cluster, former }: Context, primary: string): Promise<void> {
   const snapshot = await cluster.read();
   const isShared = cluster.machine.cluster.former?.shared_keys === true;
+  const stored = isShared ? {} : await former.storedConfig();
   // An operator may have resumed the former cluster, whose first daemon would then promote its standby.
-  if (!isShared && (await former.storedConfig()).pause !== true) await former.setPause(true);
+  if (!isShared && stored.pause !== true) await former.setPause(true);
+  const { phase, config: first = {} } = snapshot.registry.adoption ?? {};
+  const reports = phase === 'adopted' ? await askWayBack(cluster.machine, snapshot) : [];
+  const discards = needsIdleArchive(isShared ? first : stored, reports);
+  if (discards && !isShared) await former.setParameter('archive_command', IDLE_ARCHIVE);
+  const parameters = { postgresql: { parameters: { archive_command: IDLE_ARCHIVE } } };
   const order = orderOf(snapshot, primary, snapshot.view.sync?.standbys ?? []);
-  const config = JSON.stringify({ ...snapshot.registry.adoption?.config, pause: true });
+  const config = JSON.stringify({ ...overlay(first, discards ? parameters : {}), pause: true });
   const values = isShared ? { [keysOfMachine(cluster.machine).config]: config } : {};
   await advance(
     cluster,

@@ -1,29 +1,19 @@
 /** Gives the adoption and its rollback to the procedure runner, and makes their plans. */
 
 import { clock } from '../../../base/clock.ts';
-import { messageOf } from '../../../base/errors.ts';
-import { effectiveSettings } from '../../../config/effective.ts';
-import type { Tree } from '../../../config/merge.ts';
-import { changedKeys, leavesOf } from '../../../config/shared-keys.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
-import { slotName } from '../../../core/model/names.ts';
-import { isIgnored, isRemoved } from '../../../core/slots/ownership.ts';
 import type { FormerRecord } from '../../../machines/adoption/files.ts';
 import { FormerDaemon } from '../../../machines/adoption/former.ts';
 import { reportSchema } from '../../../machines/adoption/report.ts';
 import { type Snapshot, withCluster } from '../../../machines/cluster.ts';
-import { remoteSql } from '../../../machines/postgres/sql.ts';
 import { requestPeer } from '../../../machines/protocol.ts';
 import type { Plan, ProcedureOptions } from '../../../procedures/procedure.ts';
 import { runProcedure } from '../../../procedures/runner.ts';
-import { replicationOf } from '../../unused-features.ts';
 import { withSession } from '../session.ts';
 import type { Host } from '../setup/install.ts';
-import { type Context, carryOut, configOf } from './actions.ts';
+import { type Context, carryOut } from './actions.ts';
 import {
   type Action,
-  type Facts,
-  leaderOf,
   nextOfAdoption,
   nextOfRollback,
   type State,
@@ -31,14 +21,12 @@ import {
 } from './next-step.ts';
 import { clusterObstacles } from './obstacles.ts';
 import { COMMANDS, nameOf } from './plan-text.ts';
-import { adoptedConfig } from './settings.ts';
+import { type Observed, planRollback } from './rollback-plan.ts';
 import { survey } from './survey.ts';
 
 const REPORT_MS = 15_000;
 /** Each observation costs every machine several logins, while its daemon may be starting. */
 const OBSERVE_MS = 500;
-
-type Observed = Facts & { readonly snapshot: Snapshot };
 
 export async function runAdoption(
   { layout, terminal, owner }: Host,
@@ -120,79 +108,4 @@ async function planAdoption(
     ...(missing.length === 0 ? unreadiness(facts) : []),
   ]);
   return { state: {}, lines: ['All members have joined.'], problems: [...problems] };
-}
-
-async function planRollback(context: Context, facts: Observed): Promise<Plan<State>> {
-  const { cluster, former } = context;
-  const { adoption, snapshot, sharedKeys, product, machines } = facts;
-  if (adoption.phase !== 'adopted') return { state: {}, lines: [], problems: [] };
-  const stored = sharedKeys
-    ? (adoption.config ?? {})
-    : await former.storedConfig().catch(messageOf);
-  const leader = leaderOf(facts, 'new');
-  if (typeof stored === 'string' || Object.keys(stored).length === 0) {
-    const why = typeof stored === 'string' ? stored : 'it has no configuration';
-    return { state: {}, lines: [], problems: [`the former store must run with its keys (${why})`] };
-  }
-  // Patroni trusts the leader that its /sync names, and does not always correct that key.
-  const switchesOver =
-    product === 'Patroni' &&
-    !sharedKeys &&
-    replicationOf(stored) !== 'asynchronous' &&
-    leader !== adoption.leader &&
-    machines.some(({ name }) => name === adoption.leader);
-  const leaves = (tree: Tree): Tree => leavesOf('', { ...tree, pause: null });
-  const first = adoptedConfig(stored, cluster.machine.cluster);
-  const changed = changedKeys(leaves(first), leaves(configOf(snapshot))).map((key) => key.slice(1));
-  const lines = [
-    `All members return to ${nameOf(facts)}, with its files and store. PostgreSQL keeps running.`,
-    "Automatic failover is off while the daemons are replaced, and each member's health checks fail for a few seconds.",
-    switchesOver && `First, ${adoption.leader} becomes the primary again, by a switchover.`,
-    changed.length > 0 && `These settings get the former store's values: ${changed.join(', ')}.`,
-    `Clients must no longer use the ports ${cluster.machine.ports.primary}, ${cluster.machine.ports.replicas} and ${cluster.machine.ports.pgbouncer}, or trust only Tenure's CA.`,
-  ];
-  return {
-    state: { candidate: switchesOver ? adoption.leader : undefined },
-    lines: lines.filter((line) => line !== false),
-    problems:
-      leader === undefined
-        ? ['the cluster has no leader']
-        : await slotProblems(context, facts, stored),
-  };
-}
-
-/** Patroni drops the slots that its configuration does not name. */
-async function slotProblems(
-  { cluster: { machine }, former }: Context,
-  facts: Observed,
-  stored: Tree,
-): Promise<string[]> {
-  const { registry, view } = facts.snapshot;
-  const primary = registry.machines.find(({ name }) => name === leaderOf(facts, 'new'));
-  const { settings } = effectiveSettings(former.config, stored, { allMembersRunTenure: false });
-  if (facts.product !== 'Patroni' || primary === undefined || !settings.useSlots) return [];
-  const sql =
-    primary.name === machine.name
-      ? await former.sql()
-      : await remoteSql(machine, primary.address, machine.ports.postgres);
-  const rows = await sql(
-    'SELECT slot_name, slot_type, database, plugin FROM pg_replication_slots WHERE NOT temporary AND NOT active',
-  );
-  const config = { kind: 'valid', values: stored, modRevision: 0 } as const;
-  return rows
-    .map((row) => row.map(String))
-    .map(([name = '', type = '', database = null, plugin = null]) => ({
-      name,
-      type,
-      database,
-      plugin,
-    }))
-    .filter(({ name }) => !registry.machines.some((one) => slotName(one.name) === name))
-    .filter(
-      (slot) => isRemoved(slot.name, { ...view, config }) && !isIgnored(slot, settings.ignoreSlots),
-    )
-    .map(
-      ({ name }) =>
-        `Patroni would drop the slot ${name}; start its consumer, drop it, or add it to Patroni's slots`,
-    );
 }

@@ -3,7 +3,13 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
-import { exists, readIfThere, removeIfThere, writeAtomically } from '../../../base/files.ts';
+import {
+  entriesOf,
+  exists,
+  readIfThere,
+  removeIfThere,
+  writeAtomically,
+} from '../../../base/files.ts';
 import { writeJson } from '../../../base/json-file.ts';
 import { signalProcess } from '../../../base/proc.ts';
 import { changeToFormer } from '../../../machines/adoption/change-daemon.ts';
@@ -18,6 +24,7 @@ import { healthOf } from '../../../machines/adoption/report.ts';
 import { type Cluster, keysOfMachine, withCluster } from '../../../machines/cluster.ts';
 import { findMachine } from '../../../machines/settings.ts';
 import { canRename } from '../../../machines/system/folders.ts';
+import { GATE_LINK } from '../../../postgres/conf/conffile.ts';
 import { type Awaited, runSteps, type Step, waitFor } from '../../../procedures/step-list.ts';
 import { machinesKey, removedKey, secretsKey } from '../../../store/codec/machine-keys.ts';
 import type { AdoptOptions } from '../arguments.ts';
@@ -76,7 +83,9 @@ function serviceSteps(host: Host, record: FormerRecord): Step[] {
         // This machine may have been off when the others returned.
         if (await exists(adoptionFiles(layout).formerOff))
           await changeToFormer(layout, record, true);
-        await waitFor(terminal, settingsCheck(host, new FormerDaemon(record)), timeout);
+        const former = new FormerDaemon(record);
+        await waitFor(terminal, settingsCheck(host, former), timeout);
+        for (const line of await remarks(former)) terminal.warn(`Warning: ${line}.`);
       },
     },
     {
@@ -132,6 +141,37 @@ async function leaveExternalEtcd(cluster: Cluster): Promise<void> {
   );
 }
 
+/** A server that was started behind the client gate reads pg_hba.conf through its link, until its next start. */
+async function setStateAside(stateDir: string, aside: string): Promise<void> {
+  const names = await entriesOf(stateDir);
+  if (!names.includes(GATE_LINK)) await move(stateDir, aside);
+  else
+    for (const name of names.filter((one) => one !== GATE_LINK))
+      await move(join(stateDir, name), join(aside, name));
+}
+
+/** A promoted server has a standby's recovery targets pending, which no longer matter. */
+const REMAINS = `SELECT (SELECT string_agg(name, ', ' ORDER BY name) FROM pg_settings
+    WHERE pending_restart AND name NOT LIKE 'recovery_target%'),
+  current_setting('archive_mode') <> 'off' AND current_setting('archive_command') = ''
+    AND coalesce(current_setting('archive_library', true), '') = ''`;
+
+/** What the running server still has from its time under Tenure. */
+async function remarks(former: FormerDaemon): Promise<string[]> {
+  const [[pending, pilesUp] = []] = await former
+    .sql()
+    .then((sql) => sql(REMAINS))
+    .catch(() => []);
+  return [
+    ...(pending ? [`PostgreSQL keeps its present ${pending} until its next restart`] : []),
+    ...(pilesUp === true
+      ? [
+          'archive_mode is on without an archive_command, so a primary keeps all WAL; set that command, or restart PostgreSQL',
+        ]
+      : []),
+  ];
+}
+
 function restoreStep({ layout, asRoot, terminal, timeout }: Host, record: FormerRecord): Step {
   const { folder, movedFile } = adoptionFiles(layout);
   const wasMain = record.unit === MOVED_UNIT;
@@ -147,7 +187,7 @@ function restoreStep({ layout, asRoot, terminal, timeout }: Host, record: Former
       ]);
       const stateDir =
         record.product === 'Patroni' && new FormerDaemon(record).config.tenure.state_dir;
-      if (stateDir && canRename(stateDir)) await move(stateDir, `${stateDir}.${aside}`);
+      if (stateDir && canRename(stateDir)) await setStateAside(stateDir, `${stateDir}.${aside}`);
       await asRoot('restoreFormerUnit', record.unit);
       if (wasMain && (await exists(movedFile))) {
         await writeAtomically(layout.tenure, await readFile(movedFile, 'utf8'), 0o600);
