@@ -1,8 +1,10 @@
 import { expect, it } from 'vitest';
 import {
   type Facts,
+  formerIsInCharge,
   nextOfAdoption,
   nextOfRollback,
+  type WithoutPhase,
 } from '../../../src/ctl/machines/adopt/next-step.ts';
 import type { Daemon, Phase } from '../../../src/machines/adoption/record.ts';
 import type { Health, Report } from '../../../src/machines/adoption/report.ts';
@@ -135,4 +137,30 @@ it('reports success only when the standbys stream, and names a machine that is o
     kind: 'done',
     why: expect.stringContaining('No answer came from db3'),
   });
+});
+
+it.each<[string, Partial<WithoutPhase>, boolean]>([
+  ["Tenure's etcd has lost its quorum, and the former store has a leader", {}, true],
+  ['the former store is paused', { paused: true, managesThisMember: true }, false],
+  ['the former store has no leader', { hasLeader: false }, false],
+  ["a read fails, and the leader in the shared keys may be Tenure's", { sharedKeys: true }, false],
+  [
+    'a read fails on a machine that may have missed the switch',
+    { sharedKeys: true, managesThisMember: true },
+    false,
+  ],
+  [
+    'init was killed before it recorded anything',
+    { sharedKeys: true, etcdAnswers: true, managesThisMember: true },
+    true,
+  ],
+])('decides whether a machine goes back alone when %s', (_when, found, goesBack) => {
+  const usual = {
+    sharedKeys: false,
+    etcdAnswers: false,
+    managesThisMember: false,
+    paused: false,
+    hasLeader: true,
+  };
+  expect(formerIsInCharge({ ...usual, ...found })).toBe(goesBack);
 });

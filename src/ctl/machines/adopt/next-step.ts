@@ -125,6 +125,24 @@ export function nextOfRollback(facts: Facts, state: State): Next {
   );
 }
 
+/** What a machine knows if it finds no phase. `paused` and `hasLeader` are those of the former store. */
+export interface WithoutPhase {
+  readonly sharedKeys: boolean;
+  readonly etcdAnswers: boolean;
+  readonly managesThisMember: boolean;
+  readonly paused: boolean;
+  readonly hasLeader: boolean;
+}
+
+/**
+ * Whether a machine may go back alone. Tenure's own etcd loses its quorum as the machines go back, and the former store
+ * then shows who is in charge. Shared keys show nothing of the kind: their leader and their pause may be Tenure's.
+ */
+export function formerIsInCharge(found: WithoutPhase): boolean {
+  if (found.sharedKeys) return found.etcdAnswers && found.managesThisMember;
+  return !found.paused && (found.managesThisMember || found.hasLeader);
+}
+
 /** After a switchover, the former primary must run again before the pause. */
 function isComplete(facts: Facts): boolean {
   return (

@@ -22,7 +22,7 @@ import { FormerDaemon } from '../../../machines/adoption/former.ts';
 import { formerProcess } from '../../../machines/adoption/former-process.ts';
 import { healthOf } from '../../../machines/adoption/report.ts';
 import { type Cluster, keysOfMachine, withCluster } from '../../../machines/cluster.ts';
-import { findMachine } from '../../../machines/settings.ts';
+import { findMachine, readMachine } from '../../../machines/settings.ts';
 import { canRename } from '../../../machines/system/folders.ts';
 import { GATE_LINK } from '../../../postgres/conf/conffile.ts';
 import { type Awaited, runSteps, type Step, waitFor } from '../../../procedures/step-list.ts';
@@ -32,6 +32,7 @@ import { asideName, move, setFilesAside } from '../leave/files.ts';
 import { stopper } from '../leave/processes.ts';
 import { MOVED_UNIT } from '../root/former-unit.ts';
 import type { Host } from '../setup/install.ts';
+import { formerIsInCharge } from './next-step.ts';
 import { COMMANDS, nameOf } from './plan-text.ts';
 import { runAdoption } from './procedure.ts';
 
@@ -62,12 +63,14 @@ async function returnCluster(
   const phase = typeof snapshot === 'string' ? undefined : snapshot.registry.adoption?.phase;
   if (phase === 'returned') return;
   if (phase !== undefined) return await runAdoption(host, record, options);
-  // etcd loses its quorum as the machines go back. The former store then shows who is in charge.
   const former = new FormerDaemon(record);
-  const isInCharge =
-    (await former.storedConfig()).pause !== true &&
-    (formerManages(host.layout) ||
-      /"Role": ?"Leader"/.test(await former.ctl('list', '-f', 'json')));
+  const isInCharge = formerIsInCharge({
+    sharedKeys: (await readMachine(host.layout)).cluster.former?.shared_keys === true,
+    etcdAnswers: typeof snapshot !== 'string',
+    managesThisMember: formerManages(host.layout),
+    paused: (await former.storedConfig()).pause === true,
+    hasLeader: /"Role": ?"Leader"/.test(await former.ctl('list', '-f', 'json')),
+  });
   if (!isInCharge)
     throw new Error(
       `the cluster has not returned to ${nameOf(record)}, and that needs Tenure's etcd: ${typeof snapshot === 'string' ? snapshot : 'it has no record of the adoption'}`,
