@@ -1,15 +1,17 @@
 /** Replaces one daemon with the other beside a running PostgreSQL. It can be repeated after a crash at any point. */
 import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { clock } from '../../base/clock.ts';
 import {
   createEmpty,
   exists,
   modeIfThere,
+  readIfThere,
   removeIfThere,
   syncFolder,
   writeIfChanged,
 } from '../../base/files.ts';
-import { isAlive, type ProcessEntry, signalProcess } from '../../base/proc.ts';
+import { isAlive, type ProcessEntry, readProcess, signalProcess } from '../../base/proc.ts';
 import { logCommand } from '../../base/system-commands.ts';
 import { pollUntil } from '../../base/wait.ts';
 import type { Config } from '../../config/config.ts';
@@ -87,6 +89,7 @@ export async function changeToFormer(
     await stop(own, late);
     for (const [path, text] of Object.entries(record.rules))
       await writeIfChanged(path, text, (await modeIfThere(path)) ?? 0o600);
+    await removeStalePidFile(former.config);
     await release(layout, former);
   }
   await writeFile(adoptionFiles(layout).startFormer, '\n');
@@ -120,4 +123,18 @@ async function awaitStart({ unit, config }: Service): Promise<void> {
   });
   if (!hasStarted)
     throw new Error(`${unit} has not taken over PostgreSQL; see ${logCommand(unit)}`);
+}
+
+/**
+ * After a reboot, one of Patroni's own helpers can get the pid of the crashed postmaster, and PostgreSQL then refuses
+ * to start. No daemon runs here, so nothing starts a server meanwhile.
+ */
+async function removeStalePidFile(config: Config): Promise<void> {
+  const hasUsualName = (config.postgresql.bin_name.postgres ?? 'postgres') === 'postgres';
+  const pidFile = join(config.postgresql.data_dir, 'postmaster.pid');
+  const owner = readProcess(Number.parseInt((await readIfThere(pidFile)) ?? '', 10) || 0);
+  const instance = instanceOf(config);
+  const isInUse = owner !== null && instance.runsInDataDirectory(owner.pid);
+  if (hasUsualName && !isInUse && instance.processes(null).length === 0)
+    await removeIfThere(pidFile);
 }
