@@ -104,14 +104,14 @@ function surveyOf(file: Tree = {}, more: Partial<Survey> = {}, settings = {}): S
   };
 }
 
-function machineFor(first: Survey) {
+function machineFor(first: Survey, sharedKeys = false) {
   const cluster = {
     port_offset: 0,
     certificate_seconds: 100,
     own_etcd: true,
     pgbouncer: false,
     ports: { rest: 8018 },
-    ...adoptedCluster(first, false),
+    ...adoptedCluster(first, sharedKeys),
   };
   const identity = {
     scope: FILE.scope,
@@ -225,7 +225,10 @@ it.each<[RegExp, Survey]>([
     /expects the role master/,
     surveyOf({}, { members: [member(1, {}, '3.0.2')], masterCallbacks: ['/vip.sh'] }),
   ],
-  [/vip-manager.*--etcd/, surveyOf({}, { storeReaders: ['vip-manager'] })],
+  [
+    /vip-manager.*--etcd/,
+    surveyOf({}, { storeReaders: [{ program: 'vip-manager', apiUrlIn: [] }] }),
+  ],
   [/service in Consul/, surveyOf({ consul: { register_service: true } })],
   [
     /could admit any client/,

@@ -97,9 +97,7 @@ export function* machineObstacles(survey: Survey, machine: Machine): Generator<s
     yield `hba_file is ${server.settings.hba_file}, to which Tenure cannot add its rules; remove that setting, and put the rules into postgresql.pg_hba`;
   yield* trustProblems(survey.rules.hba.map((rule) => rule.trim().replace(/\s+/g, ' ')));
   yield* certificateObstacles(survey, machine);
-  if (!machine.cluster.former?.shared_keys)
-    for (const program of new Set(survey.storeReaders))
-      yield `${program} may route clients by the leader key, which disappears from the former store; keep that store with --etcd, or route by /primary of the REST API and stop ${program}`;
+  yield* new Set(routingObstacles(survey, machine));
   if (parseBoolean(valueAt(tree, ['consul', 'register_service'])))
     yield "Patroni's service in Consul would disappear; register one that checks /primary of the REST API, and turn off consul.register_service";
   for (const path of hasPatroni3(survey) ? survey.masterCallbacks : [])
@@ -109,6 +107,27 @@ export function* machineObstacles(survey: Survey, machine: Machine): Generator<s
   );
   if (former.unit === 'tenure@main.service' && variables.length > 0)
     yield `the variables ${variables.join(', ')} of tenure@main would override the new main.yml; move their values into the file`;
+}
+
+function* routingObstacles(
+  { storeReaders, config }: Survey,
+  { cluster, ports }: Machine,
+): Generator<string> {
+  const { port } = config.restapi.connect_address;
+  for (const { program, apiUrlIn, unread } of storeReaders) {
+    const unknown = unread === undefined ? '' : ` (${unread})`;
+    if (!cluster.former?.shared_keys)
+      yield `${program} may route clients by keys that disappear from the former store${unknown}; keep that store with --etcd, or ${
+        program === 'vip-manager'
+          ? 'give vip-manager the dcs-type patroni'
+          : `route by /primary of the REST API and stop ${program}`
+      }`;
+    else if (program === 'confd' && unread !== undefined)
+      yield `confd may take the port for its checks from api_url${unknown}; let postgres read its templates, or stop confd`;
+    else
+      for (const path of apiUrlIn)
+        yield `confd's template ${path} uses api_url, which will name port ${ports.rest}, with TLS and Tenure's certificate; write the check port ${port} into the template, and restart confd`;
+  }
 }
 
 function* certificateObstacles({ server }: Survey, { cluster }: Machine): Generator<string> {

@@ -86,8 +86,8 @@ function stays(survey: Survey, { cluster }: Machine): (string | false)[] {
   ];
 }
 
-function forClients(survey: Survey, { ports, cluster }: Machine): (string | false)[] {
-  const { server } = survey;
+function forClients(survey: Survey, { address, ports, cluster }: Machine): (string | false)[] {
+  const { server, config, dynamic } = survey;
   return [
     'Each member may miss one health check while its daemon is replaced.',
     !hasOwnCertificate(server) &&
@@ -95,8 +95,9 @@ function forClients(survey: Survey, { ports, cluster }: Machine): (string | fals
         ? "A certificate of the cluster's CA replaces Debian's self-signed one."
         : "PostgreSQL offers TLS, with a certificate of the cluster's CA. Clients that prefer TLS will use it."),
     `Each machine also leads to the primary on port ${ports.primary}, and to the replicas on ${ports.replicas}. They admit clients once you set tenure.client_networks.`,
-    !cluster.former?.shared_keys &&
-      'A program that reads the leader from the former store, as vip-manager does, no longer finds one.',
+    cluster.former?.shared_keys
+      ? `A member's api_url becomes ${httpsUrl(address, ports.rest)} or its like. On other hosts, a template of confd that uses it must get the check port ${config.restapi.connect_address.port} instead.`
+      : 'A program on another host that reads the former store, as confd does, no longer finds the members there.',
   ];
 }
 

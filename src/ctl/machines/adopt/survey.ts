@@ -4,7 +4,6 @@ import { readFile, readlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, orElse } from '../../../base/errors.ts';
 import { isObject, valueAt } from '../../../base/objects.ts';
-import { allProcesses } from '../../../base/proc.ts';
 import { readSource } from '../../../config/input/read.ts';
 import type { Tree } from '../../../config/merge.ts';
 import type { Former } from '../../../machines/adoption/files.ts';
@@ -18,6 +17,7 @@ import {
 import { findFormerDaemons } from '../../../machines/adoption/former-process.ts';
 import { instanceOf } from '../../../machines/recovery/local-server.ts';
 import type { Host } from '../setup/install.ts';
+import { findStoreReaders, type StoreReader } from './store-readers.ts';
 
 export type Member = FormerCluster['members'][number] & {
   /** The address of `host`, or null if that name does not resolve. */
@@ -47,8 +47,7 @@ export interface Survey extends Pick<FormerDaemon, 'former' | 'tree' | 'config' 
   readonly server: Server;
   readonly rules: Rules;
   readonly digest: string;
-  /** The programs on this machine that route clients by the leader key. */
-  readonly storeReaders: readonly string[];
+  readonly storeReaders: readonly StoreReader[];
   /** The callbacks that know the role `master`, but not `primary`. */
   readonly masterCallbacks: readonly string[];
 }
@@ -103,9 +102,7 @@ export async function survey(former: Former, owner: string): Promise<Survey> {
     server: addsRule ? { ...server, socketProblem: null } : server,
     rules: { hba: addsRule ? [...hba, `local all "${username}" ${method}`] : hba, ident },
     digest: await daemon.digest(dynamic),
-    storeReaders: allProcesses().flatMap(({ command }) =>
-      /^(vip-manager|confd|consul-template)$/.test(command) ? command : [],
-    ),
+    storeReaders: await findStoreReaders(),
     masterCallbacks: await masterCallbacks(callbacksOf({ tree, dynamic })),
   };
 }
