@@ -64,12 +64,12 @@ export async function changeToNew(
   late: boolean,
 ): Promise<void> {
   const { former, own } = servicesOf(layout, record);
-  const interim = new InterimApi(former.config);
+  const interim = new InterimApi(new FormerDaemon(record));
   try {
     if (await exists(own.off)) {
       if (!late) await interim.recordAnswers();
-      await stop(former, late);
-      await interim.open();
+      // Patroni closes its address up to a second before it exits.
+      await stop(former, late, () => interim.open());
       await release(layout, own);
     }
     await awaitStart(own);
@@ -98,7 +98,12 @@ export async function changeToFormer(
 
 const serverRuns = (config: Config): boolean => instanceOf(config).findPostmaster() !== null;
 
-async function stop({ unit, config, off, processes }: Service, late: boolean): Promise<void> {
+/** @param meanwhile is called again and again while the daemon exits, and once after that */
+async function stop(
+  { unit, config, off, processes }: Service,
+  late: boolean,
+  meanwhile?: () => Promise<void>,
+): Promise<void> {
   if (!(await exists(off)) && processes().length > 0 && serverRuns(config)) {
     const health = await healthOf(config);
     if (!health?.paused && !(late && health?.role === 'standby'))
@@ -107,7 +112,12 @@ async function stop({ unit, config, off, processes }: Service, late: boolean): P
   await createEmpty(off, 0o600);
   const running = processes();
   for (const one of running) signalProcess(one, 'SIGTERM');
-  if (!(await pollUntil(clock, EXIT, () => !running.some(isAlive))))
+  const hasExited = async (): Promise<boolean> => {
+    const isGone = !running.some(isAlive);
+    await meanwhile?.();
+    return isGone;
+  };
+  if (!(await pollUntil(clock, EXIT, hasExited)))
     throw new Error(`${unit} does not exit; see ${logCommand(unit)}`);
 }
 

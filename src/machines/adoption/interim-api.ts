@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { restOptions } from '../../config/component-options.ts';
-import type { Config } from '../../config/config.ts';
 import { restTls } from '../../config/tls.ts';
 import type { Answer } from '../../peers/member-api.ts';
-import { askDaemon } from './former.ts';
+import { meetsConditions, type Standing } from './check-conditions.ts';
+import { askDaemon, type FormerDaemon } from './former.ts';
 
 /** The paths of a group have the same answer. */
 const CHECKS = [
@@ -24,28 +24,48 @@ const CHECKS = [
   ['read-only-quorum'],
 ] as const;
 
+const RECEIVER = `SELECT status, greatest(latest_end_lsn - pg_last_wal_replay_lsn(), 0)::float8
+  FROM pg_stat_wal_receiver WHERE latest_end_lsn IS NOT NULL`;
+
 export class InterimApi {
-  readonly #config: Config;
+  readonly #former: FormerDaemon;
   readonly #answers = new Map<string, Answer>();
+  #standing: Standing;
   #server: Server | null = null;
 
-  constructor(config: Config) {
-    this.#config = config;
+  constructor(former: FormerDaemon) {
+    this.#former = former;
+    this.#standing = { leads: false, tags: former.config.tags, receiver: null };
   }
 
   async recordAnswers(): Promise<void> {
     const asked = CHECKS.map(async (paths) => {
-      const answer = await askDaemon(this.#config, paths[0]);
+      const answer = await askDaemon(this.#former.config, paths[0]);
       for (const path of paths) this.#answers.set(`/${path}`, answer);
     });
+    const [row] = await this.#former
+      .sql()
+      .then((sql) => sql(RECEIVER))
+      .catch(() => []);
     await Promise.allSettled(asked);
+    this.#standing = {
+      ...this.#standing,
+      leads: this.#answers.get('/primary')?.status === 200,
+      receiver: row === undefined ? null : { state: String(row[0]), lagBytes: Number(row[1]) },
+    };
   }
 
-  /** The adoption goes on if the address cannot be opened. */
+  /** Can be repeated. The adoption goes on if the address cannot be opened. */
   async open(): Promise<void> {
-    if (this.#answers.size === 0) return;
-    const tls = restTls(this.#config);
-    const { host, port } = restOptions(this.#config).listen;
+    if (this.#answers.size === 0 || this.#server?.listening) return;
+    const { host, port } = restOptions(this.#former.config).listen;
+    this.#server ??= this.#newServer();
+    this.#server.listen({ port, ...(host !== '' && { host }) });
+    await once(this.#server, 'listening').catch(() => undefined);
+  }
+
+  #newServer(): Server {
+    const tls = restTls(this.#former.config);
     const server =
       tls === null
         ? createServer({ requireHostHeader: false })
@@ -54,9 +74,7 @@ export class InterimApi {
             requireHostHeader: false,
             requestCert: tls.verifyClient === 'required',
           });
-    server.on('request', this.#answer).on('error', () => undefined);
-    this.#server = server.listen({ port, ...(host !== '' && { host }) });
-    await once(server, 'listening').catch(() => undefined);
+    return server.on('request', this.#answer).on('error', () => undefined);
   }
 
   close(): void {
@@ -67,9 +85,8 @@ export class InterimApi {
   readonly #answer: RequestListener = ({ method = '', url = '' }, response) => {
     const [path = '', query] = url.split('?');
     const known = ['GET', 'HEAD', 'OPTIONS'].includes(method) ? this.#answers.get(path) : undefined;
-    // A condition such as lag=1MB may exclude this standby.
-    const isSure = query === undefined || CHECKS[0].some((one) => `/${one}` === path);
-    const { status, text } = (isSure ? known : undefined) ?? { status: 503, text: '' };
+    const passes = meetsConditions(path, new URLSearchParams(query), this.#standing);
+    const { status, text } = (passes ? known : undefined) ?? { status: 503, text: '' };
     response
       .writeHead(status, { 'content-type': 'application/json', connection: 'close' })
       .end(text);

@@ -90,6 +90,9 @@ function forClients(survey: Survey, { address, ports, cluster }: Machine): (stri
   const { server, config, dynamic } = survey;
   return [
     'Each member may miss one health check while its daemon is replaced.',
+    !cluster.former?.shared_keys &&
+      replicationOf(dynamic) !== 'asynchronous' &&
+      "The checks /sync and /quorum fail for longer: until the primary's daemon has been replaced too.",
     !hasOwnCertificate(server) &&
       (server.settings.ssl === 'on'
         ? "A certificate of the cluster's CA replaces Debian's self-signed one."
