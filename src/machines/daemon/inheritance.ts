@@ -8,13 +8,13 @@ import { readJson } from '../../base/json-file.ts';
 import { accessListOf } from '../../config/access.ts';
 import type { Tree } from '../../config/merge.ts';
 import { pathOf } from '../../config/shared-keys.ts';
-import { adoptedValues } from '../adoption/inheritance.ts';
+import { adoptedInheritance } from '../adoption/inheritance.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import type { Inheritance } from '../protocol.ts';
 import type { Applicant } from '../registry.ts';
 import { Refusal } from '../registry.ts';
-import type { Machine } from '../settings.ts';
+import { type Machine, readDocument } from '../settings.ts';
 import { isSecret } from './migration-plan.ts';
 import {
   clusterValues,
@@ -59,12 +59,11 @@ export async function readInheritance(
     registry: { ...snapshot.registry, machines: others },
   });
   const cluster = valuesOf(snapshot);
-  const { values: common, warnings } = inheritanceOf(
-    machines,
-    cluster,
-    machine.cluster.former !== undefined,
-  );
-  const values = { ...common, ...(await adoptedValues(machine, applicant.address)) };
+  const common = inheritanceOf(machines, cluster, machine.cluster.former !== undefined);
+  const file: unknown = (await readDocument(machine.layout.tenure))?.toJS();
+  const adopted = adoptedInheritance(machine, file, machines, applicant.address);
+  const values = { ...common.values, ...adopted.values };
+  const warnings = [...common.warnings, ...adopted.warnings];
   if (HBA in cluster) return { values, warnings };
   if (machines.length === 0)
     throw new Refusal(`cannot read the machines' settings: ${problems.join('; ')}`);
@@ -159,6 +158,8 @@ export async function withInheritance(layout: Layout, text: string): Promise<str
   const document = parseDocument(text, { version: '1.1' });
   // It comes from the options of an earlier release's init, and the cluster may have changed it since.
   document.deleteIn(['tenure', 'backup']);
-  for (const [key, value] of Object.entries(values)) setKey(document, pathOf(key), value);
+  for (const [key, value] of Object.entries(values))
+    if (value === null) document.deleteIn(pathOf(key));
+    else setKey(document, pathOf(key), value);
   return document.toString({ lineWidth: 0, directives: false });
 }

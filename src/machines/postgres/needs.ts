@@ -8,6 +8,8 @@ export const needsSchema = z.object({
   /** By the setting that names them. */
   programs: z.record(z.string(), z.string()),
   files: z.record(z.string(), z.string()),
+  /** Paths that the daemon must be able to write to, by the setting that names them. */
+  writable: z.record(z.string(), z.string()).optional(),
   backup: z
     .object({
       repository: z.string(),

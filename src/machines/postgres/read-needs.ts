@@ -69,7 +69,18 @@ export async function readNeeds(
         own ? /^(ssl_\w+_|ca|cert|key)file$|^sslrootcert$/ : /^ssl_(ca|crl|dh_params)_file$/,
       ),
     ),
+    writable: writablePaths(own),
     backup,
+  };
+}
+
+/** From the sections that a new machine inherits. Without its watchdog, a member with `required` could never lead. */
+function writablePaths(file: unknown): Record<string, string> {
+  const { dir } = treeAt(file, 'log');
+  const { mode, device = '/dev/watchdog' } = treeAt(file, 'watchdog');
+  return {
+    ...(typeof dir === 'string' && dir !== '' && { 'log.dir': dir }),
+    ...(mode === 'required' && { 'watchdog.device': String(device) }),
   };
 }
 

@@ -1,8 +1,9 @@
 /** What an adoption makes of a Patroni configuration, and what it refuses. */
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { parse } from 'yaml';
 import { loadConfig } from '../../../src/config/load.ts';
 import { overlay, type Tree } from '../../../src/config/merge.ts';
 import { clusterObstacles, machineObstacles } from '../../../src/ctl/machines/adopt/obstacles.ts';
@@ -15,7 +16,9 @@ import {
 import type { Member, Survey } from '../../../src/ctl/machines/adopt/survey.ts';
 import { failoverOffer } from '../../../src/ctl/unused-features.ts';
 import { FormerDaemon } from '../../../src/machines/adoption/former.ts';
-import { adoptedValues } from '../../../src/machines/adoption/inheritance.ts';
+import { adoptedInheritance } from '../../../src/machines/adoption/inheritance.ts';
+import { tenureConfig } from '../../../src/machines/daemon/config.ts';
+import { keepInheritance, withInheritance } from '../../../src/machines/daemon/inheritance.ts';
 import { layoutOf } from '../../../src/machines/layout.ts';
 import { machineOf, newPasswords } from '../../../src/machines/settings.ts';
 
@@ -168,20 +171,76 @@ it("keeps the operator's certificate, with its host name and its verification", 
   });
 });
 
-it("gives a new machine the operator's certificate, the superuser and Patroni's port", async () => {
+const OWN_TLS = { ssl: 'on', ssl_cert_file: '/own/a.crt', ssl_key_file: '/own/a.key' };
+
+/** The main.yml of a machine that joins later, as its daemon reads it. */
+async function joined(survey: Survey, others: readonly Tree[] = []) {
   const root = await mkdtemp(join(tmpdir(), 'adoption-'));
   onTestFinished(() => rm(root, { recursive: true }));
-  const files = { ssl: 'on', ssl_cert_file: '/own/a.crt', ssl_key_file: '/own/a.key' };
-  const survey = surveyOf({}, {}, files);
   const layout = layoutOf(root);
-  await mkdir(layout.etc, { recursive: true });
-  await writeFile(layout.tenure, converted(survey).text);
-  expect(await adoptedValues({ ...machineFor(survey), layout }, '10.0.0.4')).toEqual({
-    'postgresql.parameters.ssl_cert_file': '/own/a.crt',
-    'postgresql.parameters.ssl_key_file': '/own/a.key',
-    'postgresql.authentication.superuser': { username: 'postgres', password: 'su-secret' },
-    'tenure.read_only_api': { listen: '0.0.0.0:8008' },
+  await mkdir(layout.lib, { recursive: true });
+  const first = machineFor(survey);
+  const file: unknown = parse(converted(survey).text, { version: '1.1' });
+  const machines = others.map((one) => ({ others: one }));
+  const warnings = await keepInheritance(
+    layout,
+    adoptedInheritance(first, file, machines, '10.0.0.4'),
+  );
+  const text = await withInheritance(
+    layout,
+    tenureConfig({ ...first, address: '10.0.0.4' }, newPasswords()),
+  );
+  return { warnings, config: loadConfig(undefined, { TENURE_CONFIGURATION: text }).config };
+}
+
+it('lets a new machine listen, log and fence as the others do, with their certificate and superuser', async () => {
+  const sections = {
+    log: { dir: '/var/log/patroni', loggers: { 'patroni.postmaster': 'WARNING' } },
+    watchdog: { mode: 'required' },
+  };
+  const others = [1, 2].map((rack) => ({
+    'tags.site': 'north',
+    'tags.rack': rack,
+    'tags.zone': 'a',
+  }));
+  const { config } = await joined(surveyOf(sections, {}, OWN_TLS), others);
+  expect(config).toMatchObject({
+    ...sections,
+    postgresql: {
+      listen: { hosts: ['*'], port: 5432 },
+      parameters: OWN_TLS,
+      authentication: { superuser: { username: 'postgres', password: 'su-secret' } },
+    },
+    tenure: { read_only_api: { listen: { hosts: ['0.0.0.0'], port: 8008 } } },
   });
+  expect(Object.keys(config.tags).filter((tag) => /site|rack|zone/.test(tag))).toEqual(['site']);
+});
+
+it('names a further address that a new machine does not get', async () => {
+  const { config, warnings } = await joined(
+    surveyOf({ postgresql: { listen: '10.0.0.1,127.0.0.1,10.0.0.100:5432' } }),
+  );
+  expect(config.postgresql.listen.hosts).toEqual(['10.0.0.4', '127.0.0.1']);
+  expect(warnings).toEqual([expect.stringContaining('also listens on 10.0.0.100;')]);
+});
+
+it('pins no certificate of the dynamic configuration, on a member or on a new machine', async () => {
+  const survey = surveyOf({}, { dynamic: { postgresql: { parameters: OWN_TLS } } }, OWN_TLS);
+  for (const { config } of [converted(survey), await joined(survey)])
+    expect(Object.keys(config.postgresql.parameters ?? {})).toEqual(['unix_socket_directories']);
+});
+
+it('refuses shared keys while a template of confd uses api_url, or cannot be read', () => {
+  const obstacles = (...storeReaders: Survey['storeReaders']) => [
+    ...machineObstacles(surveyOf({}, { storeReaders }), machineFor(surveyOf(), true)),
+  ];
+  expect(obstacles({ program: 'confd', apiUrlIn: ['/a.tmpl'] })).toEqual([
+    expect.stringMatching(/a\.tmpl .* port 8018.* check port 8008/),
+  ]);
+  expect(obstacles({ program: 'confd', apiUrlIn: [], unread: 'EACCES' })).toHaveLength(1);
+  expect(
+    obstacles({ program: 'confd', apiUrlIn: [] }, { program: 'vip-manager', apiUrlIn: [] }),
+  ).toEqual([]);
 });
 
 it('keeps rules in the file only if they differ, hold a secret or belong to a role', () => {

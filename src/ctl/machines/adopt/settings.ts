@@ -4,7 +4,7 @@ import { isObject, valueAt } from '../../../base/objects.ts';
 import { LEFT_OUT } from '../../../config/generate.ts';
 import type { Tree } from '../../../config/merge.ts';
 import { readOnlyApiSchema } from '../../../config/schema/network.ts';
-import { holdsSecret } from '../../../config/shared-keys.ts';
+import { holdsSecret, sharedPostgresqlKeys } from '../../../config/shared-keys.ts';
 import type { Rules } from '../../../machines/adoption/former.ts';
 import { configText, hbaRules, loginOf, tenureTree } from '../../../machines/daemon/config.ts';
 import type { ClusterSettings, Machine, Passwords } from '../../../machines/settings.ts';
@@ -124,7 +124,8 @@ function postgresqlSection(
   usual: Tree,
 ): Tree {
   const { cluster } = machine;
-  const { tree, rules, server, config } = survey;
+  const { tree, rules, server, config, dynamic } = survey;
+  const shared = sharedPostgresqlKeys(dynamic);
   const packaged = packagedMethods(survey);
   const section = only(sectionOf(tree, 'postgresql'), (key) => !packaged.includes(key));
   const methods = config.postgresql.create_replica_methods?.map((one) =>
@@ -151,8 +152,12 @@ function postgresqlSection(
     },
     parameters: {
       ...sectionOf(section, 'parameters'),
+      // A new machine takes these from this file. Those of `/config` stay there, so that edit-config can change them.
       ...(cluster.former?.own_certificate
-        ? only(server.settings, (name) => name.startsWith('ssl'))
+        ? only(
+            server.settings,
+            (name) => name.startsWith('ssl') && !(`postgresql.parameters.${name}` in shared),
+          )
         : usualTls),
       // Tenure's services look for it here. After a rollback, its removal would leave a restart pending.
       ...(sockets !== usualSockets && { unix_socket_directories: sockets }),

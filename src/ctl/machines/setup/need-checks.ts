@@ -1,5 +1,5 @@
 /** Compares a joining machine with what the cluster has reported as its needs. */
-import { existsSync } from 'node:fs';
+import { constants, existsSync } from 'node:fs';
 import { clock } from '../../../base/clock.ts';
 import { isContainerMachine } from '../../../base/container.ts';
 import { mayAccess } from '../../../base/users/account.ts';
@@ -53,6 +53,13 @@ export async function needProblems(
       problems.push(`${path} must be empty for the tablespace ${name}; move its content away`);
   }
   problems.push(...(await missingFiles(needs, machine.bin_dir, owner.name)).map(describeMissing));
+  const { 'log.dir': logs, 'watchdog.device': watchdog } = needs.writable ?? {};
+  if (logs !== undefined && !mayAccess(nearestExisting(logs)))
+    problems.push(`log.dir needs a directory: ${shell('install', '-d', '-o', owner.name, logs)}`);
+  if (watchdog !== undefined && !mayAccess(watchdog, constants.W_OK))
+    problems.push(
+      `watchdog.mode is required, but ${owner.name} cannot write to ${watchdog}; allow that for every boot, as with a rule of udev`,
+    );
   const { repository = '', files } = needs.backup ?? {};
   if (files !== undefined && !(mayAccess(repository) && files.every((one) => existsSync(one))))
     problems.push(
