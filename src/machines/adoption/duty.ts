@@ -1,11 +1,12 @@
 /** A machine's part in an adoption. Once the switch is recorded, the machines complete it without the command. */
 import { clock } from '../../base/clock.ts';
-import { removeIfThere } from '../../base/files.ts';
+import { createEmpty, removeIfThere } from '../../base/files.ts';
 import { isReachable } from '../../base/net/accepts.ts';
 import { pollUntil } from '../../base/wait.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { loginOf } from '../daemon/config.ts';
 import type { Duty, DutyContext } from '../duty.ts';
+import type { Layout } from '../layout.ts';
 import { createRoles } from '../postgres/role-passwords.ts';
 import { isStandby, localSql, remoteSql, type Sql } from '../postgres/sql.ts';
 import { editYaml, readPasswords, usesFormerRole } from '../settings.ts';
@@ -31,9 +32,15 @@ export function adoptionDuty(context: DutyContext): Duty {
       waiting = order.includes(name) && !done.includes(name);
       if (waiting) await takeTurn(context, record, daemonIn(phase));
       else if (phase === 'adopted') waiting = !(await useOwnRoles(context, snapshot));
-      else if (phase === 'finished') await removeIfThere(adoptionFiles(layout).record);
+      else if (phase === 'finished') await forgetFormer(layout);
     },
   };
+}
+
+async function forgetFormer(layout: Layout): Promise<void> {
+  const { finished, record } = adoptionFiles(layout);
+  await createEmpty(finished, 0o600);
+  await removeIfThere(record);
 }
 
 async function takeTurn(

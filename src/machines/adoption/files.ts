@@ -20,6 +20,8 @@ export function adoptionFiles(layout: Layout) {
     newOff: join(folder, 'new.off'),
     /** A write to it makes systemd start the former daemon. */
     startFormer: join(folder, 'start-former'),
+    /** Makes systemd remove the units that only the way back needs. */
+    finished: join(folder, 'finished'),
     /** The place of a hand-written main.yml while the adoption is open. */
     movedFile: join(layout.etc, 'former.yml'),
   };

@@ -118,7 +118,7 @@ function forOperators(survey: Survey, { address, ports, cluster }: Machine): (st
     ...packagedMethods(survey).map((name) => `pg_basebackup replaces the replica method ${name}.`),
     hasPatroni3(survey) &&
       'The role master is called primary in callbacks and REST bodies, and its metric is patroni_primary.',
-    `tenure@main gets the variables of ${survey.former.unit}, but not its other additions, such as access to /dev/watchdog.`,
+    `tenure@main gets the variables and groups of ${survey.former.unit}, and its commands for the watchdog, but no other additions.`,
     ...[...survey.warnings, ...dynamicWarnings({}, survey.dynamic)].map(
       (line) => `Configuration: ${line}`,
     ),

@@ -89,6 +89,7 @@ export function recordFormerStep(host: Host, machine: Machine, { former }: Surve
       await makePrivateFolder(files.folder);
       await createEmpty(files.newOff, 0o600);
       await removeIfThere(files.formerOff);
+      await removeIfThere(files.finished);
       await writeJson(files.record, { ...kept, ownPaths, digest: '', rules: {} });
       if (former.file === layout.tenure) {
         await writeAtomically(files.movedFile, await readFile(layout.tenure, 'utf8'), 0o600);
