@@ -198,6 +198,9 @@ async function replaceConfig(
   const warnings = [
     ...ineffective.map(withParameterHint),
     ...shadowWarnings(change, tools.parseRules),
+    ...(view.adoption
+      ? (await import('./config/adoption-warnings.ts')).lostServerWarnings(change)
+      : []),
   ];
   warn(warnings);
   if (usedInput && !options.force) {

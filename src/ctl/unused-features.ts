@@ -14,6 +14,10 @@ const TAKEOVER = edit(
   ...Object.entries(FAST_FAILOVER).map(([key, value]) => `tenure.${key}=${value}`),
 );
 
+/** A load balancer from before the adoption may use these checks, and each mode answers only some of them. */
+export const QUORUM_CHECKS =
+  'in quorum mode, the health checks /async and /sync answer 503 on every standby that can confirm commits; first let your load balancer check /replica';
+
 export function replicationOf({
   synchronous_mode: mode,
 }: Tree): 'quorum' | 'synchronous' | 'asynchronous' {
@@ -27,6 +31,9 @@ function takeoverMs(dynamic: Tree): number | undefined {
   return (replicationOf(dynamic) !== 'asynchronous' && parseDuration(after)) || undefined;
 }
 
+const checksNote = (dynamic: Tree): string =>
+  replicationOf(dynamic) === 'quorum' ? '' : `\n    Note: ${QUORUM_CHECKS}.`;
+
 export function failoverOffer(dynamic: Tree): string {
   const afterMs = takeoverMs(dynamic);
   if (afterMs !== undefined)
@@ -37,14 +44,14 @@ export function failoverOffer(dynamic: Tree): string {
   return `If the primary's machine is lost, a failover takes up to ${ttl} s${isAsynchronous ? ', and can lose the last commits' : ''}.
 In quorum mode with takeover it takes about 2 s, and loses no commit.
 In return, ${cost}a primary that is unreachable for a second is replaced. To turn it on:
-  ${TAKEOVER}`;
+  ${TAKEOVER}${checksNote(dynamic)}`;
 }
 
 /** @param hasBackups from the file or from `/config` */
 export function unusedFeatures(dynamic: Tree, hasBackups: boolean): string[] {
   const setting = (key: string): unknown => valueAt(dynamic, ['tenure', key]);
   return [
-    takeoverMs(dynamic) === undefined && `Failover in about 2 s: ${TAKEOVER}`,
+    takeoverMs(dynamic) === undefined && `Failover in about 2 s: ${TAKEOVER}${checksNote(dynamic)}`,
     !hasBackups &&
       'Scheduled and verified backups, also in your present stanza: docs/guide/backups.md',
     setting('pgbouncer') === undefined &&

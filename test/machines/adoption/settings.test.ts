@@ -304,7 +304,7 @@ it.each<[RegExp, Survey]>([
 it('promises a fast failover only with takeover in a synchronous mode', () => {
   const tenure = { takeover_after: '3s' };
   expect(failoverOffer({ ttl: 45, tenure })).toMatch(
-    /up to 45 s, and can lose[\s\S]*synchronous_mode=quorum/,
+    /up to 45 s, and can lose[\s\S]*synchronous_mode=quorum[\s\S]*\/async and \/sync answer 503/,
   );
   expect(failoverOffer({ synchronous_mode: true, tenure })).toMatch(/about 4 s\.$/);
 });
