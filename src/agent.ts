@@ -1,6 +1,7 @@
 /** The daemon's entry point, `tenure CONFIG.yml`. It handles arguments, signals and exit codes. */
 import './base/interpreted-schemas.ts';
 import { parseArgs } from 'node:util';
+import { isContainerMachine } from './base/container.ts';
 import { hideMemory } from './base/core-dumps.ts';
 import { messageOf } from './base/errors.ts';
 import type { Log } from './base/log/log.ts';
@@ -221,7 +222,9 @@ function secretsToMask(config: Config): readonly string[] {
 function openLog({ file, ...others }: LogOptions): RootLogger {
   if (file === undefined) return createLogger(others);
   try {
-    return createLogger({ ...others, file });
+    // Messages and the manual send the operator to the journal, or to the container's log.
+    const copiesWarnings = process.env.JOURNAL_STREAM !== undefined || isContainerMachine();
+    return createLogger({ ...others, file, copiesWarnings });
   } catch (error) {
     const why = messageOf(error);
     const logger = createLogger(others);

@@ -1,5 +1,5 @@
 /** Rotation of the files in `log.dir`, and the fields of JSON lines. */
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { createLogger, logOptions } from '../../src/base/log/log.ts';
@@ -22,6 +22,21 @@ it('goes into patroni.log with the mode that is asked for, after what is there',
   expect(readFileSync(join(dir, 'patroni.log'), 'utf8')).toMatch(/INFO: one\n.*INFO: two\n$/);
   expect(statSync(join(dir, 'patroni.log')).mode & 0o777).toBe(0o640);
   expect(statSync(dir).mode & 0o777).toBe(0o700);
+});
+
+it('copies warnings and errors to the journal', async () => {
+  const dir = folder();
+  const journal = openSync(join(dir, 'journal'), 'w');
+  const { options } = logOptions({ ...section, dir });
+  const log = createLogger({ ...options, copiesWarnings: true }, journal);
+  log.warning('one');
+  log.info('two');
+  log.error('three');
+  expect(await log.close(5000)).toBe(true);
+  closeSync(journal);
+  const messages = (name: string) => readFileSync(join(dir, name), 'utf8').match(/\w+$/gm);
+  expect(messages('patroni.log')).toEqual(['one', 'two', 'three']);
+  expect(messages('journal')).toEqual(['one', 'three']);
 });
 
 it('rotates a full file, and keeps the configured number', async () => {

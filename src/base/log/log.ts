@@ -59,6 +59,8 @@ export interface LogOptions {
   readonly fields?: JsonLayout;
   /** A log file to use instead of the descriptor. */
   readonly file?: LogFile;
+  /** With `file`, warnings and errors go to the descriptor too. */
+  readonly copiesWarnings?: boolean;
   /** strftime layout of asctime. */
   readonly dateformat?: string;
   /** Added to each JSON object. */
@@ -109,11 +111,16 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     options.file === undefined
       ? openSink(fd, maximum, onRecovered)
       : openFileSink(options.file, maximum, onRecovered);
+  const copy =
+    options.file && options.copiesWarnings ? openSink(fd, maximum, () => undefined) : null;
+  /** Of the line that pino is writing, which it does synchronously. */
+  let isWarning = false;
   const recent: string[] = [];
   let recentLength = 0;
   const writer = pino(pinoOptions(options, redactor), {
     write: writeAs(options, (line) => {
       sink.write(line);
+      if (isWarning) copy?.write(line);
       recent.push(line);
       recentLength += line.length;
       while (recentLength > RECENT_CHARACTERS) recentLength -= recent.shift()?.length ?? 0;
@@ -123,6 +130,7 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     (level: 'debug' | 'info' | 'warn' | 'error' | 'fatal') =>
     (text: string, fields?: Fields): void => {
       if (!writer.isLevelEnabled(level)) return;
+      isWarning = level !== 'debug' && level !== 'info';
       writer[level](jsonFields(fields, options, redactor), redactor.text(text));
     };
   const log: RootLogger = {
@@ -135,7 +143,7 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     hide: (secrets) => redactor.add(secrets),
     mask: (text) => redactor.text(text),
     recent: () => recent.join(''),
-    close: (ms = FLUSH_MS) => sink.close(ms),
+    close: async (ms = FLUSH_MS) => (await Promise.all([sink.close(ms), copy?.close(ms)]))[0],
   };
   return log;
 }
