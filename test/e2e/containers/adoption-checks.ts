@@ -1,7 +1,10 @@
 /** A former cluster under a writer, and the checks that the tests of its adoption share. */
+import { request as plainRequest } from 'node:http';
+import { request as secureRequest } from 'node:https';
+import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, vi } from 'vitest';
-import { guarantee, type SteadyWriter } from '../../support/lab/index.ts';
+import { connect, guarantee, type SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { printStepTimes, psql, stopAtFirstFailure } from './cluster-checks.ts';
 import { FormerCluster, type Kind } from './former-cluster.ts';
 import type { Machine } from './machines.ts';
@@ -51,9 +54,29 @@ export class AdoptionScene extends FormerCluster {
     return this.machines.get(await this.settle());
   }
 
-  /** Over plain HTTP at Patroni's port. */
-  request({ address }: Machine, path: string, init: RequestInit = {}): Promise<Response> {
-    return fetch(`http://${address}:8008/${path}`, { ...init, signal: AbortSignal.timeout(5000) });
+  /** A session through the load balancer, as soon as that port has a server. */
+  reader(port: number): ReturnType<typeof connect> {
+    return waitFor(`port ${port}`, 60_000, () => connect(this.login(undefined, port)), 1000);
+  }
+
+  /** At Patroni's port. Like a load balancer's check, it verifies no certificate. */
+  request(
+    { address }: Machine,
+    path: string,
+    { method = 'GET', body = '' } = {},
+  ): Promise<Response> {
+    const options = { method, rejectUnauthorized: false, signal: AbortSignal.timeout(5000) };
+    const send = this.scheme === 'https' ? secureRequest : plainRequest;
+    return new Promise((resolve, reject) => {
+      send(`${this.scheme}://${address}:8008/${path}`, options, (answer) => {
+        text(answer).then(
+          (all) => resolve(new Response(all, { status: answer.statusCode ?? 0 })),
+          reject,
+        );
+      })
+        .on('error', reject)
+        .end(body);
+    });
   }
 
   async status(machine: Machine): Promise<Status | null> {

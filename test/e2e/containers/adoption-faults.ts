@@ -79,6 +79,7 @@ async function losePrimary(
   await primary.cutPower();
 }
 
+/** Ends with an adopted cluster, whose primary is not Patroni's last leader. */
 export function testLostPrimaries(scene: AdoptionScene): void {
   /** The arguments with which the last member joins. */
   let join = '';
@@ -144,7 +145,7 @@ export function testLostPrimaries(scene: AdoptionScene): void {
     expect(await scene.settle()).toBe(primary.name);
   });
 
-  it("follows the operator's failover in the switch, and goes back to Patroni's last leader", async () => {
+  it("follows the operator's failover in the switch", async () => {
     const [primary, synchronous] = await joinAllButLast();
     await losePrimary(primary, last, join, 'former');
     await eventually(
@@ -159,7 +160,5 @@ export function testLostPrimaries(scene: AdoptionScene): void {
       .poll(() => scene.status(primary), PATIENTLY)
       .toMatchObject({ role: 'replica', tenure: {} });
     expect(await scene.settle()).toBe(synchronous.name);
-    await goBack(scene);
-    expect(await scene.settle()).toBe(primary.name);
   });
 }

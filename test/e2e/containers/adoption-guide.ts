@@ -19,11 +19,9 @@ export function testTheRefusal(scene: AdoptionScene): void {
   });
 }
 
-/** @param dynamic what the operator changes in Patroni's configuration beforehand */
-export function testTheAdoption(scene: AdoptionScene, dynamic?: object): void {
+export function testTheAdoption(scene: AdoptionScene): void {
   it('reports, and changes nothing', async () => {
     await scene.subscribe();
-    if (dynamic) await scene.configure(dynamic);
     await (await scene.primary()).run('sudo -iu postgres pgbackrest --stanza=shop backup');
     const files = () => scene.db(1).type('sudo ls -AR /etc/tenure /etc/systemd/system');
     const before = await files();
@@ -40,7 +38,11 @@ export function testTheAdoption(scene: AdoptionScene, dynamic?: object): void {
       (await scene.request(scene.db(1), 'config')).json() as Promise<{ postgresql: object }>;
     const { postgresql, ...settings } = await config();
     const failed = scene.writer.unknown.length;
+    // Autobase's checks of these ports have a condition on the lag, and a failed one closes the sessions.
+    const ports = scene.isAutobase ? [5001, 5003] : [];
+    const readers = await Promise.all(ports.map((port) => scene.reader(port)));
     await scene.follow('Adopt the cluster');
+    for (const reader of readers) await reader.query('SELECT 1').finally(() => reader.end());
     expect(scene.writer.unknown).toHaveLength(failed);
     expect(await scene.servers()).toEqual(before);
     expect(await config()).toEqual({
@@ -86,13 +88,26 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
       'sudo tenurectl doctor',
       /Failover in about 2 s[\s\S]*backups[\s\S]* 0 errors/,
     );
-    await scene.follow('Turn on takeover');
+    await scene.follow('Turn on takeover', (command) =>
+      command.replace('sudo tenurectl edit', 'sudo -i tenurectl edit'),
+    );
+    expect(scene.tutorial.transcript.findLast((one) => one.includes('-i tenurectl'))).toMatch(
+      /Warning: in quorum mode, the health checks \/async/,
+    );
     await eventually(scene.db(1), 'sudo tenurectl list', /Quorum Standby[\s\S]*Quorum Standby/);
     const primary = await scene.primary();
     await primary.cutPower();
     await scene.expectAllRows();
     await primary.powerOn();
     expect(await scene.settle()).not.toBe(primary.name);
+    // Only the ExecStartPre of Patroni's unit creates this file.
+    expect(await primary.run('stat -c %U /run/watchdog')).toBe('postgres');
+    const promoted = await scene.primary();
+    const warning = await promoted.run(
+      "sudo grep ' WARNING: ' /var/log/patroni/patroni.log | tail -n 1",
+    );
+    expect(warning).not.toBe('');
+    expect(await promoted.run('sudo journalctl -u tenure@main -o cat')).toContain(warning);
     await scene.expectSubscriberHasAll();
   });
 
@@ -118,21 +133,33 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
     await scene.db(9).run(`sudo -iu postgres ${pgCtl} stop`);
   });
 
-  it("finishes, turns on PgBouncer, and rotates without changing the operator's roles", async () => {
+  it('finishes, and leaves no unit for the way back', async () => {
     await scene.follow('Finish');
+    for (const one of scene.members)
+      await eventually(
+        one,
+        "sudo systemctl list-units --all --no-legend 'tenure*.path'; ls /etc/systemd/system/tenure*.path 2> /dev/null || true",
+        /^$/,
+      );
+    expect((await scene.db(2).type('sudo tenurectl adopt --rollback --force')).output).toContain(
+      'the adoption is finished',
+    );
+  });
+
+  it("turns on PgBouncer, and rotates without changing the operator's roles", async () => {
     await ctl(
       1,
       `edit-config --force -s tenure.pgbouncer=true -s 'tenure.client_networks=[${scene.machines.subnet}0/24]'`,
+    );
+    expect(await scene.db(1).run('echo n | sudo tenurectl revert-config')).toContain(
+      'Warning: without tenure.client_networks',
     );
     const before = await scene.servers();
     await ctl(1, 'rotate --force');
     await ctl(1, 'rotate --finish --force');
     expect(await scene.servers()).toEqual(before);
-    const pooled = `PGPASSWORD=${scene.login().password} psql -h ${scene.db(2).address} -p 6432 -U postgres -Atc 'SELECT pg_is_in_recovery()'`;
+    const pooled = `PGPASSWORD=${scene.login().password} psql -h ${scene.db(2).address} -p 6442 -U postgres -Atc 'SELECT pg_is_in_recovery()'`;
     await eventually(scene.db(9), pooled, /^f$/);
-    expect((await scene.db(2).type('sudo tenurectl adopt --rollback --force')).output).toContain(
-      'the adoption is finished',
-    );
   });
 
   it("continues the stanza with Tenure's own backups", async () => {
@@ -152,8 +179,11 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
     const [join] = /sudo tenurectl join .*/.exec(await ctl(1, 'join-token create')) ?? [];
     await db4.run(`${join} --data-dir ${scene.dataDir}`);
     const settings =
-      "SELECT name, setting FROM pg_settings WHERE name ~ '^(ssl_cert_file|TimeZone|lc_time|archive_command|log_filename|data_directory)$' ORDER BY 1";
+      "SELECT name, setting FROM pg_settings WHERE name ~ '^(listen_addresses|ssl_cert_file|TimeZone|lc_time|archive_command|log_filename|data_directory)$' ORDER BY 1";
     expect(await psql(db4, settings)).toBe(await psql(scene.db(1), settings));
+    await db4.run(
+      "sudo grep -q '^watchdog:' /etc/tenure/main.yml && sudo test -s /var/log/patroni/patroni.log",
+    );
     await eventually(db4, 'sudo tenurectl switchover --force --candidate db4', /Successfully/);
     await scene.expectAllRows();
     await db4.run('sudo -iu postgres pgbackrest --stanza=shop check');
@@ -171,7 +201,7 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
     await scene
       .db(3)
       .run(
-        "sudo sed -i '/read_only_api:/,+1d' /etc/tenure/main.yml && sudo systemctl reload tenure@main",
+        "sudo sed -i '/^  read_only_api:/,/^  [^ ]/{/^  read_only_api:/d;/^    /d}' /etc/tenure/main.yml && sudo systemctl reload tenure@main",
       );
     await expect.poll(() => scene.status(scene.db(3)), PATIENTLY).toBeNull();
     await eventually(scene.db(3), 'sudo tenurectl list', /db3 .*streaming/);

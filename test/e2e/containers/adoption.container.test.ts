@@ -7,7 +7,13 @@ import { describe } from 'vitest';
 import { AdoptionScene } from './adoption-checks.ts';
 import { testInterruptions, testLostPrimaries } from './adoption-faults.ts';
 import { testTheAdoption, testTheRefusal, testTheWholeProduct } from './adoption-guide.ts';
-import { testHandWrittenFiles, testSharedEtcd, testZooKeeper } from './adoption-variants.ts';
+import {
+  testAutobaseLeftovers,
+  testChangesBeforeRollback,
+  testHandWrittenFiles,
+  testSharedEtcd,
+  testZooKeeper,
+} from './adoption-variants.ts';
 import { told } from './composed.ts';
 import type { Kind } from './former-cluster.ts';
 
@@ -20,18 +26,22 @@ interface Row {
 
 const ROWS: readonly Row[] = [
   {
-    name: 'Patroni 4 on etcd',
+    name: 'Autobase with the guide',
     debian: 13,
-    // Each rehearsal waits for Patroni's loop several times. The last adoption has Debian's settings again.
-    kind: { files: 'debian', store: 'etcd3', dynamic: { synchronous_mode: true, loop_wait: 3 } },
-    parts: [
-      testTheRefusal,
-      testSharedEtcd,
-      testInterruptions,
-      testLostPrimaries,
-      (scene) => testTheAdoption(scene, { synchronous_mode: false, loop_wait: 10 }),
-      testTheWholeProduct,
-    ],
+    kind: { files: 'autobase', store: 'etcd3' },
+    parts: [testTheRefusal, testTheAdoption, testAutobaseLeftovers, testTheWholeProduct],
+  },
+  {
+    name: 'Autobase with faults and rollbacks',
+    debian: 13,
+    kind: {
+      files: 'autobase',
+      store: 'etcd3',
+      withoutArchive: true,
+      // Each adoption and each rollback waits for Patroni's loop several times.
+      dynamic: { synchronous_mode: true, loop_wait: 3 },
+    },
+    parts: [testLostPrimaries, testChangesBeforeRollback, testSharedEtcd, testInterruptions],
   },
   {
     name: 'Tenure by hand',

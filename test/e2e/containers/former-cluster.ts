@@ -1,28 +1,27 @@
 /**
- * A cluster as its operator has it before an adoption: db1 to db3, with a pgBackRest archive. db9 has the load balancer,
- * a logical subscriber and ZooKeeper.
+ * A cluster as its operator has it before an adoption: db1 to db3, with a pgBackRest archive. db9 has the load balancer
+ * that the tests' clients use, a logical subscriber and ZooKeeper.
  */
 import { stringify } from 'yaml';
 import { query, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import * as autobase from './autobase.ts';
 import { asRoot, eventually, psql } from './cluster-checks.ts';
 import { told } from './composed.ts';
 import { type Machine, Machines } from './machines.ts';
 
+const { write } = autobase;
 const PASSWORD = 'former-secret';
 const CERTIFICATE = '/etc/ssl/shop.pem';
 const LOG = `sudo journalctl --no-pager -o short-precise -n 70 -u 'tenure@*' -u tenure-machine -u 'patroni*'
-  sudo sh -c 'tail -n 25 /var/log/postgresql/*.log'`;
+  sudo sh -c 'tail -n 25 /var/log/postgresql/*.log; tail -n 50 /var/log/patroni/patroni.log'`;
 
 export interface Kind {
-  /** `debian` has the files of pg_createconfig_patroni. The others have a certificate, a callback, and variables in the unit. */
-  readonly files: 'debian' | 'patroni' | 'tenure';
+  /** `debian`, for the benchmark, has the files of pg_createconfig_patroni. The last two have a callback, and variables in the unit. */
+  readonly files: 'autobase' | 'debian' | 'patroni' | 'tenure';
   readonly store: 'etcd3' | 'zookeeper';
+  readonly withoutArchive?: true;
   /** Further keys of the dynamic configuration. */
   readonly dynamic?: object;
-}
-
-export function write(machine: Machine, path: string, text: string): Promise<string> {
-  return machine.run(`sudo install -D -o postgres /dev/stdin ${path} <<'END'\n${text}\nEND`);
 }
 
 export class FormerCluster {
@@ -56,49 +55,68 @@ export class FormerCluster {
   }
 
   get unit(): string {
-    return { debian: `patroni@${this.version}-main`, patroni: 'patroni', tenure: 'tenure@main' }[
-      this.kind.files
-    ];
+    return {
+      debian: `patroni@${this.version}-main`,
+      autobase: 'patroni',
+      patroni: 'patroni',
+      tenure: 'tenure@main',
+    }[this.kind.files];
   }
 
   get file(): string {
     const debian = `/etc/patroni/${this.version}-main.yml`;
-    return { debian, patroni: '/etc/patroni/config.yml', tenure: '/etc/tenure/main.yml' }[
-      this.kind.files
-    ];
+    return {
+      debian,
+      autobase: autobase.FILE,
+      patroni: '/etc/patroni/config.yml',
+      tenure: '/etc/tenure/main.yml',
+    }[this.kind.files];
   }
 
   get ctl(): string {
     return `sudo ${this.kind.files === 'tenure' ? 'tenurectl' : 'patronictl'} -c ${this.file}`;
   }
 
-  /** By default, through the operator's load balancer. */
-  login(host = this.db(9).address, port = 5000) {
-    return { host, port, password: PASSWORD };
+  get isAutobase(): boolean {
+    return this.kind.files === 'autobase';
+  }
+
+  /** Of Patroni's REST API, and of etcd. */
+  get scheme(): string {
+    return this.isAutobase ? 'https' : 'http';
+  }
+
+  /** By default, through the operator's load balancer to the primary itself. */
+  login(host = this.db(9).address, port = this.isAutobase ? autobase.DIRECT_PORT : 5000) {
+    return {
+      host,
+      port,
+      password: PASSWORD,
+      ...(this.isAutobase && { ssl: { rejectUnauthorized: false } }),
+    };
   }
 
   async start(): Promise<void> {
     await this.machines.boot(3);
     await this.machines.bootNew('db9');
     this.version = await this.db(1).run('ls /usr/lib/postgresql');
+    if (this.isAutobase) await autobase.createCertificates(this.db(9), this.machines.subnet);
     await Promise.all([this.#startStore(), this.#startBalancers()]);
     await this.db(9).run(`sudo pg_createcluster ${this.version} main --start &&
       sudo openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=shop -keyout /mnt/backups/shop.pem -out /mnt/backups/shop.pem`);
     await Promise.all(this.members.map((one) => this.equip(one).then(() => this.#writeFiles(one))));
     await this.db(1).run(`sudo systemctl enable --now ${this.unit}`);
-    await eventually(this.db(1), `curl -sf ${this.db(1).address}:8008/primary`, /running/);
-    await this.configure(this.#dynamic());
+    const api = `${this.scheme}://${this.db(1).address}:8008`;
+    await eventually(this.db(1), `curl -ksf ${api}/primary || true`, /running/);
+    const archive = { archive_command: 'pgbackrest --stanza=shop archive-push %p' };
+    const parameters = { work_mem: '7MB', ...(!this.kind.withoutArchive && archive) };
+    const dynamic = JSON.stringify({ postgresql: { parameters }, ...this.kind.dynamic });
+    await this.db(1).run(`curl -ksf -u ops:${PASSWORD} -X PATCH -d '${dynamic}' ${api}/config`);
     for (const one of [this.db(2), this.db(3)])
       await one.run(`sudo systemctl enable --now ${this.unit}`);
     await this.settle();
+    if (this.isAutobase) await psql(this.db(1), autobase.POOLER_ROLE);
     await this.db(1).run('sudo -iu postgres pgbackrest --stanza=shop stanza-create');
-  }
-
-  /** Changes the former cluster's dynamic configuration. */
-  async configure(dynamic: object): Promise<void> {
-    await this.db(1).run(
-      `curl -sf -u ops:${PASSWORD} -X PATCH -d '${JSON.stringify(dynamic)}' ${this.db(1).address}:8008/config`,
-    );
   }
 
   /** What the operator installs on every database machine. */
@@ -114,6 +132,7 @@ compress-type=lz4
 [shop]
 pg1-path=${this.dataDir}`,
     );
+    if (this.isAutobase) return await autobase.equip(machine);
     await write(
       machine,
       '/usr/local/bin/on-role',
@@ -136,7 +155,12 @@ pg1-path=${this.dataDir}`,
   }
 
   async startWriter(): Promise<SteadyWriter> {
-    const writer = await SteadyWriter.start({ ...this.login(), everyMs: 50, connectMs: 5000 });
+    const writer = await SteadyWriter.start({
+      ...this.login(undefined, 5000),
+      pooled: this.isAutobase,
+      everyMs: 50,
+      connectMs: 5000,
+    });
     await writer.acknowledges(20);
     return writer;
   }
@@ -157,7 +181,7 @@ pg1-path=${this.dataDir}`,
     await psql(
       this.db(9),
       `CREATE TABLE steady (id bigint PRIMARY KEY);
-      CREATE SUBSCRIPTION steady CONNECTION 'host=${this.db(9).address} port=5000 password=${PASSWORD}'
+      CREATE SUBSCRIPTION steady CONNECTION 'host=${this.db(9).address} port=${this.login().port} password=${PASSWORD}'
       PUBLICATION steady WITH (create_slot = false)`,
     );
     const slot = "SELECT 1 FROM pg_replication_slots WHERE slot_name = 'steady'";
@@ -178,7 +202,8 @@ pg1-path=${this.dataDir}`,
       );
       return;
     }
-    const peers = this.members.map(({ name, address }) => `${name}=http://${address}:2380`);
+    const { scheme } = this;
+    const peers = this.members.map(({ name, address }) => `${name}=${scheme}://${address}:2380`);
     await Promise.all(
       this.members.map(async (one) => {
         await write(
@@ -187,17 +212,18 @@ pg1-path=${this.dataDir}`,
           `ETCD_NAME=${one.name}
 ETCD_DATA_DIR=/var/lib/etcd/patroni
 ETCD_INITIAL_CLUSTER=${peers}
-ETCD_INITIAL_ADVERTISE_PEER_URLS=http://${one.address}:2380
-ETCD_ADVERTISE_CLIENT_URLS=http://${one.address}:2379
-ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380
-ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379`,
+ETCD_INITIAL_ADVERTISE_PEER_URLS=${scheme}://${one.address}:2380
+ETCD_ADVERTISE_CLIENT_URLS=${scheme}://${one.address}:2379
+ETCD_LISTEN_PEER_URLS=${scheme}://0.0.0.0:2380
+ETCD_LISTEN_CLIENT_URLS=${scheme}://0.0.0.0:2379
+${this.isAutobase ? await autobase.secureEtcd(one) : ''}`,
         );
         await one.run('sudo systemctl enable --now etcd');
       }),
     );
   }
 
-  /** With the intervals of Patroni's example. A second one on db2 occupies the usual ports. */
+  /** db9 stands for Autobase's virtual address. The others have the intervals of Patroni's example. */
   async #startBalancers(): Promise<void> {
     const listener = (role: string, port: number): string => `listen ${role}
   bind *:${port}
@@ -217,18 +243,13 @@ ${[1, 2, 3, 4].map((n) => `  server db${n} ${this.machines.subnet}1${n}:5432 che
       listener('primary', 5000),
       listener('replica', 5001),
     ];
-    for (const one of this.kind.files === 'debian' ? [this.db(9), this.db(2)] : [this.db(9)]) {
-      await write(one, '/etc/haproxy/haproxy.cfg', text.join('\n'));
+    for (const one of this.isAutobase ? this.machines.all : [this.db(9)]) {
+      const own = this.isAutobase
+        ? autobase.haproxyConfig(one, this.machines.subnet)
+        : text.join('\n');
+      await write(one, '/etc/haproxy/haproxy.cfg', own);
       await one.run('sudo systemctl enable --now haproxy');
     }
-  }
-
-  #dynamic(): object {
-    const parameters = {
-      archive_command: 'pgbackrest --stanza=shop archive-push %p',
-      work_mem: '7MB',
-    };
-    return { postgresql: { parameters }, ...this.kind.dynamic };
   }
 
   async #writeFiles(machine: Machine): Promise<void> {
@@ -238,6 +259,14 @@ ${[1, 2, 3, 4].map((n) => `  server db${n} ${this.machines.subnet}1${n}:5432 che
         ? this.members.map(({ address }) => `${address}:2379`)
         : [`${this.db(9).address}:2181`];
     const network = `${this.machines.subnet}0/24`;
+    if (files === 'autobase')
+      return await autobase.installPatroni(machine, {
+        version: this.version,
+        hosts,
+        network,
+        password: PASSWORD,
+        archives: !this.kind.withoutArchive,
+      });
     if (files === 'debian') {
       await write(machine, '/etc/patroni/dcs.yml', stringify({ [store]: { hosts: hosts.join() } }));
       await machine.run(
