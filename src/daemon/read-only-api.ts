@@ -12,7 +12,7 @@ import type { Config } from '../config/config.ts';
 import { restTls } from '../config/tls.ts';
 import { RestListener } from './rest-listener.ts';
 
-const FIRST_TRIES = { limitMs: 45_000, everyMs: 100 };
+const UNTIL_FREE = { limitMs: 45_000, everyMs: 100 };
 const LATER_TRIES = { limitMs: Number.POSITIVE_INFINITY, everyMs: 2000 };
 
 export class ReadOnlyApi {
@@ -38,14 +38,10 @@ export class ReadOnlyApi {
   }
 
   async #keepTrying(config: Config, signal: AbortSignal): Promise<void> {
-    const attempt = (): Promise<string | null> => this.#apply(config).then(() => null, messageOf);
-    const problem = await pollUntil(
-      clock,
-      { ...FIRST_TRIES, signal },
-      attempt,
-      (why) => why === null,
-    );
-    if (problem === null) return;
+    const attempt = (): Promise<string | null> =>
+      this.#apply(config, signal).then(() => null, messageOf);
+    const problem = await attempt();
+    if (problem === null || signal.aborted) return;
     this.#log('error', `tenure.read_only_api: ${problem}`);
     await pollUntil(clock, { ...LATER_TRIES, signal }, attempt, (why) => why === null);
   }
@@ -62,7 +58,7 @@ export class ReadOnlyApi {
     await open?.listener.close();
   }
 
-  async #apply(config: Config): Promise<void> {
+  async #apply(config: Config, signal: AbortSignal): Promise<void> {
     const { read_only_api: section } = config.tenure;
     if (section === undefined) return await this.#closeListener();
     const { server_tokens, connect_address } = config.restapi;
@@ -77,8 +73,7 @@ export class ReadOnlyApi {
     }
     await this.#closeListener();
     const { host, port } = restOptions(own).listen;
-    // Building the API takes far longer than this test.
-    if (await isReachable(host || 'localhost', port)) throw new Error(`port ${port} is in use`);
+    const isFree = async (): Promise<boolean> => !(await isReachable(host || 'localhost', port));
     const { operator } = this.#options;
     const restricted = (access: Access): Access => ({
       ...access,
@@ -96,6 +91,7 @@ export class ReadOnlyApi {
       ...(operator && { operator: { ...operator, access: () => restricted(operator.access()) } }),
       tls,
       headers: () => headers,
+      untilFree: () => pollUntil(clock, { ...UNTIL_FREE, signal }, isFree),
     });
     await listener.open();
     this.#open = { section, listener };

@@ -75,6 +75,8 @@ export interface ApiOptions {
   readonly headers?: () => Readonly<Record<string, string>>;
   /** The rate limit for writes, per address. */
   readonly rate?: Rate;
+  /** Waits until another server has left the address. The API is built before, so that it takes over without a gap. */
+  readonly untilFree?: () => Promise<unknown>;
 }
 
 export interface ApiServer {
@@ -117,6 +119,7 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
   const app = buildApi(options);
   await app.ready();
   try {
+    await options.untilFree?.();
     await listen(app, options.host, options.port);
   } catch (error) {
     await app.close();
