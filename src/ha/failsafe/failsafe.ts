@@ -102,9 +102,15 @@ export class Failsafe {
     return Object.fromEntries(slots.map((slot) => [slot, this.#rounds.positions[slot] ?? 0]));
   }
 
-  /** A renewal of the leader's lease has failed. */
+  /**
+   * A renewal of the leader's lease has failed. A promise rules out a takeover for one ttl, so a short outage, such as an
+   * election in etcd, asks for none. The next failure is reported within a quarter of the ttl, which is early enough.
+   */
   missed(): void {
-    if (this.#options.settings().failsafeMode) this.#rounds.missed();
+    const { clock, lease, settings } = this.#options;
+    const { failsafeMode, ttlMs } = settings();
+    const leftMs = (lease.facts().deadline ?? 0) - clock.now();
+    if (failsafeMode && leftMs <= (2 / 3) * ttlMs) this.#rounds.missed();
   }
 
   /** The leadership was proven again or has ended. */

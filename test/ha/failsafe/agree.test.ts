@@ -54,19 +54,22 @@ const table: readonly (Given & { readonly says: string | null; readonly because:
   },
 ];
 
-function member({ promised, leader, readAgo }: Given): Failsafe {
+function member({ promised, leader, readAgo }: Given, deadline?: number): Failsafe {
   const promise =
     promised === undefined
       ? null
       : { leader: promised, until: NOW + TTL / 2, forMs: TTL, boot: 'this' };
   const failsafe = new Failsafe({
-    clock: { now: () => NOW } as Clock,
+    clock: { now: () => NOW, wait: () => new Promise(() => undefined) } as unknown as Clock,
     nodeState: {
       boot: 'this',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise },
       recordFailsafePromise: async () => undefined,
     } as unknown as NodeState,
-    lease: { facts: () => ({ holdsLeaderKey: false }), campaigning: false } as LeaseKeeper,
+    lease: {
+      facts: () => ({ holdsLeaderKey: false, deadline }),
+      campaigning: false,
+    } as LeaseKeeper,
     settings: () => ({ failsafeMode: true, ttlMs: TTL }) as Settings,
     snapshot: () =>
       ({
@@ -106,4 +109,13 @@ describe('a member that receives a failsafe request', () => {
       text: 'ttl of 60001 ms exceeds the failsafe limit of 60000 ms',
     });
   });
+});
+
+it.each([
+  { left: 0.8, asks: false },
+  { left: 0.6, asks: true },
+])('a leader with $left of its lease left asks for promises: $asks', ({ left, asks }) => {
+  const failsafe = member({ asks: 'n1' }, NOW + left * TTL);
+  failsafe.missed();
+  expect(failsafe.asks).toBe(asks);
 });
