@@ -85,6 +85,7 @@ export interface ConnectionOptions extends RootOption {
   readonly replicas?: boolean;
   readonly pgbouncer?: boolean;
   readonly direct?: boolean;
+  readonly longStatements?: boolean;
   readonly host?: string;
   readonly caFile?: string;
 }
@@ -249,6 +250,7 @@ function addConnection(program: Command, run: Run): void {
       new Option('--pgbouncer', 'connect through PgBouncer').conflicts(['replicas', 'direct']),
     )
     .option('--direct', "bypass the proxies, so that pg_hba sees the client's address")
+    .option('--long-statements', 'for migrations, reports and bulk loads: no limit on a statement')
     .option(
       '--host <list>',
       'names or addresses (default: tenure.dns_names, or the machines)',

@@ -4,7 +4,7 @@ import { needs } from '../../support/needs.ts';
 import { HAS_DRIVERS } from './drivers.ts';
 
 it(
-  'a statement that is sent to a lost machine fails in every client',
+  'a long statement ends, and one that is sent to a lost machine fails in every client',
   needs(
     HAS_DRIVERS && (await canCreateNamespaces()),
     'network namespaces, SQLAlchemy, psycopg2, a JDK and the JDBC driver',
@@ -15,6 +15,6 @@ it(
       [process.execPath, 'test/machines/connection/lost-machine.ts'],
       290_000,
     );
-    expect(JSON.parse(output)).toEqual({ connected: 8, waiting: [] });
+    expect(JSON.parse(output)).toEqual({ connected: 10, waiting: [] });
   },
 );

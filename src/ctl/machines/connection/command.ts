@@ -44,15 +44,20 @@ export async function printConnection(
   for (const warning of (await Promise.all(checks)).flat()) terminal.warn(warning);
 }
 
-function overview({ layout, cluster }: Machine, snapshot: Snapshot, target: Target): string {
+function overview({ layout, cluster, ports }: Machine, snapshot: Snapshot, target: Target): string {
   const sections = DRIVERS.map((driver) => {
     const { title, text } = DRIVER_SETTINGS[driver];
     const body = target.direct && driver === 'node-postgres' ? NO_DIRECT_ROUTE : text(target);
     return `${title}:\n${body.replace(/^/gm, '  ')}\n\n`;
   });
+  const notes = [
+    target.longStatements ? '' : `${ANSWER_LIMIT_NOTE}\n`,
+    target.port === ports.pgbouncer
+      ? `For LISTEN, session locks, temporary tables and migrations, leave out --pgbouncer: port ${ports.primary} keeps each session.\n`
+      : '',
+  ];
   return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : layout.caCert}, and the password: in PGPASSWORD, or for JDBC in the property password.
-${ANSWER_LIMIT_NOTE}
-Clients may connect from ${clientsOf(snapshot)}.`;
+${notes.join('')}Clients may connect from ${clientsOf(snapshot)}.`;
 }
 
 function clientsOf({ view }: Snapshot): string {

@@ -19,18 +19,22 @@ const tlsParameters = ({ caFile }: Target): string =>
  * subscription, which ignores connect_timeout. Linux sends no keepalives while a statement is unacknowledged, so that
  * case needs tcp_user_timeout. It also replaces the count of keepalives, of which several must fit into it.
  */
-const LOST_SERVER = 'keepalives_idle=4&keepalives_interval=2&tcp_user_timeout=10000';
+const KEEPALIVES = 'keepalives_idle=4&keepalives_interval=2';
+const LOST_SERVER = `${KEEPALIVES}&tcp_user_timeout=10000`;
+/** tcp_user_timeout also ends a COPY of which the server reads nothing, as while it waits for a lock. */
+const LOST_IN_LONG_WORK = `${KEEPALIVES}&keepalives_count=3`;
 
-/** Java and Node.js cannot set TCP_USER_TIMEOUT, so their drivers can only limit the wait for any answer. */
+/** The JDBC driver can set neither TCP_USER_TIMEOUT nor the times of keepalives, only a limit on the wait for any answer. */
 const ANSWER_SECONDS = 30;
 
-export const ANSWER_LIMIT_NOTE = `JDBC and node-postgres give up on any statement after ${ANSWER_SECONDS} s, or they would wait 15 minutes for a lost machine.
-Raise socketTimeout or query_timeout above your longest statement.`;
+export const ANSWER_LIMIT_NOTE = `JDBC gives up on a statement after ${ANSWER_SECONDS} s of silence, and libpq on a COPY that is blocked for 10 s.
+For migrations, reports and bulk loads, print the settings with --long-statements.`;
 
 /** The timeout is for each address, and before version 17 at least 2 s. */
 function libpqParameters(target: Target): string {
   const role = `&target_session_attrs=${target.replicas ? 'prefer-standby' : 'read-write'}`;
-  return `${tlsParameters(target)}&connect_timeout=2&${LOST_SERVER}${target.direct ? role : ''}`;
+  const lost = target.longStatements ? LOST_IN_LONG_WORK : LOST_SERVER;
+  return `${tlsParameters(target)}&connect_timeout=2&${lost}${target.direct ? role : ''}`;
 }
 
 export function libpq(target: Target): string {
@@ -53,7 +57,8 @@ function jdbc(target: Target): string {
     isIPv6(host) ? ipv6Groups(host).join(':') : host,
   );
   const role = direct ? `&targetServerType=${replicas ? 'preferSecondary' : 'primary'}` : '';
-  return `jdbc:postgresql://${hostList(all, port)}/${escaped(database)}?user=${escaped(user)}&${tlsParameters(target)}&connectTimeout=1&socketTimeout=${ANSWER_SECONDS}&tcpKeepAlive=true${role}`;
+  const limit = target.longStatements ? '' : `&socketTimeout=${ANSWER_SECONDS}`;
+  return `jdbc:postgresql://${hostList(all, port)}/${escaped(database)}?user=${escaped(user)}&${tlsParameters(target)}&connectTimeout=1${limit}&tcpKeepAlive=true${role}`;
 }
 
 const quoted = (text: string): string => `'${text.replace(/['\\]/g, '\\$&')}'`;
@@ -63,9 +68,29 @@ const nodeLogin = ({ user, database, caFile }: Target): string => `\
   database: ${quoted(database)},
   ssl: { ca: readFileSync(${quoted(caFile)}) },`;
 
+/**
+ * Node.js cannot set TCP_USER_TIMEOUT. A machine that accepts a connection has also acknowledged the statement, and from
+ * then on keepalives watch it. The silence is longer than the 10 s after which the pool closes an idle connection.
+ */
+const NODE_STREAM = `\
+// Keepalives miss a statement that is sent to a lost machine, so a silent connection tests its machine once.
+function stream() {
+  const socket = new Socket().setTimeout(11000);
+  return socket.on('timeout', () => {
+    if (!socket.remotePort) return;
+    const test = new Socket().setTimeout(10000);
+    const lost = () => socket.destroy(new Error('the database machine does not answer'));
+    test.on('timeout', () => test.destroy() && lost());
+    test.on('error', (error) => /UNREACH|HOSTDOWN/.test(error.message) && lost());
+    test.connect(socket.remotePort, socket.remoteAddress, () => test.destroy());
+  });
+}`;
+
 function nodePostgres(target: Target): string {
   return `import { readFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import pg from ${quoted('pg')};
+${NODE_STREAM}
 // pg takes one host. To connect while a machine is off, use tenure-client, or a
 // name in tenure.dns_names that resolves to all machines (Node.js 20 or later).
 export const pool = new pg.Pool({
@@ -73,11 +98,12 @@ export const pool = new pg.Pool({
   port: ${target.port},
 ${nodeLogin(target)}
   connectionTimeoutMillis: 10000,
-  // Ends the wait for a lost machine. Raise it above your longest statement.
-  query_timeout: ${ANSWER_SECONDS * 1000},
   keepAlive: true,
   keepAliveInitialDelayMillis: 10000,
-});`;
+  stream,
+});
+// A failover closes idle connections. Without a listener, that would end the program.
+pool.on('error', (error) => console.error(error.message));`;
 }
 
 /** The first call waits for one check of every server. */

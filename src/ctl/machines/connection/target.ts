@@ -16,6 +16,8 @@ export interface Target {
   /** The driver must find the server of the right role itself. */
   readonly direct: boolean;
   readonly replicas: boolean;
+  /** No limit may end a healthy statement, even if a lost machine is then noticed late. */
+  readonly longStatements?: boolean;
   /** PostgreSQL on each machine, for a driver that needs no proxy. */
   readonly servers: { readonly hosts: readonly string[]; readonly port: number };
   readonly user: string;
@@ -58,6 +60,7 @@ export function targetOf(
     port: direct ? ports.postgres : proxyPort,
     direct,
     replicas,
+    longStatements: options.longStatements === true,
     servers: { hosts: direct ? hosts : addresses, port: ports.postgres },
     user: textFrom('--user', options.user ?? cluster.roles.superuser),
     database: textFrom('--dbname', options.dbname ?? 'postgres'),
