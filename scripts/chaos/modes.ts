@@ -8,8 +8,8 @@ export const MAXIMUM_LAG = 1_048_576;
 
 /** What each changes in the settings of `tenurectl init`. */
 export const MODE_SETTINGS: Readonly<Record<Mode, Readonly<Record<string, unknown>>>> = {
-  asynchronous: { synchronous_mode: undefined },
-  synchronous: { synchronous_mode: true },
+  asynchronous: { synchronous_mode: undefined, failsafe_mode: undefined },
+  synchronous: { synchronous_mode: true, failsafe_mode: undefined },
   quorum: { synchronous_mode: 'quorum' },
   failsafe: { synchronous_mode: undefined, failsafe_mode: true },
 };

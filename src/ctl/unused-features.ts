@@ -1,4 +1,4 @@
-/** What a new cluster of `init` has or offers, and an adopted one may not use yet. Pure. */
+/** What a new cluster of `init` has or offers, and an older or adopted one may not use yet. Pure. */
 import { valueAt } from '../base/objects.ts';
 import { sudo } from '../base/system-commands.ts';
 import { readDynamic } from '../config/dynamic.ts';
@@ -45,6 +45,13 @@ export function failoverOffer(dynamic: Tree): string {
 In quorum mode with takeover it takes about 2 s, and loses no commit.
 In return, ${cost}a primary that is unreachable for a second is replaced. To turn it on:
   ${TAKEOVER}${checksNote(dynamic)}`;
+}
+
+/** What any cluster can turn on. An operator who has set a key to false is not asked again. */
+export function unusedDefaults(dynamic: Tree): string[] {
+  return dynamic.failsafe_mode === undefined
+    ? [`A primary that outlasts an outage of etcd: ${edit('failsafe_mode=true')}`]
+    : [];
 }
 
 /** @param hasBackups from the file or from `/config` */

@@ -5,7 +5,7 @@ import { hexEscape } from '../../health/remedies.ts';
 import type { Session } from '../../procedures/session.ts';
 import { jsonText, yamlText } from '../formats.ts';
 import type { Globals } from '../inputs.ts';
-import { unusedFeatures } from '../unused-features.ts';
+import { unusedDefaults, unusedFeatures } from '../unused-features.ts';
 import { gather } from './gather.ts';
 import { type DoctorReport, examineWithHistory } from './with-history.ts';
 
@@ -21,38 +21,32 @@ export async function doctor(
     ...(insecure ? ['-k'] : []),
   ];
   const report = examineWithHistory(await gather(session, options));
-  if (format === 'pretty')
-    session.terminal.say((await unusedText(session, report)) + reportText(report));
+  if (format === 'pretty') session.terminal.say(reportText(report, await offers(session, report)));
   else session.terminal.say(format === 'json' ? jsonText(report) : yamlText(report));
   return { healthy: report.errors === 0, complete: report.unchecked.length === 0 };
 }
 
 /** These are no findings, because the operator may not want them. */
-async function unusedText({ store }: Session, { backups, errors }: DoctorReport): Promise<string> {
+async function offers({ store }: Session, { backups, errors }: DoctorReport): Promise<string[]> {
   const view = errors > 0 ? null : await store.read().catch(() => null);
-  if (view?.adoption === undefined || view.config.kind !== 'valid') return '';
-  const lines = unusedFeatures(view.config.values, backups !== undefined);
-  if (view.adoption === 'open')
+  if (view?.config.kind !== 'valid') return [];
+  const { adoption, config } = view;
+  const lines = [
+    ...(adoption === undefined ? [] : unusedFeatures(config.values, backups !== undefined)),
+    ...unusedDefaults(config.values),
+  ];
+  if (adoption === 'open')
     lines.push(
       `New machines, major upgrades and restores in place: ${sudo('tenurectl adopt --finish')}`,
     );
-  return lines.length === 0
-    ? ''
-    : `This adopted cluster can also have:\n${lines.map((line) => `  ${line}\n`).join('')}\n`;
+  if (lines.length === 0) return [];
+  const title = `This ${adoption === undefined ? '' : 'adopted '}cluster can also have:`;
+  return [title, ...lines.flatMap((text) => `  ${text}`.split('\n')), ''];
 }
 
-export function reportText({
-  cluster,
-  errors,
-  warnings,
-  findings,
-  unchecked,
-  passed,
-  partlyPassed,
-  backups,
-  summary,
-  maintenance = [],
-}: DoctorReport): string {
+export function reportText(report: DoctorReport, offered: readonly string[] = []): string {
+  const { cluster, errors, warnings, findings, unchecked, passed, partlyPassed } = report;
+  const { backups, summary, maintenance = [] } = report;
   const incomplete = new Set(unchecked.flatMap(({ checks }) => checks)).size;
   return [
     ...(summary
@@ -68,6 +62,7 @@ export function reportText({
       `  Reason:  ${reason}`,
       '',
     ]),
+    ...offered,
     ...(backups === undefined ? [] : [backups]),
     ...passedLines(passed, partlyPassed),
     `Cluster ${cluster}: ${count(errors, 'error')}, ${count(warnings, 'warning')}, ${count(incomplete, 'incomplete check')}`,

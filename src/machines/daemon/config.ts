@@ -29,6 +29,7 @@ export const INITIAL_SETTINGS = {
   loop_wait: 10,
   retry_timeout: 10,
   synchronous_mode: 'quorum',
+  failsafe_mode: true,
   tenure: FAST_FAILOVER,
 };
 

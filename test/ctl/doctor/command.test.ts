@@ -3,8 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { TlsError } from '../../../src/base/net/tls.ts';
 import { reportText } from '../../../src/ctl/doctor/command.ts';
+import { unusedDefaults } from '../../../src/ctl/unused-features.ts';
 import { examine } from '../../../src/health/examine.ts';
 import { shell, tenurectl } from '../../../src/health/remedies.ts';
+import { INITIAL_SETTINGS } from '../../../src/machines/daemon/config.ts';
 import { Scene } from '../scene.ts';
 import { diagnostics, endpoint, factsWith, known, UNKNOWN } from './facts.ts';
 
@@ -70,4 +72,11 @@ it('reports a dead member once, and what passed on the others', () => {
   expect(text).toContain('Start the daemon on n2');
   expect(text).toContain('Passed on the members that answered: etcd, hba');
   expect(text).not.toContain('Passed: none');
+});
+
+it('offers failsafe_mode, unless the operator has chosen', () => {
+  expect(unusedDefaults({ ttl: 30 }).join()).toContain('edit-config -s failsafe_mode=true');
+  for (const failsafe_mode of [true, false])
+    expect(unusedDefaults({ failsafe_mode }).join()).not.toContain('failsafe_mode');
+  expect(unusedDefaults(INITIAL_SETTINGS).join()).not.toContain('failsafe_mode');
 });
