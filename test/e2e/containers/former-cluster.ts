@@ -12,7 +12,7 @@ import { type Machine, Machines } from './machines.ts';
 const { write } = autobase;
 const PASSWORD = 'former-secret';
 const CERTIFICATE = '/etc/ssl/shop.pem';
-const LOG = `sudo journalctl --no-pager -o short-precise -n 70 -u 'tenure@*' -u tenure-machine -u 'patroni*'
+const LOG = `sudo journalctl --no-pager -o short-precise -n 70 -u 'tenure@*' -u tenure-machine -u 'patroni*' -u haproxy
   sudo sh -c 'tail -n 25 /var/log/postgresql/*.log; tail -n 50 /var/log/patroni/patroni.log'`;
 
 export interface Kind {
