@@ -129,7 +129,10 @@ async function release(layout: Layout, { off }: Service): Promise<void> {
 async function awaitStart({ unit, config }: Service): Promise<void> {
   const hasStarted = await pollUntil(clock, START, async () => {
     const health = await healthOf(config);
-    return health !== null && (health.leads || health.role === 'standby' || !serverRuns(config));
+    if (health === null) return false;
+    // Until it has read the store, a standby's daemon fails the checks /async and /sync.
+    const serves = health.leads || (health.role === 'standby' && health.hasReadStore);
+    return serves || !serverRuns(config);
   });
   if (!hasStarted)
     throw new Error(`${unit} has not taken over PostgreSQL; see ${logCommand(unit)}`);

@@ -48,6 +48,7 @@ export const memberStatusSchema = z.object({
   role: z.string().default(''),
   cluster_unlocked: z.boolean().default(false),
   pause: z.boolean().default(false),
+  dcs_last_seen: z.number().optional(),
   replication: z.array(z.object({ application_name: z.string() })).default([]),
   patroni: z.object({ version: z.string() }),
   tenure: z.looseObject({}).optional(),

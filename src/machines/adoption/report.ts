@@ -33,7 +33,9 @@ export type Health = z.infer<typeof healthSchema>;
 export type Report = z.infer<typeof reportSchema>;
 
 /** Asks at the REST address of `config`. Null: no answer. */
-export async function healthOf(config: Config): Promise<Health | null> {
+export async function healthOf(
+  config: Config,
+): Promise<(Health & { hasReadStore: boolean }) | null> {
   const answer = await askDaemon(config, 'primary').catch(() => null);
   const body = decodeJson(answer?.text, memberStatusSchema);
   if (body === undefined) return null;
@@ -43,6 +45,7 @@ export async function healthOf(config: Config): Promise<Health | null> {
     role,
     leads: answer?.status === 200 && role === 'primary' && !body.cluster_unlocked,
     paused: body.pause,
+    hasReadStore: body.dcs_last_seen !== 0,
   };
 }
 
