@@ -178,6 +178,10 @@ export class TestMachine {
     }
   }
 
+  signal(word: string, signal: NodeJS.Signals): void {
+    this.#wanted.get(this.#commandWith(word))?.signal(signal);
+  }
+
   /** The output of tenure-etcd and tenure-machine. */
   logs(): string {
     const files = ['tenure-etcd.log', 'tenurectl.log'].map((name) => join(this.layout.root, name));

@@ -14,8 +14,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { isReachable } from '../../../src/base/net/accepts.ts';
 import { Cluster } from '../../../src/machines/cluster.ts';
+import { INITIAL_SETTINGS } from '../../../src/machines/daemon/config.ts';
 import { editYaml, readMachine } from '../../../src/machines/settings.ts';
-import { Lab, type LabProcess, SCALED_TIME } from '../../support/lab/index.ts';
+import { Lab, type LabProcess, SCALED_TIME, SteadyWriter } from '../../support/lab/index.ts';
 import { found, INIT, PORTS, siteIn, type TestMachine } from '../site.ts';
 import {
   dataDirOf,
@@ -179,6 +180,23 @@ it('removes a running member that differs although its tenure-machine is down, a
   await db1.powerOn();
   await isReplaced(db1, former);
   await expect.poll(() => doctorErrors(db2), PATIENTLY).not.toContain('etcd.');
+});
+
+it('keeps the primary and its sessions while etcd stands still on two machines', async () => {
+  const standbys = "SELECT count(*)::int FROM pg_stat_replication WHERE state = 'streaming'";
+  await expect.poll(() => db1.values(standbys, PORTS.primary), PATIENTLY).toEqual([1]);
+  const writer = await SteadyWriter.start({ ...db2.login(PORTS.primary), everyMs: 250 });
+  onTestFinished(async () => {
+    for (const one of [db2, witness]) one.signal('tenure-etcd', 'SIGCONT');
+    await writer.stop();
+  });
+  for (const one of [db2, witness]) one.signal('tenure-etcd', 'SIGSTOP');
+  await expect(etcdctl(db1, 'put', 'stalled', 'no')).rejects.toThrow();
+  const leaseEnd = performance.now() + INITIAL_SETTINGS.ttl * 1000;
+  await expect.poll(() => writer.acknowledged.at(-1)?.at, PATIENTLY).toBeGreaterThan(leaseEnd);
+  for (const one of [db2, witness]) one.signal('tenure-etcd', 'SIGCONT');
+  await expect.poll(() => doctorErrors(db2), PATIENTLY).toBe('');
+  expect(writer.unknown).toEqual([]);
 });
 
 it('ends a watch on a member that loses its quorum', async () => {
