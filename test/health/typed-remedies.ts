@@ -20,6 +20,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/e2e/cluster/logical-slots.real.test.ts': ids('slots.consumer-ahead'),
   'test/e2e/cluster/slot-consumers.real.test.ts': ids('slots.logical-unusable'),
   'test/e2e/containers/journey/monitoring.ts': ids('services.stopped'),
+  'test/e2e/containers/journey/operations.ts': ids('poolers.startup-hang software.missing'),
   'test/e2e/containers/journey/restore.ts': ids('disk.full'),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
@@ -35,9 +36,8 @@ export const NOT_TYPED: readonly string[] = ids(`
   certificates.rotation-unfinished certificates.two-authorities collation.library-differs etcd.members-differ
   etcd.voter-down etcd.voters failover.check-refused failover.member-down failover.restore-open failover.unfinished-maintenance
   failover.upgrade-open failover.wal-gone hba.fast-forward-rejected hba.session-excluded notifications.failing
-  poolers.not-admin poolers.not-configured poolers.startup-hang poolers.unreachable services.haproxy-rules
-  services.outdated settings.not-shared settings.outdated-binaries settings.version-differs slots.not-synchronized
-  software.missing`);
+  poolers.not-admin poolers.not-configured poolers.unreachable services.haproxy-rules
+  services.outdated settings.not-shared settings.outdated-binaries settings.version-differs slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`

@@ -1,7 +1,9 @@
 /** Changes of settings, and updates of packages. */
-import { expect, it } from 'vitest';
-import { asRoot } from '../cluster-checks.ts';
-import { ctl, db, leadFromDb1, tutorial } from './cluster.ts';
+import { expect, it, onTestFinished } from 'vitest';
+import type { Finding } from '../../../../src/protocol/health.ts';
+import { waitFor } from '../../../support/lab/index.ts';
+import { asRoot, eventually, psql } from '../cluster-checks.ts';
+import { ctl, db, leadFromDb1, PATIENTLY, pooled, tutorial } from './cluster.ts';
 import { types } from './part.ts';
 
 export const INSTALL_NEEDRESTART =
@@ -12,6 +14,27 @@ const processes = (): Promise<string> =>
   root(`systemctl show -p MainPID tenure@main tenure-{etcd,haproxy,pgbouncer}
     head -n 1 /var/lib/postgresql/shop/postmaster.pid`);
 
+/** The machines have no way out, so this stands in for Debian's mirror. */
+const LOCAL_MIRROR = `cd /var/cache/optional; deb=$(ls postgresql-*-cron_*.deb)
+  { dpkg-deb -f $deb | grep .; echo "Filename: ./$deb"; echo "Size: $(stat -c %s $deb)"
+    echo "SHA256: $(sha256sum $deb | cut -c 1-64)"; } > Packages
+  list=/etc/apt/sources.list.d/local.list
+  echo "deb [trusted=yes] file:$PWD ./" > $list
+  apt-get update -o Dir::Etc::SourceList=$list -o Dir::Etc::SourceParts=-`;
+
+/** Waits for the finding, types its remedy on db3, and sees it clear. */
+async function repairs(id: string): Promise<void> {
+  const find = async (): Promise<Finding | undefined> => {
+    const { output } = await db(3).type('sudo tenurectl doctor -f json 2> /dev/null');
+    return JSON.parse(output).findings.find((one: Finding) => one.id === id);
+  };
+  const { remedy } = await waitFor(id, PATIENTLY.timeout, find, 2000);
+  const commands = remedy.flatMap(({ command }) => command ?? []);
+  expect(commands).not.toEqual([]);
+  for (const command of commands) await db(3).run(command);
+  await expect.poll(find, PATIENTLY).toBeUndefined();
+}
+
 export function operations(): void {
   types('operations', 'Changing settings', 'Listing and undoing changes', 'Where a change applies');
 
@@ -21,6 +44,23 @@ export function operations(): void {
   });
 
   types('operations', "Moving settings out of the machines' files", 'Maintenance mode');
+
+  it('doctor prints the command that installs a missing library', async () => {
+    await root(`${LOCAL_MIRROR}; dpkg -r $(dpkg-deb -f $deb Package)`);
+    await psql(db(1), 'CREATE ROLE jobs; ALTER ROLE jobs SET session_preload_libraries = pg_cron');
+    onTestFinished(async () => void (await psql(db(1), 'DROP ROLE jobs')));
+    await repairs('software.missing');
+  });
+
+  it("doctor prints the restart that corrects an earlier release's pgbouncer.ini", async () => {
+    const file = '/etc/tenure/pgbouncer.ini';
+    await root(`systemctl stop tenure-machine tenure-pgbouncer
+      sed -i 's/^track_extra_parameters.*/ignore_startup_parameters = extra_float_digits/' ${file}
+      systemctl start tenure-pgbouncer tenure-machine`);
+    await eventually(db(3), `sudo cat ${file}`, /^track_extra_parameters/m);
+    await repairs('poolers.startup-hang');
+    await expect.poll(() => pooled(db(3)), PATIENTLY).toBe('42');
+  });
 
   it('package updates restart nothing that serves clients', async () => {
     // Without /sbin/init, maintainer scripts start and stop nothing.
