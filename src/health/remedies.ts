@@ -61,6 +61,12 @@ export function withSudo(facts: Facts, finding: Finding): Finding {
   return { ...finding, remedy };
 }
 
+/** A procedure records its command without the options that find the cluster. */
+export function withOptions({ options }: Facts, command: string): string {
+  if (TAKES_ROOT.test(command)) return command;
+  return command.replace(/^tenurectl/, () => shell('tenurectl', ...options));
+}
+
 function withPassword(facts: Facts): string {
   const folder = filesOf(facts);
   const awk = shell(

@@ -22,20 +22,26 @@ const SUDO = 'sudo() { if [ "$1" = -u ]; then shift 2; fi; "$@"; }';
 
 /**
  * Runs every printed command as it stands. It confirms each question, or takes its default.
- * @param more `password` is for psql's \password, which reads the input if it has no terminal
+ * @param more `password` is for psql's \password, which reads the input if it has no terminal. `scope` confirms by name.
  */
 export async function typeRemedies(
   findings: readonly Finding[],
-  more: { readonly password?: string; readonly env?: Readonly<Record<string, string>> } = {},
+  more: {
+    readonly password?: string;
+    readonly scope?: string;
+    readonly cwd?: string;
+    readonly env?: Readonly<Record<string, string>>;
+  } = {},
 ): Promise<void> {
-  const env = { ...options().env, ...more.env };
+  const [env, cwd] = [{ ...options().env, ...more.env }, more.cwd ?? process.cwd()];
   for (const { command } of findings.flatMap(({ remedy }) => remedy)) {
     if (command === null) continue;
-    const running = execa('bash', ['-c', `${SUDO}\n${command}`], { env, detached: true });
+    const running = execa('bash', ['-c', `${SUDO}\n${command}`], { env, cwd, detached: true });
     if (command.includes('\\password')) running.stdin.end(`${more.password}\n`.repeat(2));
     else
       running.stdout.on('data', (text) => {
-        if (`${text}`.endsWith(']: '))
+        if (`${text}`.endsWith('name to confirm: ')) running.stdin.write(`${more.scope}\n`);
+        else if (`${text}`.endsWith(']: '))
           running.stdin.write(`${text}`.endsWith('N]: ') ? 'y\n' : '\n');
       });
     await running;

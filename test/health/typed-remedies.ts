@@ -22,6 +22,10 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/e2e/containers/journey/monitoring.ts': ids('services.stopped'),
   'test/e2e/containers/journey/operations.ts': ids('poolers.startup-hang software.missing'),
   'test/e2e/containers/journey/restore.ts': ids('disk.full'),
+  'test/health/daemon-remedies.real.test.ts': ids(`
+    archive.not-configured collation.library-differs failover.check-refused failover.unfinished-maintenance
+    failover.upgrade-open hba.fast-forward-rejected poolers.not-admin poolers.not-configured poolers.unreachable
+    settings.outdated-binaries settings.version-differs`),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
   'test/health/refused-logins.ts': ids('hba.login-failed'),
@@ -31,13 +35,11 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 
 /** A command repairs the finding, but no test types it yet. Do not add to this list. */
 export const NOT_TYPED: readonly string[] = ids(`
-  archive.gap archive.not-configured backup.damaged backup.overdue backup.repository-mismatch
-  backup.verification-overdue backup.wal-gap certificates.not-yet-valid certificates.rejected
-  certificates.rotation-unfinished certificates.two-authorities collation.library-differs etcd.members-differ
-  etcd.voter-down etcd.voters failover.check-refused failover.member-down failover.restore-open failover.unfinished-maintenance
-  failover.upgrade-open failover.wal-gone hba.fast-forward-rejected hba.session-excluded notifications.failing
-  poolers.not-admin poolers.not-configured poolers.unreachable services.haproxy-rules
-  services.outdated settings.not-shared settings.outdated-binaries settings.version-differs slots.not-synchronized`);
+  archive.gap backup.damaged backup.overdue backup.repository-mismatch backup.verification-overdue backup.wal-gap
+  certificates.not-yet-valid certificates.rejected certificates.rotation-unfinished certificates.two-authorities
+  etcd.members-differ etcd.voter-down etcd.voters failover.member-down failover.restore-open failover.wal-gone
+  hba.session-excluded notifications.failing services.haproxy-rules services.outdated settings.not-shared
+  slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`

@@ -21,6 +21,7 @@ import {
   addressOptions,
   editConfig,
   psql,
+  removeOverrides,
   restartPending,
   shell,
   tenurectl,
@@ -125,6 +126,15 @@ function* checkMember(
   const hasOwn = (member: string): boolean =>
     diagnosticsOf(facts, member)?.policy.localBackup === true;
   const model = facts.services && !hasOwn(name) && facts.members.find((one) => hasOwn(one.name));
+  const own = diagnosticsOf(facts, name);
+  const parameter = mode === 'off' ? 'archive_mode' : 'archive_command';
+  const overrides = own ? removeOverrides(facts, own, parameter) : [];
+  const share = model
+    ? unify('tenure.backup', model.name)
+    : step(
+        `Set the archive settings under postgresql.parameters for all members, and remove them from postgresql.auto.conf of ${name}`,
+        editConfig(facts),
+      );
   yield {
     id: 'archive.not-configured',
     severity: 'error',
@@ -135,12 +145,7 @@ function* checkMember(
         : `archive_mode is ${mode}, but archive_command is empty.`,
     impact: `With ${name} as the primary, no WAL is archived. ${IMPACT}`,
     remedy: [
-      model
-        ? unify('tenure.backup', model.name)
-        : step(
-            `Remove the archive settings from the configuration file and postgresql.auto.conf of ${name}, and set them under postgresql.parameters for all members`,
-            editConfig(facts),
-          ),
+      ...(overrides.length > 0 ? overrides : [share]),
       ...(mode === 'off' ? [restartPending(facts, name)] : []),
     ],
   };
@@ -192,6 +197,7 @@ function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Resul
             'Otherwise take a new base backup, unless you have one from after the gap',
             baseBackup(facts),
           ),
+          step('That leaves the gap. Silence the finding once no backup from before it is needed.'),
         ],
       };
   }

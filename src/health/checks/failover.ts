@@ -19,7 +19,7 @@ import {
   whySilent,
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
-import { askWhy, editLocalFile, psql, removeMember, tenurectl } from '../remedies.ts';
+import { askWhy, editLocalFile, psql, removeMember, tenurectl, withOptions } from '../remedies.ts';
 import { checkRefusals, failedLoginOf, replaceData } from './refusals.ts';
 import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
@@ -138,7 +138,7 @@ export function* checkFailover(facts: Facts): Results {
     if (isUnreported(member)) yield { member: member.name, reason: NO_REPORT_YET };
     else yield* checkMember(facts, member);
   }
-  if (status.procedure?.running === false) yield unfinished(status.procedure);
+  if (status.procedure?.running === false) yield unfinished(facts, status.procedure);
   yield* checkPromotable(facts, status);
   if (status.upgrade !== undefined) yield openUpgrade(facts, status.upgrade);
   if (status.restore !== undefined) yield openRestore(facts, status.restore);
@@ -185,11 +185,10 @@ function isUnreported({ stale }: MemberStatus): boolean {
 /** An operator token can write the record, so its command is offered for pasting only without shell syntax. */
 const PLAIN_COMMAND = /^tenurectl(?: (?:[\w@%+=:,./-]+|'[^'\p{Cc}]*'))+$/u;
 
-function unfinished({
-  title,
-  progress,
-  command,
-}: NonNullable<ClusterStatus['procedure']>): Finding {
+function unfinished(
+  facts: Facts,
+  { title, progress, command }: NonNullable<ClusterStatus['procedure']>,
+): Finding {
   return {
     id: 'failover.unfinished-maintenance',
     severity: 'warning',
@@ -198,7 +197,7 @@ function unfinished({
     impact: 'The members stay as its last step has left them.',
     remedy: [
       PLAIN_COMMAND.test(command)
-        ? step('Continue it', command)
+        ? step('Continue it', withOptions(facts, command))
         : step(`Continue it with: ${command}`),
     ],
   };

@@ -688,6 +688,14 @@ it('prints no repairing command for a finding whose remedy no test has to type',
   expect(commands.filter((one) => !CHANGES_NOTHING.test(one))).toEqual([]);
 });
 
+it.each([
+  ['tenurectl drain demo n2', "tenurectl -c '/$&/etc/tenure/main.yml' drain demo n2"],
+  ['tenurectl rotate', "tenurectl rotate --root '/$&'"],
+])("continues %s with this run's files", (recorded, command) => {
+  const facts = { options: ['-c', '/$&/etc/tenure/main.yml'], services: known([]) };
+  expect(commandsOf({ ...interrupted(recorded), facts })).toEqual([command]);
+});
+
 it('does not offer a recorded command with shell syntax for pasting', () => {
   expect(commandsOf(interrupted("tenurectl drain 'a b'"))).toEqual(["tenurectl drain 'a b'"]);
   expect(commandsOf(interrupted('tenurectl list; true'))).toEqual([]);
