@@ -16,6 +16,7 @@ import { CHECKOUT, Lab, SCALED_TIME, waitFor } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
 import { ask, healthOn } from './machine-api.ts';
 import { faultsOn, refusedLogins } from './refused-logins.ts';
+import { typeOn } from './repairs.ts';
 
 const DEADLINE_MS = 90_000;
 const SOON = { timeout: DEADLINE_MS, interval: 500 };
@@ -46,17 +47,9 @@ describe('the machines of init', { timeout: 300_000 }, () => {
       return `${labels.sort()}` === `${expected.sort()}` && { ...report, findings };
     });
 
-  /** Stands in for systemctl. */
   async function startAsPrinted(machine: TestMachine, { findings }: Report): Promise<void> {
-    const words: Record<string, string> = {
-      'sudo systemctl start tenure@main': 'bin/tenure',
-      'sudo systemctl start tenure-etcd': 'tenure-etcd',
-      'sudo systemctl start tenure-haproxy': 'haproxy',
-      'sudo systemctl start tenure-pgbouncer': 'tenure-pgbouncer',
-      'sudo systemctl restart tenure-machine': 'serve-machine',
-    };
-    for (const command of new Set(findings.map(({ remedy }) => remedy[0]?.command)))
-      await machine.start(words[command ?? ''] ?? expect.unreachable(`${command}`));
+    const byCommand = new Map(findings.map((one) => [one.remedy[0]?.command, one]));
+    for (const finding of byCommand.values()) await typeOn(machine, finding);
     await finds();
   }
 

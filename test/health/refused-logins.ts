@@ -74,8 +74,12 @@ export function refusedLogins(machines: () => readonly [TestMachine, TestMachine
     expect(await db1.values('SELECT 1', PORTS.pgbouncer)).toEqual([1]);
   });
 
+  it('repairs the cause no-login, and the standby streams again', async () => {
+    await run(['ALTER ROLE :replication NOLOGIN', END_STREAMS]);
+    await repairs('no-login');
+  });
+
   it.each<[Cause, string[]]>([
-    ['no-login', ['ALTER ROLE :replication NOLOGIN', END_STREAMS]],
     ['attribute', ['ALTER ROLE :replication NOREPLICATION']],
     [
       'expired',

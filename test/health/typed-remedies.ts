@@ -26,6 +26,8 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     archive.not-configured collation.library-differs failover.check-refused failover.unfinished-maintenance
     failover.upgrade-open hba.fast-forward-rejected poolers.not-admin poolers.not-configured poolers.unreachable
     settings.outdated-binaries settings.version-differs`),
+  'test/health/machine-remedies.real.test.ts': ids(`
+    certificates.rejected hba.session-excluded notifications.failing services.outdated settings.not-shared`),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
   'test/health/refused-logins.ts': ids('hba.login-failed'),
@@ -36,9 +38,8 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 /** A command repairs the finding, but no test types it yet. Do not add to this list. */
 export const NOT_TYPED: readonly string[] = ids(`
   archive.gap backup.damaged backup.overdue backup.repository-mismatch backup.verification-overdue backup.wal-gap
-  certificates.not-yet-valid certificates.rejected certificates.rotation-unfinished certificates.two-authorities
-  etcd.members-differ etcd.voter-down etcd.voters failover.member-down failover.restore-open failover.wal-gone
-  hba.session-excluded notifications.failing services.haproxy-rules services.outdated settings.not-shared
+  certificates.not-yet-valid certificates.rotation-unfinished certificates.two-authorities etcd.members-differ
+  etcd.voter-down etcd.voters failover.member-down failover.restore-open failover.wal-gone services.haproxy-rules
   slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
