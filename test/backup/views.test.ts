@@ -119,6 +119,15 @@ it('says in doctor what a gap after the newest backup costs', () => {
   );
 });
 
+it('asks for no further backup after a gap that a backup has followed', () => {
+  const faults = [{ kind: 'wal-gap', text: 'a gap' } as const];
+  const { findings } = report(withRecovery({ restorable: true, faults }));
+  expect(findings.find(({ id }) => id === 'backup.wal-gap')).toMatchObject({
+    severity: 'warning',
+    remedy: [{ command: null }, { command: null }],
+  });
+});
+
 it('does not pass a restore window that is unknown or old', () => {
   const reasons = (of: typeof status) => report(of).unchecked.map(({ reason }) => reason);
   expect(reasons(status)).toContain('the primary has not reported the restore window');

@@ -5,7 +5,9 @@ const ids = (text: string): string[] => text.trim().split(/\s+/);
 /** By the file that causes the finding, runs the printed commands as they stand, and sees it clear. */
 export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/backup/unusable.real.test.ts': ids(`
-    backup.failed backup.none-usable backup.verification-failed`),
+    backup.failed backup.none-usable backup.overdue backup.repository-mismatch backup.verification-failed
+    backup.verification-overdue backup.wal-gap failover.restore-open`),
+  'test/ctl/doctor/archive-gap.real.test.ts': ids('archive.gap'),
   'test/ctl/doctor/doctor.real.test.ts': ids(`
     api.no-password api.sample-password certificates.expired certificates.expiring collation.version-mismatch
     connections.wal-senders etcd.alarm etcd.quota failover.drained failover.no-candidate failover.no-hang-timeout
@@ -17,6 +19,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/e2e/cluster/broken-logins.real.test.ts': ids(
     'failover.logins-fail rewind.inaccessible-files',
   ),
+  'test/e2e/cluster/causes.real.test.ts': ids('failover.wal-gone'),
   'test/e2e/cluster/logical-slots.real.test.ts': ids('slots.consumer-ahead'),
   'test/e2e/cluster/slot-consumers.real.test.ts': ids('slots.logical-unusable'),
   'test/e2e/containers/journey/monitoring.ts': ids('services.stopped'),
@@ -37,10 +40,8 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 
 /** A command repairs the finding, but no test types it yet. Do not add to this list. */
 export const NOT_TYPED: readonly string[] = ids(`
-  archive.gap backup.damaged backup.overdue backup.repository-mismatch backup.verification-overdue backup.wal-gap
-  certificates.not-yet-valid certificates.rotation-unfinished certificates.two-authorities etcd.members-differ
-  etcd.voter-down etcd.voters failover.member-down failover.restore-open failover.wal-gone services.haproxy-rules
-  slots.not-synchronized`);
+  backup.damaged certificates.not-yet-valid certificates.rotation-unfinished certificates.two-authorities
+  etcd.members-differ etcd.voter-down etcd.voters failover.member-down services.haproxy-rules slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`

@@ -38,28 +38,25 @@ const TASKS = [
 const FAULTS = {
   mismatch: {
     id: 'backup.repository-mismatch',
-    remedy:
-      'Make this cluster, and no other, archive into its stanza; see SHOW archive_command on the primary. Then take a backup',
+    advice:
+      'Make this cluster, and no other, archive into its stanza; see SHOW archive_command on the primary.',
   },
   unreadable: {
     id: 'backup.repository-unreadable',
-    remedy: 'Repair the repository or its credentials, and list the backups',
+    advice: 'Repair the repository or its credentials.',
   },
-  'wal-gap': {
-    id: 'backup.wal-gap',
-    remedy:
-      'Start a former primary that still has the files. Otherwise take a backup, unless there is one from after the gap',
-  },
+  'wal-gap': { id: 'backup.wal-gap', advice: 'Start a former primary that still has the files.' },
   'damaged-backup': {
     id: 'backup.damaged',
-    remedy:
-      'Reinitialize a replica whose own files are damaged, or switch over from such a primary. Then take a backup',
+    advice:
+      'Reinitialize a replica whose own files are damaged, or switch over from such a primary.',
   },
-  'damaged-repository': {
-    id: 'backup.damaged',
-    remedy: "Check the repository's storage. Then take a full backup",
-  },
-} as const satisfies Record<RecoveryFault['kind'], { id: string; remedy: string }>;
+  'damaged-repository': { id: 'backup.damaged', advice: "Check the repository's storage." },
+} as const satisfies Record<RecoveryFault['kind'], { id: string; advice: string }>;
+
+const AWAIT_RETENTION = step(
+  'No new backup is needed. The finding ends when retention has removed the affected backups.',
+);
 
 /** The primary looks at least every ten minutes. */
 export const STALE_WINDOW_MS = 30 * 60_000;
@@ -160,18 +157,23 @@ function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results
     yield { member: null, reason: `the restore window was last checked at ${checkedAt}` };
   const end = windows.at(-1)?.to;
   const lost = end ? `Nothing after ${end} can be restored.` : 'No backup is known to restore.';
+  const command = (...words: string[]) => shell('tenurectl', ...facts.options, 'backup', ...words);
+  const list = step('List the backups', command('list'));
+  const create = step('Take a full backup', command('create', '--', facts.scope));
   for (const { kind, text, backup } of faults) {
-    const command = kind === 'unreadable' ? ['list'] : ['create', '--', facts.scope];
+    // A further backup would repair nothing.
+    const isPast = restorable && (!backup || backup.label !== last?.label);
     yield {
       id: FAULTS[kind].id,
-      severity: restorable && (!backup || backup.label !== last?.label) ? 'warning' : 'error',
+      severity: isPast ? 'warning' : 'error',
       member: kind === 'damaged-backup' ? (backup?.member ?? null) : null,
       problem: `${text.charAt(0).toUpperCase()}${text.slice(1)}.`,
       impact: restorable
         ? 'The current data can be restored, but not from every backup or to every earlier time.'
         : lost,
       remedy: [
-        step(FAULTS[kind].remedy, shell('tenurectl', ...facts.options, 'backup', ...command)),
+        step(FAULTS[kind].advice),
+        isPast ? AWAIT_RETENTION : kind === 'unreadable' ? list : create,
       ],
     };
   }

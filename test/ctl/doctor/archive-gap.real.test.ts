@@ -2,6 +2,8 @@
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, it } from 'vitest';
+import { doctorOn, typeRemedies } from '../../health/doctor-on.ts';
+import { untilFound } from '../../health/repairs.ts';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import {
   CHECKOUT,
@@ -71,6 +73,11 @@ it(
       expect(await doctorSays(standby, 'WARNING archive.gap')).toMatch(
         /timeline 1 from 0\/\w+000000 to/,
       );
+
+      const cwd = lab.path('operator');
+      await typeRemedies([await untilFound(() => doctorOn(standby), 'archive.gap')], { cwd });
+      const label = await execa('tar', ['-xOf', 'base-backup/base.tar', 'backup_label'], { cwd });
+      expect(label.stdout).toContain('START TIMELINE: 2');
 
       await primary.start();
       await cluster.healthy(DEADLINE_MS);

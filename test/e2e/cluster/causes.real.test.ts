@@ -1,6 +1,8 @@
 /** `why`, `doctor` and the log name what is wrong, and nothing else. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { doctorOn, typeRemedies } from '../../health/doctor-on.ts';
+import { untilFound } from '../../health/repairs.ts';
 import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { DEADLINE_MS, expectOutput, SAMPLE_MODE, settled, switchOver } from './sample-mode.ts';
 
@@ -79,11 +81,7 @@ it('takes reads from a standby whose WAL is gone, and advises reinit', CASE, asy
   await expect
     .poll(async () => (await second.rest('/replica')).status, { timeout: DEADLINE_MS })
     .toBe(503);
-  await expectOutput(
-    primary,
-    'doctor',
-    new RegExp(`failover\\.wal-gone.* reinit causes ${second.name}`),
-  );
-  await expectOutput(primary, `reinit causes ${second.name} --force --wait`, /Success/);
+  await typeRemedies([await untilFound(() => doctorOn(primary), 'failover.wal-gone')]);
   await settled(cluster);
+  await expectOutput(primary, 'doctor', /Passed: failover/);
 });
