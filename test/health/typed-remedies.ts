@@ -30,7 +30,9 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     failover.upgrade-open hba.fast-forward-rejected poolers.not-admin poolers.not-configured poolers.unreachable
     settings.outdated-binaries settings.version-differs`),
   'test/health/machine-remedies.real.test.ts': ids(`
-    certificates.rejected hba.session-excluded notifications.failing services.outdated settings.not-shared`),
+    certificates.not-yet-valid certificates.rejected certificates.rotation-unfinished certificates.two-authorities
+    etcd.voter-down failover.member-down hba.session-excluded notifications.failing services.haproxy-rules
+    services.outdated settings.not-shared`),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
   'test/health/refused-logins.ts': ids('hba.login-failed'),
@@ -40,8 +42,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 
 /** A command repairs the finding, but no test types it yet. Do not add to this list. */
 export const NOT_TYPED: readonly string[] = ids(`
-  backup.damaged certificates.not-yet-valid certificates.rotation-unfinished certificates.two-authorities
-  etcd.members-differ etcd.voter-down etcd.voters failover.member-down services.haproxy-rules slots.not-synchronized`);
+  backup.damaged etcd.members-differ etcd.voters slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`
