@@ -1,6 +1,7 @@
 /** Consumers of PostgreSQL's failover slots get every acknowledged row and no other. The tests share one cluster, in order. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { NEW, NEW_BIN_DIR } from '../../ctl/maintenance/upgrade/site.ts';
+import { typeRemedies } from '../../health/doctor-on.ts';
 import {
   Cluster,
   guarantee,
@@ -197,11 +198,16 @@ describe(
       const body = { leader: primary.name, candidate: cascading.name };
       const refusal = await primary.rest('/switchover', { ...post, body });
       expect(refusal.text).toContain(`${cascading.name} has no usable copy of logical slot late`);
-      const finding = { id: 'slots.not-synchronized', member: cascading.name };
-      expect(await slotFindings(primary)).toContainEqual(expect.objectContaining(finding));
-      await cascading.rest('/restart', { ...post, body: {} });
+      const findings = async () =>
+        (await slotFindings(primary, 'slots.not-synchronized')).filter(
+          ({ member }) => member === cascading.name,
+        );
+      const found = await findings();
+      expect(found).toHaveLength(1);
+      await typeRemedies(found);
       const copy = "SELECT FROM pg_replication_slots WHERE slot_name = 'late'";
       expect(await cascading.query(copy)).toHaveLength(1);
+      await expect.poll(findings, POLL).toEqual([]);
       await primary.query("SELECT pg_drop_replication_slot('late')");
       await expect.poll(() => cascading.query(copy), POLL).toEqual([]);
     });

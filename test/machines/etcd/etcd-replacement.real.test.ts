@@ -16,6 +16,7 @@ import { isReachable } from '../../../src/base/net/accepts.ts';
 import { Cluster } from '../../../src/machines/cluster.ts';
 import { INITIAL_SETTINGS } from '../../../src/machines/daemon/config.ts';
 import { editYaml, readMachine } from '../../../src/machines/settings.ts';
+import { typeOn, untilFound } from '../../health/repairs.ts';
 import { Lab, type LabProcess, SCALED_TIME, SteadyWriter } from '../../support/lab/index.ts';
 import { found, INIT, PORTS, siteIn, type TestMachine } from '../site.ts';
 import {
@@ -126,14 +127,16 @@ it('replaces a second cluster that an earlier release has founded, whose machine
   await expect
     .poll(() => doctorErrors(db2), PATIENTLY)
     .toContain("etcd.members-differ: etcd's data on db1 differ");
+  const finding = await untilFound(() => db2.doctor(), 'etcd.members-differ');
   await listen(PORTS.etcdPeer);
   await editYaml(db1.layout.machine, {
     peers: [],
     'etcd3.hosts': [`${db1.address}:${PORTS.etcdClient}`],
   });
-  await db1.start('serve-machine');
+  // The remedy is for every machine.
+  await typeOn(db1, finding);
   await logs(db1, /machines: db1\n/);
-  await Promise.all([db2.start('serve-machine'), witness.start('serve-machine')]);
+  await Promise.all([typeOn(db2, finding), typeOn(witness, finding)]);
   await second.exited;
   await db1.start('tenure-etcd');
   await isReplaced(db1, former);
@@ -141,6 +144,7 @@ it('replaces a second cluster that an earlier release has founded, whose machine
   expect(readdirSync(join(db1.layout.etcdData, setAsideOn(db1)[0] ?? '', 'member'))).toContain(
     'wal',
   );
+  await expect.poll(() => doctorErrors(db2), PATIENTLY).not.toContain('etcd.members-differ');
 });
 
 it('keeps a member with a changed value from starting, and replaces it', async () => {
@@ -177,8 +181,9 @@ it('removes a running member that differs although its tenure-machine is down, a
   await expect
     .poll(() => doctorErrors(db2), PATIENTLY)
     .toContain('etcd.voters: etcd should have 3 voters');
-  await db1.powerOn();
+  await typeOn(db1, await untilFound(() => db2.doctor(), 'etcd.voters'));
   await isReplaced(db1, former);
+  await db1.start('haproxy', 'bin/tenure');
   await expect.poll(() => doctorErrors(db2), PATIENTLY).not.toContain('etcd.');
 });
 
