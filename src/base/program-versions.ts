@@ -106,6 +106,21 @@ export const BEHAVIORS = {
     ranges: [{ before: '1.21' }],
     text: 'It does not support prepared statements. `init` and `join` warn.',
   },
+  sizesPoolsOfRoles: {
+    program: 'pgbouncer',
+    ranges: [{ from: '1.23' }],
+    text: 'A role can have its own `pool_size`, and settings without being in `auth_file`.',
+  },
+  limitsClientsOfPools: {
+    program: 'pgbouncer',
+    ranges: [{ from: '1.24' }],
+    text: 'It can limit the clients of a database or a role.',
+  },
+  keepsConnectionsAtReload: {
+    program: 'pgbouncer',
+    ranges: [{ from: '1.24' }],
+    text: 'A reload keeps its TLS connections to the server, so Tenure sends `RECONNECT` to shrink a busy pool.',
+  },
   tracksReadOnly: {
     program: 'pgbouncer',
     ranges: [{ from: '1.26' }],

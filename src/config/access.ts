@@ -12,7 +12,7 @@ export const RESTRICT_CLIENTS = 'apply tenure.client_networks';
 
 export const LOOPBACK: readonly string[] = ['127.0.0.1/32', '::1/128'];
 
-const written = ({ tenure }: Tree, key: AccessKey | 'pgbouncer'): unknown =>
+const written = ({ tenure }: Tree, key: AccessKey | 'pgbouncer' | 'pools'): unknown =>
   (isObject(tenure) ? tenure[key] : undefined) ?? undefined;
 
 /** Null: the key is absent. Undefined: its value is invalid, so the previous one stays in force. */
@@ -69,7 +69,7 @@ export function ignoredAccessKeys(
   });
 }
 
-/** Refuses a change that sets one of these keys, or `tenure.pgbouncer`, in a hand-written cluster. */
+/** Refuses a change that sets one of these keys, `tenure.pgbouncer` or `tenure.pools`, in a hand-written cluster. */
 export function accessFaults(
   before: Tree,
   after: Tree,
@@ -80,6 +80,9 @@ export function accessFaults(
     return [
       'tenure.pgbouncer works only in a cluster of tenurectl init; name your own PgBouncer in tenure.poolers',
     ];
+  const [was, is] = [before, after].map((tree) => JSON.stringify(written(tree, 'pools') ?? {}));
+  if (view.machineAddresses === undefined && is !== was && is !== '{}')
+    return ['tenure.pools works only in a cluster of tenurectl init; edit your own pgbouncer.ini'];
   return ignoredAccessKeys(after, view)
     .filter(({ key }) => accessList(after, key) !== undefined)
     .filter(({ key }) => accessList(after, key)?.join() !== accessList(before, key)?.join())

@@ -25,6 +25,9 @@ export function layoutOf(root: string) {
     haproxy: join(etc, 'haproxy.cfg'),
     pgbouncer: join(etc, 'pgbouncer.ini'),
     pgbouncerUsers: join(etc, 'pgbouncer-users.txt'),
+    /** pgbouncer.ini includes both, once `tenure.pools` is set. */
+    pgbouncerPools: join(etc, 'pgbouncer-pools.ini'),
+    pgbouncerDefaults: join(etc, 'pgbouncer-defaults.ini'),
     /** Keeps tenure-pgbouncer from starting PgBouncer. */
     pgbouncerOff: join(etc, 'pgbouncer.off'),
     left: join(etc, 'left.json'),

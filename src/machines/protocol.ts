@@ -105,6 +105,8 @@ export const statusSchema = z.object({
   /** Whether its daemon reads those files. Earlier releases omit it. */
   daemonSecrets: z.enum(['read', 'pending', 'ignored', 'stopped']).optional(),
   problems: z.array(z.string()),
+  /** The parts of `tenure.pools` that are not in effect there. Earlier releases omit it. */
+  poolRemarks: z.array(z.string()).optional(),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),
 });

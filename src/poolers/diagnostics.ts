@@ -1,10 +1,11 @@
 /** Collects what `tenurectl doctor` needs to know about a pooler. */
 import type { PoolerDiagnostics } from '../protocol/diagnostics.ts';
+import type { Pool } from '../protocol/poolers.ts';
 import { changedSettings } from './changed-settings.ts';
 import type { PoolerSettings } from './context.ts';
 import type { Discovery } from './discovery.ts';
 import type { Marker } from './markers.ts';
-import type { PgBouncer } from './pgbouncer.ts';
+import type { Database, PgBouncer } from './pgbouncer.ts';
 import { canHangBeforeLogin } from './versions.ts';
 
 /**
@@ -31,11 +32,13 @@ export async function diagnose(
     ...markers.flatMap(({ routes }) => routes.flatMap(({ databases }) => databases)),
   ];
   const changed = await Promise.all(markers.map((marker) => changedSettings(pooler, marker)));
+  const paused = await pooler.paused(admin && found !== null ? names : []);
+  const databases = (await pooler.databases()).filter(({ name }) => ours.includes(name));
   return {
     admin,
     loginRetrySeconds: Number(config.server_login_retry),
     waitTimeoutTooShort: waitMs > 0 && waitMs < drainTimeoutMs + pauseTimeoutMs,
-    paused: await pooler.paused(admin && found !== null ? names : []),
+    paused,
     changed: changed.flat(),
     preparedStatementsOff: config.pool_mode !== 'session' && config.max_prepared_statements === '0',
     ...(canHangBeforeLogin(version, config) && { hangingVersion: version }),
@@ -44,13 +47,24 @@ export async function diagnose(
         pools.some((pool) => pool.database === name && pool.mode === 'session'),
       ),
       uncheckedRoute: found.routes.flatMap((one) => (one.check === 'delay' ? one.databases : [])),
-      ownMinPoolSize: (await pooler.databases())
+      ownMinPoolSize: databases
         .filter(
           ({ minPoolSize }) => minPoolSize > 0 && minPoolSize !== Number(config.min_pool_size),
         )
-        .map(({ name }) => name)
-        .filter((name) => ours.includes(name)),
+        .map(({ name }) => name),
       unidentified: found.unidentified,
+      mostConnections: databases.reduce((all, one) => all + mostConnections(one, pools), 0),
     },
   };
+}
+
+/** Any role could open a pool in any database, so only those count that have clients. */
+function mostConnections(
+  { name, poolSize, maxConnections }: Database,
+  pools: readonly Pool[],
+): number {
+  const inUse = pools.filter(
+    (one) => one.database === name && one.clientsActive + one.clientsWaiting > 0,
+  );
+  return Math.min(inUse.length * poolSize, maxConnections || Number.POSITIVE_INFINITY);
 }

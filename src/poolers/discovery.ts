@@ -4,7 +4,7 @@
  */
 
 import type { Row } from '../postgres/sql/session.ts';
-import type { RouteCheck } from '../protocol/poolers.ts';
+import { READ_SUFFIX, type RouteCheck } from '../protocol/poolers.ts';
 import type { Context } from './context.ts';
 import { addressOf } from './endpoints.ts';
 import type { Database, PgBouncer } from './pgbouncer.ts';
@@ -42,8 +42,8 @@ export async function discover(
   const connections = named.length === 0 ? await readConnections(context, pooler) : null;
   const wanted = named.length === 0 ? await databasesInUse(pooler) : named;
   // A user who may only run SHOW still gets diagnostics.
-  const all = (await pooler.databases((await pooler.isAdmin()) ? wanted : [])).filter(
-    ({ name }) => named.length === 0 || named.includes(name),
+  const all = (await pooler.databases((await pooler.isAdmin()) ? wanted : [])).filter((one) =>
+    named.length === 0 ? !isReadRoute(one) : named.includes(one.name),
   );
   const routes: Route[] = [];
   const unidentified: string[] = [];
@@ -66,6 +66,9 @@ export async function discover(
   );
   return { routes, unidentified, misrouted };
 }
+
+/** It leads to the primary only while no standby serves, so RESUME would wait in vain for it to reach the next one. */
+const isReadRoute = ({ name, dbname }: Database): boolean => name === `${dbname}${READ_SUFFIX}`;
 
 /** SHOW DATABASES omits a database in use if PgBouncer found it idle during its first client's login. */
 async function databasesInUse(pooler: PgBouncer): Promise<string[]> {

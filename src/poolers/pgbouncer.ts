@@ -37,6 +37,9 @@ export interface Database {
   readonly port: number;
   readonly paused: boolean;
   readonly minPoolSize: number;
+  readonly poolSize: number;
+  /** For all its pools together. 0: no limit. */
+  readonly maxConnections: number;
 }
 
 export class PgBouncer {
@@ -118,6 +121,8 @@ export class PgBouncer {
         port: Number(row.port),
         paused: row.paused === '1',
         minPoolSize: Number(row.min_pool_size),
+        poolSize: Number(row.pool_size),
+        maxConnections: Number(row.max_connections),
       }));
   }
 

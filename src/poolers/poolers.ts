@@ -3,9 +3,11 @@
 import { attempt } from '../base/attempt.ts';
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
+import { staggered } from '../base/staggered.ts';
 import { SharedRead } from '../monitor/shared-read.ts';
 import type { PoolerDiagnostics } from '../protocol/diagnostics.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
+import { OWN_SERVER_FAILED } from '../protocol/problem-texts.ts';
 import { readSettings } from './changed-settings.ts';
 import type { Context } from './context.ts';
 import { diagnose } from './diagnostics.ts';
@@ -35,6 +37,18 @@ interface Hold {
   end(): void;
 }
 
+/** On a full server, only a few connections are left for the daemon, so the poolers take turns in asking it. */
+function withOneSession(context: Context): Context {
+  const inTurn = staggered(context.clock, COMMAND_MS / 2);
+  const ask =
+    <T>(read: () => Promise<T>) =>
+    (): Promise<T> =>
+      inTurn(read).catch((error: unknown) => {
+        throw new Error(`${OWN_SERVER_FAILED}: ${messageOf(error)}`);
+      });
+  return { ...context, backends: ask(context.backends), logins: ask(context.logins) };
+}
+
 export class Poolers {
   readonly #context: Context;
   readonly #markers: Markers;
@@ -45,7 +59,8 @@ export class Poolers {
   readonly #moves = new Set<Promise<void>>();
 
   /** @param prefix of the markers in etcd */
-  constructor(context: Context, store: MarkerStore, prefix: string) {
+  constructor(daemon: Context, store: MarkerStore, prefix: string) {
+    const context = withOneSession(daemon);
     this.#context = context;
     this.#markers = new Markers(store, prefix, context.clock);
     this.#recovery = new Recovery(context, this.#markers, this.#closed.signal);

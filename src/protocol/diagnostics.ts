@@ -211,6 +211,8 @@ const pooler = () =>
         uncheckedRoute: names(),
         ownMinPoolSize: names(),
         unidentified: names(),
+        /** The server connections that their pools may open. Earlier releases do not report it. */
+        mostConnections: z.number().optional(),
       })
       .nullable(),
   });

@@ -60,6 +60,14 @@ const machineHealth = () =>
     haproxyRules: z.object({ file: z.string(), why: z.string() }).optional(),
     /** HAProxy runs with the plain rules. Absent if it does not answer. */
     haproxyWithoutLua: z.boolean().optional(),
+    /** Absent while PgBouncer is off. `isShared`: `tenure.pools` is set. */
+    pools: z
+      .object({
+        isShared: z.boolean(),
+        /** In server connections of this machine. */
+        shortage: z.object({ needed: z.number(), share: z.number() }).optional(),
+      })
+      .optional(),
     proxies: z.array(
       z.object({
         service: z.enum(['haproxy', 'pgbouncer']),
@@ -73,6 +81,7 @@ const machineHealth = () =>
   });
 
 export type MachineHealth = Parsed<typeof machineHealth>;
+export type PoolShortage = NonNullable<NonNullable<MachineHealth['pools']>['shortage']>;
 export type ProxyLoad = MachineHealth['proxies'][number];
 
 export const serviceReportSchema = z.object({
@@ -127,5 +136,7 @@ export interface MachineProgress {
     /** Absent: an older release. */
     readonly configRevision?: number | undefined;
     readonly problems: readonly string[];
+    /** Absent: a release without `tenure.pools`. */
+    readonly poolRemarks?: readonly string[] | undefined;
   } | null;
 }

@@ -3,6 +3,9 @@
 import type { Known } from '../core/model/known.ts';
 import type { PoolerDiagnostics } from './diagnostics.ts';
 
+/** After a database's name, it selects the route to the standbys in the PgBouncer of `init`. */
+export const READ_SUFFIX = '_replicas';
+
 export interface PoolerReport<T> {
   /** host:port, after name resolution where that succeeded. */
   readonly address: string;

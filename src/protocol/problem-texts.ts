@@ -12,3 +12,6 @@ export const NOT_APPLIED_YET = 'has not applied the change yet';
 
 /** Ends the reason of a REST request whose write etcd has not answered. */
 export const WRITE_UNCONFIRMED = 'the write may still take effect';
+
+/** Begins the reason why a pooler was not examined, if the pooler is not at fault. */
+export const OWN_SERVER_FAILED = 'the daemon could not query its own PostgreSQL';

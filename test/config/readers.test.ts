@@ -171,7 +171,7 @@ describe('the dynamic configuration', () => {
   };
 
   /** Read together with the registry of machines; see test/machines. */
-  const OF_MACHINES = /^tenure\.(pgbouncer|client_networks|dns_names)$/;
+  const OF_MACHINES = /^tenure\.(pgbouncer|pools.*|client_networks|dns_names)$/;
 
   const keys = keysOf(jsonSchema(dynamicSchema)).filter(
     (key) => isActedOn(key) && !OF_MACHINES.test(key.path),

@@ -45,6 +45,7 @@ const KINDS: readonly Kind[] = [
     good: { a_slot: { type: 'physical' } },
     bad: [3, 'x', ['a'], { 'No-Name': 1 }],
   },
+  { says: /^a map from names to mode/, good: { shop: { size: 5 } }, bad: [3, ['a'], { shop: 5 }] },
   { says: /^a list of lines$/, good: ['one line'], bad: ['text', 3, { a: 1 }, [[1]], [true]] },
   {
     says: /^a list of names$/,

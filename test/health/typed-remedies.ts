@@ -38,6 +38,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/health/refused-logins.ts': ids('hba.login-failed'),
   'test/health/resources.real.test.ts': ids(`
     connections.near-limit disk.space failover.paused slots.lost wraparound.multixact wraparound.xid`),
+  'test/machines/pgbouncer/pools.real.test.ts': ids('poolers.overbooked'),
 };
 
 /** A command repairs the finding, but no test types it yet. Do not add to this list. */

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { examine } from '../../src/health/examine.ts';
 import { canHangBeforeLogin } from '../../src/poolers/versions.ts';
 import type { PoolerDiagnostics } from '../../src/protocol/diagnostics.ts';
+import { OWN_SERVER_FAILED } from '../../src/protocol/problem-texts.ts';
 import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
 const GUIDE = readFileSync(new URL('../../docs/reference/findings.md', import.meta.url), 'utf8');
@@ -23,6 +24,7 @@ it.each([
   ['poolers.not-configured', []],
   ['poolers.unreachable', [{ address: 'p:1', result: UNKNOWN }]],
   ['poolers.not-admin', pooler({ admin: false })],
+  ['poolers.overbooked', pooler({ databases: { ...databases, mostConnections: 98 } })],
   ['poolers.paused', pooler({ paused: ['app'] })],
   ['poolers.setting-changed', pooler({ changed: [{ name: 'min_pool_size', original: 1 }] })],
   ['poolers.prepared-statements', pooler({ preparedStatementsOff: true })],
@@ -53,6 +55,19 @@ it.each([
   ['1.24.1', null, false],
 ])('PgBouncer %s that ignores %s can hang: %s', (version, ignored, hangs) => {
   expect(canHangBeforeLogin(version, { ignore_startup_parameters: ignored })).toBe(hangs);
+});
+
+it('blames no password and no lookup for a server that is full', () => {
+  const full = 'sorry, too many clients already';
+  const poolers = [
+    { address: 'p:2', result: { known: false, why: `${OWN_SERVER_FAILED}: ${full}` } as const },
+    ...pooler({ lookup: { ...lookup, failed: [{ database: 'app', why: full }] } }),
+  ];
+  const { findings, unchecked } = examine(
+    factsWith({ n1: { poolers }, n2: { poolers: pooler({}) } }),
+  );
+  expect(findings).toEqual([]);
+  expect(JSON.stringify(unchecked)).toMatch(/p:2 was not checked.*too many clients/);
 });
 
 it('asks for no change to what tenure-machine maintains', () => {

@@ -3,6 +3,7 @@ import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
 import { accessSettings } from './access.ts';
 import { backupSchema } from './backup.ts';
+import { poolsSchema } from './pools.ts';
 import { sharedPostgresql } from './shared-postgresql.ts';
 import { standbyClusterSchema } from './standby-cluster.ts';
 import { takeoverSettings } from './takeover.ts';
@@ -104,6 +105,7 @@ export const dynamicSchema = z.looseObject(
             description:
               'Run PgBouncer on every database machine that tenurectl init or join has set up. Other members ignore it. Default: each machine stays as it is.',
           }),
+          pools: poolsSchema.optional(),
           synchronous_cross_zone: boolean().optional().meta({
             description:
               'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',

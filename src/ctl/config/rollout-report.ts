@@ -13,7 +13,7 @@ import type { MachineProgress } from '../../protocol/machine-services.ts';
 import { NOT_APPLIED_YET } from '../../protocol/problem-texts.ts';
 
 /** The keys under `tenure` that tenure-machine acts on. */
-const MACHINE_KEYS = ['backup', 'pgbouncer', 'client_networks', 'dns_names'];
+const MACHINE_KEYS = ['backup', 'pgbouncer', 'pools', 'client_networks', 'dns_names'];
 
 export interface Rollout {
   readonly change: ConfigChange;
@@ -155,9 +155,11 @@ function machineRemarks(rollout: Rollout, name: string): readonly string[] {
   if (machine === undefined) return [];
   if (machine.status === null)
     return ['tenure-machine does not answer; it applies its part of the change when it runs'];
-  if (machine.status.configRevision === undefined)
+  const { configRevision, problems, poolRemarks } = machine.status;
+  const pools = changes(rollout.change, 'tenure', 'pools') ? poolRemarks : [];
+  if (configRevision === undefined || pools === undefined)
     return [
       'tenure-machine is of an older release and ignores the change; upgrade Tenure and restart that service',
     ];
-  return machine.status.problems;
+  return [...problems, ...pools];
 }

@@ -102,8 +102,9 @@ async function addMachineFiles(into: Collection, { layout }: Machine): Promise<v
         async () => (await readDocument(path))?.toJS() ?? null,
       ),
     ),
-    ...[layout.haproxy, layout.pgbouncer].map((path) =>
-      into.add(`config/${basename(path)}`, async () => withoutComments(await readIfThere(path))),
+    ...[layout.haproxy, layout.pgbouncer, layout.pgbouncerDefaults, layout.pgbouncerPools].map(
+      (path) =>
+        into.add(`config/${basename(path)}`, async () => withoutComments(await readIfThere(path))),
     ),
   ]);
 }

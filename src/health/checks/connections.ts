@@ -6,6 +6,7 @@ import { type ProxyLoad, SERVICE_TITLES, SERVICE_UNITS } from '../../protocol/ma
 import { type Facts, type Finding, need, type Results, type Step, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { psql, shell } from '../remedies.ts';
+import { sharePools } from './pool-sizes.ts';
 import { checkWalSenders } from './replication-limits.ts';
 
 export const CONNECTIONS_FINDINGS: FindingKinds = {
@@ -42,9 +43,11 @@ export function endIdleSessions(facts: Facts, member: string): Step {
 
 function* checkServer(facts: Facts, { name, server, resources, stale }: MemberStatus): Results {
   const endIdle = endIdleSessions(facts, name);
-  const lasting = step(
-    "Make the applications' pools smaller, use PgBouncer, or raise max_connections, which needs a restart.",
-  );
+  const lasting =
+    sharePools(facts) ??
+    step(
+      "Make the applications' pools smaller, use PgBouncer, or raise max_connections, which needs a restart.",
+    );
   if (resources?.noConnection) {
     const pids = resources.noConnection.pids.map(String);
     const makeRoom = step(
@@ -105,6 +108,9 @@ function* checkProxy(member: string, { service, section, file, used, max }: Prox
         `Make the applications' pools smaller, or raise ${setting} in ${file} on ${member} and reload`,
         sudo(serviceCommand('reload', SERVICE_UNITS[service])),
       ),
+      ...(service === 'pgbouncer'
+        ? [step('If that file does not set it, raise tenure.pools.max_clients instead.')]
+        : []),
     ],
   };
 }

@@ -3,6 +3,7 @@
 import { fixedIn } from '../../base/program-versions.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { PoolerDiagnostics } from '../../protocol/diagnostics.ts';
+import { OWN_SERVER_FAILED } from '../../protocol/problem-texts.ts';
 import {
   diagnosed,
   type Facts,
@@ -14,6 +15,7 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { editLocalFile } from '../remedies.ts';
+import { checkPoolSizes } from './pool-sizes.ts';
 
 export const POOLERS_FINDINGS: FindingKinds = {
   'poolers.login-retry': { cluster: true },
@@ -21,6 +23,7 @@ export const POOLERS_FINDINGS: FindingKinds = {
   'poolers.min-pool-size': { cluster: true },
   'poolers.not-admin': {},
   'poolers.not-configured': {},
+  'poolers.overbooked': { cluster: true },
   'poolers.paused': { cluster: true },
   'poolers.prepared-statements': { cluster: true },
   'poolers.roles-missing': {
@@ -44,6 +47,9 @@ export const POOLERS_FINDINGS: FindingKinds = {
 const MAX_LOGIN_RETRY_SECONDS = 1;
 /** Such a failure says nothing about the URL or the password. */
 const NO_ANSWER = /no answer|ETIMEDOUT|EHOSTUNREACH/;
+/** `connections.near-limit` reports the cause, and no setting of the pooler is at fault. */
+const NO_CONNECTION_LEFT =
+  /too many clients|connection slots are reserved|no more connections allowed/;
 /** PgBouncer looks up passwords in it. It has no clients to pause. */
 const LOOKUP_DATABASE = 'tenure_pgbouncer';
 
@@ -69,6 +75,13 @@ export function* checkPoolers(facts: Facts): Results {
         'set tenure.poolers as on the other members',
       );
     for (const { address, result } of poolers) {
+      if (
+        !result.known &&
+        (result.why.includes(OWN_SERVER_FAILED) || NO_CONNECTION_LEFT.test(result.why))
+      ) {
+        yield { member: name, reason: `pooler ${address} was not checked: ${result.why}` };
+        continue;
+      }
       if (!result.known) {
         const finding = cannotPause(
           'poolers.unreachable',
@@ -97,6 +110,7 @@ export function* checkPoolers(facts: Facts): Results {
       yield* checkLookup(address, result.value);
     }
   }
+  yield* checkPoolSizes(facts);
 }
 
 const warningsOn =
@@ -154,7 +168,7 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'poolers.session-mode',
       `these databases use session pooling: ${sessionMode.join(', ')}`,
       'A switchover waits for tenure.pooler_drain_timeout and then disconnects their clients.',
-      'Set pool_mode = transaction if the applications allow it',
+      'Use the mode transaction, in tenure.pools or as pool_mode in pgbouncer.ini, if the applications allow it',
     );
   if (uncheckedRoute.length > 0)
     yield warning(
@@ -208,23 +222,26 @@ function* checkLookup(address: string, { lookup }: PoolerDiagnostics): Results {
     'On machines from init or join, tenure-machine sets this up; tenurectl member list shows its problems',
   );
   for (const [why, group] of Map.groupBy(failed, (one) => one.why))
-    yield {
-      id: 'poolers.lookup-fails',
-      subject: address,
-      severity: 'error',
-      member: null,
-      problem: `On pooler ${address}, auth_query fails in ${group
-        .map((one) => one.database)
-        .sort()
-        .join(', ')} (${why}).`,
-      impact: 'Clients whose passwords are looked up there cannot log in.',
-      remedy: [
-        step(
-          'Set auth_dbname (PgBouncer 1.19) to a database in which auth_user can run auth_query',
-        ),
-        askService,
-      ],
-    };
+    if (NO_CONNECTION_LEFT.test(why))
+      yield { member: null, reason: `pooler ${address} could look up no password: ${why}` };
+    else
+      yield {
+        id: 'poolers.lookup-fails',
+        subject: address,
+        severity: 'error',
+        member: null,
+        problem: `On pooler ${address}, auth_query fails in ${group
+          .map((one) => one.database)
+          .sort()
+          .join(', ')} (${why}).`,
+        impact: 'Clients whose passwords are looked up there cannot log in.',
+        remedy: [
+          step(
+            'Set auth_dbname (PgBouncer 1.19) to a database in which auth_user can run auth_query',
+          ),
+          askService,
+        ],
+      };
   if (missingRoles.length > 0)
     yield {
       id: 'poolers.roles-missing',

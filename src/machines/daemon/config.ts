@@ -12,9 +12,8 @@ import { type ClusterSettings, commented, type Machine, type Passwords } from '.
 import { diskBytes, diskSettings } from './disk-settings.ts';
 
 const MB = 1024 * 1024;
-const MAX_CONNECTIONS = 100;
+const CONNECTIONS = { least: 100, most: 500, step: 50, bytesPerStep: 2048 * MB };
 const NEW_PARAMETERS = {
-  max_connections: MAX_CONNECTIONS,
   // Otherwise pg_cron logs in to localhost without a password, which no safe pg_hba rule admits.
   'cron.use_background_workers': 'on',
   // Parallel queries alone may take eight.
@@ -62,8 +61,17 @@ export function memorySettings(bytes: number): Record<string, string> {
     shared_buffers: share(4, 16),
     effective_cache_size: share(4 / 3, 48),
     maintenance_work_mem: share(16, 16, 2048),
-    work_mem: share(4 * 2 * MAX_CONNECTIONS, 4, 256),
+    work_mem: share(4 * 2 * CONNECTIONS.least, 4, 256),
   };
+}
+
+/**
+ * 25 for each gigabyte. Even the most can all use `work_mem` at once beside the shared buffers. The rounding makes up for
+ * the memory that the kernel keeps.
+ */
+export function maxConnections(bytes: number): number {
+  const { least, most, step, bytesPerStep } = CONNECTIONS;
+  return Math.min(most, Math.max(least, step * Math.round(bytes / bytesPerStep)));
 }
 
 export function hbaRules(
@@ -110,7 +118,11 @@ function rulesOf({ cluster }: Machine, passwords: Passwords, place: Place): obje
 function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adopted): object {
   const parameters = valuesFor(
     'cluster',
-    adopted?.parameters ?? { ...NEW_PARAMETERS, ...diskSettings(diskBytes(dataDirOf(machine))) },
+    adopted?.parameters ?? {
+      max_connections: maxConnections(machine.memory_bytes),
+      ...NEW_PARAMETERS,
+      ...diskSettings(diskBytes(dataDirOf(machine))),
+    },
   );
   return {
     dcs: {
@@ -118,6 +130,7 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
       tenure: {
         ...INITIAL_SETTINGS.tenure,
         pgbouncer: machine.cluster.pgbouncer,
+        pools: { mode: 'transaction' },
         ...initialAccess(machine),
       },
       postgresql: {

@@ -5,6 +5,7 @@ import { serviceCommand } from '../../base/system-commands.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import { hostPort, type Layout, listenAddress, localAddress, type Ports } from '../layout.ts';
+import { DEFAULT_SIZE } from './pool-sizes.ts';
 
 interface Machine {
   readonly address: string;
@@ -28,6 +29,19 @@ const IGNORED = 'ignore_startup_parameters = extra_float_digits';
 const IGNORED_LINE = new RegExp(`^${IGNORED}$`, 'm');
 /** IntervalStyle is the default. */
 const TRACKED = 'track_extra_parameters = IntervalStyle, extra_float_digits';
+
+/** For each key of `tenure.pools`: PgBouncer's name, and the value in a new pgbouncer.ini. */
+export const FIRST_POOL_SETTINGS = [
+  { key: 'mode', name: 'pool_mode', first: 'transaction' },
+  { key: 'max_clients', name: 'max_client_conn', first: 1000 },
+  { key: 'size', name: 'default_pool_size', first: DEFAULT_SIZE },
+] as const;
+const FIRST_POOL_LINES = [
+  '; A pause for a switchover needs transaction pooling.',
+  ...FIRST_POOL_SETTINGS.map(({ name, first }) => `${name} = ${first}`),
+];
+/** Enough for any number of logins, which would otherwise open a whole pool. */
+const LOOKUP_POOL = 'pool_size=2';
 
 const routeOf = ({ address, ports }: Machine): string =>
   `host=${localAddress(address)} port=${ports.primary}`;
@@ -79,10 +93,7 @@ client_tls_cert_file = ${layout.serverCert}
 client_tls_key_file = ${layout.serverCert}
 server_tls_sslmode = ${serverCa === null ? 'require' : `verify-ca\nserver_tls_ca_file = ${serverCa}`}
 
-; A pause for a switchover needs transaction pooling.
-pool_mode = transaction
-max_client_conn = 1000
-default_pool_size = 20
+${FIRST_POOL_LINES.join('\n')}
 ; The default of 15 s would be added to every failover.
 server_login_retry = 0.1
 
@@ -135,4 +146,38 @@ export function withLookup(machine: Machine, text: string, settings: Row): strin
       : text;
   const routed = addTo(text, 'databases', `${LOOKUP_DATABASE} = ${routeOf(machine)}`);
   return addTo(routed, 'pgbouncer', `auth_dbname = ${LOOKUP_DATABASE}`);
+}
+
+/**
+ * Includes the files of `tenure.pools` in place of the pool settings that the operator has not changed. They are two,
+ * because a second `[pgbouncer]` would reset that section.
+ */
+export function withPoolFiles(machine: Machine, text: string): string {
+  const { pgbouncer, pgbouncerDefaults, pgbouncerPools } = machine.layout;
+  const lookup = `${LOOKUP_DATABASE} = ${routeOf(machine)}`;
+  let lines = text.split('\n').map((one) => (one === lookup ? `${one} ${LOOKUP_POOL}` : one));
+  const [defaults, pools] = [`%include ${pgbouncerDefaults}`, `%include ${pgbouncerPools}`];
+  const has = (wanted: string): boolean => lines.some((one) => one.trim() === wanted);
+  if (!has(defaults)) {
+    lines = lines.filter((one) => !FIRST_POOL_LINES.includes(one));
+    const heading = lines.findLastIndex((one) => /^\s*\[pgbouncer\]/.test(one));
+    if (heading < 0) throw new Error(`${pgbouncer} has no section [pgbouncer]`);
+    lines.splice(
+      heading + 1,
+      0,
+      '; The defaults of tenure.pools. A setting here overrides them on this machine.',
+      defaults,
+    );
+  }
+  if (!has(pools)) {
+    const first = lines.findIndex((one) => /^\s*[[%]/.test(one));
+    lines.splice(
+      first,
+      0,
+      '; The databases and roles of tenure.pools. An entry here overrides them on this machine.',
+      pools,
+      '',
+    );
+  }
+  return lines.join('\n');
 }

@@ -5,9 +5,9 @@ import { clock } from '../../base/clock.ts';
 import type { Address } from '../../config/schema/address.ts';
 import { clientConfig } from '../../postgres/sql/connect.ts';
 import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
-import type { Layout } from '../layout.ts';
+import { type Layout, localAddress } from '../layout.ts';
 import { type Machine, readPasswords, serverTrust } from '../settings.ts';
-import { PGBOUNCER_ROLE } from './config.ts';
+import { LOOKUP_DATABASE, PGBOUNCER_ROLE } from './config.ts';
 import { parseUsers } from './users.ts';
 
 /** After a change of the password, auth_file is current even if passwords.yml is not. */
@@ -37,6 +37,12 @@ export function pgbouncerConsole(machine: Machine): PoolerConnection {
     { host: machine.address, port: machine.ports.pgbouncer },
     'pgbouncer',
   );
+}
+
+/** To the primary, through this machine's HAProxy. */
+export function lookupConnection(machine: Machine): PoolerConnection {
+  const primary = { host: localAddress(machine.address), port: machine.ports.primary };
+  return pgbouncerConnection(machine, primary, LOOKUP_DATABASE);
 }
 
 export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff }: Layout): boolean =>

@@ -1,9 +1,10 @@
 /** Reads and changes single settings of a pgbouncer.ini that the operator may have edited. */
 import { readFile } from 'node:fs/promises';
-import { modeIfThere, readIfThere, writeAtomically } from '../../base/files.ts';
+import { modeIfThere, readIfThere, writeAtomically, writeIfChanged } from '../../base/files.ts';
 
 /** PgBouncer's limit on nested files. */
 const DEPTH = 10;
+const SETTING = /^\s*(?:([\w.*-]+)|'([^']+)')\s*=\s*(.*?)\s*$/;
 
 export interface Assignment {
   readonly file: string;
@@ -11,17 +12,42 @@ export interface Assignment {
   readonly value: string;
 }
 
-/** The last assignment of each name, in `file` or in one that it includes. Empty if there is no such file. */
-export async function readAssignments(file: string, depth = 0): Promise<Map<string, Assignment>> {
-  const found = new Map<string, Assignment>();
-  for (const line of ((await readIfThere(file)) ?? '').split('\n')) {
-    const [, name, value = ''] = /^\s*(\w+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
-    if (name !== undefined) found.set(name, { file, line, value });
-    const included = /^\s*%include\s+(.*?)\s*$/.exec(line)?.[1];
-    if (included !== undefined && depth < DEPTH)
-      for (const entry of await readAssignments(included, depth + 1)) found.set(...entry);
-  }
+export interface Setting extends Assignment {
+  readonly section: string;
+  readonly name: string;
+}
+
+/**
+ * The settings and entries of `file` and of the files that it includes, in their order. Empty if there is no such file.
+ * @param text replaces the content of `file`
+ * @param skipped included files that are not read
+ */
+export async function readSettings(
+  file: string,
+  text?: string,
+  skipped: readonly string[] = [],
+): Promise<Setting[]> {
+  const found: Setting[] = [];
+  let section = 'pgbouncer';
+  const read = async (file: string, depth: number, text?: string): Promise<void> => {
+    for (const line of (text ?? (await readIfThere(file)) ?? '').split('\n')) {
+      section = /^\s*\[(.*?)\]/.exec(line)?.[1] ?? section;
+      const [, plain, quoted, value = ''] = SETTING.exec(line) ?? [];
+      const name = plain ?? quoted;
+      if (name !== undefined) found.push({ file, line, section, name, value });
+      const included = /^\s*%include\s+(.*?)\s*$/.exec(line)?.[1];
+      if (included !== undefined && depth < DEPTH && !skipped.includes(included))
+        await read(included, depth + 1);
+    }
+  };
+  await read(file, 0, text);
   return found;
+}
+
+/** The last assignment of each name in the section `[pgbouncer]`. */
+export async function readAssignments(file: string): Promise<Map<string, Assignment>> {
+  const settings = (await readSettings(file)).filter(({ section }) => section === 'pgbouncer');
+  return new Map(settings.map((one) => [one.name, one]));
 }
 
 /** Replaces the lines of these assignments, with one write for each file. */
@@ -34,4 +60,16 @@ export async function replaceAssignments(
       .map((line) => own.find((one) => one.line === line)?.by ?? line);
     await writeAtomically(file, lines.join('\n'), (await modeIfThere(file)) ?? 0o600);
   }
+}
+
+let lastEdit: Promise<unknown> = Promise.resolve();
+
+/** Several loops of tenure-machine edit PgBouncer's files, possibly at the same moment. @returns whether it changed */
+export function editInTurn(path: string, change: (text: string) => string): Promise<boolean> {
+  const edit = lastEdit.then(async () => {
+    const text = await readIfThere(path);
+    return text !== null && (await writeIfChanged(path, change(text), 0o600));
+  });
+  lastEdit = edit.catch(() => undefined);
+  return edit;
 }

@@ -6,20 +6,19 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { clock } from '../../base/clock.ts';
-import { writeIfChanged } from '../../base/files.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import type { Cluster } from '../cluster.ts';
-import { localAddress } from '../layout.ts';
 import { ensureRole, isStandby, localSql } from '../postgres/sql.ts';
 import { statusOf } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
 import { processesOf } from '../system/processes.ts';
 import { LOOKUP_DATABASE, PGBOUNCER_ROLE, withCorrections, withLookup } from './config.ts';
-import { pgbouncerConnection, pgbouncerConsole, pgbouncerPassword } from './connection.ts';
+import { lookupConnection, pgbouncerConsole, pgbouncerPassword } from './connection.ts';
+import { editInTurn } from './ini.ts';
 import { ALL_CREDENTIALS, createLookup, databasesWithLookup, dropLookup } from './lookup.ts';
-import { editUsers, withRoles } from './users.ts';
+import { withRoles } from './users.ts';
 
 const QUERY_MS = 5000;
 const COPY_MS = 200;
@@ -48,15 +47,10 @@ export class PgBouncerLogins {
   #reloadDue = true;
 
   constructor(machine: Machine, service: Service) {
-    const { address, ports } = machine;
     this.#machine = machine;
     this.#service = service;
     this.#console = pgbouncerConsole(machine);
-    this.#primary = pgbouncerConnection(
-      machine,
-      { host: localAddress(address), port: ports.primary },
-      LOOKUP_DATABASE,
-    );
+    this.#primary = lookupConnection(machine);
   }
 
   /** Asks for a check of the lookup function and of PgBouncer's settings. Also lets `run` see that it is finished. */
@@ -136,13 +130,14 @@ export class PgBouncerLogins {
     const before = await this.#settings();
     const original = await readFile(layout.pgbouncer, 'utf8');
     const corrected = withCorrections(original, before);
-    if (corrected !== original) await this.#write(layout.pgbouncer, corrected);
+    if (corrected !== original)
+      await this.#edit(layout.pgbouncer, (now) => withCorrections(now, before));
     const text = withLookup(this.#machine, corrected, before);
     if (text !== corrected) {
       // The former lookup stays in use until the new one works.
       const roles = await this.#primary.query(ALL_CREDENTIALS, QUERY_MS);
       if (text.includes(COPIED_ROLES_QUERY)) await this.#copyRoles(roles);
-      await this.#write(layout.pgbouncer, text);
+      await this.#edit(layout.pgbouncer, (now) => withLookup(this.#machine, now, before));
     }
     if (text !== original) this.#service.log(`updated ${layout.pgbouncer}`);
     await this.#reload();
@@ -171,12 +166,11 @@ export class PgBouncerLogins {
   async #copyRoles(roles: readonly Row[]): Promise<void> {
     const file = this.#machine.layout.pgbouncerUsers;
     const secrets = new Map(roles.map((one) => [String(one.username), String(one.password)]));
-    if (await editUsers(file, (text) => withRoles(text, secrets))) this.#reloadDue = true;
-    await this.#reload();
+    await this.#edit(file, (text) => withRoles(text, secrets));
   }
 
-  async #write(file: string, text: string): Promise<void> {
-    if (await writeIfChanged(file, text, 0o600)) this.#reloadDue = true;
+  async #edit(file: string, change: (text: string) => string): Promise<void> {
+    if (await editInTurn(file, change)) this.#reloadDue = true;
     await this.#reload();
   }
 

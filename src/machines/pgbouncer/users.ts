@@ -1,5 +1,4 @@
 /** pgbouncer-users.txt, the `auth_file`. */
-import { readIfThere, writeIfChanged } from '../../base/files.ts';
 
 /** PgBouncer ignores the rest of a line. */
 const COPIED = ' ; copied by tenure-machine';
@@ -41,16 +40,4 @@ export function withPassword(text: string, user: string, password: string): stri
   return text.replace(/^.+/gm, (line) =>
     parseUsers(line).has(user) ? `${quoted(user)} ${quoted(password)}` : line,
   );
-}
-
-let lastEdit: Promise<unknown> = Promise.resolve();
-
-/** Two loops of tenure-machine edit the file, in a rotation at the same moment. @returns whether it changed */
-export function editUsers(path: string, change: (text: string) => string): Promise<boolean> {
-  const edit = lastEdit.then(async () => {
-    const text = await readIfThere(path);
-    return text !== null && (await writeIfChanged(path, change(text), 0o600));
-  });
-  lastEdit = edit.catch(() => undefined);
-  return edit;
 }

@@ -45,8 +45,8 @@ export async function changeAddresses(machine: Machine, all: Changes, time: numb
     await writeIfChanged(copy, text, 0o600);
     await writeIfChanged(path, replaceAddresses(text, changes), 0o600);
   };
-  for (const path of [layout.tenure, layout.etcd, layout.haproxy, layout.pgbouncer])
-    await rewrite(path);
+  const { tenure, etcd, haproxy, pgbouncer, pgbouncerPools } = layout;
+  for (const path of [tenure, etcd, haproxy, pgbouncer, pgbouncerPools]) await rewrite(path);
   if (moves) await Promise.all([killService(layout, 'haproxy'), killService(layout, 'pgbouncer')]);
   await rewrite(layout.machine);
 }

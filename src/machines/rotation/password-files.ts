@@ -2,8 +2,9 @@
 
 import type { Layout } from '../layout.ts';
 import { PGBOUNCER_ROLE } from '../pgbouncer/config.ts';
+import { editInTurn } from '../pgbouncer/ini.ts';
 import { hasOtherPoolers } from '../pgbouncer/setting.ts';
-import { editUsers, withPassword } from '../pgbouncer/users.ts';
+import { withPassword } from '../pgbouncer/users.ts';
 import { editYaml, PASSWORD_KEYS, type Passwords, readDocument, textAt } from '../settings.ts';
 import type { FollowerContext } from './context.ts';
 import type { Rotation } from './record.ts';
@@ -24,7 +25,7 @@ export async function followPasswords(
   await editYaml(layout.tenure, { ...second, ...(passwords && (await edits(layout, passwords))) });
   if (passwords === undefined) return;
   await editYaml(layout.passwords, passwords);
-  await editUsers(layout.pgbouncerUsers, (text) =>
+  await editInTurn(layout.pgbouncerUsers, (text) =>
     withPassword(text, PGBOUNCER_ROLE, passwords.pgbouncer),
   );
   await state.update({ used: received, passwords: undefined });

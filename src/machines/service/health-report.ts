@@ -43,9 +43,11 @@ export class HealthReport {
   #certificates: { readonly stamp: string; readonly value: MachineHealth['certificates'] } | null =
     null;
   readonly #onChange: () => void;
+  readonly #pools: () => MachineHealth['pools'];
 
   /** @param onChange a service has started or exited */
-  constructor(machine: Machine, onChange: () => void) {
+  constructor(machine: Machine, onChange: () => void, pools: () => MachineHealth['pools']) {
+    this.#pools = pools;
     this.#onChange = onChange;
     this.#machine = machine;
     this.#disks = new DiskWatch(clock, etcdDisks(machine));
@@ -62,7 +64,10 @@ export class HealthReport {
     const measured = await this.#measured.value;
     if (!cached || this.#services === null || at - this.#services.at > SERVICES_MS)
       this.#services = { at, value: await runningServices(cluster) };
-    return { services: this.#services.value, health: { stopped, certificates, ...measured } };
+    return {
+      services: this.#services.value,
+      health: { stopped, certificates, pools: this.#pools(), ...measured },
+    };
   }
 
   close(): void {

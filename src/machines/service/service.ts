@@ -24,7 +24,8 @@ import { repairEtcdFile } from '../etcd/repair.ts';
 import { updateHaproxy } from '../haproxy/servers.ts';
 import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
-import { PgBouncerLogins } from '../pgbouncer/logins.ts';
+import { PgBouncerLogins, type Service } from '../pgbouncer/logins.ts';
+import { PgBouncerPools } from '../pgbouncer/pools.ts';
 import type { Status } from '../protocol.ts';
 import { RecoveryWatch } from '../recovery/watch.ts';
 import { isRemoved, withMachine } from '../registry.ts';
@@ -96,6 +97,7 @@ class MachineService implements Backend, Rounds {
   #etcdFault: string | null = null;
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
+  readonly #pools: PgBouncerPools | null;
   readonly #etcdDuties: readonly Duty[];
   readonly #duties: readonly Duty[];
   #configRevision = 0;
@@ -111,19 +113,23 @@ class MachineService implements Backend, Rounds {
       loadCertificates: () => this.#loadCertificates(),
     });
     this.log = log;
-    this.#logins = !machine.witness
-      ? new PgBouncerLogins(machine, {
-          cluster: () => this.cluster,
-          log,
-          attempt: (duty, work) => this.#attempt(duty, work),
-          isFinished: () => this.#finished,
-        })
-      : null;
+    const service: Service = {
+      cluster: () => this.cluster,
+      log,
+      attempt: (duty, work) => this.#attempt(duty, work),
+      isFinished: () => this.#finished,
+    };
+    this.#logins = machine.witness ? null : new PgBouncerLogins(machine, service);
+    this.#pools = machine.witness ? null : new PgBouncerPools(machine, service);
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
     this.#schedule = new RoundSchedule(clock, machine.cluster.certificate_seconds);
     this.#watch = new KeyWatch(keysOfMachine(machine), () => this.#wake());
-    this.healthReport = new HealthReport(machine, () => this.#wakeAndCompare());
+    this.healthReport = new HealthReport(
+      machine,
+      () => this.#wakeAndCompare(),
+      () => this.#pools?.health,
+    );
     this.recovery = new RecoveryWatch(machine, log, () => this.#quorum && this.#watch.isComplete);
     const context: DutyContext = {
       cluster: () => this.cluster,
@@ -150,6 +156,7 @@ class MachineService implements Backend, Rounds {
       applied: this.#reloadDue ? null : this.#applied,
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
+      poolRemarks: this.#pools?.remarks,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),
       problems: [...this.#problems.values()],
@@ -183,6 +190,7 @@ class MachineService implements Backend, Rounds {
     const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
     const files = this.#monitorFiles();
     const logins = this.#logins?.run();
+    const pools = this.#pools?.run();
     while (!this.#finished) {
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
@@ -198,6 +206,7 @@ class MachineService implements Backend, Rounds {
     await monitoring;
     await watching;
     await logins;
+    await pools;
     server.close();
     this.healthReport.close();
     this.cluster.close();
@@ -303,6 +312,7 @@ class MachineService implements Backend, Rounds {
     await this.#attempt("update this machine's files", () => this.#apply(snapshot));
     for (const duty of this.#duties) await this.#attempt(duty.name, () => duty.follow(snapshot));
     await this.#attempt('reload', () => this.#reload());
+    await this.#pools?.follow(snapshot);
     const { config } = snapshot.view;
     if (config.kind === 'valid') this.#configRevision = config.modRevision;
   }

@@ -159,7 +159,7 @@ describe('the list of client networks', { timeout: 240_000 }, () => {
     edit(layout.pgbouncer, (text) =>
       withFormerCertificate(text)
         .replace(/auth_type = hba\n.*/, 'auth_type = md5')
-        .replace('pool_size = 20', 'pool_size = 7'),
+        .concat('default_pool_size = 7\n'),
     );
     for (const file of [layout.serverCert, layout.haproxyClients, layout.pgbouncerHba])
       rmSync(file);

@@ -51,7 +51,7 @@ describe('a machine with PgBouncer', { timeout: 180_000 }, () => {
       .replace(/^(auth_dbname|tenure_pgbouncer) .*\n/gm, '')
       .replace(/^auth_query.*/m, () => `auth_query = ${query}`)
       .replace(/^tenure_probe\w* (.*)/m, 'tenure_probe $1 user=tenure_pgbouncer')
-      .replace('default_pool_size = 20', 'default_pool_size = 7');
+      .replace('listen_port', 'default_pool_size = 7\n$&');
     writeFileSync(pgbouncer, former);
     const [own] = readFileSync(pgbouncerUsers, 'utf8').split('\n');
     writeFileSync(pgbouncerUsers, `${own}\n"monitor" "kept"\n`);

@@ -116,7 +116,7 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
 
   it('turns it off and on again, and keeps an edit', async () => {
     const { pgbouncer, tenure } = db2.layout;
-    writeFileSync(pgbouncer, readFileSync(pgbouncer, 'utf8').replace('size = 20', 'size = 7'));
+    writeFileSync(pgbouncer, `${readFileSync(pgbouncer, 'utf8')}default_pool_size = 7\n`);
     await set('tenure.pgbouncer=false');
     for (const { address } of [db1, db2])
       await expect.poll(() => isReachable(address, PORTS.pgbouncer), SOON).toBe(false);
