@@ -26,6 +26,7 @@ import { withPoolFiles } from './config.ts';
 import { isPgBouncerOn, lookupConnection, pgbouncerConsole } from './connection.ts';
 import { editInTurn, readSettings } from './ini.ts';
 import type { Service } from './logins.ts';
+import { installedVersion } from './new-config.ts';
 import { type PoolFacts, type PoolFiles, poolFiles } from './pool-files.ts';
 import { type Server, shareOf } from './pool-sizes.ts';
 import { parseUsers } from './users.ts';
@@ -101,11 +102,11 @@ export class PgBouncerPools {
     const settings = isSet ? poolsSchema.safeParse(written).data : undefined;
     if (isSet && settings === undefined)
       throw new Error('it is invalid, so the pools stay as they are; see tenurectl show-config');
-    const pools = await this.#show('POOLS').catch((error: unknown) => {
-      // duty.ts reports a PgBouncer that does not run.
+    const shown = await this.#show('POOLS').catch((error: unknown) => {
+      // duty.ts reports a PgBouncer that does not run. Its files may be the cause, as after a downgrade.
       if (processesOf(layout, 'pgbouncer').length > 0) throw error;
     });
-    if (pools === undefined) return;
+    const [pools, runs] = [shown ?? [], shown !== undefined];
     const entries = pools.some(isFull) ? await this.#show('DATABASES') : [];
     const paused = entries.flatMap(({ name, paused }) => (paused === '1' ? (name ?? '') : []));
     this.#busy = busyPools(this.#busy, pools, paused, clock.now());
@@ -117,7 +118,7 @@ export class PgBouncerPools {
       busy: [...this.#busy.values()].map(({ database, role, held }) => ({ database, role, held })),
     };
     const files = [layout.pgbouncer, layout.pgbouncerUsers];
-    await this.#onChange.run(observed, files, () => this.#apply(observed));
+    await this.#onChange.run([observed, runs], files, () => this.#apply(observed, runs));
   }
 
   /** While there is no primary, the last answer holds. */
@@ -140,10 +141,12 @@ export class PgBouncerPools {
     return this.#catalog;
   }
 
-  async #apply(observed: Observed): Promise<void> {
+  async #apply(observed: Observed, runs: boolean): Promise<void> {
     const machine = this.#machine;
     const { pgbouncer, pgbouncerDefaults, pgbouncerPools, pgbouncerUsers } = machine.layout;
-    const version = versionIn((await this.#show('VERSION'))[0]?.version ?? '') ?? '';
+    const banner = runs ? (await this.#show('VERSION'))[0]?.version : await installedVersion();
+    const version = versionIn(banner ?? '');
+    if (version === null) return;
     const converted = withPoolFiles(machine, await readFile(pgbouncer, 'utf8'));
     const former = await readSettings(pgbouncerPools);
     const files = poolFiles(machine, {
@@ -160,21 +163,15 @@ export class PgBouncerPools {
       () => editInTurn(pgbouncer, (text) => withPoolFiles(machine, text)),
     ])
       if (await write()) this.#reloadDue = true;
-    if (this.#reloadDue) await this.#reload(files, version);
     this.health = { isShared: observed.settings !== undefined, shortage: files.shortage };
     this.remarks = [...files.remarks, ...(files.shortage ? [shortageText(files.shortage)] : [])];
+    if (!runs) return;
+    if (this.#reloadDue) await this.#reload(files, version);
     // Before version 1.25, RELOAD does not report a file that PgBouncer rejects.
-    const running = new Map(
-      (await this.#show('DATABASES')).map((one) => [one.name, one.pool_size]),
-    );
-    if (
-      [...files.sizes].some(
-        ([name, { size }]) => isPlainName(name) && running.get(name) !== String(size),
-      )
-    )
-      throw new Error(
-        `PgBouncer has not loaded ${pgbouncer}; see ${logCommand('tenure-pgbouncer')}`,
-      );
+    const loaded = new Map((await this.#show('DATABASES')).map((one) => [one.name, one.pool_size]));
+    for (const [name, { size }] of files.sizes)
+      if (isPlainName(name) && loaded.get(name) !== String(size))
+        throw new Error(`PgBouncer rejects its files; see ${logCommand('tenure-pgbouncer')}`);
   }
 
   /**

@@ -1,5 +1,5 @@
 /** `tenure.pools` on the cluster of `init`. db2 has the newer PgBouncer, if there is one. The tests build on each other. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -174,6 +174,8 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
     await db3.powerOff();
     const edited = `${ini}max_client_conn = 333\n`;
     writeFileSync(db3.layout.pgbouncer, edited);
+    // PgBouncer cannot start without it.
+    rmSync(db3.layout.pgbouncerPools);
     const settings =
       'max_clients=800 databases.wiki.mode=session databases.wiki.size=4 roles.jobs.mode=statement';
     const args = settings.split(' ').flatMap((one) => ['-s', `tenure.pools.${one}`]);
