@@ -46,6 +46,7 @@ export class PgBouncer {
   readonly endpoint: Endpoint;
   readonly #clock: Clock;
   readonly #console: PoolerConnection;
+  #forPause: PoolerConnection[] = [];
 
   constructor(clock: Clock, endpoint: Endpoint) {
     this.#clock = clock;
@@ -151,6 +152,12 @@ export class PgBouncer {
     );
   }
 
+  /** Logs in for {@link pause} while clients are still served, so that the logins do not use up its time. Never rejects. */
+  async prepareToPause(names: readonly string[]): Promise<void> {
+    this.#forPause = names.slice(0, MAX_PAUSE_CONNECTIONS).map(() => this.#connection(CONSOLE));
+    await Promise.allSettled(this.#forPause.map((one) => one.query('SHOW VERSION', COMMAND_MS)));
+  }
+
   /**
    * Waits until the databases have no server connections. No PAUSE is sent after this has settled.
    * @throws TimeoutError some are still in use; the databases stay paused
@@ -163,7 +170,9 @@ export class PgBouncer {
   ): Promise<void> {
     signal.throwIfAborted();
     const deadline = this.#clock.now() + timeoutMs;
-    const connections = names.slice(0, MAX_PAUSE_CONNECTIONS).map(() => this.#connection(CONSOLE));
+    const connections = names
+      .slice(0, MAX_PAUSE_CONNECTIONS)
+      .map(() => this.#forPause.pop() ?? this.#connection(CONSOLE));
     const close = (): void => {
       for (const connection of connections) connection.close();
     };
@@ -229,7 +238,7 @@ export class PgBouncer {
   }
 
   close(): void {
-    this.#console.close();
+    for (const connection of [this.#console, ...this.#forPause]) connection.close();
   }
 
   #connection(database: string): PoolerConnection {

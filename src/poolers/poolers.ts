@@ -186,6 +186,7 @@ export class Poolers {
     const { routes, unidentified, misrouted } = await this.#discover(pooler);
     const settings = await readSettings(pooler);
     const ours = routes.flatMap(({ databases }) => databases);
+    await pooler.prepareToPause(ours);
     await poll(this.#context, AbortSignal.timeout(LOGINS_MS), () =>
       noLoginInProgress(pooler, ours),
     );
