@@ -157,16 +157,19 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
 
   it('warns of pools that overbook the server, as those of an earlier release', async () => {
     await db1.edit('-s', 'tenure.pools=null');
-    const load = keepBusy(3, POOLS);
+    const clients: pg.Client[] = [];
+    for (const one of [db1, db2])
+      for (const [database, role] of POOLS)
+        clients.push(await connect(one, PORTS.pgbouncer, database, role));
     const findings = await waitFor('all pools to count', DEADLINE_MS, async (seen) => {
       const found = await overbooked();
       seen(JSON.stringify(found));
-      return found[0]?.problem.includes('may open 360') === true && found;
+      return found[0]?.problem.includes('may open 240') === true && found;
     });
     await typeRemedies(findings);
     await expect.poll(overbooked, SOON).toEqual([]);
     expect(Number((await entryOn(db1, 'shop'))?.max_connections)).toBeGreaterThan(0);
-    await load.progress();
+    for (const client of clients) await client.query('SELECT 1');
   });
 
   it("applies a database's and a role's settings, also after a machine was off, and keeps the operator's", async () => {
