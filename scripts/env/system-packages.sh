@@ -27,6 +27,9 @@ missing() {
       pg_cron)
         for version in $found; do [ -e "/usr/lib/postgresql/$version/lib/pg_cron.so" ] || echo "postgresql-$version-cron"; done
         continue ;;
+      wal2json)
+        for version in $found; do [ -e "/usr/lib/postgresql/$version/lib/wal2json.so" ] || echo "postgresql-$version-wal2json"; done
+        continue ;;
       bash-completion) [ -e /usr/share/bash-completion/bash_completion ] || echo "$package"; continue ;;
       python3-*) [ -d "/usr/lib/python3/dist-packages/${package#python3-}" ] || echo "$package"; continue ;;
       *) program=$package ;;
@@ -54,6 +57,7 @@ why() {
     pgbackrest) echo "pgBackRest, with which WAL archiving and backups are tested" ;;
     openssl) echo "OpenSSL, which creates certificates" ;;
     postgresql-*-cron) echo "pg_cron, whose jobs an imported or restored copy must not run on its source" ;;
+    postgresql-*-wal2json) echo "wal2json, with which a consumer's slot is tested through maintenance" ;;
     pgloader) echo "pgloader, which imports SQLite databases" ;;
     python3-django | python3-psycopg2) echo "Django and its driver, which are tested on an imported database" ;;
     python3-sqlalchemy | libpostgresql-jdbc-java | default-jdk-headless) echo "with which the printed connection settings are tested" ;;

@@ -11,8 +11,8 @@ if [ "${TENURE_TEST_PART:-}" = quick ]; then
   sh scripts/env/system-packages.sh
 else
   sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader python3-django python3-psycopg2 zsh
-  # Its package is named after the version of PostgreSQL, which must be installed first.
-  sh scripts/env/system-packages.sh pg_cron
+  # Their packages are named after the version of PostgreSQL, which must be installed first.
+  sh scripts/env/system-packages.sh pg_cron wal2json
   sh scripts/env/system-packages.sh python3-sqlalchemy libpostgresql-jdbc-java default-jdk-headless
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2

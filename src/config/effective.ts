@@ -41,7 +41,11 @@ export interface Effective {
 export function effectiveSettings(
   local: Config,
   dynamic: Tree | null,
-  cluster: { readonly allMembersRunTenure: boolean; readonly hasCascade?: boolean },
+  cluster: {
+    readonly allMembersRunTenure: boolean;
+    readonly hasCascade?: boolean;
+    readonly consumerSlots?: readonly string[];
+  },
 ): Effective {
   const config = withClusterBackup(local, dynamic);
   const read = readDynamic(dynamic ?? initialDynamicConfiguration(config));
@@ -61,6 +65,8 @@ export function effectiveSettings(
     ...policy(config, read),
     useSlots,
     ...permanentSlots(read.values, warnings, asksForStandbyCluster(read.raw.standby_cluster)),
+    ...(read.values.tenure?.keep_logical_slots === true && { keepsConsumerSlots: true }),
+    ...(cluster.consumerSlots?.length && { consumerSlots: cluster.consumerSlots }),
     ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
     ...synchronousPolicy(read),
     ...takeoverPolicy(read.values.tenure),

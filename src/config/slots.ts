@@ -5,6 +5,7 @@ import { isObject } from '../base/objects.ts';
 import type { LogicalSlot, Settings, SlotMatcher } from '../core/model/settings.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
+import { keptSlots } from '../core/slots/consumer-slots.ts';
 import { keepsCopies } from '../core/slots/ownership.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
 import type { Tree } from './merge.ts';
@@ -91,12 +92,18 @@ export function withLogicalSlots(
   settings: Settings,
   hasCascade: boolean,
 ): ServerSettings {
-  const { logicalSlots, useSlots, standbyCluster } = settings;
+  const { keepsConsumerSlots, useSlots, standbyCluster } = settings;
+  if (!useSlots || standbyCluster) return given;
+  const copiedSlots = keptSlots(settings);
   const copies = keepsCopies(settings);
   const keeper = settings.tags.replicatefrom === null ? 'postgres' : 'daemon';
   const isLogical = given.parameters.wal_level?.toLowerCase() === 'logical';
-  const server: ServerSettings = copies && isLogical ? { ...given, failoverCopies: keeper } : given;
-  if (!logicalSlots || !useSlots || standbyCluster || !(copies || hasCascade)) return server;
+  const server: ServerSettings = {
+    ...given,
+    ...(copies && isLogical && { failoverCopies: keeper }),
+    ...(keepsConsumerSlots && { keepsConsumerSlots }),
+  };
+  if (copiedSlots.length === 0 || !(copies || hasCascade)) return server;
   const withFeedback = <T extends Pick<ServerSettings, 'parameters'>>(some: T): T => ({
     ...some,
     parameters: { ...some.parameters, hot_standby_feedback: 'on' },
@@ -105,7 +112,7 @@ export function withLogicalSlots(
   return {
     ...withFeedback(server),
     ...(byRole && { byRole: { ...byRole, replica: withFeedback(byRole.replica) } }),
-    ...(copies && { copiedSlots: logicalSlots }),
+    ...(copies && { copiedSlots }),
   };
 }
 

@@ -1,4 +1,4 @@
-/** What a switchover would cost the data: software that a candidate lacks, and unlogged tables. */
+/** What a switchover would cost the data: software that a candidate lacks, unlogged tables and logical slots. */
 
 import { messageOf } from '../base/errors.ts';
 import { pollUntil } from '../base/wait.ts';
@@ -15,6 +15,7 @@ import {
   lackWarning,
   unloggedWarning,
 } from '../protocol/inventory.ts';
+import { aboutUnprotectedSlots } from './switchover-slots.ts';
 
 /** For the HA cycle in which a member publishes what it has just found. */
 const PUBLISHED_MS = 3000;
@@ -63,7 +64,14 @@ export async function switchoverWarnings(
     );
   // A standby's catalogs list the unlogged tables too, but may lag.
   const leaderFirst = [...reports.filter(({ member }) => leads(member)), ...candidates];
-  const warnings = [...candidates.flatMap(aboutSoftware), ...aboutUnlogged(leaderFirst)];
+  const warnings = [
+    ...candidates.flatMap(aboutSoftware),
+    ...aboutUnlogged(leaderFirst),
+    ...aboutUnprotectedSlots(
+      view,
+      candidates.map(({ member }) => member),
+    ),
+  ];
   return { lines: warnings.map((warning) => `Warning: ${warning}.`), changesRanking };
 }
 

@@ -21,6 +21,7 @@ import { isUnconfirmed } from './refusals.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
 import { isStandby } from './sites/site.ts';
 import { timestamp } from './status-commands.ts';
+import { aboutLostSlots, awaitSlotCopies } from './switchover-slots.ts';
 import { switchoverWarnings } from './switchover-warnings.ts';
 
 export interface HandoverOptions {
@@ -55,6 +56,8 @@ export async function handOver(session: Session, options: HandoverOptions): Prom
   const wish = await wishOf(session, view, options);
   for (const line of await warningsOf(session, view, wish)) terminal.say(line);
   if (!options.force) await confirm(session, view, wish);
+  if (wish.action === 'switchover' && wish.scheduledAt === null)
+    await awaitSlotCopies(session, wish.candidate);
   const outcome = await carryOut(session, view, wish);
   if (outcome !== 'refused') await showAgain(session);
   return outcome === 'otherwise' ? 'failed' : outcome === 'done';
@@ -67,8 +70,9 @@ async function warningsOf(
   { action, candidate }: Wish,
 ): Promise<readonly string[]> {
   if (action === 'switchover') return (await switchoverWarnings(session, view, candidate)).lines;
-  const lacks = lackWarning(memberNamed(view, candidate ?? ''));
-  return lacks === null ? [] : [`Warning: ${lacks}.`];
+  const member = memberNamed(view, candidate ?? '');
+  const warnings = [lackWarning(member) ?? [], aboutLostSlots(view, member)].flat();
+  return warnings.map((warning) => `Warning: ${warning}.`);
 }
 
 /** The request has taken effect, so a failure to read etcd must not make a script repeat it. */

@@ -154,6 +154,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
       (name) => !isControlled(name),
     ),
     logicalSlots: [...(settings.logicalSlots ?? [])],
+    ...(settings.useSlots && { keepsConsumerSlots: settings.keepsConsumerSlots === true }),
     expectedSlots: [
       ...(cluster?.members ?? []).map(({ name }) => slotName(name)),
       ...(cluster?.status.retainSlots ?? []),

@@ -51,6 +51,9 @@ export class Policy implements PolicySource {
   /** Exists while this member is drained, so that it takes no reads after a reboot without etcd. */
   readonly #drained: StateFile;
   readonly #restricted: StateFile;
+  /** Without it, a standby that starts during an outage of etcd would stop protecting its copies by feedback. */
+  readonly #consumerFile: StateFile;
+  #consumerSlots: readonly string[] = [];
   #restriction: Restriction | null = null;
   #maintenance = NO_MAINTENANCE;
   #cloneHold: { readonly wanted: string | null; applied: boolean } = {
@@ -81,6 +84,7 @@ export class Policy implements PolicySource {
     this.#standby = stateFile('standby-cluster.json');
     this.#drained = stateFile('drained');
     this.#restricted = stateFile('client-networks.json');
+    this.#consumerFile = stateFile('consumer-slots');
     const effective = effectiveSettings(config, null, { allMembersRunTenure: true });
     this.#settings = effective.settings;
     this.#server = effective.server;
@@ -131,7 +135,8 @@ export class Policy implements PolicySource {
   async loadCache(): Promise<void> {
     // An unreadable state_dir is reported below.
     this.#restriction = parseRestriction(await this.#restricted.load().catch(() => null));
-    if (this.#restriction !== null) this.#apply();
+    this.#consumerSlots = (await this.#consumerFile.load().catch(() => null))?.match(/\w+/g) ?? [];
+    if (this.#restriction !== null || this.#consumerSlots.length > 0) this.#apply();
     if ((await this.#drained.load().catch(() => null)) !== null) {
       this.#maintenance = { ...NO_MAINTENANCE, drained: [this.#config.name] };
       this.#apply();
@@ -162,6 +167,7 @@ export class Policy implements PolicySource {
       this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null),
       this.#drained.save(this.#maintenance.drained.includes(this.#config.name) ? '' : null),
       this.#restricted.save(this.#restriction && JSON.stringify(this.#restriction)),
+      this.#consumerFile.save(this.#consumerSlots.join('\n') || null),
       this.#announced,
     ].filter((write) => write !== null);
     this.#announced = null;
@@ -173,6 +179,7 @@ export class Policy implements PolicySource {
     return effectiveSettings(this.#config, dynamic, {
       allMembersRunTenure: this.#allMembersRunTenure,
       hasCascade: this.#hasCascade,
+      consumerSlots: this.#consumerSlots,
     });
   }
 
@@ -197,7 +204,11 @@ export class Policy implements PolicySource {
     const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : this.#dynamic;
     const maintenance = maintenanceOf(cluster, this.#config.name);
     const restriction = nextRestriction(this.#restriction, cluster);
+    const { optime, logical } = cluster.status;
+    // Without a position, the key is not a primary's list of its slots.
+    const consumerSlots = logical?.consumerSlots ?? (optime ? [] : this.#consumerSlots);
     const same =
+      consumerSlots.join() === this.#consumerSlots.join() &&
       JSON.stringify(restriction) === JSON.stringify(this.#restriction) &&
       this.#cloneHold.applied &&
       (dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic)) &&
@@ -205,6 +216,7 @@ export class Policy implements PolicySource {
     const cascade = cluster.members.some(({ tags }) => tags.replicatefrom === this.#config.name);
     if (tenure === this.#allMembersRunTenure && cascade === this.#hasCascade && same) return false;
     this.#hasCascade = cascade;
+    this.#consumerSlots = consumerSlots;
     this.#restriction = restriction;
     if (restriction === null)
       for (const fault of accessFaults({}, dynamic ?? {}, cluster))

@@ -55,7 +55,7 @@ import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { restartpointOn } from './replication/restartpoint.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
-import { awaitSlotCopies } from './replication/slot-sync.ts';
+import { awaitSlotCopies, consumerSlots } from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { imageLacks } from './requirements/packages.ts';
@@ -296,6 +296,10 @@ export class LocalPostgres implements Postgres {
 
   async prepareStop(how: StopPreparation): Promise<void> {
     await prepareStop(this.#parts, how);
+  }
+
+  async consumerSlots(): Promise<readonly string[]> {
+    return await consumerSlots(this.#parts);
   }
 
   async awaitSlotCopies(

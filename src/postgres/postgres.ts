@@ -13,7 +13,7 @@ import type {
   UpstreamFacts,
   WalPoint,
 } from '../core/model/model.ts';
-import type { LogicalSlot } from '../core/model/settings.ts';
+import type { KeptSlot } from '../core/model/settings.ts';
 import type { CustomMethod, ToolOptions } from './options.ts';
 
 /** The server's effective configuration, merged from the dynamic and the local configuration. */
@@ -35,7 +35,9 @@ export interface ServerSettings {
   readonly archiveDefaults?: Readonly<Record<string, string>>;
   readonly useSlots: boolean;
   /** Logical slots to copy from the primary when a standby starts without them. */
-  readonly copiedSlots?: readonly LogicalSlot[];
+  readonly copiedSlots?: readonly KeptSlot[];
+  /** `tenure.keep_logical_slots` */
+  readonly keepsConsumerSlots?: true;
   /** What maintains this member's copies of failover slots. Absent: it keeps none. */
   readonly failoverCopies?: 'postgres' | 'daemon';
   /** If true, only {@link Postgres.setSynchronousNames} sets synchronous_standby_names; `parameters` cannot. */
@@ -254,11 +256,16 @@ export interface Postgres {
        * the stop by only a few seconds.
        */
       readonly failoverCandidates?: readonly string[];
+      /** Fast stop: a logical reader gets all those seconds, even if it could resume on a candidate. */
+      readonly awaitsConsumers?: true;
     },
   ): Promise<void>;
 
   /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
   prepareStop?(how: StopPreparation): Promise<void>;
+
+  /** The logical slots that `tenure.keep_logical_slots` protects at this moment. Never rejects. */
+  consumerSlots?(): Promise<readonly string[]>;
 
   /**
    * Waits until a candidate has a usable copy of every failover or copied slot, and returns the candidates that do.

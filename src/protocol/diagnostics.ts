@@ -38,6 +38,8 @@ const policy = () =>
     logicalSlots: z
       .array(z.object({ name: z.string(), database: z.string(), plugin: z.string() }))
       .optional(),
+    /** `tenure.keep_logical_slots`. Absent: the daemon is older, or manages no slots. */
+    keepsConsumerSlots: z.boolean().optional(),
     /** In force. */
     timing: z.object({ ttlMs: z.number(), loopWaitMs: z.number(), retryTimeoutMs: z.number() }),
     /** Why the timing in force differs from the configured one. */

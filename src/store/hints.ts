@@ -6,12 +6,15 @@ import { type Keys, memberName } from './codec/keys.ts';
 import type { Change } from './keyvalue.ts';
 
 const POSITIONS = /"(?:xlog_location|replay_lsn|receive_lsn)":\s*\d+,?\s*/g;
+/** In `/status`. Until the standbys have copied a new slot, a failover loses it. */
+const CONSUMER_SLOTS = /"consumer_slots":\s*\[[^\]]*/;
 
 export class Hints {
   readonly #keys: Keys;
   readonly #isOwn: (key: string, value: string | null) => boolean;
   /** The last value of each member key, without its WAL positions. */
   readonly #members = new Map<string, string>();
+  #consumerSlots: string | undefined;
 
   constructor(keys: Keys, isOwn: (key: string, value: string | null) => boolean) {
     this.#keys = keys;
@@ -32,7 +35,12 @@ export class Hints {
   }
 
   #isRelevant({ key, value }: Change): boolean {
-    if (key === this.#keys.status || key === this.#keys.optime) return false;
+    if (key === this.#keys.status) {
+      const before = this.#consumerSlots;
+      this.#consumerSlots = value?.match(CONSUMER_SLOTS)?.[0];
+      return before !== this.#consumerSlots;
+    }
+    if (key === this.#keys.optime) return false;
     if (key === this.#keys.failovers || key === this.#keys.backup) return false;
     if (key === this.#keys.heartbeat) return value === null;
     if (key.startsWith(this.#keys.poolers)) return false;

@@ -135,3 +135,25 @@ it('stays a standby cluster until a readable /config says otherwise', async () =
   second.see(config({ ttl: 40 }));
   expect((await restarted(second)).settings.standbyCluster).toBe(false);
 });
+
+it("protects the copies of consumers' slots until a primary's /status no longer names them", async () => {
+  const { open } = node();
+  const status = { optime: 100, slots: {}, retainSlots: [] };
+  const logical = {
+    primary: 'n2',
+    failoverSlots: [],
+    synchronous: false,
+    standbySlots: {},
+    forks: {},
+  };
+  const first = open();
+  first.see(cluster({ status: { ...status, logical: { ...logical, consumerSlots: ['feed'] } } }));
+  await first.persist();
+  const second = open();
+  await second.loadCache();
+  expect(second.server.parameters.hot_standby_feedback).toBe('on');
+  second.see(cluster({ status: { ...status, optime: null } }));
+  expect(second.server.copiedSlots).toEqual([{ name: 'feed' }]);
+  second.see(cluster({ status }));
+  expect(second.server.copiedSlots).toBeUndefined();
+});

@@ -33,6 +33,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     certificates.not-yet-valid certificates.rejected certificates.rotation-unfinished certificates.two-authorities
     etcd.voter-down failover.member-down hba.session-excluded notifications.failing services.haproxy-rules
     services.outdated settings.not-shared`),
+  'test/machines/change-capture.real.test.ts': ids('slots.unprotected'),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
   'test/health/refused-logins.ts': ids('hba.login-failed'),

@@ -6,6 +6,8 @@
 import { unfinished } from '../../core/model/member-state.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { takesWrites } from '../../core/operations/switchover-result.ts';
+import { memberNamed } from '../../core/situation.ts';
+import { slotsLackedBy, slotsOfPrimary } from '../../core/slots/lost-slots.ts';
 import type { Snapshot } from '../../status/status.ts';
 import { type Operator, type Reply, reply, withReason } from '../operator.ts';
 
@@ -40,7 +42,8 @@ export async function awaitLeader(operator: Operator, awaited: Awaited): Promise
         outage.see(view, snapshot, clock.now());
         if (advance.see(view, snapshot)) deadline = clock.now() + patienceMs;
         const { leader, failover } = view;
-        if (leader !== null && outage.over) return success(awaited, leader.name, outage);
+        if (leader !== null && outage.over)
+          return success(awaited, leader.name, outage, aboutSlots(view, leader.name));
         if (leader?.name === awaited.from && failover === null)
           return withReason(503, `${verb(awaited)} failed`, changes.refusal);
       }
@@ -98,15 +101,31 @@ function verb({ action }: Awaited): string {
   return action === 'failover' ? 'Failover' : 'Switchover';
 }
 
-function success({ action, candidate }: Awaited, leader: string, outage: Outage): Reply {
+/** `/status` is still the former primary's, or already has the losses. Null: nothing is lost. */
+function aboutSlots(view: ClusterView, leader: string): string | null {
+  const { logical } = view.status;
+  const isFormer = logical?.primary !== leader;
+  const names = [...(logical?.lost ?? []), ...(isFormer ? slotsOfPrimary(logical) : [])];
+  const lost = slotsLackedBy(memberNamed(view, leader), names);
+  return lost.length === 0
+    ? null
+    : `${leader} lacks the logical slot ${lost.join(', ')}; see tenurectl doctor`;
+}
+
+function success(
+  { action, candidate }: Awaited,
+  leader: string,
+  { ms }: Outage,
+  why: string | null,
+): Reply {
   const did = action === 'failover' ? 'failed over' : 'switched over';
   const text =
     candidate === null || candidate === leader
       ? `Successfully ${did} to "${leader}"`
       : `${did[0]?.toUpperCase()}${did.slice(1)} to "${leader}" instead of "${candidate}"`;
-  const { ms } = outage;
-  if (ms === null) return reply(200, text);
-  return { status: 200, body: text, headers: { 'tenure-outage-ms': String(ms) } };
+  const done = reply(200, text, why);
+  if (ms === null) return done;
+  return { ...done, headers: { ...done.headers, 'tenure-outage-ms': String(ms) } };
 }
 
 /** Measures the time from when the old primary refuses writes until the new one is observed to accept them. */

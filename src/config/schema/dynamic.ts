@@ -106,6 +106,10 @@ export const dynamicSchema = z.looseObject(
               'Run PgBouncer on every database machine that tenurectl init or join has set up. Other members ignore it. Default: each machine stays as it is.',
           }),
           pools: poolsSchema.optional(),
+          keep_logical_slots: boolean().optional().meta({
+            description:
+              'Keep the logical slots that consumers create through switchovers and failovers, like those in slots. Each replica restarts once to copy a new one, unless it is a failover slot. Default: off; init turns it on for a new cluster.',
+          }),
           synchronous_cross_zone: boolean().optional().meta({
             description:
               'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',

@@ -156,8 +156,10 @@ export interface LogicalStatus {
   readonly standbySlots: Readonly<Record<string, number>>;
   /** `SlotFacts.forkLsn` by slot name. */
   readonly forks: Readonly<Record<string, number>>;
-  /** The logical slots that no standby keeps: they are neither failover slots nor in `slots`. Absent: none. */
+  /** The logical slots that are neither failover slots nor in `slots`. Absent: none. */
   readonly otherSlots?: readonly string[];
+  /** Those of `otherSlots` and `lost` that the standbys keep, by `tenure.keep_logical_slots`. Absent: none. */
+  readonly consumerSlots?: readonly string[];
   /** The slots outside `slots` that an earlier primary had and this one lacks. Absent: none. */
   readonly lost?: readonly string[];
 }

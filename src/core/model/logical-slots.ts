@@ -1,11 +1,11 @@
 /** Permanent logical replication slots, and what the HA loop asks their background worker to do. */
 import type { Upstream } from './model.ts';
-import type { LogicalSlot, SlotMatcher } from './settings.ts';
+import type { KeptSlot, SlotMatcher } from './settings.ts';
 
 export interface LogicalSlotsTask {
   /** `none`: a standby that keeps no copies. */
   readonly role: 'primary' | 'copies' | 'none';
-  readonly slots: readonly LogicalSlot[];
+  readonly slots: readonly KeptSlot[];
   /** Slots to look after whether or not they are configured: failover slots, and those with a fork. */
   readonly watched?: readonly string[];
   /** Every member can synchronize failover slots. */
@@ -29,6 +29,8 @@ export interface LogicalSlotsTask {
   /** Logical slots to drop, unless `ignore` matches them. */
   readonly unwanted: readonly string[];
   readonly ignore: readonly SlotMatcher[];
+  /** Copies that a consumer has left behind by dropping its slot. `ignore` protects that slot, and not them. */
+  readonly leftovers?: readonly string[];
   /** False in pause and without etcd. */
   readonly mayDrop: boolean;
 }
@@ -53,6 +55,8 @@ export interface LogicalSlotsChange {
   readonly lost?: readonly string[];
   /** Runs in the background. */
   readonly logical?: LogicalSlotsTask;
+  /** Before a promotion: see `LogicalSlotsTask.leftovers`. */
+  readonly leftovers?: readonly string[];
   /** Copies to drop before a promotion, each with the reason. */
   readonly discard?: Readonly<Record<string, string>>;
 }

@@ -36,6 +36,9 @@ export interface LogicalSlot {
   readonly plugin: string;
 }
 
+/** A slot of which the standbys keep copies. Of a consumer's own slot, only the name is known. */
+export type KeptSlot = LogicalSlot | { readonly name: string };
+
 /** The effective settings of one HA cycle: the dynamic configuration where it is known, and defaults elsewhere. */
 export interface Settings {
   readonly ttlMs: number;
@@ -59,6 +62,10 @@ export interface Settings {
   /** Physical slots that are kept on every member that may lead. */
   readonly permanentSlots: readonly string[];
   readonly logicalSlots?: readonly LogicalSlot[];
+  /** `tenure.keep_logical_slots`. */
+  readonly keepsConsumerSlots?: true;
+  /** The last known `LogicalStatus.consumerSlots`. */
+  readonly consumerSlots?: readonly string[];
   /** Permanent slots whose `cluster_type` names the other kind of cluster. */
   readonly inapplicableSlots?: readonly string[];
   /** `tenure.drop_unknown_slots`. */

@@ -8,11 +8,12 @@ import { slotName } from '../model/names.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import type { Situation } from '../situation.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
+import { keptSlots } from './consumer-slots.ts';
 
 /** The changes to {@link SlotFacts.forkLsn} before a promotion, by slot name. Null removes the record. */
 export function forkChanges(situation: Situation, sql: SqlFacts): Record<string, number | null> {
   const { observation, cluster } = situation;
-  const configured = (observation.settings.logicalSlots ?? []).map(({ name }) => name);
+  const configured = keptSlots(observation.settings).map(({ name }) => name);
   const published = new Map(Object.entries(cluster.status.logical?.forks ?? {}));
   const changes = sql.slots
     .filter(({ type, temporary }) => type === 'logical' && !temporary)

@@ -1,13 +1,14 @@
 /** Decides what to do with one logical slot, from `pg_replication_slots` here and on the primary. */
 import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import type { SlotMark } from '../model/server.ts';
-import type { LogicalSlot } from '../model/settings.ts';
+import type { KeptSlot, LogicalSlot } from '../model/settings.ts';
 import { isIgnored } from './ownership.ts';
 
 /** From this version on, a standby invalidates a slot when replay removes catalog rows that it needs. */
 export const DETECTS_CONFLICTS = 160_000;
 export const HAS_FAILOVER_SLOTS = 170_000;
 export const NOT_VERIFIED = 'the primary may have removed catalog rows that the copy needs';
+export const LEFT_OVER = 'the primary no longer has the slot of which it is a copy';
 
 export interface SlotRow {
   readonly name: string;
@@ -38,6 +39,8 @@ export interface ServerSlots {
 
 export type SlotAction =
   | { readonly do: 'nothing' | 'adopt' | 'copy' }
+  /** A promoted copy becomes the consumer's own slot, and loses its mark. */
+  | { readonly do: 'release' }
   /** PostgreSQL's worker has yet to make a usable copy. */
   | { readonly do: 'synchronize' }
   /** The slot skips changes, which has to be known after the WAL has passed its position too. */
@@ -57,12 +60,12 @@ export function slotNamed(server: ServerSlots | null, name: string | null): Slot
   return server?.slots.find((slot) => slot.name === name);
 }
 
-function matches(row: SlotRow, { database, plugin }: LogicalSlot): boolean {
-  return row.database === database && row.plugin === plugin;
+function matches(row: SlotRow, slot: KeptSlot | SlotRow): boolean {
+  return !('plugin' in slot) || (row.database === slot.database && row.plugin === slot.plugin);
 }
 
-/** Whether the primary's slot is the configured one, and usable. */
-export function isCopyable(row: SlotRow | undefined, slot: LogicalSlot): boolean {
+/** Whether the primary's slot is the kept one, and usable. */
+export function isCopyable(row: SlotRow | undefined, slot: KeptSlot): boolean {
   if (row === undefined) return false;
   return matches(row, slot) && !row.failover && isUsable(row);
 }
@@ -96,7 +99,7 @@ export function planSlot(
     return { do: 'check', forkLsn: own.forkLsn };
   if (action.do !== 'drop') return action;
   // A stale failover slot stops the synchronization of all slots, so ignore_slots does not protect it.
-  const stale = own?.failover && source?.failover;
+  const stale = (own?.failover && source?.failover) || task.leftovers?.includes(name);
   return own && task.mayDrop && (stale || !isIgnored(own, task.ignore)) ? action : NOTHING;
 }
 
@@ -135,12 +138,15 @@ function besideSource(own: SlotRow, source: SlotRow, task: LogicalSlotsTask): Sl
 function actionFor(...[name, task, local, primary]: Parameters<typeof planSlot>): SlotAction {
   const slot = task.slots.find((configured) => configured.name === name);
   const own = slotNamed(local, name);
-  if (slot !== undefined && task.role === 'primary') return onPrimary(slot, task, local);
+  const isKept = slot !== undefined && !task.unwanted.includes(name);
+  if (isKept && task.role === 'primary') return onPrimary(slot, task, local);
   if (own?.active) return NOTHING;
   if (slot !== undefined && task.role === 'copies') return onStandby(slot, own, task, primary);
   if (!task.unwanted.includes(name)) return NOTHING;
   if (own?.failover && own.mark !== 'original') return NOTHING;
-  if (slot === undefined) return { do: 'drop', level: 'info', why: 'no entry of slots names it' };
+  if (task.leftovers?.includes(name)) return { do: 'drop', level: 'info', why: LEFT_OVER };
+  if (slot === undefined || task.role === 'primary')
+    return { do: 'drop', level: 'info', why: 'no entry of slots names it' };
   // It may be the only slot left that has the consumer's position.
   if (task.primary !== null && slotNamed(primary, name) === undefined) return NOTHING;
   return { do: 'drop', level: 'info', why: 'this member keeps no logical slots' };
@@ -164,9 +170,11 @@ export function notRecreated(state: string, remedy = 'create it'): SlotAction {
   return { do: 'report', level: 'error', why };
 }
 
-function onPrimary(slot: LogicalSlot, task: LogicalSlotsTask, local: ServerSlots): SlotAction {
+function onPrimary(slot: KeptSlot, task: LogicalSlotsTask, local: ServerSlots): SlotAction {
   const own = slotNamed(local, slot.name);
+  const isListed = 'plugin' in slot;
   if (own === undefined) {
+    if (!isListed) return NOTHING;
     if (Object.hasOwn(task.published, slot.name)) return notRecreated('is missing on the primary');
     if (local.walLevel === 'logical') return { do: 'create', slot };
     return warning('cannot be created until PostgreSQL is restarted with wal_level = logical');
@@ -177,11 +185,13 @@ function onPrimary(slot: LogicalSlot, task: LogicalSlotsTask, local: ServerSlots
     return task.mayDrop
       ? { do: 'drop', level: 'error', why: NOT_VERIFIED }
       : { do: 'report', level: 'error', why: `is unsafe to use: ${NOT_VERIFIED}` };
-  return own.mark === 'original' || own.confirmedLsn === null ? NOTHING : { do: 'adopt' };
+  if (own.mark === 'original' || own.confirmedLsn === null) return NOTHING;
+  if (isListed) return { do: 'adopt' };
+  return own.mark === null ? NOTHING : { do: 'release' };
 }
 
 function onStandby(
-  slot: LogicalSlot,
+  slot: KeptSlot,
   own: SlotRow | undefined,
   task: LogicalSlotsTask,
   primary: ServerSlots | null,
@@ -189,9 +199,10 @@ function onStandby(
   const source = slotNamed(primary, slot.name);
   const usable = isCopyable(source, slot) && !isBeyondWal(source, primary);
   if (own === undefined) return usable ? { do: 'copy' } : NOTHING;
-  if (own.mark !== null && usable && !matches(own, slot))
+  const isSame = matches(own, usable && source ? source : slot);
+  if (own.mark !== null && usable && !isSame)
     return { do: 'drop', level: 'info', why: "it no longer matches the primary's slot" };
-  if (!matches(own, slot)) return mismatch(own);
+  if (!isSame) return mismatch(own);
   if (own.lost) return { do: 'drop', level: 'warning', why: 'PostgreSQL has invalidated the copy' };
   if (primary !== null && !usable) return warning(NOT_ADVANCED);
   if (isBeyondWal(own, primary))

@@ -6,6 +6,7 @@ import type { Observation, SlotFacts, SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
+import { keptSlots } from './consumer-slots.ts';
 import { failoverNames, streamsFromLeader } from './failover-slots.ts';
 import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
 import { isRemoved, keepsCopies } from './ownership.ts';
@@ -17,7 +18,8 @@ const ANSWERS_SOON = ['running', 'starting', 'restarting'];
 /** Null: no logical slot is configured or to be dropped. */
 export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTask | null {
   const { observation, cluster, otherLeader } = situation;
-  const { logicalSlots: slots = [], ignoreSlots: ignore, paused } = observation.settings;
+  const { ignoreSlots: ignore, paused, keepsConsumerSlots } = observation.settings;
+  const slots = keptSlots(observation.settings);
   const watched = watchedSlots(situation, sql);
   const count = slots.length + watched.length;
   if (count === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
@@ -28,6 +30,9 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
   const isUnwanted = ({ name, type, active, mark }: SlotFacts): boolean => {
     if (type !== 'logical' || active || !(mark || observation.settings.dropUnknownSlots))
       return false;
+    // A consumer's slot on the primary has no mark, or still that of a copy. Only a removed entry is dropped there.
+    if (keepsConsumerSlots && role === 'primary')
+      return mark === 'original' && isRemoved(name, cluster);
     return slots.some((slot) => slot.name === name) ? role === 'none' : isRemoved(name, cluster);
   };
   const unwanted = sql.slots.filter(isUnwanted).map(({ name }) => name);
@@ -36,6 +41,7 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
   const primary =
     otherLeader && !observation.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
+  const leftovers = leftoverCopies(situation, sql);
   // On the first timeline no leader change can have lost a slot.
   const asks = role === 'primary' && sql.timeline !== 1;
   const others = cluster.members
@@ -52,12 +58,23 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
     standbys: asks ? others : [],
     feedbackSlot,
     unwanted,
+    ...(leftovers.length > 0 && { leftovers }),
     ignore,
     mayDrop: !paused,
     watched,
     ...(role === 'primary' ? { others } : cascadeOf(situation, sql)),
     ...(createsFailover && { createsFailover }),
   };
+}
+
+/** See {@link LogicalSlotsTask.leftovers}. After a promotion, such a copy would pass for a consumer's slot. */
+export function leftoverCopies({ observation, cluster }: Situation, sql: SqlFacts): string[] {
+  const { keepsConsumerSlots, consumerSlots = [], paused } = observation.settings;
+  if (!keepsConsumerSlots || paused || !sql.inRecovery || !cluster.status.optime) return [];
+  return sql.slots
+    .filter(({ mark, failover, active }) => mark && mark !== 'original' && !failover && !active)
+    .map(({ name }) => name)
+    .filter((name) => !consumerSlots.includes(name) && isRemoved(name, cluster));
 }
 
 function watchedSlots({ observation, cluster }: Situation, sql: SqlFacts): readonly string[] {
@@ -77,7 +94,7 @@ function cascadeOf(
 
 /** Without etcd, copies only advance, to the LSNs that the leader sends in failsafe mode. */
 export function failsafeTask({ settings, promise }: Observation): LogicalSlotsTask | null {
-  const { logicalSlots: slots = [], ignoreSlots: ignore } = settings;
+  const [slots, ignore] = [keptSlots(settings), settings.ignoreSlots];
   if (promise === null || slots.length === 0 || !keepsCopies(settings)) return null;
   const nothingElse = { primary: null, feedbackSlot: null, unwanted: [], mayDrop: false };
   return { role: 'copies', slots, published: promise.slots, direct: true, ignore, ...nothingElse };

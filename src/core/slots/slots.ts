@@ -18,7 +18,7 @@ import type { Situation } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
 import { failoverSettings, logicalStatus, settingsAtPromotion } from './failover-slots.ts';
 import { forkChanges } from './forks.ts';
-import { failsafeTask, logicalTask, unsafeCopies } from './logical-slots.ts';
+import { failsafeTask, leftoverCopies, logicalTask, unsafeCopies } from './logical-slots.ts';
 import { slotsOfPrimary } from './lost-slots.ts';
 import { isIgnored, isRemoved, keepsLeaderSlots } from './ownership.ts';
 
@@ -97,8 +97,10 @@ export function firstSlots(situation: Situation): readonly SlotsStep[] {
 }
 
 function logicalPromotion(situation: Situation, sql: SqlFacts): LogicalSlotsChange {
-  const discard = unsafeCopies(situation, sql);
-  const kept = sql.slots.filter(
+  const leftovers = leftoverCopies(situation, sql);
+  const slots = sql.slots.filter(({ name }) => !leftovers.includes(name));
+  const discard = unsafeCopies(situation, { ...sql, slots });
+  const kept = slots.filter(
     ({ name, temporary, lost }) => !temporary && !lost && !Object.hasOwn(discard, name),
   );
   const forks = forkChanges(situation, { ...sql, slots: kept });
@@ -107,6 +109,7 @@ function logicalPromotion(situation: Situation, sql: SqlFacts): LogicalSlotsChan
     (slot) => !kept.some(({ name }) => name === slot),
   );
   return {
+    ...(leftovers.length > 0 && { leftovers }),
     ...(Object.keys(discard).length > 0 && { discard }),
     ...(Object.keys(forks).length > 0 && { forks }),
     ...(failover && { failover }),

@@ -8,6 +8,7 @@ import { type LiveCluster, liveMember, whyUnready } from '../../procedures/membe
 import type { Plan } from '../../procedures/procedure.ts';
 import type { Session } from '../../procedures/session.ts';
 import { postAndWait } from '../long-request.ts';
+import { awaitSlotCopies } from '../switchover-slots.ts';
 import { switchoverWarnings } from '../switchover-warnings.ts';
 
 /** How long the daemon may be unresponsive during a request. */
@@ -63,12 +64,14 @@ export function switchOverOnce(session: Session): SwitchOver {
  * @throws CtlError the switchover was refused or failed, and `leader` still leads
  */
 async function switchOver(session: Session, leader: string, candidate: string): Promise<void> {
-  const member = (await session.store.read()).members.find(({ name }) => name === leader);
+  const { members } = await awaitSlotCopies(session, candidate);
+  const member = members.find(({ name }) => name === leader);
   if (member === undefined) return;
   const body = { leader, candidate };
   const answer = await postAndWait(session, member, 'switchover', SILENCE_MS, body).catch(
     () => null,
   );
+  if (answer?.status === 200 && answer.why !== '') session.terminal.warn(`Warning: ${answer.why}.`);
   if (answer === null || answer.status === 200 || answer.status === 409) return;
   const view = await session.store.read();
   if (view.leader?.name !== leader || isSwitchingOver(view)) return;

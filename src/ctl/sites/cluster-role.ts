@@ -10,7 +10,7 @@ import type { Session } from '../../procedures/session.ts';
 import { membersOf } from '../member-selection.ts';
 import { printMembers } from '../member-table.ts';
 import { timestamp } from '../status-commands.ts';
-import { configuredLogicalSlots } from './logical-slots.ts';
+import { knownLogicalSlots } from './logical-slots.ts';
 import { isStandby } from './site.ts';
 
 /** A member may wait retry_timeout for etcd before it answers. */
@@ -72,7 +72,7 @@ async function changeRole(
     throw new CtlError(`Cluster is paused, ${noun} is not possible; run tenurectl resume first`);
   terminal.say('Current cluster topology');
   printMembers(session, view);
-  const slots = configuredLogicalSlots(view).join(', ');
+  const slots = knownLogicalSlots(view).join(', ');
   if (slots !== '')
     terminal.warn(
       `Warning: the logical slots (${slots}) do not keep their positions through a ${noun}; their consumers must resynchronize`,

@@ -2,6 +2,8 @@
 import { isObject } from '../../base/objects.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { SLOT_KEYS } from '../../core/model/settings.ts';
+import { slotsOfPrimary } from '../../core/slots/lost-slots.ts';
+import { union } from '../../core/sync/quorum.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
 import type { Concern } from './reversed-roles.ts';
 import { configOf, type Sites } from './site.ts';
@@ -11,6 +13,11 @@ export function configuredLogicalSlots(view: ClusterView): readonly string[] {
   return Object.entries(slots).flatMap(([name, slot]) =>
     isObject(slot) && slot.plugin ? name : [],
   );
+}
+
+/** Also those that the last primary has published. */
+export function knownLogicalSlots(view: ClusterView): readonly string[] {
+  return union(configuredLogicalSlots(view), slotsOfPrimary(view.status.logical));
 }
 
 /** @param present the slots on the source's primary; null: unknown */

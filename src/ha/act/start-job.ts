@@ -404,6 +404,8 @@ export class JobStarter {
         : { timeoutMs: job.timeoutMs, whileAdvancing: false };
     const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
     const whileStopped = primary ? this.#options.whileStopped?.() : undefined;
+    const { cluster } = observation;
+    const standbys = cluster.known ? cluster.value.members.map(({ name }) => name) : [];
     const work = withPoolers(this.#poolersOf(observation), (progress, signal, poolers) =>
       this.#runAndAnswer(job.request, 'restart', 'restarted successfully', async () => {
         if (observation.postgres.postmaster.kind !== 'none') {
@@ -430,6 +432,8 @@ export class JobStarter {
             sendUntil ??= clock.now() + Math.min(CANDIDATE_STALL_MS, this.#stallMs / 2);
             return whileStopped !== undefined && clock.now() < sendUntil;
           },
+          // The standbys must not be disconnected together with a consumer that delays the shutdown.
+          ...(whileStopped && { failoverCandidates: standbys, awaitsConsumers: true }),
         });
         if (whileStopped) await whileStopped();
         if (signal.aborted) throw new PostgresError('the restart was cancelled');

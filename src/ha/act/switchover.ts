@@ -88,12 +88,14 @@ export async function switchOver(given: SwitchoverOptions, progress: Progress): 
   const asking = new AbortController();
   try {
     reportStage(progress, 'before-stop');
+    const slots = given.canWait ? await given.postgres.consumerSlots?.() : undefined;
     const ready =
       given.canWait && given.postgres.awaitSlotCopies
         ? await given.postgres.awaitSlotCopies(given.candidates, () => refuseIfCancelled(given))
         : given.candidates;
     const options = { ...given, candidates: ready };
     const { stopArchiver } = await prepare(options, asking.signal);
+    if (slots !== undefined) await refuseIfNewSlot(options, slots);
     return await stopAndRelease(options, stopArchiver, progress, () => asking.abort());
   } finally {
     asking.abort();
@@ -162,6 +164,16 @@ async function pausePoolers(options: SwitchoverOptions): Promise<void> {
 function refuseIfCancelled({ whyCancelled }: SwitchoverOptions): void {
   const why = whyCancelled?.();
   if (why) throw new NotBegun(`cancelled because ${why}; nothing was stopped`);
+}
+
+/** @throws NotBegun a consumer has created a slot during the preparation, so no candidate has a copy */
+async function refuseIfNewSlot(
+  { postgres }: SwitchoverOptions,
+  known: readonly string[],
+): Promise<void> {
+  const added = (await postgres.consumerSlots?.())?.find((name) => !known.includes(name));
+  if (added !== undefined)
+    throw new NotBegun(`logical slot ${added} was just created; nothing was stopped: try again`);
 }
 
 async function stopAndRelease(

@@ -1,4 +1,5 @@
 /** Commits that a failover can lose although standbys are synchronous, because synchronous_commit is below `on`. */
+import { IMPORT_NAME } from '../../core/slots/consumer-slots.ts';
 import type { CommitSettingFacts, Diagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosticsOf,
@@ -16,8 +17,6 @@ import {
 import { editConfig, identifier, psql, removeOverrides, setParameter } from '../remedies.ts';
 
 const PARAMETER = 'synchronous_commit';
-/** An import ends at a failover, and compares the rows. */
-const IMPORT = /^tenure_import_[\da-f]{12}$/;
 
 export const WEAK_COMMIT_IDS: readonly string[] = [
   'settings.subscription-loses-rows',
@@ -125,7 +124,8 @@ function* checkSubscription(
   primary: string,
   { name, database, value }: CommitSettingFacts['subscriptions'][number],
 ): Results {
-  if (!facts.status.known || facts.members.length < 2 || IMPORT.test(name)) return;
+  // An import ends at a failover, and compares the rows.
+  if (!facts.status.known || facts.members.length < 2 || IMPORT_NAME.test(name)) return;
   const waits =
     isSynchronous(facts) ||
     facts.status.value.members.some(({ replication }) =>

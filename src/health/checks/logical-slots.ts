@@ -1,6 +1,7 @@
 /** Logical consumers that may have missed changes, that are held up, or that a failover would leave without a slot. */
 import { slotName } from '../../core/model/names.ts';
 import { parseTags } from '../../core/model/tags.ts';
+import { isLasting } from '../../core/slots/consumer-slots.ts';
 import type { LogicalSlotFacts } from '../../protocol/diagnostics.ts';
 import {
   diagnosticsOf,
@@ -13,19 +14,27 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { askWhy, identifier, literal, psql, tenurectl } from '../remedies.ts';
+import { askWhy, editConfig, identifier, literal, psql, tenurectl } from '../remedies.ts';
 
 function slotsOf(facts: Facts, member: string | null): LogicalSlotFacts['slots'] {
   const found = diagnosticsOf(facts, member ?? '')?.logicalSlots;
   return found?.known ? found.value.slots : [];
 }
 
-/** Whether the slot is a standby's copy of one of the primary's failover slots. */
-export function isFailoverCopy(facts: Facts, member: string, slot: string): boolean {
+/** For a consumer's own slot: whether that member's settings protect it. Undefined: it is another kind, or unknown. */
+function isProtected(facts: Facts, member: string | null, slot: string): boolean | undefined {
+  const policy = diagnosticsOf(facts, member ?? '')?.policy;
+  const isListed = policy?.logicalSlots?.some(({ name }) => name === slot);
+  return isListed || !isLasting(slot) ? undefined : policy?.keepsConsumerSlots;
+}
+
+/** Whether the slot is a standby's copy of a failover slot, or of a consumer's own slot. */
+export function followsPrimary(facts: Facts, member: string, slot: string): boolean {
   if (member === leaderOf(facts)) return false;
-  return (
-    slotsOf(facts, member).some(({ name, synced }) => name === slot && synced) ||
-    slotsOf(facts, leaderOf(facts)).some(({ name, failover }) => name === slot && failover)
+  const own = slotsOf(facts, member).find(({ name }) => name === slot);
+  const source = slotsOf(facts, leaderOf(facts)).find(({ name }) => name === slot);
+  return Boolean(
+    own?.synced || source?.failover || (own?.managed && isProtected(facts, member, slot)),
   );
 }
 
@@ -105,6 +114,7 @@ function* checkConsumers(
   { slots, awaited }: LogicalSlotFacts,
 ): Results {
   for (const slot of slots) yield* checkPosition(facts, member, slot);
+  yield* checkProtection(facts, member, slots);
   const consumers = slots.filter(({ failover }) => failover).map(({ name }) => name);
   for (const { name, state } of awaited) {
     const owner = facts.members.find((one) => slotName(one.name) === name)?.name;
@@ -125,13 +135,35 @@ function* checkConsumers(
   }
 }
 
+function* checkProtection(facts: Facts, member: string, slots: readonly Slot[]): Results {
+  if (!facts.members.some(({ name }) => name !== member && mayBePrimary(facts, name))) return;
+  for (const { name, usable, failover } of slots)
+    if (usable && !failover && isProtected(facts, member, name) === false)
+      yield {
+        id: 'slots.unprotected',
+        subject: name,
+        severity: 'warning',
+        member,
+        problem: `No standby keeps a copy of logical slot ${name}.`,
+        impact: 'A switchover or failover loses the slot, and its consumer needs a new snapshot.',
+        remedy: [
+          step(
+            'Protect every slot that a consumer creates. Each standby restarts once to copy it',
+            editConfig(facts, 'tenure.keep_logical_slots=true'),
+          ),
+        ],
+      };
+}
+
 function* checkCopies(facts: Facts, member: string, { slots }: LogicalSlotFacts): Results {
   if (member === leaderOf(facts) || !mayBePrimary(facts, member)) return;
   const { nostream } = parseTags(statusOf(facts, member)?.tags ?? {});
   const configured = diagnosticsOf(facts, leaderOf(facts) ?? '')?.policy.logicalSlots ?? [];
   const kept = slotsOf(facts, leaderOf(facts)).filter(
     ({ name, failover, managed }) =>
-      failover || (managed && configured.some((one) => one.name === name)),
+      failover ||
+      (managed && configured.some((one) => one.name === name)) ||
+      isProtected(facts, leaderOf(facts), name),
   );
   for (const { name, failover, usable, beyondWal } of kept)
     if (usable && !beyondWal && !slots.some((copy) => copy.name === name && copy.usable))

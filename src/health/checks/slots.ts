@@ -16,7 +16,7 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
-import { checkLogicalSlots, isFailoverCopy, replaceSlot } from './logical-slots.ts';
+import { checkLogicalSlots, followsPrimary, replaceSlot } from './logical-slots.ts';
 import { checkSlotCount } from './replication-limits.ts';
 
 export const SLOTS_FINDINGS: FindingKinds = {
@@ -28,6 +28,7 @@ export const SLOTS_FINDINGS: FindingKinds = {
   'slots.near-limit': {},
   'slots.not-synchronized': { causedBy: 'server-away' },
   'slots.sync-login': {},
+  'slots.unprotected': {},
 };
 
 export function* checkSlots(facts: Facts): Results {
@@ -64,9 +65,6 @@ function remedyFor(facts: Facts, member: string, problem: string): Step[] | null
   return [
     ...replaceSlot(facts, member, { name, failover: false }, false),
     step(
-      'To keep the new slot through failovers, list it under slots, or make it a failover slot (PostgreSQL 17 and later).',
-    ),
-    step(
       `Only if ${name} is no longer needed, clear the error with a temporary slot of that name`,
       psql(facts, member, [
         `SELECT pg_create_physical_replication_slot(${literal(name)}, false, true)`,
@@ -100,7 +98,7 @@ function* checkSlot(
 ): Results {
   const expected =
     ownerOf(facts, name) !== undefined ||
-    isFailoverCopy(facts, member, name) ||
+    followsPrimary(facts, member, name) ||
     diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
   const remedy = releaseSlot(facts, member, name);
   const isLogicalOnPrimary = type === 'logical' && !statusOf(facts, member)?.server?.inRecovery;
@@ -143,10 +141,10 @@ const ownerOf = ({ members }: Facts, slot: string): string | undefined =>
 export function releaseSlot(facts: Facts, member: string, name: string): Step[] {
   const owner = ownerOf(facts, name);
   if (owner !== undefined) return [step(`Make ${owner} stream again.`), askWhy(facts)];
-  if (isFailoverCopy(facts, member, name))
+  if (followsPrimary(facts, member, name))
     return [
       step(
-        `This copy follows the primary's failover slot. Check its consumer, and PostgreSQL's log on ${member}.`,
+        `This copy follows the primary's slot. Check its consumer, and PostgreSQL's log on ${member}.`,
       ),
     ];
   const expected = diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);

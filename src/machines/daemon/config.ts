@@ -18,6 +18,8 @@ const NEW_PARAMETERS = {
   'cron.use_background_workers': 'on',
   // Parallel queries alone may take eight.
   max_worker_processes: 16,
+  // Otherwise the first logical consumer would need a restart of every member.
+  wal_level: 'logical',
 };
 
 export const FAST_FAILOVER = { takeover_after: '1s', standby_timeout: '2s', hang_timeout: '10s' };
@@ -129,6 +131,7 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
       ...INITIAL_SETTINGS,
       tenure: {
         ...INITIAL_SETTINGS.tenure,
+        ...(adopted === undefined && { keep_logical_slots: true }),
         pgbouncer: machine.cluster.pgbouncer,
         pools: { mode: 'transaction' },
         ...initialAccess(machine),

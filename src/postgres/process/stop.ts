@@ -104,7 +104,10 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
     throw new NotBegun(`cannot determine whether PostgreSQL is running: ${found.why}`);
   if (found.kind === 'none') return;
   parts.instance.processes(found);
-  const senders = await sendersTo(request.failoverCandidates ?? [], parts);
+  const listed = await sendersTo(request.failoverCandidates ?? [], parts);
+  const senders = request.awaitsConsumers
+    ? { candidates: listed.candidates, caughtUp: new Set<number>() }
+    : listed;
   const blockers = new ExitBlockers(parts, found, request, watch.deadline);
   blockers.reviewArchiver();
   signalProcess(found, 'SIGINT');

@@ -2,6 +2,7 @@
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { LogicalSlotsChange } from '../../core/model/logical-slots.ts';
+import { LEFT_OVER } from '../../core/slots/logical-plan.ts';
 import type { Parts } from '../parts.ts';
 import { type Session, sqlState } from '../sql/session.ts';
 import { forSlot, QUERY_MS } from './logical-queries.ts';
@@ -17,9 +18,13 @@ export function mayHaveBeenAhead(slot: string): string {
 /** Runs before a consumer can connect. @throws as Session.query */
 export async function preparePromotion(
   parts: Parts,
-  { discard = {}, forks = {}, lost = [] }: LogicalSlotsChange,
+  { leftovers = [], discard = {}, forks = {}, lost = [] }: LogicalSlotsChange,
 ): Promise<void> {
   const { log, places, session } = parts;
+  for (const name of leftovers) {
+    log('info', `dropping logical slot ${name} before the promotion: ${LEFT_OVER}`);
+    await discardSlot(parts, session, name);
+  }
   for (const [name, why] of Object.entries(discard)) {
     log('error', `dropping logical slot ${name} before the promotion: ${why}`);
     await discardSlot(parts, session, name);

@@ -271,6 +271,9 @@ export class LogicalSlotsWorker {
       case 'adopt':
         await writeMark(this.#parts.places.dataDir, name, 'original');
         break;
+      case 'release':
+        await writeMark(this.#parts.places.dataDir, name, null);
+        break;
       case 'create': {
         // The `/status` key does not name a slot that was lost under an earlier release, or before etcd was
         // emptied.

@@ -28,8 +28,14 @@ export async function slotsOnDisk(dataDir: string): Promise<readonly string[]> {
   return (await readdir(pathOf(dataDir))).filter((name) => !name.includes('.'));
 }
 
-export async function writeMark(dataDir: string, name: string, mark: SlotMark): Promise<void> {
-  await writeAtomically(pathOf(dataDir, name, MARK_FILE), mark, await fileMode(dataDir));
+export async function writeMark(
+  dataDir: string,
+  name: string,
+  mark: SlotMark | null,
+): Promise<void> {
+  const path = pathOf(dataDir, name, MARK_FILE);
+  if (mark === null) await rm(path, { force: true });
+  else await writeAtomically(path, mark, await fileMode(dataDir));
 }
 
 export async function writeFork(dataDir: string, name: string, lsn: number | null): Promise<void> {

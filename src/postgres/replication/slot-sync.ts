@@ -4,6 +4,7 @@ import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
 import { identify, signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
+import { isLasting } from '../../core/slots/consumer-slots.ts';
 import { tryLogin } from '../diagnostics/logins.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
@@ -95,6 +96,14 @@ export async function usableSlots(
   );
 }
 
+/** See {@link Postgres.consumerSlots}. A primary that cannot answer must still be able to step down. */
+export async function consumerSlots({ configuration, session }: Parts): Promise<readonly string[]> {
+  if (!configuration.settings.keepsConsumerSlots) return [];
+  const sql = `SELECT slot_name FROM ${SLOTS} WHERE NOT temporary AND confirmed_flush_lsn IS NOT NULL`;
+  const rows = await session.query(sql, QUERY_MS).catch(() => []);
+  return rows.flatMap(({ slot_name }) => slot_name ?? []).filter(isLasting);
+}
+
 /** See {@link Postgres.awaitSlotCopies}. */
 export async function awaitSlotCopies(
   parts: Parts,
@@ -102,9 +111,15 @@ export async function awaitSlotCopies(
   onWait: () => void,
 ): Promise<readonly Upstream[]> {
   const { clock, configuration, log } = parts;
-  const configured = (configuration.settings.copiedSlots ?? []).map(({ name }) => name);
+  // The settings do not name a slot that is newer than the last HA cycle.
+  const present = await consumerSlots(parts);
+  const configured = [
+    ...(configuration.settings.copiedSlots ?? []).map(({ name }) => name),
+    ...present,
+  ];
   const synchronizes =
-    Boolean(configuration.failover) && (await configuration.userSyncsSlots()) !== false;
+    (Boolean(configuration.failover) || present.length > 0) &&
+    (await configuration.userSyncsSlots()) !== false;
   if (candidates.length === 0 || (!synchronizes && configured.length === 0)) return candidates;
   const deadline = clock.now() + COPIES_MS;
   return await withOwnSession(parts, '-c search_path=pg_catalog', async (session) => {
@@ -133,7 +148,8 @@ export async function awaitSlotCopies(
         );
       if (first) log('info', `the switchover waits: ${what}`);
       onWait();
-      if (synchronizes) await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
+      if (synchronizes && configuration.failover)
+        await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
       await clock.wait(POLL_MS);
     }
   });

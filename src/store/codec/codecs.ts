@@ -76,6 +76,7 @@ export function encodeStatus(status: StatusContent): string {
       standby_slots: status.logical.standbySlots,
       forks: status.logical.forks,
       other_slots: status.logical.otherSlots,
+      consumer_slots: status.logical.consumerSlots,
       lost: status.logical.lost,
     },
   });
@@ -114,6 +115,7 @@ export function decodeStatus(
 
 function decodeLogical(fields: Readonly<Record<string, unknown>>, report: Report): LogicalStatus {
   const otherSlots = decodeNames(fields.other_slots, report, 'other_slots');
+  const consumerSlots = decodeNames(fields.consumer_slots, report, 'consumer_slots');
   const lost = decodeNames(fields.lost, report, 'lost');
   return {
     primary: typeof fields.primary === 'string' ? fields.primary : '',
@@ -122,6 +124,7 @@ function decodeLogical(fields: Readonly<Record<string, unknown>>, report: Report
     standbySlots: decodeSlots(fields.standby_slots, report),
     forks: decodeSlots(fields.forks, report),
     ...(otherSlots.length > 0 && { otherSlots }),
+    ...(consumerSlots.length > 0 && { consumerSlots }),
     ...(lost.length > 0 && { lost }),
   };
 }

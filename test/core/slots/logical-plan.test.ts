@@ -34,6 +34,7 @@ const TASK: LogicalSlotsTask = {
 const FAILOVER = { failover: true };
 const SYNCED = { failover: true, synced: true };
 const UNKNOWN = { slots: [], unwanted: ['cdc'] };
+const CONSUMERS = { slots: [{ name: 'cdc' }] };
 const MATCHER = { name: null, type: null, logicalOnly: true };
 
 type Row = Partial<SlotRow> | null;
@@ -64,6 +65,9 @@ it.each<[string, Row, Task, string]>([
   ['an unknown failover slot', { failover: true }, UNKNOWN, 'nothing'],
   ['an ignored slot', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'app' }] }, 'nothing'],
   ['a slot not ignored', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'x' }] }, 'drop'],
+  ["a consumer's slot", {}, CONSUMERS, 'nothing'],
+  ["a consumer's slot that is missing", null, CONSUMERS, 'nothing'],
+  ["the copy of a consumer's slot", { mark: 'safe' }, CONSUMERS, 'release'],
   ['a task from before the promotion', {}, { role: 'none', unwanted: ['cdc'] }, 'nothing'],
 ])('on the primary: %s', (_what, own, task, action) => {
   expect(planSlot('cdc', { ...TASK, ...task }, server(own, false), null).do).toBe(action);
@@ -96,6 +100,16 @@ it.each<[string, Row, Row, Task, string]>([
   ['an invalidated copy in pause', { lost: true }, {}, { mayDrop: false }, 'nothing'],
   ['a slot that the primary lacks', { mark: 'safe' }, null, {}, 'report'],
   ['a copy that is not needed', { mark: 'safe' }, {}, NO_COPIES, 'drop'],
+  ["no copy of a consumer's slot", null, {}, CONSUMERS, 'copy'],
+  ["the copy of a consumer's slot", { mark: 'safe' }, {}, CONSUMERS, 'advance'],
+  ['a slot that its consumer has replaced', { mark: 'safe' }, { plugin: 'x' }, CONSUMERS, 'drop'],
+  [
+    'an ignored slot that its consumer has dropped',
+    { mark: 'safe' },
+    null,
+    { ...UNKNOWN, leftovers: ['cdc'], ignore: [MATCHER] },
+    'drop',
+  ],
   ['the last slot left', { mark: 'original' }, null, NO_COPIES, 'nothing'],
 ])('on a standby: %s', (_what, own, source, change, action) => {
   const task: LogicalSlotsTask = { ...TASK, role: 'copies', ...change };

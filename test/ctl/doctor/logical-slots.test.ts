@@ -16,9 +16,9 @@ const SLOT = {
   forkFile: null,
 };
 
-function findingsWith(original: Slot, copies: Slot[]) {
+function findingsWith(original: Slot, copies: Slot[], policy = { logicalSlots: [ENTRY] }) {
   const server = (inRecovery: boolean, slots: Slot[]) => ({
-    policy: { logicalSlots: [ENTRY] },
+    policy,
     logicalSlots: known({
       inRecovery,
       slots: slots.map((one) => ({ ...SLOT, ...one })),
@@ -56,3 +56,18 @@ it.each([
   const { findings } = examine(factsWith({ primary: { server: { slots } } }));
   expect(findings).toMatchObject([{ id: 'slots.lost', severity }]);
 });
+
+it.each<[Slot, boolean, string[]]>([
+  [{}, false, ['slots.unprotected']],
+  [{}, true, ['slots.not-synchronized']],
+  [{ usable: false }, false, []],
+  [{ name: 'pg_16395_sync_16388_7301' }, true, []],
+  [{ name: 'tenure_import_0123456789ab' }, false, []],
+])(
+  "a consumer's slot with %j and no copy, keep_logical_slots %s: %j",
+  (slot, keepsConsumerSlots, ids) => {
+    const policy = { logicalSlots: [], keepsConsumerSlots };
+    const findings = findingsWith({ managed: false, ...slot }, [], policy);
+    expect(findings.map(({ id }) => id)).toEqual(ids);
+  },
+);

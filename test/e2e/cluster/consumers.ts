@@ -5,29 +5,41 @@ import { execa } from 'execa';
 import type { Finding } from '../../../src/health/facts.ts';
 import { CHECKOUT, type Lab, type Node } from '../../support/lab/index.ts';
 
+const INSERTED = /(?:INSERT: id\[bigint\]:|"columnvalues":\[)(-?\d+)/g;
+
 export interface Receiver {
   /** The ids of the inserts that it has received. */
   ids(): Promise<ReadonlySet<number>>;
+  signal(name: NodeJS.Signals): void;
   stop(): Promise<unknown>;
 }
 
-/** Reads a test_decoding slot, and reconnects by itself. */
+/**
+ * Reads a slot of test_decoding or wal2json, and reconnects by itself.
+ * @param server the port of a lab cluster, or a connection string
+ */
 export async function startReceiver(
   lab: Lab,
   binDir: string,
-  port: number,
+  server: number | string,
   slot: string,
+  ...more: readonly string[]
 ): Promise<Receiver> {
   const cwd = lab.path(`receiver-${slot}`);
   const file = join(cwd, 'changes');
-  const options = `-h 127.0.0.1 -p ${port} -U postgres -d postgres -S ${slot} --start -F 1 -s 1`;
-  const command = [join(binDir, 'pg_recvlogical'), ...options.split(' '), '-f', file];
+  const target =
+    typeof server === 'string'
+      ? server
+      : `host=127.0.0.1 port=${server} user=postgres dbname=postgres`;
+  const options = [...`-S ${slot} --start -F 1 -s 1`.split(' '), ...more];
+  const command = [join(binDir, 'pg_recvlogical'), '-d', target, ...options, '-f', file];
   const receiver = await lab.spawn(command, { name: 'pg_recvlogical', cwd });
   return {
     ids: async () => {
-      const inserts = (await readFile(file, 'utf8')).matchAll(/INSERT: id\[bigint\]:(-?\d+)/g);
+      const inserts = (await readFile(file, 'utf8')).matchAll(INSERTED);
       return new Set([...inserts].map(([, id]) => Number(id)));
     },
+    signal: (name) => receiver.signal(name),
     stop: () => receiver.end('SIGKILL', 10_000),
   };
 }

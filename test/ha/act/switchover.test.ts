@@ -24,6 +24,7 @@ class Scene {
   resign: () => Promise<boolean> = async () => true;
   restartpoint: () => Promise<void> = async () => undefined;
   walBytes = 0;
+  consumerSlots: string[] = [];
   cleanEnd = true;
   /** The LSN of every streaming standby before the stop. */
   written = 0;
@@ -41,6 +42,7 @@ class Scene {
         this.done.push('checkpoint');
         await this.checkpoint();
       },
+      consumerSlots: async () => [...this.consumerSlots],
       walSinceCheckpoint: async () => this.walBytes,
       restartpointOn: async ({ name }: Upstream) => {
         this.done.push(`restartpoint ${name}`);
@@ -157,6 +159,17 @@ describe('a switchover of a busy primary', () => {
 });
 
 describe('a switchover', () => {
+  it('stops nothing if a consumer has created a slot during the preparation', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn;
+    scene.consumerSlots = ['known'];
+    const pausePoolers = async (): Promise<void> => void scene.consumerSlots.push('feed');
+    await expect(scene.run({ canWait: true, pausePoolers })).rejects.toThrow(
+      'slot feed was just created',
+    );
+    expect(scene.done).toEqual(['checkpoint']);
+  });
+
   it('checkpoints while serving, stops, and releases the key with the shutdown LSN', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn;

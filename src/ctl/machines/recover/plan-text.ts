@@ -126,6 +126,13 @@ export function mayHaveConsumersAhead({ view, settings, verdict }: Plan): boolea
   return hasSlots && verdict.holdsAll !== 'yes';
 }
 
+function slotNotes({ view: { status }, own }: Plan): string[] {
+  const { primary, otherSlots = [], consumerSlots = [] } = status.logical ?? {};
+  return otherSlots
+    .filter((name) => primary !== own.name && !consumerSlots.includes(name))
+    .map((name) => `The logical slot ${name} is lost, and its consumer needs a new snapshot.`);
+}
+
 function notes(plan: Plan): string[] {
   const { own, survivors, lost, view, settings, archive, verdict, keys, registry, data } = plan;
   const { upgrade, procedure, drained } = view;
@@ -154,6 +161,7 @@ function notes(plan: Plan): string[] {
       'The restore in place is finished, and cannot be rolled back: a lost machine kept the abandoned data.',
     procedure && !endsProcedure(plan) && `An unfinished procedure stays open: ${procedure.command}`,
     rotation && `A rotation stays unfinished; complete it first, with ${COMMANDS[rotation]}.`,
+    ...slotNotes(plan),
     mayHaveConsumersAhead(plan) && 'Logical consumers may have received commits that are lost.',
     lost.length > 0 &&
       'A lost machine that returns and reaches this cluster stops itself, and keeps its data.',

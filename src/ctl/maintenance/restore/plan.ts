@@ -25,7 +25,7 @@ import {
   whyUnready,
 } from '../../../procedures/members.ts';
 import type { RestoreCheck } from '../../../protocol/restore.ts';
-import { configuredLogicalSlots } from '../../sites/logical-slots.ts';
+import { knownLogicalSlots } from '../../sites/logical-slots.ts';
 import { byText } from '../member-checks.ts';
 import type { Facts } from '../upgrade/facts.ts';
 import { configOf, isStrict } from '../upgrade/plan.ts';
@@ -248,7 +248,7 @@ function* remarks({ view, members }: Facts, checks: Checks): Generator<string> {
   const absent = view.status.retainSlots.filter((slot) => !memberSlots.includes(slot));
   for (const name of new Set([...names.filter((one) => !checks.has(one)), ...absent]))
     yield `${name} is absent; it cannot be elected with its present data, and is cloned when it returns`;
-  for (const name of new Set([...configuredLogicalSlots(view), ...namesIn(checks, 'logicalSlots')]))
+  for (const name of new Set([...knownLogicalSlots(view), ...namesIn(checks, 'logicalSlots')]))
     yield `the consumer of the logical slot ${name} must start again with a new copy of the data`;
   for (const name of namesIn(checks, 'physicalSlots'))
     if (!memberSlots.includes(name) && !absent.includes(name))

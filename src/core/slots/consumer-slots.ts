@@ -1,0 +1,22 @@
+/**
+ * The logical slots that consumers create. With `tenure.keep_logical_slots` the primary lists them in `/status`, and
+ * the standbys copy them like entries of `slots`. They stay the consumers' own: the primary neither creates nor drops
+ * one, and gives it no mark, so that no release takes it for a removed entry.
+ */
+import type { KeptSlot, Settings } from '../model/settings.ts';
+
+/** A subscriber creates these for the initial copy of a table, and again if one is missing. */
+export const TABLE_SYNC = /^pg_\d+_sync_\d+/;
+/** The name of the slot, the publication and the subscription of `tenurectl import`. */
+export const IMPORT_NAME = /^tenure_import_[\da-f]{12}$/;
+
+/** False for a slot that serves one copy of the data, and is not worth a restart of every standby. */
+export function isLasting(name: string): boolean {
+  return !TABLE_SYNC.test(name) && !IMPORT_NAME.test(name);
+}
+
+/** The logical entries of `slots`, and the consumers' slots that the primary has listed. */
+export function keptSlots({ logicalSlots = [], consumerSlots = [] }: Settings): KeptSlot[] {
+  const others = consumerSlots.filter((name) => !logicalSlots.some((slot) => slot.name === name));
+  return [...logicalSlots, ...others.map((name) => ({ name }))];
+}

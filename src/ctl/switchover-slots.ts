@@ -1,0 +1,74 @@
+/** The logical slots that a change of the primary would lose, and the wait for the copies of new ones. */
+import { pollUntil } from '../base/wait.ts';
+import { mayLead } from '../core/election/candidacy.ts';
+import { isPaused } from '../core/model/cluster.ts';
+import type { ClusterView, Member } from '../core/model/model.ts';
+import { isLasting } from '../core/slots/consumer-slots.ts';
+import { slotsLackedBy } from '../core/slots/lost-slots.ts';
+import { isSynchronous } from '../core/sync/eligibility.ts';
+import type { Session } from '../procedures/session.ts';
+import { knownLogicalSlots } from './sites/logical-slots.ts';
+
+/** Covers the restarts of several standbys, which take turns. */
+const COPIES = { limitMs: 90_000, everyMs: 250 };
+
+const loses = (action: string, slot: string): string =>
+  `the ${action} loses the logical slot ${slot}, whose consumer then needs a new snapshot`;
+
+/** A switchover that would lose any other slot is refused. */
+export function aboutUnprotectedSlots(view: ClusterView, candidates: readonly Member[]): string[] {
+  const { otherSlots = [], consumerSlots = [] } = view.status.logical ?? {};
+  const advice = '; to keep it, first run tenurectl edit-config -s tenure.keep_logical_slots=true';
+  return otherSlots
+    .filter((name) => !consumerSlots.includes(name))
+    .filter((name) => candidates.some(({ tenure }) => !tenure?.usableSlots?.includes(name)))
+    .map((name) => loses('switchover', name) + (isLasting(name) ? advice : ''));
+}
+
+/** For a manual failover, which no slot holds up. */
+export function aboutLostSlots(view: ClusterView, candidate: Member | null): string[] {
+  return slotsLackedBy(candidate, knownLogicalSlots(view)).map((name) => loses('failover', name));
+}
+
+/**
+ * No standby restarts to copy a slot once a switchover is requested, so the leader would refuse it. If the time is up,
+ * that refusal names the slot.
+ * @param candidate null: any member that may lead
+ * @returns the last view
+ */
+export async function awaitSlotCopies(
+  { clock, store, terminal }: Session,
+  candidate: string | null,
+): Promise<ClusterView> {
+  const first = await store.read();
+  const candidatesIn = ({ members, leader }: ClusterView): Member[] =>
+    members.filter(
+      (one) =>
+        one.name === (candidate ?? one.name) &&
+        one.name !== leader?.name &&
+        mayLead(one) &&
+        !one.tags.nostream,
+    );
+  const lackedIn = ({ status: { logical } }: ClusterView, member: Member): readonly string[] =>
+    slotsLackedBy(member, logical?.consumerSlots ?? []).filter(
+      (name) => !logical?.lost?.includes(name),
+    );
+  const lacked = candidatesIn(first).map((member) => lackedIn(first, member));
+  const isCopying = ({ members }: ClusterView): boolean =>
+    members.some(({ tenure }) => tenure?.slotCopy === 'restarting');
+  const hasCopies = lacked.length === 0 || lacked.some((names) => names.length === 0);
+  const slots = first.status.logical?.consumerSlots;
+  if (slots === undefined || isPaused(first) || (hasCopies && !isCopying(first))) return first;
+  terminal.say(`Waiting for the standbys to copy the logical slots (${slots.join(', ')})`);
+  // A standby leaves `/sync` for its restart.
+  const isReady = (view: ClusterView, member: Member): boolean =>
+    lackedIn(view, member).length === 0 &&
+    member.replicationState === 'streaming' &&
+    (!view.sync?.leader || isSynchronous(member.name, view));
+  return await pollUntil(
+    clock,
+    COPIES,
+    () => store.read(),
+    (view) => !isCopying(view) && candidatesIn(view).some((member) => isReady(view, member)),
+  );
+}

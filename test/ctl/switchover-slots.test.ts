@@ -1,0 +1,44 @@
+/** What `switchover` and `failover` say and do about logical slots. */
+import { expect, it, vi } from 'vitest';
+import { Scene } from './scene.ts';
+
+const usable = (...usable_slots: string[]) => ({ tenure: { version: '1', usable_slots } });
+
+async function sceneWith(logical: object): Promise<Scene> {
+  const scene = await Scene.of();
+  await scene.change('status', { logical: { primary: 'n1', ...logical } });
+  for (const name of ['n2', 'n3']) await scene.change(`members/${name}`, usable());
+  return scene;
+}
+
+it('names an unprotected slot, with the command that protects it', async () => {
+  const scene = await sceneWith({ other_slots: ['feed'] });
+  expect(await scene.said('switchover', '--force')).toMatch(
+    /Warning: the switchover loses the logical slot feed, .*keep_logical_slots=true/,
+  );
+});
+
+it('names every slot of which the candidate of a failover has no copy', async () => {
+  const scene = await sceneWith({
+    failover_slots: ['a', 'b'],
+    other_slots: ['c'],
+    consumer_slots: ['c'],
+  });
+  await scene.change('members/n2', usable('a'));
+  const said = await scene.said('failover', '--force', '--candidate', 'n2');
+  expect(said.match(/(?<=failover loses the logical slot )\w+/g)).toEqual(['b', 'c']);
+});
+
+it('requests a switchover only once the candidate has copied a protected slot', async () => {
+  const scene = await sceneWith({ other_slots: ['feed'], consumer_slots: ['feed'] });
+  await scene.change('sync', { sync_standby: 'n2' });
+  const said = scene.said('switchover', '--force', '--candidate', 'n2');
+  await vi.waitFor(() => expect(scene.person.output).toContain('Waiting for the standbys'), 10_000);
+  expect(scene.requests).toEqual([]);
+  await scene.change('members/n2', usable('feed'));
+  await vi.waitFor(() => {
+    scene.clock.advance(250);
+    expect(scene.requests).toHaveLength(1);
+  }, 10_000);
+  expect(await said).not.toContain('loses');
+});
