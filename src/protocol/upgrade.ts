@@ -38,7 +38,7 @@ const replication = () =>
     subscriptions: z.array(z.string()),
     /** Those without a reader at present. Earlier releases do not list them. */
     idlePhysicalSlots: z.array(z.string()).optional(),
-    /** The application names of its WAL readers. */
+    /** The application names of its WAL readers, except for those of `logicalSlots`. */
     readers: z.array(z.string()),
   });
 
@@ -66,6 +66,15 @@ export const upgradeCheckSchema = () =>
         collations: z.array(collation()).optional(),
         /** On the primary. Earlier releases do not check this. */
         outdated: z.array(outdated()).optional(),
+        /** On a primary whose logical slots and subscriptions can be carried over. Earlier releases carry no slot over. */
+        carried: z
+          .object({
+            /** The slots that have changes left, and no consumer. */
+            unread: z.array(z.string()),
+            /** The `output_plugin_libraries` that they need afterwards, if the old version lacks that setting. */
+            allowedPlugins: z.string().nullable(),
+          })
+          .optional(),
         backups: z.boolean(),
         poolers: z.boolean(),
       })

@@ -38,8 +38,8 @@ export async function dropLogicalSlots(data: string, log: Log): Promise<void> {
 }
 
 /**
- * From version 17 on, pg_upgrade would copy logical slots, and the change of the timeline would remove their WAL. They
- * are moved aside instead, and return if the upgrade is undone.
+ * From version 17 on, pg_upgrade fails for a logical slot that has changes left. Slots that the operator abandons are
+ * therefore moved aside, and return if the upgrade is undone.
  *
  * Each logical slot is replaced by a physical one with the same restart_lsn and catalog_xmin. pg_upgrade runs the old
  * server, which would otherwise remove WAL and catalog rows that the slot needs.

@@ -38,8 +38,9 @@ import {
   readNeededModules,
   readReplication,
 } from './inventory.ts';
-import { checkBesideServer, createCluster } from './pg-upgrade.ts';
+import { type Conversion, checkBesideServer, createCluster, pluginsToAllow } from './pg-upgrade.ts';
 import { findBinDir, presentBinDir, toolsIn, UPGRADE_TOOLS, usualBinDirs } from './programs.ts';
+import { CARRIES_SLOTS, findUnreadSlots } from './slot-checks.ts';
 import type { StepContext } from './steps.ts';
 
 /** For each list in the plan. */
@@ -95,7 +96,8 @@ async function checkUpgrade(
     UPGRADE_TOOLS,
   );
   const databases = await readDatabases(parts, inventory);
-  const installed = await readInstalled(parts, newBinDir, version, databases);
+  const carries = inventory.version >= CARRIES_SLOTS;
+  const installed = await readInstalled(parts, newBinDir, version, databases, carries);
   const problems = [
     ...(await directoryProblems(parts, dataDir, inventory, databases)),
     ...installed.missing,
@@ -114,22 +116,14 @@ async function checkUpgrade(
       : []),
     ...[(await whyNoBackups(version)) ?? []].flat(),
   ];
-  let collations: CollationChange[] = [];
-  if (inventory.isPrimary && problems.length === 0) {
-    const folder = scratchFolder(dataDir);
-    const oldBinDir = presentBinDir(parts, inventory.version);
-    const conversion = { ...context, dataDir, inventory, version, oldBinDir, newBinDir, folder };
-    try {
-      await createCluster(conversion);
-      await checkBesideServer(conversion);
-      collations = await findCollationChanges(conversion);
-    } catch (error) {
-      problems.push(messageOf(error));
-    } finally {
-      await killProcessesIn(parts, folder);
-      await removeScratch(dataDir, parts.log);
-    }
-  }
+  const {
+    collations = [],
+    allowedPlugins = null,
+    failure,
+  } = inventory.isPrimary && problems.length === 0
+    ? await tryNewCluster({ ...context, dataDir, inventory, version, newBinDir })
+    : {};
+  if (failure !== undefined) problems.push(failure);
   const { bytes, logicalSlots, idlePhysicalSlots, subscriptions, readers } = inventory;
   const server = {
     version: inventory.version,
@@ -146,10 +140,32 @@ async function checkUpgrade(
     outdatedExtensions: installed.outdated,
     collations: collations.map(summaryOf),
     outdated: inventory.isPrimary ? await findOutdated(parts, inventory, version) : [],
+    ...(carries &&
+      inventory.isPrimary && { carried: { unread: await findUnreadSlots(parts), allowedPlugins } }),
     backups: context.hasBackups(),
     poolers: context.hasPoolers(),
   };
   return { problems, kept: null, server };
+}
+
+/** On the primary: the checks that need an empty cluster of the new version. */
+async function tryNewCluster(
+  given: Omit<Conversion, 'oldBinDir' | 'folder'>,
+): Promise<{ collations?: CollationChange[]; allowedPlugins?: string | null; failure?: string }> {
+  const { parts, dataDir, inventory } = given;
+  const folder = scratchFolder(dataDir);
+  const conversion = { ...given, oldBinDir: presentBinDir(parts, inventory.version), folder };
+  try {
+    await createCluster(conversion);
+    await checkBesideServer(conversion);
+    const allowedPlugins = inventory.limitsPlugins ? null : await pluginsToAllow(conversion);
+    return { collations: await findCollationChanges(conversion), allowedPlugins };
+  } catch (error) {
+    return { failure: messageOf(error) };
+  } finally {
+    await killProcessesIn(parts, folder);
+    await removeScratch(dataDir, parts.log);
+  }
 }
 
 function shortened(all: readonly string[]): string[] {
@@ -216,12 +232,17 @@ async function readInstalled(
   binDir: string,
   version: number,
   databases: readonly DatabaseInventory[],
+  withPlugins: boolean,
 ): Promise<{ readonly missing: string[]; readonly outdated: string[] }> {
   const folders = await moduleFolders(
     toolsIn(parts, binDir).find('pg_config', version),
     parts.clock,
   );
-  const missing = await missingModules(await readNeededModules(parts), folders, version);
+  const missing = await missingModules(
+    await readNeededModules(parts, withPlugins),
+    folders,
+    version,
+  );
   const outdated: string[] = [];
   for (const { name, extensions } of databases) {
     const older: string[] = [];

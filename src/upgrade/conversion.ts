@@ -15,7 +15,12 @@ import type { ControlData } from '../postgres/wal/controlfile.ts';
 import { deleteFile, renamePath } from '../replacement/logged-files.ts';
 import { moveSlotsAside, restoreSlots } from '../replacement/logical-slots.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
-import { carryOverFiles, continueTimeline } from './carry-over.ts';
+import {
+  carryOverFiles,
+  carryOverForks,
+  carryOverHistory,
+  continueTimeline,
+} from './carry-over.ts';
 import {
   type CollationChange,
   carryOverCollationVersions,
@@ -38,6 +43,7 @@ import { type ClusterInventory, readCluster } from './inventory.ts';
 import type { Journal } from './journal.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
 import { findBinDir, presentBinDir, UPGRADE_TOOLS, usualBinDirs, type Work } from './programs.ts';
+import { CARRIES_SLOTS } from './slot-checks.ts';
 
 /** How long the keeper may receive nothing while it lacks the shutdown checkpoint, ms. */
 const KEEPER_WAIT = { limitMs: 5000, everyMs: 50 };
@@ -122,6 +128,7 @@ export async function convertData(
   prepared: Conversion,
   timeline: number,
   collations: readonly CollationChange[],
+  { keepsSlots }: Upgrade,
 ): Promise<void> {
   const { parts, dataDir, version, inventory } = prepared;
   const folder = versionFolder(dataDir, version);
@@ -130,10 +137,13 @@ export async function convertData(
   const old = versionFolder(dataDir, inventory.version);
   await moveAside(dataDir, inventory.version, parts.log);
   if (await deleteFile(join(old, 'standby.signal'), parts.log)) await syncFolder(old);
-  if (inventory.version >= 17) await moveSlotsAside(old, slotsFolder(dataDir), parts.log);
+  if (inventory.version >= CARRIES_SLOTS && !keepsSlots)
+    await moveSlotsAside(old, slotsFolder(dataDir), parts.log);
+  await continueTimeline(conversion, timeline);
   await convert(conversion, old);
   await carryOverCollationVersions(conversion, collations);
-  await continueTimeline(conversion, old, timeline);
+  await carryOverHistory(conversion, old, timeline);
+  await carryOverForks(old, folder);
   await carryOverFiles(old, folder, parts.log);
 }
 

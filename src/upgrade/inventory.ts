@@ -34,6 +34,8 @@ export interface ClusterInventory {
   readonly logicalSlots: readonly string[];
   /** Of the logical slots. */
   readonly outputPlugins: readonly string[];
+  /** The server has the setting `output_plugin_libraries`. */
+  readonly limitsPlugins: boolean;
   readonly idlePhysicalSlots: readonly string[];
   readonly subscriptions: readonly string[];
   readonly readers: readonly string[];
@@ -45,7 +47,8 @@ export interface ClusterInventory {
 const REPLICATION = `ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
   ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active ORDER BY 1) AS "idlePhysicalSlots",
   ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
-  ARRAY(SELECT application_name FROM pg_stat_replication) AS readers`;
+  ARRAY(SELECT application_name FROM pg_stat_replication r WHERE NOT EXISTS (SELECT FROM pg_replication_slots
+    WHERE active_pid = r.pid AND slot_type = 'logical' AND NOT temporary)) AS readers`;
 
 const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS version,
   NOT pg_is_in_recovery() AS "isPrimary",
@@ -68,6 +71,7 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
   ${REPLICATION},
   ARRAY(SELECT DISTINCT plugin FROM pg_replication_slots WHERE plugin IS NOT NULL) AS "outputPlugins",
+  current_setting('output_plugin_libraries', true) IS NOT NULL AS "limitsPlugins",
   EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method = 'radius') AS "usesRadius",
   current_setting('archive_mode') <> 'off'
     AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> '' AS archives,
@@ -109,14 +113,16 @@ export async function readDatabases(
 }
 
 /**
- * Without the plugins of logical slots, which an upgrade abandons. pg_upgrade itself demands them from version 17 on.
+ * @param withPlugins those of the logical slots too
  * @throws Error a database cannot be read
  */
-export async function readNeededModules(parts: Parts): Promise<Requirements> {
+export async function readNeededModules(parts: Parts, withPlugins: boolean): Promise<Requirements> {
   const requirements = await readRequirements(async (sql, database) => {
     const all = `SELECT coalesce(json_agg(r), '[]') AS rows FROM (${sql}) r`;
     const { rows } = await select<{ rows: object[] }>(parts, all, database);
-    return rows.map((row) => Object.values(row)).filter(([name]) => name !== 'plugin');
+    return rows
+      .map((row) => Object.values(row))
+      .filter(([name]) => withPlugins || name !== 'plugin');
   });
   const [unknown] = requirements.unknown;
   if (unknown !== undefined) throw new Error(`cannot read ${unknown}`);

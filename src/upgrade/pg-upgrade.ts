@@ -31,6 +31,7 @@ const MAX_JOBS = 8;
 const MAX_EXPLANATION = 1500;
 /** pg_restore names the object in a line of its own. */
 const LOG_ERROR = /\b(?:ERROR|FATAL|error):|^pg_restore: from TOC entry/;
+const UNREAD_SLOT = /^The slot "(\w+)" has not consumed the WAL/;
 
 /**
  * These override ALTER SYSTEM. With an empty archive_command the server keeps its WAL, which a standby or pg_rewind
@@ -87,9 +88,10 @@ export async function createCluster(conversion: Conversion): Promise<string> {
     args: ['-D', folder, '--no-sync', '--auth=trust', ...options],
   });
   const from = await dataVersion({ ...parts.places, dataDir });
+  const plugins = await pluginsToAllow(conversion);
   const settings = Object.entries({
     ...restoreSettings(inventory, from, version),
-    ...(await pluginSettings(conversion)),
+    ...(plugins !== null && { output_plugin_libraries: plugins }),
     listen_addresses: '',
   });
   await appendFile(join(folder, 'postgresql.conf'), settingLines(settings));
@@ -103,19 +105,22 @@ export async function createCluster(conversion: Conversion): Promise<string> {
 }
 
 /**
- * `pg_upgrade --check` demands that the new cluster allows the plugin of each slot, although the conversion leaves the
- * slots out. Minor releases added the setting, so either server may lack it.
+ * The `output_plugin_libraries` that the slots need on the new version. Null: its default will do. Minor releases added
+ * the setting, so either server may lack it.
  */
-async function pluginSettings(conversion: Conversion): Promise<Record<string, string>> {
+export async function pluginsToAllow(conversion: Conversion): Promise<string | null> {
   const { parts, dataDir, inventory, version, newBinDir } = conversion;
-  if (inventory.outputPlugins.length === 0) return {};
+  if (inventory.outputPlugins.length === 0) return null;
   const { stdout } = await runIn(conversion, workFolder(dataDir), {
     file: toolsIn(parts, newBinDir).find('postgres', version),
     args: ['--describe-config'],
   });
-  if (!/^output_plugin_libraries\t/m.test(stdout)) return {};
-  const quoted = inventory.outputPlugins.map((name) => `"${name.replaceAll('"', '""')}"`);
-  return { output_plugin_libraries: quoted.join(', ') };
+  const usual = /^output_plugin_libraries\t.*?\tSTRING\t([^\t]*)/m.exec(stdout)?.[1]?.split(', ');
+  if (usual === undefined) return null;
+  const more = inventory.outputPlugins
+    .filter((name) => !usual.includes(name))
+    .map((name) => (/^[a-z\d_]+$/.test(name) ? name : `"${name.replaceAll('"', '""')}"`));
+  return more.length === 0 ? null : [...usual, ...more].join(',');
 }
 
 const settingLines = (settings: readonly (readonly [string, string])[]): string =>
@@ -226,5 +231,8 @@ async function explain(
       ? [...new Set(logged)]
       : [...said.filter((line) => !line.includes(output)), ...reported]
   ).join(' ');
+  const unread = reported.flatMap((line) => UNREAD_SLOT.exec(line)?.[1] ?? []);
+  if (unread.length > 0)
+    return `the consumer of the logical slot ${unread.join(', ')} had not confirmed every change when the primary stopped; stop the writes until it has, or add --abandon-logical-slots`;
   return `pg_upgrade failed: ${words.replace(/\s+/g, ' ').trim().slice(-MAX_EXPLANATION)}`;
 }

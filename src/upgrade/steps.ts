@@ -87,7 +87,7 @@ async function convertAndCommit(
   await journalFile.write(journal);
   let mayBeCommitted = false;
   try {
-    await convertData({ ...conversion, onProgress }, timeline, collations);
+    await convertData({ ...conversion, onProgress }, timeline, collations, upgrade);
 
     const { leader, upgrade: now } = await store.read();
     if (leader?.name !== name || leader.leaseId === null) throw new Error(NOT_COMMITTED);

@@ -38,6 +38,8 @@ export interface UpgradeRecord {
   readonly target: Release;
   /** Where every member has the programs of the upgrade's target. Absent: each one searches. */
   readonly binDir?: string | undefined;
+  /** pg_upgrade carries the logical slots over, and fails if one has changes left. Absent: they are abandoned. */
+  readonly keepsSlots?: boolean | undefined;
   /** The member that has the target's data first, and becomes the primary. */
   readonly source: string;
   /** The member that keeps its former data until the phase `finished`. Null once it has deleted them. */

@@ -16,6 +16,7 @@ export function parseUpgrade(value: unknown): UpgradeRecord | null {
     former: release,
     target: release,
     binDir: z.string().optional(),
+    keepsSlots: z.boolean().optional(),
     source: z.string(),
     keeper: z.string().nullable(),
     keeperWaits: z.boolean().optional(),

@@ -32,7 +32,7 @@ export function addUpgrade(program: Command, commands: Commands): void {
     )
     .option(
       '--abandon-logical-slots',
-      'upgrade although logical slots and subscriptions lose their positions',
+      'give up all logical slots, and before PostgreSQL 17 the positions of subscriptions',
     )
     .addOption(
       new Option('--rollback', 'return to the data from before the upgrade').conflicts([

@@ -12,9 +12,10 @@ import {
   type UpgradeRecord,
   upgradeLine,
 } from '../../../core/model/upgrade.ts';
+import { shell } from '../../../health/remedies.ts';
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
 import type { PlannedOutdated, Replication, UpgradeCheck } from '../../../protocol/upgrade.ts';
-import { configuredLogicalSlots } from '../../sites/logical-slots.ts';
+import { knownLogicalSlots } from '../../sites/logical-slots.ts';
 import { byText } from '../member-checks.ts';
 import type { Checks, Facts } from './facts.ts';
 
@@ -114,13 +115,11 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   ];
   const cloned = obstacle === null ? standbys : standbys.slice(0, -1);
   const reports = [...checks.values()].flatMap(({ server }) => server ?? []);
-  const lost = lostReplication(reports);
+  const replication = planReplication(reports, primary, request);
   const problems = [
     ...clusterProblems(facts),
     ...memberProblems(checks),
-    ...(request.abandonLogicalSlots
-      ? []
-      : lost.map((text) => `${text}; to accept that, add --abandon-logical-slots`)),
+    ...replication.problems,
     ...(isStrict(facts) && obstacle !== null && cloned.length === 0
       ? [
           `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the old data, because ${obstacle}`,
@@ -141,6 +140,7 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     former: { version: primary.version, system: view.initialize.systemIdentifier },
     target: { version: request.version, system: '' },
     binDir: request.binDir,
+    ...(replication.keepsSlots && { keepsSlots: true }),
     source: leader.name,
     keeper,
     keeperWaits: obstacle !== null,
@@ -153,19 +153,16 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     ...collationLines(primary),
     ...outdatedLines(primary, request.version),
     ...consequences(facts, record, primary, cloned, obstacle),
+    ...[...replication.notes, ...remarks(facts, primary, reports)].map((text) => `Note: ${text}.`),
   ];
-  return {
-    record,
-    lines: [
-      ...lines,
-      ...[...lost, ...remarks(facts, primary, reports)].map((text) => `Note: ${text}.`),
-    ],
-    problems: [],
-  };
+  return { record, lines, problems: [] };
 }
 
 const lostSlot = (name: string): string =>
   `the logical slot ${name} cannot be kept, so you have to create it again and resynchronize its consumer`;
+
+const unreadSlot = (name: string): string =>
+  `the logical slot ${name} has changes left, and no consumer is connected; start the consumer, drop the slot, or give up all slots with --abandon-logical-slots`;
 
 /** Standbys have slots and readers of their own. */
 function namesIn(reports: readonly Replication[], kind: keyof Replication): string[] {
@@ -187,14 +184,47 @@ function* lostReaders(
       yield `the reader of the physical slot ${slot} cannot follow the ${what}`;
 }
 
-function lostReplication(reports: readonly Replication[]): string[] {
-  return [
-    ...namesIn(reports, 'logicalSlots').map(lostSlot),
-    ...namesIn(reports, 'subscriptions').map(
+function planReplication(
+  reports: readonly Replication[],
+  primary: Server | null,
+  { abandonLogicalSlots: abandons }: Request,
+): { readonly keepsSlots: boolean; readonly notes: string[]; readonly problems: string[] } {
+  // Without the primary's report there is another problem, and it is unknown what could be kept.
+  if (primary === null) return { keepsSlots: false, notes: [], problems: [] };
+  const { carried } = primary;
+  const keepsSlots = carried !== undefined && !abandons;
+  const kept = keepsSlots ? primary.logicalSlots : [];
+  const lost = [
+    ...namesIn(reports, 'logicalSlots')
+      .filter((name) => !kept.includes(name))
+      .map(lostSlot),
+    ...(carried ? [] : namesIn(reports, 'subscriptions')).map(
       (name) =>
         `the subscription ${name} may lose its position, and has to be checked and enabled afterwards`,
     ),
   ];
+  const accept = `to accept that, add --abandon-logical-slots${kept.length > 0 ? ', which gives up all slots' : ''}`;
+  const problems = [
+    ...lost.map((text) => `${text}; ${accept}`),
+    ...(carried?.unread ?? []).map(unreadSlot),
+  ];
+  return {
+    keepsSlots,
+    notes: [...lost, ...carriedNotes(primary, kept)],
+    problems: abandons ? [] : problems,
+  };
+}
+
+function* carriedNotes(
+  { carried, subscriptions }: Server,
+  kept: readonly string[],
+): Generator<string> {
+  if (carried === undefined) return;
+  for (const name of kept)
+    yield `the logical slot ${name} is carried over; if its consumer has not confirmed every change when the primary stops, the upgrade is undone`;
+  for (const name of subscriptions) yield `the subscription ${name} continues from its position`;
+  if (carried.allowedPlugins !== null)
+    yield `the new version refuses the plugin of a slot until you run ${shell('tenurectl', 'edit-config', '-p', `output_plugin_libraries=${carried.allowedPlugins}`)} after the upgrade`;
 }
 
 function steps(
@@ -385,10 +415,7 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
 function* rollbackRemarks(facts: Facts, checks: Checks): Generator<string> {
   const { view } = facts;
   const reports = [...checks.values()].flatMap(({ replication }) => replication ?? []);
-  for (const name of new Set([
-    ...configuredLogicalSlots(view),
-    ...namesIn(reports, 'logicalSlots'),
-  ]))
+  for (const name of new Set([...knownLogicalSlots(view), ...namesIn(reports, 'logicalSlots')]))
     yield lostSlot(name);
   for (const name of namesIn(reports, 'subscriptions'))
     yield `the subscription ${name} will lack what it has received since the upgrade`;

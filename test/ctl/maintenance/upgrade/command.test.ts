@@ -88,6 +88,18 @@ describe('the plan of an upgrade', () => {
     );
   });
 
+  it('carries slots and subscriptions over where the primary can, unless they are abandoned', async () => {
+    const copies = { ...SERVER, logicalSlots: ['feed'], subscriptions: ['orders'] };
+    const server = { ...copies, carried: { unread: [], allowedPlugins: 'pgoutput,wal2json' } };
+    const scene = await sceneWith({ n1: { server }, n2: { server: copies } });
+    expect(await upgrade(scene, '--to', '18', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(
+      /slot feed is carried over.*\n.*orders continues.*\n.*-p output_plugin_libraries=pgoutput,wal2json/,
+    );
+    expect(await upgrade(scene, '--to', '18', '--dry-run', '--abandon-logical-slots')).toBe('ok');
+    expect(scene.person.output).toMatch(/slot feed cannot be kept.*\n.*orders continues/);
+  });
+
   it('names every obstacle of the cluster', async () => {
     const scene = await sceneWith({ n1: { server: { ...SERVER, subscriptions: ['orders'] } } });
     await scene.change('config', { pause: true });

@@ -95,10 +95,11 @@ describe(
 
     it('refuses to lose a logical slot unless told to', async () => {
       await primary.query("SELECT pg_create_logical_replication_slot('feed', 'pgoutput')");
+      await primary.query('SELECT txid_current()');
       const { code, output } = await tenurectl(lab, primary, ...UPGRADE);
       expect([code, output]).toEqual([
         1,
-        expect.stringContaining('the logical slot feed cannot be kept'),
+        expect.stringContaining(`slot feed ${OLD < 17 ? 'cannot be kept' : 'has changes left'}`),
       ]);
     });
 
