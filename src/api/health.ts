@@ -51,7 +51,8 @@ const RULES: readonly Rule[] = [
 
 /**
  * 200 when the check that `path` asks for passes, else 503. Query parameters: `lag`, `tag_…`, `drain`. With `drain`,
- * a replica that fails only for `noloadbalance` answers 404, on which HAProxy keeps its sessions (`disable-on-404`).
+ * a replica that fails only for `noloadbalance` or `maximum_lag_on_reads` answers 404, on which HAProxy keeps its
+ * sessions (`disable-on-404`).
  */
 export function check(
   path: string,
@@ -60,11 +61,14 @@ export function check(
 ): HealthStatus | 404 {
   const status = plainCheck(path, query, snapshot);
   const { settings } = snapshot;
-  if (status === 200 || !settings.tags.noloadbalance || !query.has('drain')) return status;
+  if (status === 200 || !isWithoutReads(snapshot) || !query.has('drain')) return status;
   const tags = { ...settings.tags, noloadbalance: false };
-  return plainCheck(path, query, { ...snapshot, settings: { ...settings, tags } }) === 200
-    ? 404
-    : 503;
+  const withReads = { ...snapshot, lagsForReads: false, settings: { ...settings, tags } };
+  return plainCheck(path, query, withReads) === 200 ? 404 : 503;
+}
+
+function isWithoutReads({ settings, lagsForReads = false }: Snapshot): boolean {
+  return settings.tags.noloadbalance || lagsForReads;
 }
 
 function plainCheck(path: string, query: URLSearchParams, snapshot: Snapshot): HealthStatus {
@@ -105,7 +109,7 @@ function isLeader(snapshot: Snapshot): boolean {
 function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   if (isStandbyLeader(snapshot)) return false;
   const sql = servingPostgres(snapshot);
-  if (sql === null || !sql.inRecovery || snapshot.settings.tags.noloadbalance) return false;
+  if (sql === null || !sql.inRecovery || isWithoutReads(snapshot)) return false;
   if (snapshot.streamObstacle === 'disk-full' || snapshot.stuck) return false;
   if (snapshot.postgres?.brokenLogins) return false;
   const wanted = query.get('replication_state') || null;

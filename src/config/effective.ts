@@ -71,6 +71,7 @@ export function effectiveSettings(
     ...synchronousPolicy(read),
     ...takeoverPolicy(read.values.tenure),
     ...timeoutPolicy(read.values.tenure),
+    ...readPolicy(read.values.tenure),
     ...(server.standbyLeader && {
       remoteServers: remoteServers(read.values.standby_cluster ?? {}),
     }),
@@ -177,6 +178,18 @@ function timeoutPolicy({
   hang_timeout: hangTimeoutMs,
 }: Dynamic['values']['tenure'] = {}): Pick<Settings, 'standbyTimeoutMs' | 'hangTimeoutMs'> {
   return { ...(standbyTimeoutMs && { standbyTimeoutMs }), ...(hangTimeoutMs && { hangTimeoutMs }) };
+}
+
+function readPolicy({
+  spread_reads: spread,
+  reads_on_primary: onPrimary,
+  maximum_lag_on_reads: maximumLagOnReadsMs,
+}: Dynamic['values']['tenure'] = {}): Partial<Settings> {
+  return {
+    ...(spread && { spreadReads: true }),
+    ...(onPrimary && { readsOnPrimary: true }),
+    ...(maximumLagOnReadsMs && { maximumLagOnReadsMs }),
+  };
 }
 
 /** In Patroni an empty local key hides the shared one. Here it counts as not set. */

@@ -23,9 +23,13 @@ export function changes({ before, after }: ConfigChange, ...path: readonly strin
 
 /** The changed keys that an older daemon ignores, although it confirms their revision. */
 export function newerKeysIn(change: ConfigChange): string[] {
-  return ['backup', 'client_networks'].flatMap((key) =>
-    changes(change, 'tenure', key) ? `tenure.${key}` : [],
-  );
+  return [
+    'backup',
+    'client_networks',
+    'spread_reads',
+    'reads_on_primary',
+    'maximum_lag_on_reads',
+  ].flatMap((key) => (changes(change, 'tenure', key) ? `tenure.${key}` : []));
 }
 
 /** Other changes, such as a pause, must not wait for a member that is down. */

@@ -48,6 +48,7 @@ import { usableSlots } from '../core/slots/logical-slots.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import { NO_READ_LAG, rememberReadLag } from './read-lag.ts';
 
 export interface Snapshot {
   /** The time of this snapshot in monotonic ms, for comparison with the deadlines below. */
@@ -69,6 +70,8 @@ export interface Snapshot {
   readonly streamObstacle?: StreamObstacle | null;
   /** This standby is behind and gets no WAL. */
   readonly stuck?: boolean;
+  /** This standby is beyond `tenure.maximum_lag_on_reads`. */
+  readonly lagsForReads?: boolean;
   /** When a query of the HA loop last timed out, in monotonic ms. */
   readonly timedOutAt?: number | undefined;
   readonly state: MemberState;
@@ -178,6 +181,7 @@ export class Status implements StatusSource {
   /** Kept while PostgreSQL does not answer: one slow query must not cost this member an election. */
   #usableSlots: readonly string[] = [];
   #withdrawing = false;
+  #readLag = NO_READ_LAG;
   #fenced = false;
   #timedOutAt: number | undefined;
   #goneAt: number | null = null;
@@ -280,8 +284,17 @@ export class Status implements StatusSource {
     this.#lastHeard = rememberServerAnswer(this.#lastHeard, this.#clock.now(), postgres, since);
     this.#observedSince = since;
     this.#goneReason = null;
-    if (postgres.sql.known) this.#fenced = false;
     this.#goneAt = null;
+    if (postgres.postmaster.kind === 'none') this.#readLag = NO_READ_LAG;
+    if (!postgres.sql.known) return;
+    this.#fenced = false;
+    this.#readLag = rememberReadLag(
+      this.#readLag,
+      this.#clock.now(),
+      this.#settings.maximumLagOnReadsMs,
+      this.#cluster?.status.optime ?? null,
+      postgres.sql.value,
+    );
   }
 
   /**
@@ -381,6 +394,7 @@ export class Status implements StatusSource {
       lastHeard: lateAnswer(this.#lastHeard, now, this.#job()),
       streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
       stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
+      lagsForReads: this.#readLag.exceeded,
       timedOutAt: this.#timedOutAt,
       state: memberState(member),
       role: memberRole(member),

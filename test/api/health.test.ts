@@ -44,6 +44,14 @@ test('with drain, a replica that fails only for noloadbalance answers 404', () =
   expect(ask(primary(drained), '/replica?drain')).toBe(503);
 });
 
+test('a replica beyond maximum_lag_on_reads keeps its sessions, and gets no new ones', () => {
+  const urls = ['/replica', '/replica?drain', '/read-only', '/health'];
+  expect(urls.map((url) => ask(replica({ lagsForReads: true }), url))).toEqual([
+    503, 404, 503, 200,
+  ]);
+  expect(ask(replica({ lagsForReads: true, stuck: true }), '/replica?drain')).toBe(503);
+});
+
 test('a standby whose WAL disk is full is no replica for clients', () => {
   const full = replica({ streamObstacle: 'disk-full' });
   expect(['/replica', '/read-only', '/health'].map((url) => ask(full, url))).toEqual([

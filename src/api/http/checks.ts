@@ -41,12 +41,23 @@ const REFUSAL: SerializedAnswer = { status: 503, type: null, text: undefined };
 /** A standby's probe of its leader (peers/leader-probe.ts). It asks only whether the daemon answers. */
 const STANDBY_PROBE = '/health?standby=';
 
-/** The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. */
+/**
+ * The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. The settings
+ * for reads reach every HAProxy in the same way, also one that no tenure-machine maintains.
+ */
 const checkWithTimeline: View = (snapshot, question) => {
   const answer = healthCheck(snapshot, question);
   if (answer.status !== 200 || !question.query.has('watch')) return answer;
   const timeline = servingPostgres(withLastHeard(snapshot))?.timeline;
-  return timeline ? { ...answer, headers: { 'tenure-timeline': String(timeline) } } : answer;
+  const { spreadReads, readsOnPrimary } = snapshot.settings;
+  const reads = [spreadReads && 'spread_reads', readsOnPrimary && 'reads_on_primary'].filter(
+    Boolean,
+  );
+  const headers = {
+    ...(timeline && { 'tenure-timeline': String(timeline) }),
+    ...(reads.length > 0 && { 'tenure-reads': reads.join(' ') }),
+  };
+  return { ...answer, headers };
 };
 
 /** Paths that have their own GET handler, without the leading slash. */

@@ -151,7 +151,9 @@ export const replicaQuery = (): z.ZodType =>
     drain: z
       .string()
       .optional()
-      .describe('Answer 404 instead of 503 if only the noloadbalance tag fails the check.'),
+      .describe(
+        'Answer 404 instead of 503 if only the noloadbalance tag or tenure.maximum_lag_on_reads fails the check.',
+      ),
   });
 
 export const readinessQuery = (): z.ZodType =>

@@ -110,6 +110,18 @@ export const dynamicSchema = z.looseObject(
             description:
               'Keep the logical slots that consumers create through switchovers and failovers, like those in slots. Each replica restarts once to copy a new one, unless it is a failover slot. Default: off; init turns it on for a new cluster.',
           }),
+          spread_reads: boolean().optional().meta({
+            description:
+              "HAProxy gives new sessions on the replicas' port to each standby in turn, instead of choosing by the client's address. An encrypted cancel request may then miss its session. tenurectl init turns it on. Default: off.",
+          }),
+          reads_on_primary: boolean().optional().meta({
+            description:
+              "HAProxy sends new sessions on the replicas' port to the primary while no standby takes them. tenurectl init turns it on. Default: off.",
+          }),
+          maximum_lag_on_reads: duration(1).optional().meta({
+            description:
+              'A standby fails the replica health checks, and so gets no new reads, while it has not replayed WAL that the leader had this long ago. Minimum 1s. tenurectl init sets 30s. Default: no limit.',
+          }),
           synchronous_cross_zone: boolean().optional().meta({
             description:
               'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',

@@ -56,6 +56,12 @@ export interface Settings {
   readonly standbyTimeoutMs?: number;
   /** `tenure.hang_timeout`; absent: ttl, and at least 10 s. */
   readonly hangTimeoutMs?: number;
+  /** `tenure.spread_reads`. */
+  readonly spreadReads?: true;
+  /** `tenure.reads_on_primary`. */
+  readonly readsOnPrimary?: true;
+  /** `tenure.maximum_lag_on_reads`; absent: no limit. */
+  readonly maximumLagOnReadsMs?: number;
   readonly maximumTimelinesHistory: number;
   /** How long the slot of a member that is gone is kept. */
   readonly memberSlotsTtlMs: number;

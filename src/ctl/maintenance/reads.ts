@@ -1,5 +1,7 @@
 /** Takes the reads off a standby without cutting off a running query. */
 import { messageOf } from '../../base/errors.ts';
+import { valueAt } from '../../base/objects.ts';
+import { parseBoolean } from '../../config/schema/values.ts';
 import { ANSWER_MS, fieldsOf } from '../../peers/member-status.ts';
 import { type LiveCluster, type LiveMember, liveMember } from '../../procedures/members.ts';
 import type { Session } from '../../procedures/session.ts';
@@ -125,8 +127,10 @@ export function transactionWait({ name, clients }: Reads, recentMs: number): Rea
   return { why: `Waiting for a transaction on ${name} to end (${transaction})`, transaction };
 }
 
-/** Whether another standby passes `/replica`, as far as its state and tags tell. */
-export function othersServeReads({ members }: LiveCluster, name: string): boolean {
+/** Whether another standby passes `/replica`, as far as its state and tags tell, or the primary takes the reads. */
+export function othersServeReads({ members, view }: LiveCluster, name: string): boolean {
+  const values = view.config.kind === 'valid' ? view.config.values : {};
+  if (parseBoolean(valueAt(values, ['tenure', 'reads_on_primary']))) return true;
   return members.some(
     ({ name: other, live, tags }) =>
       other !== name && live.state === 'running' && live.role === 'replica' && !tags.noloadbalance,

@@ -4,9 +4,12 @@ import { plainRules } from './config.ts';
 import {
   HOLD_MS,
   ifLua,
+  LEADER_MESSAGE,
   primaryRules,
+  READ_RULES,
   retrySection,
   scriptRules,
+  TIMELINE_MESSAGE,
   TIMELINE_RULE,
 } from './primary-rules.ts';
 import {
@@ -40,6 +43,7 @@ const MIGRATIONS: readonly ((text: string, machine: Machine) => string)[] = [
   prepareForHolding,
   limitLostSessions,
   replaceAgentByScript,
+  routeReads,
 ];
 
 const VERSION = /(?<=^[ \t]*set-var proc\.rules int\()\d+/m;
@@ -197,4 +201,22 @@ function withPrimaryRules(section: string, rules: string): string {
   // An accepted connection would skip the hold.
   forbid(result.slice(0, result.indexOf(rules)), /^tcp-request content accept\b/);
   return result;
+}
+
+/** Version 4: the rules for reads, which change nothing until the cluster's settings ask for it. */
+function routeReads(text: string, { layout }: Machine): string {
+  const replicas = readSection(text, 'listen replicas');
+  if (replicas === '') return text;
+  // An accepted connection would skip the rules, and the operator's copy of the script lacks them.
+  forbid(replicas, /^tcp-request content accept\b/);
+  if (!text.includes(`lua-load ${layout.haproxyScript}`))
+    forbid(readSection(text, 'global'), /^lua-load /);
+  const servers = /^[ \t]*# BEGIN replicas\b/m;
+  if (!servers.test(replicas)) throw new ConflictingEdit('it lacks the line "# BEGIN replicas"');
+  return editSections(text, {
+    'backend leader': (section) => section.replace(`"${TIMELINE_MESSAGE}"`, `"${LEADER_MESSAGE}"`),
+    // After the operator's rules, which may reject a client.
+    'listen replicas': (section) =>
+      section.replace(servers, (line) => `${ifLua(READ_RULES, '')}\n${line}`),
+  });
 }

@@ -14,9 +14,13 @@ export const scriptRules = (script: string): string => `\
     .endif
     lua-load ${script}`;
 
+export const TIMELINE_MESSAGE = 'primary (timeline %[res.hdr(tenure-timeline)])';
+/** The primary's check also brings the cluster's settings for reads, so a change of them needs no reload. */
+export const LEADER_MESSAGE = `${TIMELINE_MESSAGE} %[res.hdr(tenure-reads)]`;
+
 export const TIMELINE_RULE = `\
     # The script reads this message. res.hdr needs mode http.
-    http-check expect status 200 on-success "primary (timeline %[res.hdr(tenure-timeline)])"
+    http-check expect status 200 on-success "${LEADER_MESSAGE}"
     mode http`;
 
 /** @param retry the address of the frontend `retry` */
@@ -38,6 +42,14 @@ export const primaryRules = (retry: string, holdMs = HOLD_MS): string => `\
     # The script gives the primary a weight.
     default-server weight 0`;
 
+export const READ_RULES = `\
+    # These rules take effect with tenure.spread_reads or tenure.reads_on_primary (tenurectl edit-config).
+    tcp-request inspect-delay 5s
+    tcp-request content lua.forward_cancel if { lua.reads_by_address -m int 0 } { req.payload(4,4) -m bin 04d2162e } { req.len ge 16 }
+    tcp-request content lua.route_read
+    use_backend primary if { var(txn.on_primary) -m found }
+    use-server %[var(txn.replica)] if { var(txn.replica) -m found }`;
+
 export const retrySection = (retry: string): string => `\
 frontend retry
     bind ${retry} accept-proxy
@@ -46,5 +58,5 @@ frontend retry
 /** HAProxy chooses when it loads the file, so the file stays valid when its program is replaced. */
 export function ifLua(rules: string, otherwise: string | undefined): string {
   if (otherwise === undefined) return rules;
-  return `.if feature(LUA)\n${rules}\n.else\n${otherwise}\n.endif`;
+  return `.if feature(LUA)\n${rules}\n${otherwise && `.else\n${otherwise}\n`}.endif`;
 }

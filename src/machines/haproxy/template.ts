@@ -1,5 +1,12 @@
 /** The one source of HAProxy's configuration: for `init`, and for the files in deploy (scripts/build/haproxy-files.ts). */
-import { ifLua, primaryRules, retrySection, scriptRules, TIMELINE_RULE } from './primary-rules.ts';
+import {
+  ifLua,
+  primaryRules,
+  READ_RULES,
+  retrySection,
+  scriptRules,
+  TIMELINE_RULE,
+} from './primary-rules.ts';
 
 export const BACKENDS = ['leader', 'primary', 'replicas'] as const;
 export type Backend = (typeof BACKENDS)[number];
@@ -7,7 +14,7 @@ export type Backend = (typeof BACKENDS)[number];
 type Lines = readonly string[];
 
 /** Raise it, with a migration, after a change of the rules or of tenure.lua. HAProxy's reload is then pending. */
-export const RULES_VERSION = 3;
+export const RULES_VERSION = 4;
 /** Holds the version, in a file of `init` and in the process that has loaded it. */
 export const VERSION_VARIABLE = 'proc.rules';
 export const VERSION_RULE = `\
@@ -228,10 +235,11 @@ ${indented(options.servers('replicas'))}`;
 
 const replicasSection: Section = (options) => `${listen('replicas', options)}
 ${REPLICA_BALANCE}
-    # A replica that is being drained answers 404. It gets no new sessions and keeps the open ones.
+    # A replica that is being drained, or lags, answers 404. It gets no new sessions and keeps the open ones.
 ${options.longChecks ? LONG_REPLICA_CHECK : '    option httpchk OPTIONS /replica?drain'}
     http-check disable-on-404
     http-check expect status 200
+${options.plainChecks ? '' : `${ifLua(READ_RULES, options.withoutLua && '')}\n`}\
 ${indented(options.servers('replicas'))}`;
 
 const statsSection: Section = ({ binds }) => `listen stats

@@ -9,9 +9,12 @@ import { ACCOUNTS, query } from '../../support/lab/postgres.ts';
 
 const SOON = { timeout: 20_000 };
 const { username, password } = ACCOUNTS.superuser;
-const daemon = createServer(({ url }, response) =>
-  response.writeHead(url?.startsWith('/replica') ? 200 : 503).end(),
-);
+let reads = '';
+/** Both servers pass as replicas. The first also passes as the primary, whose check brings the settings. */
+const daemon = createServer(({ url, headers }, response) => {
+  const passes = url?.startsWith('/replica') || headers['x-haproxy-server-state']?.includes('/n1;');
+  response.writeHead(passes ? 200 : 503, { 'tenure-reads': reads }).end();
+});
 let lab: Lab;
 let proxy: HAProxy;
 const servers: PostgresServer[] = [];
@@ -34,12 +37,25 @@ async function sleepers(sql: string): Promise<number> {
   return (await Promise.all(servers.map((server) => server.query(text)))).flat().length;
 }
 
+async function setReads(names: string): Promise<void> {
+  reads = names;
+  const portOf = async () => (await query({ port: proxy.ports.replicas }, 'SHOW port'))[0]?.port;
+  const serversUsed = async () => new Set([await portOf(), await portOf()]).size;
+  await expect.poll(serversUsed, SOON).toBe(names === '' ? 1 : 2);
+}
+
+const direct = async () => proxy.ports.replicas;
+const pooled = async () => (await PgBouncer.start(lab, proxy.ports.replicas)).port;
+
 it.each([
-  ['HAProxy', async () => proxy.ports.replicas],
-  ['PgBouncer and HAProxy', async () => (await PgBouncer.start(lab, proxy.ports.replicas)).port],
+  ['HAProxy', 'spread_reads', direct],
+  ['PgBouncer and HAProxy', 'spread_reads', pooled],
+  ['HAProxy', '', direct],
+  ['PgBouncer and HAProxy', '', pooled],
 ])(
-  'psql cancels a query through %s',
-  async (_route, portOf) => {
+  'psql cancels a query through %s, with the settings "%s"',
+  async (_route, names, portOf) => {
+    await setReads(names);
     const port = await portOf();
     const sql = `SELECT pg_sleep(600), ${port}`;
     const args = ['-XAtwc', sql, `host=127.0.0.1 port=${port} user=${username} dbname=postgres`];

@@ -14,12 +14,14 @@ import {
   HAPROXY_PROGRAMS,
   HAProxy,
   type HAProxyOptions,
+  type ProxyPorts,
 } from '../../support/lab/haproxy.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
 
 const DEADLINE_MS = 20_000;
+const CANCEL_CODE = Buffer.from('04d2162e', 'hex');
 const ignore = (): void => undefined;
 let lab: Lab;
 beforeEach(() => {
@@ -42,18 +44,24 @@ async function portOf(server: Server): Promise<number> {
 }
 
 /** In place of PostgreSQL, a server that answers every message with the node's name. */
-async function backend(name: string, restPort: number): Promise<Backend> {
+async function backend(name: string, restPort: number) {
+  const cancels: Buffer[] = [];
   const server = createServer((socket) =>
-    socket.on('error', ignore).on('data', () => socket.write(name)),
+    socket.on('error', ignore).on('data', (data: Buffer) => {
+      if (!data.includes(CANCEL_CODE)) return void socket.write(name);
+      cancels.push(data);
+      socket.end();
+    }),
   );
-  return { name, restPort, postgresPort: await portOf(server) };
+  return { name, restPort, postgresPort: await portOf(server), cancels };
 }
 
 /** A node whose answers to primary checks the test controls. Like Patroni, it may report no timeline. */
 async function member(name: string, status: number | 'silent' | 'reset', timeline?: number) {
-  const checks = { status, timeline, received: 0, toLose: 0 };
+  const checks = { status, timeline, received: 0, toLose: 0, reads: '', asReplica: 503 };
   const rest = createHttpServer(({ url }, response) => {
-    if (!url?.startsWith('/primary')) return void response.writeHead(503).end();
+    if (!url?.startsWith('/primary')) return void response.writeHead(checks.asReplica).end();
+    if (checks.reads !== '') response.setHeader('tenure-reads', checks.reads);
     checks.received += 1;
     if (checks.timeline !== undefined) response.setHeader('tenure-timeline', checks.timeline);
     if (checks.toLose > 0) checks.toLose -= 1;
@@ -68,8 +76,8 @@ async function moreChecks(node: { readonly received: number }, count: number): P
   await waitFor(`${count} more checks`, DEADLINE_MS, () => node.received >= wanted);
 }
 
-const open = (proxy: HAProxy): Socket =>
-  connect(proxy.ports.primary, '127.0.0.1').on('error', ignore).resume();
+const open = (proxy: HAProxy, port: keyof ProxyPorts = 'primary'): Socket =>
+  connect(proxy.ports[port], '127.0.0.1').on('error', ignore).resume();
 
 /** The node at the other end; null if HAProxy closes the session. */
 function nodeOf(session: Socket): Promise<string | null> {
@@ -295,6 +303,99 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
     expect(await nodeOf(open(proxy))).toBeNull();
     n2.status = 200;
     await sessionTo(proxy, 'n2');
+  });
+
+  async function startWithReplicas(reads: string) {
+    const nodes = [
+      await member('n1', 200, 1),
+      await member('n2', 503),
+      await member('n3', 503),
+    ] as const;
+    const [n1, n2, n3] = nodes;
+    [n1.reads, n2.asReplica, n3.asReplica] = [reads, 200, 200];
+    const proxy = await start(nodes);
+    await sessionTo(proxy, 'n1');
+    /** Where four new sessions lead. */
+    const readers = async () =>
+      (await Promise.all([1, 2, 3, 4].map(() => nodeOf(open(proxy, 'replicas'))))).sort().join();
+    return { nodes, proxy, readers: () => expect.poll(readers, { timeout: DEADLINE_MS }) };
+  }
+
+  it("routes reads as the primary's daemon says, and by address without its settings", async () => {
+    const { nodes, proxy, readers } = await startWithReplicas('');
+    const [n1, n2, n3] = nodes;
+    await readers().toMatch(/^(n[23]),\1,\1,\1$/);
+    n1.reads = 'spread_reads';
+    await readers().toBe('n2,n2,n3,n3');
+    const sessions = [open(proxy, 'replicas'), open(proxy, 'replicas')];
+    const served = await Promise.all(sessions.map(nodeOf));
+    n2.asReplica = 404;
+    await readers().toBe('n3,n3,n3,n3');
+    n3.asReplica = 404;
+    await readers().toBe(',,,');
+    n1.reads = 'spread_reads reads_on_primary';
+    await readers().toBe('n1,n1,n1,n1');
+    expect(await Promise.all(sessions.map(nodeOf))).toEqual(served);
+
+    // A read waits for the next primary, like a write.
+    n1.status = 503;
+    await moreChecks(n1, 4);
+    const held = nodeOf(open(proxy, 'replicas'));
+    await moreChecks(n1, 4);
+    Object.assign(n2, { status: 200, timeline: 2, reads: n1.reads });
+    expect(await held).toBe('n2');
+    n3.asReplica = 200;
+    await readers().toBe('n3,n3,n3,n3');
+  });
+
+  it('sends a cancel request to every server that may have the session', async () => {
+    const { nodes, proxy, readers } = await startWithReplicas('spread_reads');
+    await readers().toBe('n2,n2,n3,n3');
+    const request = (length: number, claimed = length): Buffer => {
+      const bytes = Buffer.alloc(length, length).fill(CANCEL_CODE, 4, 8);
+      bytes.writeUInt32BE(claimed);
+      return bytes;
+    };
+    /** Rejects on a reset, which some drivers do not catch. */
+    const send = (bytes: Buffer) => {
+      const socket = connect(proxy.ports.replicas, '127.0.0.1');
+      socket.write(bytes);
+      return text(socket);
+    };
+    const take = () => nodes.map(({ cancels }) => cancels.splice(0));
+    const served: (string | null)[] = [];
+    // The second has the longer key of protocol 3.2.
+    for (const bytes of [request(16), request(44)]) {
+      await send(bytes);
+      expect(take()).toEqual([[bytes], [bytes], [bytes]]);
+      served.push(await nodeOf(open(proxy, 'replicas')));
+    }
+    expect(served.sort()).toEqual(['n2', 'n3']);
+    await send(request(16, 2 ** 31));
+    expect(take().flat()).toEqual([]);
+
+    await Promise.all(Array.from({ length: 100 }, () => send(request(16))));
+    await waitFor('all requests', DEADLINE_MS, () =>
+      nodes.every((one) => one.cancels.length === 100),
+    );
+    take();
+
+    nodes[1].asReplica = 404;
+    await readers().toBe('n3,n3,n3,n3');
+    // This client does not wait for the end of the connection.
+    const hasty = open(proxy, 'replicas').end(request(16), () => hasty.destroy());
+    await waitFor('the request on all servers', DEADLINE_MS, () =>
+      nodes.every(({ cancels }) => cancels.length === 1),
+    );
+  });
+
+  it('sends no read to an unchecked node after a start', async () => {
+    const silent = await backend('n1', await portOf(createHttpServer(ignore)));
+    const n2 = Object.assign(await member('n2', 503), { asReplica: 200 });
+    const proxy = await start([silent, { ...silent, name: 'n3' }, { ...silent, name: 'n4' }, n2], {
+      serverOptions: 'inter 1s',
+    });
+    expect(await nodeOf(open(proxy, 'replicas'))).toBe('n2');
   });
 
   it('follows a takeover through the REST API with TLS', async () => {

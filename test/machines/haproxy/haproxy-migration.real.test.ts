@@ -25,6 +25,7 @@ import { Lab } from '../../support/lab/index.ts';
 
 vi.setConfig({ testTimeout: 90_000 });
 
+const CONFLICT = 'tcp-request content accept if LOCALHOST';
 const SOON = { timeout: 20_000 };
 /** An unpacked program runs through a loader, and cannot execute itself again. */
 const canReload = (program: string): boolean => program === HAPROXY_PROGRAMS[0];
@@ -87,12 +88,13 @@ async function createSite(program: string) {
 }
 
 describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
-  it.each(['earlier-haproxy.cfg', 'haproxy-0.3.0.cfg', 'haproxy-rules-2.cfg'])(
+  it.each(['earlier-haproxy.cfg', 'haproxy-0.3.0.cfg', 'haproxy-rules-2.cfg', 'haproxy-0.4.0.cfg'])(
     '%s routes before and after its update, and stays as it is if it conflicts or is invalid',
     async (name) => {
       const { machine, start, expectToFollowThePrimary } = await createSite(program);
       const { layout } = machine;
       const read = (suffix = '') => readFileSync(layout.haproxy + suffix, 'utf8');
+      writeFileSync(layout.haproxyScript, await haproxyScript());
       const haproxy = await start(
         readFileSync(join(import.meta.dirname, name), 'utf8')
           .replaceAll(/\/(etc|var\/lib)\/tenure/g, (path) => join(layout.root, path))
@@ -111,7 +113,7 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
         await duty.follow({} as Snapshot);
         await duty.follow({} as Snapshot);
       };
-      const conflicting = earlier.replace('listen primary', '$&\n    balance first');
+      const conflicting = earlier.replace('listen replicas', `$&\n    ${CONFLICT}`);
       await followTwice(conflicting);
       expect(read()).toBe(conflicting);
       expect(await hasEarlierRules(machine)).toBe(false);
@@ -123,7 +125,7 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
       expect(read('.before-update')).toBe(earlier);
       expect(await hasEarlierRules(machine)).toBe(true);
       expect(lines).toEqual([
-        expect.stringContaining('has the line "balance first"'),
+        expect.stringContaining(`has the line "${CONFLICT}"`),
         expect.stringContaining('updated the rules'),
       ]);
 

@@ -16,6 +16,7 @@ const withoutUserTimeout = (text: string) => text.replaceAll(/ tcp-ut \S+/g, '')
 const earlier = withoutUserTimeout(read('earlier-haproxy.cfg'));
 const holding = withoutUserTimeout(read('haproxy-0.3.0.cfg'));
 const second = read('haproxy-rules-2.cfg');
+const scripted = read('haproxy-0.4.0.cfg');
 
 /** The settings of each section, in any order. */
 const settings = (text: string) =>
@@ -25,6 +26,7 @@ it.each([
   ['0.2.0', earlier],
   ['0.3.0', holding],
   ['rules version 2', second],
+  ['0.4.0', scripted],
 ])('gives the file of %s the settings of a new one, once', (_release, file) => {
   const text = migrate(withClientCertificate(withClientsRule(machine, file), machine.layout));
   expect(settings(text)).toEqual(settings(haproxyConfig(machine)));
@@ -90,6 +92,18 @@ it.each([
 ])('names a conflicting line after "%s": %s', (place, line) => {
   for (const file of [earlier, holding, second])
     expect(() => migrate(file.replace(place, `$&\n  ${line}`))).toThrow(`has the line "${line}"`);
+});
+
+it("puts the rules for reads after the operator's, and names an edit that would void them", () => {
+  const withLine = (line: string) => scripted.replace('hash-type consistent', `$&\n    ${line}`);
+  const reject = 'tcp-request content reject if { src 10.9.0.0/16 }';
+  const text = migrate(withLine(reject).replace('balance source', 'balance leastconn'));
+  expect(text).toMatch(/balance leastconn.*10\.9\.0\.0.*lua\.route_read/s);
+  const accept = 'tcp-request content accept if LOCALHOST';
+  expect(() => migrate(withLine(accept))).toThrow(`has the line "${accept}"`);
+  expect(() => migrate(scripted.replace(/lua-load .*/, 'lua-load /etc/own.lua'))).toThrow(
+    'has the line "lua-load /etc/own.lua"',
+  );
 });
 
 it.each([

@@ -1,8 +1,9 @@
 -- Copied from deploy/haproxy by npm run docs.
--- Routes HAProxy's clients to the primary of a Tenure cluster. haproxy.cfg loads this script.
+-- Routes HAProxy's clients to the primary and the replicas of a Tenure cluster. haproxy.cfg loads this script.
 --
 -- A task reads the health checks of the backend "leader", chooses the primary, and closes the sessions
 -- of a replaced one. The action "wait_for_primary" holds each new connection until there is a primary.
+-- The action "route_read" spreads the reads, or sends them to the primary, if the cluster's settings say so.
 -- The script never changes a server's administrative state, so "drain" and "maint" stay.
 
 -- HAProxy 2.6 cannot call Lua when a check ends, so the task and the held connections poll.
@@ -17,6 +18,16 @@ local CONNECT_MS = 220
 local CRASH_NOTICE_MS = 200
 -- A recreated cluster starts on a lower timeline, so the highest is forgotten after this time without a primary.
 local FORGET_TIMELINE_MS = 3000
+-- Reading every server is costly, so the list of usable replicas is kept for this long.
+local REPLICAS_MS = 100
+-- After a start, reads wait this long for the first checks. It must be shorter than inspect-delay.
+local FIRST_CHECKS_MS = 3000
+-- How long a client waits for the servers to take its cancel request. It must be shorter than inspect-delay.
+local CANCEL_MS = 3000
+-- Bytes. From protocol 3.2 on, a key has up to 256.
+local LONGEST_CANCEL = 268
+-- Further copies of cancel requests are dropped while this many are on their way.
+local MOST_CANCELS = 2000
 
 local leader = nil -- The backend. From HAProxy 2.8 on, each lookup in core.backends builds a new object.
 local primary = nil -- The name of the last primary. It keeps its sessions until another node replaces it.
@@ -27,6 +38,7 @@ local unreachable_at = 0 -- When a client could not connect to the primary
 local routed_at = 0 -- When a client was last sent to the primary
 local close_at = {} -- For each replaced primary, when to close its sessions
 local fast_pollers = {} -- The deadlines of the held connections that poll fast, earliest first
+local spread_reads, reads_on_primary = false, false -- The cluster's settings, as the last primary reported them
 
 local function now()
   local time = core.now()
@@ -83,10 +95,19 @@ local function replace_primary(name)
   close_at[former] = routed_at + CONNECT_MS
 end
 
+local function follow_settings(stats)
+  local names = (stats.last_chk or ""):match("^primary %(timeline .*%)(.*)")
+  if not names then return end
+  spread_reads, reads_on_primary = names:find("spread_reads") ~= nil, names:find("reads_on_primary") ~= nil
+end
+
 local function follow_checks()
   leader = leader or core.backends.leader
   if now() < unreachable_at + CRASH_NOTICE_MS then daemon(primary):check_force_down() end
-  if usable and not daemon(primary):get_stats().status:match("^UP") then hold_clients("fails its check") end
+  if usable then
+    local stats = daemon(primary):get_stats()
+    if stats.status:match("^UP") then follow_settings(stats) else hold_clients("fails its check") end
+  end
   if not usable and now() > changed_at + FORGET_TIMELINE_MS then highest_timeline = 0 end
 
   -- Reading every server is costly, and needless while no other one is up. HAProxy 2.6 lacks get_srv_act.
@@ -97,6 +118,7 @@ local function follow_checks()
   if name ~= primary then replace_primary(name) end
   highest_timeline = math.max(highest_timeline, timeline)
   unreachable_at, fast_pollers = 0, {}
+  follow_settings(daemon(name):get_stats())
   usable, changed_at = true, now()
   core.Warning(name .. " is the primary" .. address(name))
 end
@@ -163,3 +185,95 @@ core.register_action("wait_for_primary", { "tcp-req" }, function(txn, limit_ms)
   act.wake_time(math.min(hold.poll_ms, left_ms))
   return act.YIELD
 end, 1)
+
+-- Routing reads
+
+local started_at = nil
+local replicas = { names = {}, read_at = 0 }
+local turn = 0
+
+core.register_init(function() started_at = now() end)
+
+-- Returns the names of the servers that take new reads, and whether one is up only because it is still unchecked.
+local function usable_replicas()
+  if now() >= replicas.read_at + REPLICAS_MS or now() < replicas.read_at then
+    local found, backups = { names = {}, read_at = now() }, {}
+    for name, server in pairs(core.backends.replicas.servers) do
+      local stats = server:get_stats()
+      if (stats.status:match("^UP") or stats.status == "no check") and stats.weight > 0 then
+        if (stats.check_status or ""):match("INI") then found.unchecked = true
+        else table.insert(stats.bck == 1 and backups or found.names, name) end
+      end
+    end
+    if #found.names == 0 then found.names = backups end
+    table.sort(found.names)
+    replicas = found
+  end
+  return replicas.names, replicas.unchecked
+end
+
+-- Sets txn.replica to a server's name, or sets txn.on_primary. With neither, the "balance" line decides.
+core.register_action("route_read", { "tcp-req" }, function(txn)
+  -- A later rule has waited for the client's data. A second turn would skip a replica.
+  if txn:get_var("txn.replica") then return act.CONTINUE end
+  local starting = now() < started_at + FIRST_CHECKS_MS
+  if not (starting or spread_reads or reads_on_primary) then return act.CONTINUE end
+  local names, unchecked = usable_replicas()
+  -- An unchecked server may be the primary, or a member that takes no reads.
+  if starting and unchecked and txn.req:may_recv() then
+    act.wake_time(HELD_POLL_MS)
+    return act.YIELD
+  end
+  if #names == 0 then
+    if reads_on_primary then txn:set_var("txn.on_primary", true) end
+  elseif spread_reads then
+    turn = turn + 1
+    txn:set_var("txn.replica", names[turn % #names + 1])
+  end
+  return act.CONTINUE
+end)
+
+-- Forwarding cancel requests
+
+local unsent = {} -- Each entry has a task of its own, which HAProxy 2.6 cannot give an argument.
+local sending = 0
+
+-- 1: the client's address leads to the server of its sessions, and so does a cancel request.
+core.register_fetches("reads_by_address", function() return (spread_reads or reads_on_primary) and 0 or 1 end)
+
+local function send_cancel()
+  local copy = table.remove(unsent)
+  pcall(function()
+    local socket = core.tcp()
+    socket:settimeout(CANCEL_MS // 1000)
+    -- PostgreSQL closes the connection once it has signalled the session.
+    if socket:connect(copy.address) and socket:send(copy.cancel.request) then socket:receive(1) end
+    socket:close()
+  end)
+  sending, copy.cancel.pending = sending - 1, copy.cancel.pending - 1
+end
+
+-- The tasks go on if the client leaves at once, and a lost server does not delay the others.
+local function start_cancel(request)
+  local cancel = { request = request, pending = 0, deadline = now() + CANCEL_MS }
+  if #request > LONGEST_CANCEL or string.unpack(">I4", request) ~= #request then return cancel end
+  for name, server in pairs(core.backends.replicas.servers) do
+    local status = server:get_stats().status
+    if sending < MOST_CANCELS and (name == primary or not (status:match("^DOWN") or status:match("^MAINT"))) then
+      sending, cancel.pending = sending + 1, cancel.pending + 1
+      table.insert(unsent, { address = server:get_addr(), cancel = cancel })
+      core.register_task(send_cancel)
+    end
+  end
+  return cancel
+end
+
+-- Sends a cancel request to every server that may have its session. The others do not know its key, and ignore it.
+-- The client's connection closes afterwards, so that a late request cannot cancel its next statement.
+core.register_action("forward_cancel", { "tcp-req" }, function(txn)
+  local cancel = txn:get_priv() or start_cancel(txn.req:data())
+  txn:set_priv(cancel)
+  if cancel.pending == 0 or now() >= cancel.deadline or not txn.req:may_recv() then return txn:done() end
+  act.wake_time(HELD_POLL_MS)
+  return act.YIELD
+end)

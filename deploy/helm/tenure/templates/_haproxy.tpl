@@ -54,7 +54,7 @@ defaults
 backend leader
     option httpchk OPTIONS /primary?watch&hold=0
     http-check send-state
-    http-check expect status 200 on-success "primary (timeline %[res.hdr(tenure-timeline)])"
+    http-check expect status 200 on-success "primary (timeline %[res.hdr(tenure-timeline)]) %[res.hdr(tenure-reads)]"
     mode http
     default-server downinter 50ms
     {{- include "tenure.servers" (list . `8008 check`) }}
@@ -80,6 +80,11 @@ listen replicas
     option httpchk OPTIONS /replica?drain
     http-check disable-on-404
     http-check expect status 200
+    tcp-request inspect-delay 5s
+    tcp-request content lua.forward_cancel if { lua.reads_by_address -m int 0 } { req.payload(4,4) -m bin 04d2162e } { req.len ge 16 }
+    tcp-request content lua.route_read
+    use_backend primary if { var(txn.on_primary) -m found }
+    use-server %[var(txn.replica)] if { var(txn.replica) -m found }
     {{- include "tenure.servers" (list . `5432 tcp-ut 30s check port 8008`) }}
 
 frontend retry

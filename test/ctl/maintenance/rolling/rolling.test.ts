@@ -128,6 +128,15 @@ describe('the order of restart --rolling --pending', () => {
     expect(world.output).toContain('Warning: n1 has no standby');
   });
 
+  it('does not warn of failing reads if the primary takes them', async () => {
+    const world = await World.of(['n1', 'n2']);
+    MIXED(world);
+    await world.scene.change('config', { tenure: { reads_on_primary: true } });
+    expect(await world.run('--dry-run')).toBe('ok');
+    expect(world.output).toContain('Restart n2');
+    expect(world.output).not.toContain('serves reads');
+  });
+
   it('shows the plan and its warnings in a dry run', async () => {
     const world = await World.of(['n1', 'n2']);
     MIXED(world);
