@@ -1,6 +1,7 @@
 /** The leader's decision: which job runs next, on which member, and when to give up. Pure. */
 import { parseBoolean } from '../config/schema/values.ts';
 import type { Member } from '../core/model/model.ts';
+import { isHeldBack } from '../core/model/replay-obstacle.ts';
 import { dueJob, type Schedule } from './schedule.ts';
 import { endJob, failAttempt, type Job, type State, shortened, submit } from './state.ts';
 
@@ -109,6 +110,8 @@ function whyUnfit(replica: Member, leader: Member | undefined): string | null {
   if (parseBoolean(replica.tags.raw.nobackup)) return 'has the tag nobackup';
   if (replica.state !== 'running' || replica.replicationState !== 'streaming')
     return 'is not streaming';
+  // pgBackRest would wait until it has replayed the start of the backup.
+  if (isHeldBack(replica.tenure.replay)) return `has ${replica.tenure.replay} its replay`;
   if (replica.timeline !== leader?.timeline) return 'is on another timeline';
   if (replica.replayLsn === null || leader.position === null) return 'has an unknown lag';
   const lag = leader.position - replica.replayLsn;

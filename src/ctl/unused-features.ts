@@ -4,7 +4,7 @@ import { sudo } from '../base/system-commands.ts';
 import { readDynamic } from '../config/dynamic.ts';
 import type { Tree } from '../config/merge.ts';
 import { parseBoolean, parseDuration } from '../config/schema/values.ts';
-import { FAST_FAILOVER } from '../machines/daemon/config.ts';
+import { FAST_FAILOVER, READ_SETTINGS } from '../machines/daemon/config.ts';
 
 const edit = (...settings: readonly string[]): string =>
   sudo(`tenurectl edit-config ${settings.map((one) => `-s ${one}`).join(' ')}`);
@@ -63,6 +63,8 @@ export function unusedFeatures(dynamic: Tree, hasBackups: boolean): string[] {
       'Scheduled and verified backups, also in your present stanza: docs/guide/backups.md',
     setting('pgbouncer') === undefined &&
       `PgBouncer, which holds queries during a switchover: ${edit('tenure.pgbouncer=true')}`,
+    Object.keys(READ_SETTINGS).every((key) => setting(key) === undefined) &&
+      `Reads that use all current standbys, or else the primary: ${edit(...Object.entries(READ_SETTINGS).map(([key, value]) => `tenure.${key}=${value}`))}`,
     setting('client_networks') === undefined &&
       "Clients on Tenure's own ports, which follow a failover at once: set tenure.client_networks, as in docs/guide/connecting.md",
   ].filter((line) => line !== false);

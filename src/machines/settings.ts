@@ -68,6 +68,9 @@ const settingsSchema = z.object({
   /** The machine on which `init` ran. */
   first: z.boolean(),
   witness: z.boolean(),
+  /** The options of `join` with which main.yml begins. `delay` is a value of recovery_min_apply_delay. */
+  read_only: z.boolean().optional(),
+  delay: z.string().optional(),
   zone: z.string().optional(),
   memory_bytes: z.number().positive(),
   bin_dir: z.string().optional(),

@@ -1,5 +1,6 @@
 /** The cluster's state and the list of its problems. Pure. */
 
+import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
 import type {
   ClusterState,
@@ -197,7 +198,9 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   const streams = report?.server?.streaming || replication.upstream !== null;
   // Without a primary, that is the problem to report.
   if (!streams && !key?.tags.nostream && primaryOf(collected) !== undefined)
-    yield ['failover.not-streaming', `${name}: the standby is not streaming`];
+    yield key && waitsForDelay(key)
+      ? ['note', `${name} streams again once it has replayed its delayed WAL`]
+      : ['failover.not-streaming', `${name}: the standby is not streaming`];
   const commitsWait = isSynchronous(member) ? whyCommitsWait(collected, member) : null;
   if (commitsWait !== null) yield ['failover.commits-wait', `${name}: ${commitsWait}`];
   if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];

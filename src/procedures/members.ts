@@ -1,5 +1,6 @@
 /** Observes the members for a maintenance procedure, and judges whether one is healthy and caught up. */
 
+import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { whyLeftEmpty } from '../core/model/in-progress.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { isHeldBack } from '../core/model/replay-obstacle.ts';
@@ -73,6 +74,7 @@ export function whyUnready(cluster: LiveCluster, name: string): string | null {
   if (role !== 'replica') return `the role of ${name} is "${role}"`;
   // It follows the archive, which is always behind.
   if (member.tags.nostream) return null;
+  if (waitsForDelay(member)) return null;
   return isStreaming(cluster, member) ? whyBehind(cluster, member) : `${name} is not streaming`;
 }
 

@@ -60,6 +60,7 @@ it.each([
   ['has the tag nobackup', { tags: { nobackup: true } }],
   ['is drained', { tags: { drained: true, nobackup: true } }],
   ['is not streaming', { replication_state: 'in archive recovery' }],
+  ['has delayed its replay', { tenure: { version: '1', replay: 'delayed' } }],
   ['is on another timeline', { timeline: 1 }],
   ['has an unknown lag', { replay_lsn: undefined }],
   ['lags by 512 MB', { replay_lsn: 2 ** 29 }],

@@ -48,6 +48,8 @@ export interface JoinOptions extends SetupOptions {
   readonly token?: string;
   readonly tokenFile?: string;
   readonly witness?: boolean;
+  readonly readOnly?: boolean;
+  readonly delay?: string;
   readonly adopt?: boolean;
 }
 
@@ -138,6 +140,13 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
     .option('--token <token>', 'the join token')
     .addOption(new Option('--token-file <file>', 'a file that holds it').conflicts('token'))
     .option('--witness', 'run only etcd, as the third machine beside two database machines')
+    .addOption(
+      new Option(
+        '--read-only',
+        "add a standby for reports, which never leads, confirms commits or gets the applications' reads",
+      ).conflicts(['witness', 'adopt']),
+    )
+    .option('--delay <duration>', 'with --read-only: replay each commit this much later')
     .addOption(
       new Option(
         '--adopt',

@@ -4,10 +4,13 @@ import { hostname, networkInterfaces, totalmem } from 'node:os';
 import { invalid } from '../../base/errors.ts';
 import { parseBytes, parseDuration } from '../../config/schema/values.ts';
 import type { Settings } from '../../machines/settings.ts';
-import type { SetupOptions } from './arguments.ts';
+import type { JoinOptions, SetupOptions } from './arguments.ts';
 
 const MIN_MEMORY = 128 * 1024 * 1024;
 const MAX_DURATION_MS = 3650 * 86_400_000;
+const MIN_DELAY_MS = 2000;
+/** PostgreSQL keeps recovery_min_apply_delay as milliseconds in 32 bits. */
+const MAX_DELAY_MS = 24 * 86_400_000;
 
 export function nameFrom(option: string, text: string): string {
   // Only an adopted cluster has other names, which a machine of an earlier release could not read.
@@ -47,7 +50,7 @@ export function onlyAddress(): string {
 export function identityFrom(
   options: SetupOptions,
   defaultAddress: () => string,
-): Pick<Settings, 'name' | 'address' | 'zone' | 'memory_bytes'> {
+): Pick<Settings, 'name' | 'address' | 'zone' | 'memory_bytes' | 'read_only' | 'delay'> {
   const { memory, zone } = options;
   const available = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   const bytes = memory === undefined ? available : (parseBytes(memory) ?? 0);
@@ -60,5 +63,18 @@ export function identityFrom(
     address: addressFrom(options.address ?? defaultAddress()),
     zone,
     memory_bytes: bytes,
+    ...readOnlyFrom(options),
   };
+}
+
+export function readOnlyFrom({
+  readOnly,
+  delay,
+}: JoinOptions): Pick<Settings, 'read_only' | 'delay'> {
+  if (delay === undefined) return { read_only: readOnly };
+  if (!readOnly) throw new Error('--delay needs --read-only');
+  const ms = parseDuration(delay) ?? 0;
+  if (ms < MIN_DELAY_MS || ms > MAX_DELAY_MS)
+    throw invalid('--delay', delay, 'a duration from 2s to 24d, such as 30min or 2h');
+  return { read_only: true, delay: `${Math.round(ms / 1000)}s` };
 }

@@ -5,9 +5,10 @@ import { fixedIn, hasBehavior } from '../../base/program-versions.ts';
 import { sudo } from '../../base/system-commands.ts';
 import { RESTRICT_CLIENTS } from '../../config/access.ts';
 import { loadClientFile } from '../../config/client.ts';
+import { waitsForDelay } from '../../core/model/delayed-standby.ts';
 import { type Cluster, type Snapshot, withCluster } from '../../machines/cluster.ts';
 import { nextEtcdChange } from '../../machines/etcd/membership.ts';
-import { httpsUrl, type Layout, localAddress } from '../../machines/layout.ts';
+import { hostPort, httpsUrl, type Layout, localAddress } from '../../machines/layout.ts';
 import { isStandby, remoteSql, type Sql } from '../../machines/postgres/sql.ts';
 import { statusOf } from '../../machines/protocol.ts';
 import { findProgram, output } from '../../machines/system/programs.ts';
@@ -65,7 +66,7 @@ export const postgresRuns: Condition = async ({ machine: { name, layout } }, { v
   if (member?.state === 'running' && live.state === 'running') {
     if (view.leader?.name === name)
       return view.config.kind === 'valid' ? null : '/config is not set';
-    if (member.replicationState === 'streaming') return null;
+    if (member.replicationState === 'streaming' || waitsForDelay(member)) return null;
   }
   const { job, why } = live.tenure ?? {};
   // The daemon ends a job that makes no progress.
@@ -175,12 +176,15 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   const { name, scope, address, witness, layout, ports, cluster: settings } = cluster.machine;
   const snapshot = await cluster.read();
   const leads = snapshot.view.leader?.name === name;
-  const role = witness ? 'a witness' : leads ? 'the primary' : 'a streaming standby';
+  const standby = cluster.machine.read_only ? 'a read-only standby' : 'a streaming standby';
+  const role = witness ? 'a witness' : leads ? 'the primary' : standby;
   terminal.say(`\n${name} is ${role} of cluster ${scope}.\n${etcdSummary(snapshot)}`);
   if (snapshot.registry.adoption?.phase === 'joining')
     terminal.say(`If all members have joined, run on one of them: ${sudo('tenurectl adopt')}`);
   if (witness) return;
   terminal.say(`\n${connectionSummary(cluster.machine, snapshot)}`);
+  if (cluster.machine.read_only)
+    terminal.say(`  Reports:    ${hostPort(address, ports.postgres)}  (this standby only)`);
   terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
   terminal.say(`  Passwords:  ${layout.passwords}`);
   terminal.say(`  Alerts:     ${sudo('tenurectl secret set notify-webhook')}  (asks for the URL)`);

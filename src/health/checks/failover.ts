@@ -300,7 +300,9 @@ function* checkMember(
     name !== leader &&
     state !== 'streaming' &&
     !replication?.upstream &&
-    !parseTags(tags).nostream
+    !parseTags(tags).nostream &&
+    // The status has this fault too, unless the standby only waits for its delay.
+    !(parseTags(tags).nofailover && decisions[0]?.rule === 'follow.replaying')
   )
     yield {
       id: 'failover.not-streaming',

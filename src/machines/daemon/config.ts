@@ -24,6 +24,15 @@ const NEW_PARAMETERS = {
 
 export const FAST_FAILOVER = { takeover_after: '1s', standby_timeout: '2s', hang_timeout: '10s' };
 
+/** How a new cluster routes the reads. */
+export const READ_SETTINGS = {
+  spread_reads: true,
+  reads_on_primary: true,
+  maximum_lag_on_reads: '30s',
+};
+
+const READ_ONLY_TAGS = { nofailover: true, nosync: true, noloadbalance: true };
+
 /** The dynamic settings of a new cluster that decide on failovers. */
 export const INITIAL_SETTINGS = {
   ttl: 30,
@@ -132,6 +141,7 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
       tenure: {
         ...INITIAL_SETTINGS.tenure,
         ...(adopted === undefined && { keep_logical_slots: true }),
+        ...READ_SETTINGS,
         pgbouncer: machine.cluster.pgbouncer,
         pools: { mode: 'transaction' },
         ...initialAccess(machine),
@@ -203,6 +213,7 @@ function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Ado
       ssl_cert_file: layout.serverCert,
       ssl_key_file: layout.serverCert,
     },
+    ...(machine.delay && { recovery_conf: { recovery_min_apply_delay: machine.delay } }),
     basebackup: [{ checkpoint: 'fast' }],
   };
 }
@@ -214,6 +225,10 @@ export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: A
 export function tenureTree(machine: Machine, passwords: Passwords, adopted?: Adopted) {
   const { address, cluster, layout, ports } = machine;
   const { backup_repository: repository } = cluster;
+  const tags = {
+    ...(machine.zone && { zone: machine.zone }),
+    ...(machine.read_only && READ_ONLY_TAGS),
+  };
   return {
     scope: machine.scope,
     namespace: namespaceOf(machine),
@@ -230,7 +245,7 @@ export function tenureTree(machine: Machine, passwords: Passwords, adopted?: Ado
     etcd3: machine.etcd3,
     bootstrap: machine.first ? bootstrapSection(machine, passwords, adopted) : undefined,
     postgresql: postgresqlSection(machine, passwords, adopted),
-    tags: machine.zone === undefined ? undefined : { zone: machine.zone },
+    tags: Object.keys(tags).length === 0 ? undefined : tags,
     tenure: {
       guard: 'required',
       secrets_dir: layout.secrets,

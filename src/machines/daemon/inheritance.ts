@@ -158,7 +158,10 @@ export async function withInheritance(layout: Layout, text: string): Promise<str
   const document = parseDocument(text, { version: '1.1' });
   // It comes from the options of an earlier release's init, and the cluster may have changed it since.
   document.deleteIn(['tenure', 'backup']);
-  for (const [key, value] of Object.entries(values))
+  // An adopted cluster's members often all have `nofailover: false`, which would undo `join --read-only`.
+  const keepsTags = document.hasIn(['tags', 'nofailover']);
+  const wanted = Object.entries(values).filter(([key]) => !(keepsTags && key.startsWith('tags.')));
+  for (const [key, value] of wanted)
     if (value === null) document.deleteIn(pathOf(key));
     else setKey(document, pathOf(key), value);
   return document.toString({ lineWidth: 0, directives: false });

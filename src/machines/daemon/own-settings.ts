@@ -36,6 +36,8 @@ const MACHINE_KEYS = [
   /^restapi\.(listen|connect_address|certfile|keyfile|cafile|\w*authentication)\b/,
   /^postgresql\.(listen|connect_address|\w+_dir|custom_conf|pgpass|authentication)\b/,
   /^postgresql\.parameters\.(ssl|ssl_cert_file|ssl_key_file|unix_socket_directories)$/,
+  // In /config it would delay every standby.
+  /^postgresql\.recovery_conf\.recovery_min_apply_delay$/,
   /^tenure\.(poolers|pooler_password|\w+_dir|default_parameters|read_only_api)\b/,
 ];
 const GENERATED: Tree = {

@@ -174,7 +174,7 @@ it("keeps the operator's certificate, with its host name and its verification", 
 const OWN_TLS = { ssl: 'on', ssl_cert_file: '/own/a.crt', ssl_key_file: '/own/a.key' };
 
 /** The main.yml of a machine that joins later, as its daemon reads it. */
-async function joined(survey: Survey, others: readonly Tree[] = []) {
+async function joined(survey: Survey, others: readonly Tree[] = [], options: object = {}) {
   const root = await mkdtemp(join(tmpdir(), 'adoption-'));
   onTestFinished(() => rm(root, { recursive: true }));
   const layout = layoutOf(root);
@@ -188,10 +188,16 @@ async function joined(survey: Survey, others: readonly Tree[] = []) {
   );
   const text = await withInheritance(
     layout,
-    tenureConfig({ ...first, address: '10.0.0.4' }, newPasswords()),
+    tenureConfig({ ...first, address: '10.0.0.4', ...options }, newPasswords()),
   );
   return { warnings, config: loadConfig(undefined, { TENURE_CONFIGURATION: text }).config };
 }
+
+it("does not give a read-only member the others' tags", async () => {
+  const others = [1, 2].map(() => ({ 'tags.nofailover': false, 'tags.nosync': false }));
+  const { config } = await joined(surveyOf({}), others, { read_only: true });
+  expect(config.tags).toMatchObject({ nofailover: true, nosync: true, noloadbalance: true });
+});
 
 it('lets a new machine listen, log and fence as the others do, with their certificate and superuser', async () => {
   const sections = {

@@ -1,10 +1,12 @@
 /** The steps of a confirmed recovery. Each can be repeated, and only `promote` lets a member be elected. */
+
 import { join } from 'node:path';
 import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { createEmpty, exists, fileMode, writeAtomically } from '../../../base/files.ts';
 import { writeJson } from '../../../base/json-file.ts';
 import { logCommand } from '../../../base/system-commands.ts';
+import { waitsForDelay } from '../../../core/model/delayed-standby.ts';
 import { formatLsn, parseLsn } from '../../../core/model/lsn.ts';
 import { NAMESPACE } from '../../../machines/cluster.ts';
 import { rotationOfRoles, setRolePasswords } from '../../../machines/postgres/role-passwords.ts';
@@ -210,7 +212,8 @@ const survivorsFollow =
       const member = view.members.find((one) => one.name === name);
       const lost = `if it is lost, run tenurectl member remove ${name}`;
       if (member?.state === 'creating replica') return { busy: `${name} is being cloned` };
-      if (!witness && member?.replicationState !== 'streaming' && !member?.tags.nostream)
+      const needNotStream = witness || (member && (member.tags.nostream || waitsForDelay(member)));
+      if (!needNotStream && member?.replicationState !== 'streaming')
         return `${name} does not stream yet; check that tenure@main runs there or, ${lost}`;
       if (voters.length < 3 && !members.some((one) => one.address === address && one.name !== ''))
         return `${name} has no etcd member yet; check that tenure-etcd runs there or, ${lost}`;

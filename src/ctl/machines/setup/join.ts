@@ -46,7 +46,7 @@ import {
 import type { Survey } from '../adopt/survey.ts';
 import { findFormer, survey } from '../adopt/survey.ts';
 import type { JoinOptions } from '../arguments.ts';
-import { identityFrom } from '../option-values.ts';
+import { identityFrom, readOnlyFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
 import { warnOfRepository } from './backups/checks.ts';
 import {
@@ -147,6 +147,8 @@ async function resume(machine: Machine, token: Token, options: JoinOptions) {
     '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
     '--zone': [options.zone, machine.zone],
     '--witness': [options.witness === true, machine.witness],
+    '--read-only': [options.readOnly, machine.read_only],
+    '--delay': [readOnlyFrom(options).delay, machine.delay],
   });
   return { machine, steps: [] };
 }
