@@ -47,11 +47,19 @@ In return, ${cost}a primary that is unreachable for a second is replaced. To tur
   ${TAKEOVER}${checksNote(dynamic)}`;
 }
 
-/** What any cluster can turn on. An operator who has set a key to false is not asked again. */
-export function unusedDefaults(dynamic: Tree): string[] {
-  return dynamic.failsafe_mode === undefined
-    ? [`A primary that outlasts an outage of etcd: ${edit('failsafe_mode=true')}`]
-    : [];
+/**
+ * An operator who has set a key to false is not asked again.
+ * @param hasMachines `init` and `join` have set it up, so it has Tenure's HAProxy
+ */
+export function unusedDefaults(dynamic: Tree, hasMachines: boolean): string[] {
+  const setting = (key: string): unknown => valueAt(dynamic, ['tenure', key]);
+  return [
+    dynamic.failsafe_mode === undefined &&
+      `A primary that outlasts an outage of etcd: ${edit('failsafe_mode=true')}`,
+    hasMachines &&
+      Object.keys(READ_SETTINGS).every((key) => setting(key) === undefined) &&
+      `Reads that use all current standbys, or else the primary: ${edit(...Object.entries(READ_SETTINGS).map(([key, value]) => `tenure.${key}=${value}`))}`,
+  ].filter((line) => line !== false);
 }
 
 /** @param hasBackups from the file or from `/config` */
@@ -63,8 +71,6 @@ export function unusedFeatures(dynamic: Tree, hasBackups: boolean): string[] {
       'Scheduled and verified backups, also in your present stanza: docs/guide/backups.md',
     setting('pgbouncer') === undefined &&
       `PgBouncer, which holds queries during a switchover: ${edit('tenure.pgbouncer=true')}`,
-    Object.keys(READ_SETTINGS).every((key) => setting(key) === undefined) &&
-      `Reads that use all current standbys, or else the primary: ${edit(...Object.entries(READ_SETTINGS).map(([key, value]) => `tenure.${key}=${value}`))}`,
     setting('client_networks') === undefined &&
       "Clients on Tenure's own ports, which follow a failover at once: set tenure.client_networks, as in docs/guide/connecting.md",
   ].filter((line) => line !== false);

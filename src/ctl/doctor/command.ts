@@ -33,7 +33,7 @@ async function offers({ store }: Session, { backups, errors }: DoctorReport): Pr
   const { adoption, config } = view;
   const lines = [
     ...(adoption === undefined ? [] : unusedFeatures(config.values, backups !== undefined)),
-    ...unusedDefaults(config.values),
+    ...unusedDefaults(config.values, view.machineAddresses !== undefined),
   ];
   if (adoption === 'open')
     lines.push(

@@ -255,9 +255,7 @@ function addConnection(program: Command, run: Run): void {
     .option('-U, --user <name>', 'the role (default: the superuser)')
     .option('--dbname <name>', 'the database', 'postgres')
     .option('--replicas', 'connect to a replica')
-    .addOption(
-      new Option('--pgbouncer', 'connect through PgBouncer').conflicts(['replicas', 'direct']),
-    )
+    .addOption(new Option('--pgbouncer', 'connect through PgBouncer').conflicts('direct'))
     .option('--direct', "bypass the proxies, so that pg_hba sees the client's address")
     .option('--long-statements', 'for migrations, reports and bulk loads: no limit on a statement')
     .option(

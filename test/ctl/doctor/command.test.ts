@@ -75,8 +75,8 @@ it('reports a dead member once, and what passed on the others', () => {
 });
 
 it('offers failsafe_mode, unless the operator has chosen', () => {
-  expect(unusedDefaults({ ttl: 30 }).join()).toContain('edit-config -s failsafe_mode=true');
+  expect(unusedDefaults({ ttl: 30 }, false).join()).toContain('edit-config -s failsafe_mode=true');
   for (const failsafe_mode of [true, false])
-    expect(unusedDefaults({ failsafe_mode }).join()).not.toContain('failsafe_mode');
-  expect(unusedDefaults(INITIAL_SETTINGS).join()).not.toContain('failsafe_mode');
+    expect(unusedDefaults({ failsafe_mode }, false).join()).not.toContain('failsafe_mode');
+  expect(unusedDefaults(INITIAL_SETTINGS, false).join()).not.toContain('failsafe_mode');
 });

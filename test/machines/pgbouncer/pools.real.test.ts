@@ -153,6 +153,10 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
         await expect
           .poll(() => ask(one, `${name}_replicas`), SOON)
           .toEqual([{ name, standby: true }]);
+    const options = ['--driver', 'libpq', '--dbname', 'shop', '--pgbouncer', '--replicas'];
+    expect((await db1.run('connection', ...options)).text).toContain(
+      `:${PORTS.pgbouncer}/shop_replicas?`,
+    );
   });
 
   it('warns of pools that overbook the server, as those of an earlier release', async () => {

@@ -53,7 +53,7 @@ function overview({ layout, cluster, ports }: Machine, snapshot: Snapshot, targe
   const notes = [
     target.longStatements ? '' : `${ANSWER_LIMIT_NOTE}\n`,
     target.port === ports.pgbouncer
-      ? `For LISTEN, session locks, temporary tables and migrations, leave out --pgbouncer: port ${ports.primary} keeps each session.\n`
+      ? `For LISTEN, session locks, temporary tables and migrations, leave out --pgbouncer.\n`
       : '',
   ];
   return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : layout.caCert}, and the password: in PGPASSWORD, or for JDBC in the property password.

@@ -38,13 +38,13 @@ function libpqParameters(target: Target): string {
 }
 
 export function libpq(target: Target): string {
-  const { user, hosts, port, database } = target;
+  const { user, hosts, port, route: database = target.database } = target;
   return `postgresql://${escaped(user)}@${hostList(hosts, port)}/${escaped(database)}?${libpqParameters(target)}`;
 }
 
 /** SQLAlchemy takes several hosts only as parameters, with a port for each. Before version 2.1 it does not decode the path. */
 function sqlalchemy(target: Target): string {
-  const { user, hosts, port, database } = target;
+  const { user, hosts, port, route: database = target.database } = target;
   const path = escaped(database) === database ? `${database}?` : `?dbname=${escaped(database)}&`;
   const servers = `host=${hosts.join(',')}&port=${hosts.map(() => port).join(',')}`;
   return `postgresql+psycopg2://${escaped(user)}@/${path}${servers}&${libpqParameters(target)}`;
@@ -52,7 +52,15 @@ function sqlalchemy(target: Target): string {
 
 /** The driver tries only the first address of a name, and compares an IPv6 address with the certificate's as text. */
 function jdbc(target: Target): string {
-  const { user, hosts, fallback, port, database, direct, replicas } = target;
+  const {
+    user,
+    hosts,
+    fallback,
+    port,
+    route: database = target.database,
+    direct,
+    replicas,
+  } = target;
   const all = [...new Set([...hosts, ...fallback])].map((host) =>
     isIPv6(host) ? ipv6Groups(host).join(':') : host,
   );
@@ -96,7 +104,7 @@ ${NODE_STREAM}
 export const pool = new pg.Pool({
   host: ${quoted(target.single)},
   port: ${target.port},
-${nodeLogin(target)}
+${nodeLogin({ ...target, database: target.route ?? target.database })}
   connectionTimeoutMillis: 10000,
   keepAlive: true,
   keepAliveInitialDelayMillis: 10000,

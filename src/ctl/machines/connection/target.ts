@@ -1,8 +1,12 @@
 /** Chooses the hosts and the port that an application connects to. Pure. */
 import { invalid } from '../../../base/errors.ts';
+import { isObject, valueAt } from '../../../base/objects.ts';
 import { accessListOf } from '../../../config/access.ts';
+import { isPoolName } from '../../../config/schema/pools.ts';
+import { isDrained } from '../../../core/model/drain.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
 import type { Machine } from '../../../machines/settings.ts';
+import { READ_SUFFIX } from '../../../protocol/poolers.ts';
 import type { ConnectionOptions } from '../arguments.ts';
 import { listFrom } from '../setup/access-options.ts';
 
@@ -22,6 +26,8 @@ export interface Target {
   readonly servers: { readonly hosts: readonly string[]; readonly port: number };
   readonly user: string;
   readonly database: string;
+  /** The name of the database at `port`, if that is another. */
+  readonly route?: string;
   readonly caFile: string;
 }
 
@@ -32,13 +38,37 @@ function textFrom(option: string, text: string): string {
 
 const isWildcard = (name: string): boolean => name.startsWith('*');
 
+/** PgBouncer's name for a database on the replicas. */
+function readRoute({ config }: Snapshot['view'], database: string): string {
+  const pools = config.kind === 'valid' ? valueAt(config.values, ['tenure', 'pools']) : undefined;
+  if (!isObject(pools) || Object.keys(pools).length === 0)
+    throw new Error(
+      'PgBouncer has no route for reads; run tenurectl edit-config -s tenure.pools.mode=transaction',
+    );
+  const route = database + READ_SUFFIX;
+  if (isPoolName(database) && isPoolName(route)) return route;
+  throw invalid(
+    '--dbname',
+    database,
+    'with --pgbouncer --replicas, a short name of letters, digits and _ . -',
+  );
+}
+
+/** A standby for reports may be hours behind. A drain sets the same tags, but ends. */
+const isForReports = (view: Snapshot['view'], machine: string): boolean =>
+  !isDrained(view, machine) &&
+  view.members.some(({ name, tags }) => name === machine && tags.nofailover && tags.noloadbalance);
+
 export function targetOf(
   { address, cluster, layout, ports }: Machine,
   { registry, view }: Pick<Snapshot, 'registry' | 'view'>,
   options: ConnectionOptions,
 ): Target {
   const { direct = false, replicas = false, pgbouncer = false } = options;
-  const addresses = registry.machines.flatMap((one) => (one.witness ? [] : one.address));
+  const machines = registry.machines.filter(({ witness }) => !witness);
+  const servers = machines.flatMap((one) => (isForReports(view, one.name) ? [] : one.address));
+  const addresses = direct ? servers : machines.map((one) => one.address);
+  const database = textFrom('--dbname', options.dbname ?? 'postgres');
   const given = listFrom('--host', 'dns_names', options.host);
   if (given?.some(isWildcard)) throw invalid('--host', given.join(), 'names without *');
   // A name may lead to one machine only, which on the direct route need not have the wanted role.
@@ -61,9 +91,10 @@ export function targetOf(
     direct,
     replicas,
     longStatements: options.longStatements === true,
-    servers: { hosts: direct ? hosts : addresses, port: ports.postgres },
+    servers: { hosts: direct ? hosts : servers, port: ports.postgres },
     user: textFrom('--user', options.user ?? cluster.roles.superuser),
-    database: textFrom('--dbname', options.dbname ?? 'postgres'),
+    database,
+    ...(pgbouncer && replicas && { route: readRoute(view, database) }),
     caFile: textFrom('--ca-file', options.caFile ?? caFile),
   };
 }
