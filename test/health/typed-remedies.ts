@@ -5,8 +5,8 @@ const ids = (text: string): string[] => text.trim().split(/\s+/);
 /** By the file that causes the finding, runs the printed commands as they stand, and sees it clear. */
 export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/backup/unusable.real.test.ts': ids(`
-    backup.failed backup.none-usable backup.overdue backup.repository-mismatch backup.verification-failed
-    backup.verification-overdue backup.wal-gap failover.restore-open`),
+    backup.damaged backup.failed backup.none-usable backup.overdue backup.repository-mismatch
+    backup.verification-failed backup.verification-overdue backup.wal-gap failover.restore-open`),
   'test/ctl/doctor/archive-gap.real.test.ts': ids('archive.gap'),
   'test/ctl/doctor/doctor.real.test.ts': ids(`
     api.no-password api.sample-password certificates.expired certificates.expiring collation.version-mismatch
@@ -44,7 +44,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 
 /** A command repairs the finding, but no test types it yet. Do not add to this list. */
 export const NOT_TYPED: readonly string[] = ids(`
-  backup.damaged etcd.members-differ etcd.voters slots.not-synchronized`);
+  etcd.members-differ etcd.voters slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`
