@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { FINDING_IDS } from '../../src/health/checks/index.ts';
-import { ADVICE, NOT_TYPED, TYPED } from './typed-remedies.ts';
+import { ADVICE, TYPED } from './typed-remedies.ts';
 
 it('has a test that types the remedy of each new finding, unless that is only advice', () => {
-  expect([...Object.values(TYPED).flat(), ...NOT_TYPED, ...ADVICE].sort()).toEqual(FINDING_IDS);
+  expect([...Object.values(TYPED).flat(), ...ADVICE].sort()).toEqual(FINDING_IDS);
 });
 
 it.each(Object.entries(TYPED))('finds the remedies in %s', (file, ids) => {

@@ -20,6 +20,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     'failover.logins-fail rewind.inaccessible-files',
   ),
   'test/e2e/cluster/causes.real.test.ts': ids('failover.wal-gone'),
+  'test/e2e/cluster/failover-slots.real.test.ts': ids('slots.not-synchronized'),
   'test/e2e/cluster/logical-slots.real.test.ts': ids('slots.consumer-ahead'),
   'test/e2e/cluster/slot-consumers.real.test.ts': ids('slots.logical-unusable'),
   'test/e2e/containers/journey/monitoring.ts': ids('services.stopped'),
@@ -33,6 +34,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     certificates.not-yet-valid certificates.rejected certificates.rotation-unfinished certificates.two-authorities
     etcd.voter-down failover.member-down hba.session-excluded notifications.failing services.haproxy-rules
     services.outdated settings.not-shared`),
+  'test/machines/etcd/etcd-replacement.real.test.ts': ids('etcd.members-differ etcd.voters'),
   'test/machines/change-capture.real.test.ts': ids('slots.unprotected'),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
@@ -41,10 +43,6 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     connections.near-limit disk.space failover.paused slots.lost wraparound.multixact wraparound.xid`),
   'test/machines/pgbouncer/pools.real.test.ts': ids('poolers.overbooked'),
 };
-
-/** A command repairs the finding, but no test types it yet. Do not add to this list. */
-export const NOT_TYPED: readonly string[] = ids(`
-  etcd.members-differ etcd.voters slots.not-synchronized`);
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`
