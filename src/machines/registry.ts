@@ -28,6 +28,8 @@ const entrySchema = z.looseObject({
   sources: z.array(z.string()).optional(),
   /** Its etcd member did not start. It gets no other until `join` runs again. */
   etcdFailed: z.boolean().optional(),
+  /** It joined with `--read-only`. While its daemon runs, the member's tags decide. */
+  readOnly: z.boolean().optional(),
   rotation: progressSchema.optional(),
 });
 
@@ -145,12 +147,15 @@ export function withoutMachine(registry: Registry, { name, address, request }: E
   };
 }
 
-export function withEtcdFailed(registry: Registry, address: string, failed: boolean): Registry {
+export function withFields(registry: Registry, address: string, fields: Partial<Entry>): Registry {
   const machines = registry.machines.map((one) =>
-    one.address === address ? { ...one, etcdFailed: failed || undefined } : one,
+    one.address === address ? { ...one, ...fields } : one,
   );
   return { ...registry, machines };
 }
+
+export const withEtcdFailed = (registry: Registry, address: string, failed: boolean): Registry =>
+  withFields(registry, address, { etcdFailed: failed || undefined });
 
 /** The names or addresses of removed machines that no present machine has taken over. */
 export function vacated({ machines, removed }: Registry, field: 'name' | 'address'): string[] {

@@ -77,7 +77,14 @@ export type LeaveOptions = ProcedureFlags & { readonly local?: boolean };
 export type MigrateOptions = RootOption & ProcedureOptions & { readonly unify?: readonly string[] };
 export type ListingOptions = RootOption & { readonly format: Format };
 
-export const DRIVERS = ['libpq', 'sqlalchemy', 'jdbc', 'node-postgres', 'tenure-client'] as const;
+export const DRIVERS = [
+  'libpq',
+  'sqlalchemy',
+  'rails',
+  'jdbc',
+  'node-postgres',
+  'tenure-client',
+] as const;
 export type Driver = (typeof DRIVERS)[number];
 
 export interface ConnectionOptions extends RootOption {

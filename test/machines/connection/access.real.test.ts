@@ -242,7 +242,8 @@ describe('with the first machine off', { timeout: 600_000 }, () => {
       await set(db2, `tenure.dns_names=[${NAME}]`);
       await expectPorts(CLOUD, db2, ADMITTED, NAME);
       const dns = { name: NAME, addresses: [db1.address, db3.address, db2.address] };
-      for (const driver of DRIVERS)
+      // Redmine uses the settings for Rails, in applications.container.test.ts.
+      for (const driver of DRIVERS.filter((one) => one !== 'rails'))
         await annotate(`with a DNS name, ${await timeOf(driver, [], { dns })}`);
       await timeOf('jdbc', ['--host', NAME], { dns: { ...dns, addresses: [db2.address] } });
     },

@@ -113,6 +113,9 @@ describe('the reads of four machines', { timeout: 400_000 }, () => {
     expect(await reports.values('SELECT status FROM pg_stat_wal_receiver')).toEqual([]);
     // All of etcd's members run on this host.
     succeeded(await db1.ctl('drain', 'reports', '--skip-etcd-check', ...limits));
+    const direct = succeeded(await db1.run('connection', '--direct', '--driver', 'libpq'));
+    expect(direct).toContain(`${db2.address}:`);
+    expect(direct).not.toContain(`${reports.address}:`);
     succeeded(await db1.ctl('undrain', 'reports', ...limits));
     const findings = async () =>
       (await db1.doctor()).findings.filter(

@@ -44,7 +44,7 @@ export async function printConnection(
   for (const warning of (await Promise.all(checks)).flat()) terminal.warn(warning);
 }
 
-function overview({ layout, cluster, ports }: Machine, snapshot: Snapshot, target: Target): string {
+function overview({ layout, cluster }: Machine, snapshot: Snapshot, target: Target): string {
   const sections = DRIVERS.map((driver) => {
     const { title, text } = DRIVER_SETTINGS[driver];
     const body = target.direct && driver === 'node-postgres' ? NO_DIRECT_ROUTE : text(target);
@@ -52,7 +52,7 @@ function overview({ layout, cluster, ports }: Machine, snapshot: Snapshot, targe
   });
   const notes = [
     target.longStatements ? '' : `${ANSWER_LIMIT_NOTE}\n`,
-    target.port === ports.pgbouncer
+    target.pooled
       ? `For LISTEN, session locks, temporary tables and migrations, leave out --pgbouncer.\n`
       : '',
   ];

@@ -1,5 +1,6 @@
-/** The connection settings in each driver's own syntax. Each passes over a machine that is off within 3 s. Pure. */
+/** The connection settings in each driver's own syntax. Each passes over a machine that is off. Pure. */
 import { isIPv6 } from 'node:net';
+import { stringify } from 'yaml';
 import { ipv6Groups } from '../../../base/net/networks.ts';
 import { hostPort } from '../../../machines/layout.ts';
 import type { Driver } from '../arguments.ts';
@@ -31,10 +32,10 @@ export const ANSWER_LIMIT_NOTE = `JDBC gives up on a statement after ${ANSWER_SE
 For migrations, reports and bulk loads, print the settings with --long-statements.`;
 
 /** The timeout is for each address, and before version 17 at least 2 s. */
-function libpqParameters(target: Target): string {
+function libpqParameters(target: Target, timeout = '&connect_timeout=2'): string {
   const role = `&target_session_attrs=${target.replicas ? 'prefer-standby' : 'read-write'}`;
   const lost = target.longStatements ? LOST_IN_LONG_WORK : LOST_SERVER;
-  return `${tlsParameters(target)}&connect_timeout=2&${lost}${target.direct ? role : ''}`;
+  return `${tlsParameters(target)}${timeout}&${lost}${target.direct ? role : ''}`;
 }
 
 export function libpq(target: Target): string {
@@ -48,6 +49,28 @@ function sqlalchemy(target: Target): string {
   const path = escaped(database) === database ? `${database}?` : `?dbname=${escaped(database)}&`;
   const servers = `host=${hosts.join(',')}&port=${hosts.map(() => port).join(',')}`;
   return `postgresql+psycopg2://${escaped(user)}@/${path}${servers}&${libpqParameters(target)}`;
+}
+
+/**
+ * Rails cannot read a URL with several hosts. Its driver, before version 1.6, gives up at `connect_timeout` instead of
+ * trying the next host, so tcp_user_timeout ends that wait. Rails frees a prepared statement by `DEALLOCATE`, which
+ * PgBouncer does not translate.
+ */
+function rails(target: Target): string {
+  const { user, hosts, port, route: database = target.database } = target;
+  const production = {
+    adapter: 'postgresql',
+    host: hosts.join(','),
+    port,
+    database,
+    username: user,
+    ...Object.fromEntries(new URLSearchParams(libpqParameters(target, ''))),
+    ...(target.pooled && { prepared_statements: false }),
+  };
+  // Ruby reads YAML 1.1, and runs the file as a template first.
+  return stringify({ production }, { version: '1.1', lineWidth: 0 })
+    .replaceAll('<%', '<%%')
+    .trimEnd();
 }
 
 /** The driver tries only the first address of a name, and compares an IPv6 address with the certificate's as text. */
@@ -132,6 +155,7 @@ export const DRIVER_SETTINGS: Readonly<
 > = {
   libpq: { title: 'libpq (psql, psycopg)', text: libpq },
   sqlalchemy: { title: 'SQLAlchemy', text: sqlalchemy },
+  rails: { title: 'Rails (database.yml)', text: rails },
   jdbc: { title: 'JDBC', text: jdbc },
   'node-postgres': { title: 'node-postgres', text: nodePostgres },
   'tenure-client': { title: 'tenure-client', text: tenureClient },

@@ -5,6 +5,7 @@ import { accessListOf } from '../../../config/access.ts';
 import { isPoolName } from '../../../config/schema/pools.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
+import type { Entry } from '../../../machines/registry.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { READ_SUFFIX } from '../../../protocol/poolers.ts';
 import type { ConnectionOptions } from '../arguments.ts';
@@ -20,6 +21,8 @@ export interface Target {
   /** The driver must find the server of the right role itself. */
   readonly direct: boolean;
   readonly replicas: boolean;
+  /** `port` is PgBouncer's. */
+  readonly pooled?: boolean;
   /** No limit may end a healthy statement, even if a lost machine is then noticed late. */
   readonly longStatements?: boolean;
   /** PostgreSQL on each machine, for a driver that needs no proxy. */
@@ -55,9 +58,11 @@ function readRoute({ config }: Snapshot['view'], database: string): string {
 }
 
 /** A standby for reports may be hours behind. A drain sets the same tags, but ends. */
-const isForReports = (view: Snapshot['view'], machine: string): boolean =>
-  !isDrained(view, machine) &&
-  view.members.some(({ name, tags }) => name === machine && tags.nofailover && tags.noloadbalance);
+function isForReports(view: Snapshot['view'], { name, readOnly = false }: Entry): boolean {
+  const tags = view.members.find((one) => one.name === name)?.tags;
+  if (tags === undefined || isDrained(view, name)) return readOnly;
+  return tags.nofailover && tags.noloadbalance;
+}
 
 export function targetOf(
   { address, cluster, layout, ports }: Machine,
@@ -66,7 +71,7 @@ export function targetOf(
 ): Target {
   const { direct = false, replicas = false, pgbouncer = false } = options;
   const machines = registry.machines.filter(({ witness }) => !witness);
-  const servers = machines.flatMap((one) => (isForReports(view, one.name) ? [] : one.address));
+  const servers = machines.flatMap((one) => (isForReports(view, one) ? [] : one.address));
   const addresses = direct ? servers : machines.map((one) => one.address);
   const database = textFrom('--dbname', options.dbname ?? 'postgres');
   const given = listFrom('--host', 'dns_names', options.host);
@@ -90,6 +95,7 @@ export function targetOf(
     port: direct ? ports.postgres : proxyPort,
     direct,
     replicas,
+    pooled: pgbouncer,
     longStatements: options.longStatements === true,
     servers: { hosts: direct ? hosts : servers, port: ports.postgres },
     user: textFrom('--user', options.user ?? cluster.roles.superuser),

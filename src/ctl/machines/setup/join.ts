@@ -22,7 +22,13 @@ import {
   type Offer,
   offerSchema,
 } from '../../../machines/protocol.ts';
-import { parseToken, Refusal, type Token, withEtcdFailed } from '../../../machines/registry.ts';
+import {
+  parseToken,
+  Refusal,
+  type Token,
+  withEtcdFailed,
+  withFields,
+} from '../../../machines/registry.ts';
 import { writeLocalSecrets } from '../../../machines/secrets/files.ts';
 import { registerSources } from '../../../machines/service/source-addresses.ts';
 import {
@@ -126,7 +132,13 @@ export async function join(
         ]),
   ];
   if (!(await runSteps(terminal, all, options.dryRun))) return;
-  await withCluster(host.layout, (cluster) => ready.report(terminal, cluster));
+  await withCluster(host.layout, async (cluster) => {
+    if (machine.read_only)
+      await cluster.update(({ registry }) =>
+        withFields(registry, machine.address, { readOnly: true }),
+      );
+    await ready.report(terminal, cluster);
+  });
   if (host.container) await recordSetup(machine);
   await warnOfRepository(terminal, machine);
 }
