@@ -321,7 +321,14 @@ function* consequences(
     ? 'In strict mode, commits wait for all that time.'
     : 'Commits do not wait for a standby during that time, and no failover is possible.';
   yield `${keeper} keeps the data of PostgreSQL ${former.version} for --rollback, until --finish.`;
+  yield* unfitLeader(facts, keeper);
   if (obstacle !== null) yield `${keeper} is cloned only after --finish, because ${obstacle}.`;
+}
+
+/** A standby for reports keeps the old data only if no other standby can. */
+function* unfitLeader({ members }: Facts, keeper: string): Generator<string> {
+  if (members.some(({ name, tags }) => name === keeper && tags.nofailover))
+    yield `A rollback makes ${keeper} the primary despite its tag nofailover. Switch over once another member is cloned.`;
 }
 
 function* remarks(
@@ -398,6 +405,7 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
       : `Every transaction committed since the upgrade (${switchedAt}) will be lost.`,
     'Unlogged tables will be empty, because a standby has none of their rows.',
     `All members stop, and ${source} becomes the primary on PostgreSQL ${former.version}, with the data that it has kept.`,
+    ...unfitLeader(facts, source),
     `Then ${standbys.join(', ')} will be cloned from it.${isStrict(facts) ? ' In strict mode, commits wait for the first clone.' : ''}`,
     `${keeper} keeps the data of PostgreSQL ${target.version} until --finish.`,
     ...(upgrade.rollback || keeper === last

@@ -156,6 +156,13 @@ describe('after the switch', () => {
     );
   });
 
+  it('says that a rollback promotes a standby that is never elected', async () => {
+    const scene = await switched({}, { n3: { kept: '15' } });
+    await scene.change('members/n3', { tags: { nofailover: true } });
+    expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toContain('makes n3 the primary despite its tag nofailover');
+  });
+
   it('says that no rollback is possible without a keeper', async () => {
     const scene = await switched({ keeper: null });
     expect(await upgrade(scene, '--to', '17')).toBe('ok');
