@@ -114,12 +114,18 @@ export const SLOW_JOBS: readonly Job[] = [
     files: containerTests('tutorial.release'),
     sources: '{deploy/{debian,systemd}/*,src/ctl/machines/migrate-config/*}',
   }),
+  job(2, 'applications', 'containers applications applications', {
+    files: containerTests('applications'),
+    sources: `{src/ctl/machines/connection/*,src/machines/pgbouncer/*,${CONTAINERS}/applications*}`,
+  }),
   job(2, 'hosts', 'containers hosts hosts', {
     files: containerTests('hosts*'),
     sources: '{docs/guide/docker-hosts.md,src/ctl/machines/setup/container/*,deploy/containers/**}',
   }),
   job(2, 'images', 'containers tests --no-tutorial tests', {
-    files: containerTests('*').filter((file) => !/\/(tutorial|hosts|adoption)/.test(file)),
+    files: containerTests('*').filter(
+      (file) => !/\/(tutorial|hosts|adoption|applications)/.test(file),
+    ),
     sources: '{Dockerfile,docker-compose*.yml,deploy/containers/**}',
   }),
   ...['13', '12'].map((debian) =>

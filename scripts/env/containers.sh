@@ -5,6 +5,7 @@
 #   tutorial     only the tests on systemd machines, which need one image and the .deb; ARGS: which files
 #   hosts        the tests of containers that are whole machines; ARGS: which files
 #   adoption     the tests that adopt a running Patroni cluster; ARGS: which files
+#   applications Redmine, a job queue and pg_recvlogical on the tutorial's cluster
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   run IMAGES FILE   a Node.js script beside the containers; ARGS: its options. IMAGES is machine, benchmark, chaos
@@ -22,7 +23,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 . scripts/env/images.sh
 usage() {
-  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption] [postgres N] [ARGS FOR VITEST]
+  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications] [postgres N] [ARGS FOR VITEST]
        containers.sh [--buildkit] [--debian N] run machine|benchmark|chaos|patroni|hosts|compose FILE [ARGS]" >&2
   exit 2
 }
@@ -35,7 +36,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) debian_release=${2:?--debian needs 12, 13 or unstable-MAJOR}; shift 2; continue ;;
-    tests | tutorial | hosts | adoption) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | hosts | adoption | applications) tasks="$tasks $1"; shift; continue ;;
     run)
       case ${2:-} in machine | benchmark | chaos | patroni | hosts | compose) ;; *) usage ;; esac
       [ -z "$tasks" ] && [ -f "${3:-}" ] || usage
@@ -127,6 +128,12 @@ prepare_benchmark() { prepare_machine; machine=benchmark; image_on machine bench
 prepare_chaos() { prepare_machine; machine=chaos; image_on machine chaos scripts/chaos/machines/machine.Dockerfile; }
 prepare_patroni() { prepare_machine; image_on machine patroni $here/patroni.Dockerfile; }
 prepare_adoption() { prepare_patroni; }
+prepare_applications() {
+  prepare_machine
+  base_images
+  machine=applications
+  image_on machine applications $here/applications.Dockerfile --build-arg NODE="$node" --build-arg NEWER="$(debian_with 18)"
+}
 prepare_run() { "prepare_$script_images"; }
 prepare_tutorial() {
   prepare_machine
@@ -166,7 +173,7 @@ beside_containers() {
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-
 }
 run_vitest() { beside_containers vitest run --configLoader native --project containers "$@"; }
-run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
+run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
 # The given files, or else those named like the task.
 run_files() {
   case ${1:--} in -*) set -- "$here/$task" "$@" ;; esac
