@@ -35,7 +35,7 @@ export interface Situation {
 }
 
 export const namesOf = (machines: readonly { readonly name: string }[]): string =>
-  new Intl.ListFormat('en-GB').format(machines.map(({ name }) => name));
+  new Intl.ListFormat('en-GB').format(machines.map(({ name }) => name).sort());
 
 export const positionText = ({ lsn, timeline }: Data): string =>
   `${formatLsn(lsn)} on timeline ${timeline}`;

@@ -171,7 +171,7 @@ const BY_DAEMON = {
 
 function reportDelivery(terminal: Terminal, found: readonly Delivery[]): void {
   const current = found.flatMap(({ name, state }) => (state === 'current' ? [name] : []));
-  if (current.length > 0) terminal.say(`Up to date: ${current.join(', ')}.`);
+  if (current.length > 0) terminal.say(`Up to date: ${current.sort().join(', ')}.`);
   for (const { name, state, text } of found)
     if (state !== 'current') terminal.say(`${name} ${text}.`);
 }
