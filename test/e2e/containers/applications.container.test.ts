@@ -5,9 +5,10 @@
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import pg from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { TLS_REQUEST } from '../../../src/postgres/sql/ssl-request.ts';
-import { connect, guarantee, query } from '../../support/lab/index.ts';
+import { guarantee, query } from '../../support/lab/index.ts';
 import { ApplicationServer, PASSWORD, WebUsers } from './applications.ts';
 import {
   eventually,
@@ -156,7 +157,8 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
   it('can read from both standbys through PgBouncer, and cancel a statement inside TLS', async () => {
     await isWhole();
     const login = { ...(await loginAt(db(3))), port: 6432, database: 'redmine_replicas' };
-    const sessions = await Promise.all([1, 2, 3, 4].map(() => connect(login)));
+    const sessions = [1, 2, 3, 4].map(() => new pg.Client({ ...login, user: 'postgres' }));
+    await Promise.all(sessions.map((one) => one.on('error', () => undefined).connect()));
     const results = sessions.map((one) => one.query('SELECT pg_sleep(100)').catch(String));
     const sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     const counts = () => Promise.all([2, 3].map((one) => psql(db(one), sleeping).then(Number)));
