@@ -1,4 +1,4 @@
-import { mkdtemp } from 'node:fs/promises';
+import { mkdtemp, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -101,6 +101,7 @@ async function checkUpgrade(
   const problems = [
     ...(await directoryProblems(parts, dataDir, inventory, databases)),
     ...installed.missing,
+    ...(await unknownColumnOptions(toolsIn(parts, newBinDir).find('postgres', version), databases)),
     ...(await rejectedSettings(parts, newBinDir, version, inventory)),
     // pg_upgrade does not read the member's pg_hba.conf, so the server would fail only after the commit.
     ...(version >= 19 && inventory.usesRadius
@@ -260,6 +261,25 @@ async function readInstalled(
     ),
     outdated,
   };
+}
+
+/**
+ * A minor release can add such an option, and an older release of the new version then fails to restore the schema.
+ * `pg_upgrade --check` does not notice that, and no query lists the options that a server knows.
+ */
+async function unknownColumnOptions(
+  postgres: string,
+  databases: readonly DatabaseInventory[],
+): Promise<string[]> {
+  const options = [...new Set(databases.flatMap(({ columnOptions }) => columnOptions))];
+  if (options.length === 0) return [];
+  const program = await readFile(postgres);
+  return options
+    .filter((option) => !program.includes(option))
+    .map(
+      (option) =>
+        `${postgres} does not know the column option ${option}, which the running release has stored; install the new version's latest minor release`,
+    );
 }
 
 async function rejectedSettings(
