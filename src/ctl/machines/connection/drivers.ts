@@ -133,8 +133,9 @@ ${nodeLogin({ ...target, database: target.route ?? target.database })}
   keepAliveInitialDelayMillis: 10000,
   stream,
 });
-// A failover closes idle connections. Without a listener, that would end the program.
-pool.on('error', (error) => console.error(error.message));`;
+// A failover closes connections, idle or in use. Without these listeners, that would end the program.
+const log = (error) => console.error(error.message);
+pool.on('error', log).on('connect', (client) => client.on('error', log));`;
 }
 
 /** The first call waits for one check of every server. */
