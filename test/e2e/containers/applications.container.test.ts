@@ -96,16 +96,32 @@ async function isWhole(): Promise<void> {
 }
 
 /** As libpq 17 does it, where HAProxy cannot read the request. */
-async function cancelInsideTls({ host, port, ssl }: Login, session): Promise<void> {
+async function cancelInsideTls({ host, port, ssl }: Login, session: pg.Client): Promise<void> {
+  const { processID, secretKey } = session as unknown as { processID: number; secretKey: number };
   const socket = connectTcp({ host, port });
   socket.write(TLS_REQUEST);
   await once(socket, 'data');
   const request = Buffer.alloc(16);
-  for (const [index, word] of [16, 80877102, session.processID, session.secretKey].entries())
+  for (const [index, word] of [16, 80877102, processID, secretKey].entries())
     request.writeInt32BE(word, 4 * index);
   const secure = connectTls({ ...ssl, socket }).on('error', () => undefined);
   secure.resume().write(request);
   await new Promise((resolve) => secure.on('close', resolve));
+}
+
+/**
+ * The migrations change the types of columns, for which 17.12 stores an option that 18.6 does not know. While Debian has no
+ * later 18, the checks must refuse the upgrade, and the test then deletes those options.
+ */
+async function standInForLatestMinorRelease(): Promise<void> {
+  const knows = await db(3).type('grep -q pg_attver /usr/lib/postgresql/18/bin/postgres');
+  if (knows.code === 0) return;
+  await expect(ctl(3, 'upgrade --to 18 --dry-run')).rejects.toThrow(/option pg_attver.* minor/);
+  for (const database of ['redmine', 'queue'])
+    await values(
+      database,
+      'UPDATE pg_attribute SET attoptions = NULL WHERE attoptions IS NOT NULL',
+    );
 }
 
 beforeAll(async () => {
@@ -219,6 +235,7 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
 
   it('go through a major upgrade, with the same slot', async () => {
     await isWhole();
+    await standInForLatestMinorRelease();
     await ctl(3, 'upgrade --to 18 --force');
     expect(await values('postgres', 'SHOW server_version_num')).toEqual([
       expect.stringMatching(/^18/),

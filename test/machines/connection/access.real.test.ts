@@ -5,12 +5,12 @@ import { Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { DRIVERS, type Driver } from '../../../src/ctl/machines/arguments.ts';
+import { DRIVERS } from '../../../src/ctl/machines/arguments.ts';
 import { haproxyProcesses } from '../../../src/machines/haproxy/restart.ts';
 import { Lab } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
 import { INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
-import { askWith, dropPackets, HAS_DRIVERS } from './drivers.ts';
+import { askWith, dropPackets, HAS_DRIVERS, type TriedDriver } from './drivers.ts';
 
 const SOON = { timeout: 60_000, interval: 500 };
 const CLIENT_PORTS = [PORTS.primary, PORTS.replicas, PORTS.pgbouncer, PORTS.postgres];
@@ -189,7 +189,7 @@ describe('with the first machine off', { timeout: 600_000 }, () => {
     await expectPorts(OUTSIDE, db3, REJECTED);
   });
 
-  const printed = async (driver: Driver, ...flags: string[]) =>
+  const printed = async (driver: TriedDriver, ...flags: string[]) =>
     succeeded(
       await db2.run(
         'connection',
@@ -204,7 +204,7 @@ describe('with the first machine off', { timeout: 600_000 }, () => {
     ).trim();
 
   /** Beyond 3 s, only what a loaded machine also needs for a host that answers is allowed. */
-  async function timeOf(driver: Driver, flags: string[], more = {}): Promise<string> {
+  async function timeOf(driver: TriedDriver, flags: string[], more = {}): Promise<string> {
     const text = await printed(driver, ...flags);
     const expected = `${APP.user}|${APP.database}|${flags.includes('--replicas') ? 't' : 'f'}`;
     const running = ['--host', db3.address, ...(driver === 'tenure-client' ? ['--direct'] : [])];
@@ -242,7 +242,6 @@ describe('with the first machine off', { timeout: 600_000 }, () => {
       await set(db2, `tenure.dns_names=[${NAME}]`);
       await expectPorts(CLOUD, db2, ADMITTED, NAME);
       const dns = { name: NAME, addresses: [db1.address, db3.address, db2.address] };
-      // Redmine uses the settings for Rails, in applications.container.test.ts.
       for (const driver of DRIVERS.filter((one) => one !== 'rails'))
         await annotate(`with a DNS name, ${await timeOf(driver, [], { dns })}`);
       await timeOf('jdbc', ['--host', NAME], { dns: { ...dns, addresses: [db2.address] } });

@@ -9,6 +9,9 @@ export const PYTHON = '/usr/bin/python3';
 export const JDBC = '/usr/share/java/postgresql.jar';
 const QUERY = "SELECT concat_ws('|', current_user, current_database(), pg_is_in_recovery())";
 
+/** Redmine uses the settings for Rails, in applications.container.test.ts. */
+export type TriedDriver = Exclude<Driver, 'rails'>;
+
 export const HAS_DRIVERS = [
   JDBC,
   '/usr/bin/javac',
@@ -51,7 +54,7 @@ export interface Client {
 /** @returns `user|database|in recovery`, and the time from the driver's first call to that answer */
 export async function askWith(
   lab: Lab,
-  driver: Driver,
+  driver: TriedDriver,
   text: string,
   { password, dns }: Client,
 ): Promise<{ answer: string; ms: number }> {

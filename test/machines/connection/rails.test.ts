@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { DRIVER_SETTINGS } from '../../../src/ctl/machines/connection/drivers.ts';
+import type { Target } from '../../../src/ctl/machines/connection/target.ts';
 
 const TARGET = { user: 'app', hosts: ['10.0.0.11', 'fd00::12'], port: 5000, database: 'shop' };
-const text = (more = {}) => DRIVER_SETTINGS.rails.text({ ...TARGET, caFile: '/ca.crt', ...more });
+const text = (more = {}) =>
+  DRIVER_SETTINGS.rails.text({ ...TARGET, caFile: '/ca.crt', ...more } as unknown as Target);
 const settings = (more = {}) => parse(text(more), { version: '1.1' }).production;
 
 it('lets the driver try every host', () => {
