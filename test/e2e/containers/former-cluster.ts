@@ -167,7 +167,10 @@ pg1-path=${this.dataDir}`,
 
   async lostRows(writer: SteadyWriter): Promise<number[]> {
     const wanted = writer.acknowledged.map(({ id }) => id);
-    const rows = await query<{ id: string }>(this.login(), 'SELECT id FROM steady');
+    // The user's load balancer sends some sessions to a lost machine until three checks have timed out.
+    const rows = await waitFor('the rows', 90_000, () =>
+      query<{ id: string }>(this.login(), 'SELECT id FROM steady'),
+    );
     const present = new Set(rows.map(({ id }) => Number(id)));
     return wanted.filter((id) => !present.has(id));
   }
