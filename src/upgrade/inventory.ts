@@ -93,7 +93,7 @@ const DATABASE = `SELECT current_database() AS name,
   (SELECT coalesce(json_object_agg(extname, extversion), '{}') FROM pg_extension) AS extensions,
   (SELECT count(*) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'p', 'm')) AS tables,
   ARRAY(SELECT DISTINCT option_name FROM pg_attribute, pg_options_to_table(attoptions)
-    WHERE attoptions IS NOT NULL AND NOT attisdropped AND starts_with(option_name, 'pg_')) AS "columnOptions",
+    WHERE attrelid >= 16384 AND NOT attisdropped AND starts_with(option_name, 'pg_')) AS "columnOptions",
   (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
     WHERE relnamespace = 11 AND relkind = 'r' AND relname <> 'pg_largeobject') AS "catalogBytes"`;
 

@@ -110,8 +110,8 @@ async function cancelInsideTls({ host, port, ssl }: Login, session: pg.Client): 
 }
 
 /**
- * The migrations change the types of columns, for which 17.12 stores an option that 18.6 does not know. While Debian has no
- * later 18, the checks must refuse the upgrade, and the test then deletes those options.
+ * 17.12 gives each new column an option that 18.6 does not know. While Debian has no later 18,
+ * the checks must refuse the upgrade, and the test then deletes those options.
  */
 async function standInForLatestMinorRelease(): Promise<void> {
   const knows = await db(3).type('grep -q pg_attver /usr/lib/postgresql/18/bin/postgres');
@@ -120,7 +120,7 @@ async function standInForLatestMinorRelease(): Promise<void> {
   for (const database of ['redmine', 'queue'])
     await values(
       database,
-      'UPDATE pg_attribute SET attoptions = NULL WHERE attoptions IS NOT NULL',
+      'UPDATE pg_attribute SET attoptions = NULL WHERE attrelid >= 16384',
     );
 }
 
