@@ -232,3 +232,10 @@ it.each<[text: string, until: string | null, Changes]>([
     restore: expect.stringContaining(text),
   });
 });
+
+it('does not list the failover checks as passed while the first line says "unknown"', () => {
+  expect(examineWithHistory(cluster({})).passed).toContain('failover');
+  const report = examineWithHistory(cluster({ status: { etcd: { voters: undefined } } }));
+  expect(report.summary?.survivesMachineLoss).toBeNull();
+  expect(report.passed).not.toContain('failover');
+});

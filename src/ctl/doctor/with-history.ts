@@ -44,7 +44,10 @@ export function examineWithHistory(facts: Facts): DoctorReport {
     [...own, ...added],
     ({ severity }) => severity,
   );
-  const passes = (check: string): boolean => !added.some((finding) => checkOf(finding) === check);
+  const summary = summarize(facts, [...error, ...warning]);
+  const passes = (check: string): boolean =>
+    !added.some((finding) => checkOf(finding) === check) &&
+    (check !== 'failover' || summary.survivesMachineLoss !== null);
   return {
     ...report,
     errors: error.filter(({ silenced }) => !silenced).length,
@@ -52,7 +55,7 @@ export function examineWithHistory(facts: Facts): DoctorReport {
     findings: [...error, ...warning],
     passed: report.passed.filter(passes),
     partlyPassed: report.partlyPassed.filter(passes),
-    summary: summarize(facts, [...error, ...warning]),
+    summary,
     maintenance: maintenanceIn(status, now),
   };
 }

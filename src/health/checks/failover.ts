@@ -285,7 +285,7 @@ function* checkMember(
       impact:
         name === leader
           ? 'The leader may not be accepting writes.'
-          : 'It cannot take over from the primary.',
+          : 'It serves no reads, and cannot take over from the primary.',
       remedy:
         whySilent(facts, name) === null
           ? [

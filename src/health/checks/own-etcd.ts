@@ -100,6 +100,6 @@ function* checkMembership(machines: Machines): Results {
     if ((voter || learner) && !compared)
       yield {
         member: null,
-        reason: `the etcd member on ${name} does not answer, so its data were not compared`,
+        reason: `the etcd member on ${name} gave no answer in time, so its data were not compared`,
       };
 }

@@ -22,12 +22,16 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
   const addresses = [
     ...new Set([machine.address, ...machine.peers, ...entries.map(({ address }) => address)]),
   ];
-  const comparing = compareTwice(cluster, addresses);
-  const machines = addresses.map(async (address) => {
+  const statuses = addresses.map((one) =>
+    cluster.etcd.status(cluster.etcdUrl(one)).catch(() => null),
+  );
+  const running = Promise.all(statuses).then((all) => addresses.filter((_one, at) => all[at]));
+  const comparing = compareTwice(cluster, addresses, running);
+  const machines = addresses.map(async (address, index) => {
     const [{ compared, differing }, service, etcd] = await Promise.all([
       comparing,
       statusOf(machine, address),
-      cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null),
+      statuses[index],
     ]);
     const local = address === machine.address;
     return {
@@ -49,8 +53,15 @@ interface Comparison {
   readonly differing: readonly string[];
 }
 
-/** Compares the members, and again if they differ, because one comparison can overlap a change of membership. */
-async function compareTwice(cluster: Cluster, addresses: readonly string[]): Promise<Comparison> {
+/**
+ * Compares the members again if they differ, because one comparison can overlap a change of membership. It also does if a
+ * running member was too slow, as it can be while the daemons collect their diagnostics.
+ */
+async function compareTwice(
+  cluster: Cluster,
+  addresses: readonly string[],
+  running: Promise<readonly string[]>,
+): Promise<Comparison> {
   const compare = async (): Promise<Comparison> => {
     const all = await sampleMembers(cluster, addresses);
     return {
@@ -59,5 +70,6 @@ async function compareTwice(cluster: Cluster, addresses: readonly string[]): Pro
     };
   };
   const first = await compare();
-  return first.differing.length === 0 ? first : await compare();
+  const isComplete = (await running).every((address) => first.compared.includes(address));
+  return isComplete && first.differing.length === 0 ? first : await compare();
 }
