@@ -13,6 +13,7 @@ import { editConfig } from '../remedies.ts';
 
 const OVERBOOKED = { id: 'poolers.overbooked', severity: 'warning', member: null } as const;
 const RAISE = 'raise max_connections, which needs a restart.';
+const COUNTED = "A database's size counts for each busy role, and again for its read route.";
 
 const machinesOf = ({ services }: Facts): readonly MachineReport[] =>
   services?.known ? services.value : [];
@@ -35,7 +36,9 @@ export function* checkPoolSizes(facts: Facts): Results {
       problem: `The pools on ${name} need ${needed} server connections, and max_connections leaves ${share} for each machine.`,
       impact:
         'Pools are smaller than their settings, so clients wait longer. Each keeps one connection, even if that leaves none for direct clients.',
-      remedy: [step(`Lower the sizes or direct_connections in tenure.pools, or ${RAISE}`)],
+      remedy: [
+        step(`Lower the sizes or direct_connections in tenure.pools, or ${RAISE} ${COUNTED}`),
+      ],
     };
   }
   const leader = leaderOf(facts) ?? '';

@@ -166,9 +166,9 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
   if (sessionMode.length > 0)
     yield warning(
       'poolers.session-mode',
-      `these databases use session pooling: ${sessionMode.join(', ')}`,
+      `these databases have a pool in session mode: ${sessionMode.join(', ')}`,
       'A switchover waits for tenure.pooler_drain_timeout and then disconnects their clients.',
-      'Use the mode transaction, in tenure.pools or as pool_mode in pgbouncer.ini, if the applications allow it',
+      'Use the mode transaction for the database and its roles, in tenure.pools or pgbouncer.ini. Applications that need sessions can connect without PgBouncer',
     );
   if (uncheckedRoute.length > 0)
     yield warning(

@@ -21,6 +21,8 @@ export interface PoolFacts {
   readonly settings: PoolSettings | undefined;
   readonly share: number;
   readonly databases: readonly string[];
+  /** The roles in the settings that PostgreSQL lacks. */
+  readonly absentRoles?: readonly string[];
   readonly busy: readonly BusyPool[];
   /** Of the running PgBouncer. */
   readonly version: string;
@@ -172,9 +174,11 @@ function* remarksOn(
     if (!databases.includes(name)) return 'there is no such database yet';
     return 'pgbouncer.ini has that database, or lacks the entry *';
   };
+  const whyIgnored = (role: string): string | null =>
+    facts.absentRoles?.includes(role) ? 'there is no such role yet' : whyNoRole(facts, role);
   for (const section of ['databases', 'roles'] as const)
     for (const [name, pool] of Object.entries<OwnPoolSettings>(settings[section] ?? {})) {
-      const why = section === 'roles' ? whyNoRole(facts, name) : whyNoDatabase(name);
+      const why = section === 'roles' ? whyIgnored(name) : whyNoDatabase(name);
       if (why !== null) yield ignored(`${section}.${name}`, why);
       else if (pool.max_clients !== undefined && !hasBehavior('limitsClientsOfPools', version))
         yield ignored(`${section}.${name}.max_clients`, `PgBouncer ${version} is older than 1.24`);

@@ -16,7 +16,7 @@ import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import type { MachineHealth, PoolShortage } from '../../protocol/machine-services.ts';
 import type { Snapshot } from '../cluster.ts';
-import { identifier } from '../postgres/sql.ts';
+import { identifier, literal } from '../postgres/sql.ts';
 import type { Machine } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import { processesOf } from '../system/processes.ts';
@@ -34,11 +34,16 @@ import { parseUsers } from './users.ts';
 const QUERY_MS = 5000;
 const LOGINS_WAIT = { limitMs: 15_000, everyMs: 50 };
 
-const CATALOG = `SELECT current_setting('max_connections') AS most,
+const catalogQuery = (
+  roles: readonly string[],
+): string => `SELECT current_setting('max_connections') AS most,
+  (SELECT json_agg(name) FROM unnest(ARRAY[${roles.map(literal)}]::text[]) name
+    WHERE to_regrole(quote_ident(name)) IS NULL)::text AS absent,
   current_setting('superuser_reserved_connections')::int + coalesce(current_setting('reserved_connections', true)::int, 0) AS reserved,
   (SELECT json_agg(datname ORDER BY datname) FROM pg_database WHERE datallowconn AND NOT datistemplate)::text AS databases`;
 
-type Observed = Pick<PoolFacts, 'settings' | 'share' | 'databases' | 'busy'>;
+type Observed = Pick<PoolFacts, 'settings' | 'share' | 'databases' | 'absentRoles' | 'busy'>;
+type Catalog = Server & Pick<Observed, 'databases' | 'absentRoles'>;
 
 export class PgBouncerPools {
   /** For `edit-config`. */
@@ -53,7 +58,7 @@ export class PgBouncerPools {
   /** Null: `/config` has not been read yet. */
   #cluster: { readonly pools: unknown; readonly machines: number } | null = null;
   #followed: string | null = null;
-  #catalog: (Server & { readonly databases: readonly string[] }) | null = null;
+  #catalog: Catalog | null = null;
   #busy: BusyPools = new Map();
   #reloadDue = false;
   #last: Promise<void> = Promise.resolve();
@@ -110,11 +115,12 @@ export class PgBouncerPools {
     const entries = pools.some(isFull) ? await this.#show('DATABASES') : [];
     const paused = entries.flatMap(({ name, paused }) => (paused === '1' ? (name ?? '') : []));
     this.#busy = busyPools(this.#busy, pools, paused, clock.now());
-    const catalog = await this.#readCatalog(pools);
+    const catalog = await this.#readCatalog(pools, Object.keys(settings?.roles ?? {}));
     const observed: Observed = {
       settings,
       share: shareOf(catalog, machines, settings?.direct_connections),
       databases: catalog.databases,
+      absentRoles: catalog.absentRoles ?? [],
       busy: [...this.#busy.values()].map(({ database, role, held }) => ({ database, role, held })),
     };
     const files = [layout.pgbouncer, layout.pgbouncerUsers];
@@ -122,9 +128,9 @@ export class PgBouncerPools {
   }
 
   /** While there is no primary, the last answer holds. */
-  async #readCatalog(pools: readonly Row[]): Promise<Server & Pick<Observed, 'databases'>> {
+  async #readCatalog(pools: readonly Row[], roles: readonly string[]): Promise<Catalog> {
     try {
-      const [row] = await this.#primary.query(CATALOG, QUERY_MS);
+      const [row] = await this.#primary.query(catalogQuery(roles), QUERY_MS);
       // PgBouncer disconnects the clients of an entry that is removed, also if the database has just been created again.
       const inUse = (this.#catalog?.databases ?? []).filter((name) =>
         pools.some((pool) => pool.database === name && hasClients(pool)),
@@ -134,6 +140,7 @@ export class PgBouncerPools {
         maxConnections: Number(row?.most),
         reserved: Number(row?.reserved),
         databases: databases.sort(),
+        absentRoles: JSON.parse(row?.absent ?? '[]'),
       };
     } catch (error) {
       if (this.#catalog === null) throw error;

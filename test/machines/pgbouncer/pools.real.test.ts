@@ -199,6 +199,9 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
     expect(limits).toEqual(['800', '800', '333']);
     expect(readFileSync(db3.layout.pgbouncer, 'utf8')).toBe(edited);
 
+    expect(await db1.edit('-s', 'tenure.pools.roles.jbos.size=2')).toContain(
+      'tenure.pools.roles.jbos has no effect: there is no such role yet',
+    );
     const text = await db1.edit(
       '-s',
       'tenure.pools.roles=null',
