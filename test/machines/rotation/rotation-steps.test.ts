@@ -108,7 +108,10 @@ it.each<[Partial<Facts>, RegExp]>([
   [{}, /^act Trying the previous and the new passwords/],
   [{ logins: CLEAN }, /^done the passwords are replaced$/],
   [{ logins: CLEAN, continued: true }, /^done .* by those of the interrupted run$/],
-  [{ logins: { ...CLEAN, exceptions: ['db3'] } }, /^done .*, except on db3$/],
+  [
+    { logins: { ...CLEAN, exceptions: ['db3'] } },
+    /^done .*, except on db3. Tenure replaces them there/,
+  ],
   [{ logins: { ...CLEAN, failures: ['db3 accepts it'] } }, /^stop .* but db3 accepts it/],
 ])('reports only what the logins have shown, in case %#', (more, expected) => {
   const { kind, why } = nextStep('passwords', at('done', 'open', {}, more), STATE);

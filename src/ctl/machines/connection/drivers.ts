@@ -68,9 +68,8 @@ function rails(target: Target): string {
     ...(target.pooled && { prepared_statements: false }),
   };
   // Ruby reads YAML 1.1, and runs the file as a template first.
-  return stringify({ production }, { version: '1.1', lineWidth: 0 })
-    .replaceAll('<%', '<%%')
-    .trimEnd();
+  const text = stringify({ production }, { version: '1.1', lineWidth: 0 }).replaceAll('<%', '<%%');
+  return `${text}  # Add the key "password" here, or set PGPASSWORD.`;
 }
 
 /** The driver tries only the first address of a name, and compares an IPv6 address with the certificate's as text. */

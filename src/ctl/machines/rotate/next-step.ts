@@ -126,9 +126,13 @@ function conclusion(mode: Mode, { logins, continued }: Facts): Next {
     };
   const which = continued ? ' by those of the interrupted run' : '';
   const authorities = mode === 'all' ? ', and both CAs are valid' : '';
+  const later =
+    logins.exceptions.length > 0
+      ? '. Tenure replaces them there once the member runs and has replayed the change'
+      : '';
   return {
     kind: 'done',
-    why: `the passwords are replaced${which}${exceptOn(logins.exceptions)}${authorities}`,
+    why: `the passwords are replaced${which}${exceptOn(logins.exceptions)}${authorities}${later}`,
   };
 }
 
