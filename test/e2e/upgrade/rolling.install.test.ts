@@ -22,6 +22,8 @@ import { everyRow } from '../cluster/rows.ts';
 const RELEASES = process.env.TENURE_TEST_PREVIOUS;
 if (!RELEASES) throw new Error('run this file with `npm run test:upgrade`');
 
+/** The daemons of the releases before it give `tenurectl report` only their status. */
+const WITH_REPORTS = 'a3019844';
 const DEADLINE_MS = 60_000;
 const daemonOf = (release: string): string[] => [join(release, 'bin/tenure')];
 const stateDir = (node: Node): string => `${node.dataDir}.tenure`;
@@ -78,7 +80,7 @@ const CASES = RELEASES.split(':').map((release, index) => {
 it.each(CASES)(
   'upgrades from $name node by node under a writer, with synchronous_mode $isSynchronousFirst and then the opposite',
   { timeout: 400_000 },
-  async ({ previous, isSynchronousFirst }) => {
+  async ({ name: release, previous, isSynchronousFirst }) => {
     let isSynchronous = isSynchronousFirst;
     const cluster = await Cluster.start(lab, {
       daemon: daemonOf(previous),
@@ -130,9 +132,12 @@ it.each(CASES)(
     for (const { name } of [first, second])
       expect(report[`members/${name}/decisions.jsonl`]).toContain('"observation"');
     expect(report[`members/${third.name}/api/patroni.json`]).toContain('"rule"');
-    expect(report['README.txt']).toContain(
-      `${third.name}, configuration and logs: its daemon: it runs Patroni or an older Tenure`,
-    );
+    if (release === WITH_REPORTS)
+      expect(report[`members/${third.name}/decisions.jsonl`]).toContain('"observation"');
+    else
+      expect(report['README.txt']).toContain(
+        `${third.name}, configuration and logs: its daemon: it runs Patroni or an older Tenure`,
+      );
     await switchOver(CHECKOUT, first);
     isSynchronous = !isSynchronous;
     await tenurectl(
