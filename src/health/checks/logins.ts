@@ -124,4 +124,5 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     purpose === 'own' && attempt !== null && problem.includes(attempt.error),
   'poolers.lookup-fails': ofPooler,
   'poolers.roles-missing': ofPooler,
+  'poolers.unidentified': ofPooler,
 };
