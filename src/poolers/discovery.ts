@@ -4,7 +4,7 @@
  */
 
 import type { Row } from '../postgres/sql/session.ts';
-import { READ_SUFFIX, type RouteCheck } from '../protocol/poolers.ts';
+import { LOOKUP_DATABASE, READ_SUFFIX, type RouteCheck } from '../protocol/poolers.ts';
 import type { Context } from './context.ts';
 import { addressOf } from './endpoints.ts';
 import type { Database, PgBouncer } from './pgbouncer.ts';
@@ -109,9 +109,15 @@ async function identifyIdle(
   pooler: PgBouncer,
   group: readonly Database[],
 ): Promise<boolean | null> {
-  const open = group.find(isProbe) ?? group.find(({ paused }) => !paused);
-  if (open !== undefined) await pooler.queryThrough(open.name, 'SELECT 1').catch(() => undefined);
-  return leadsHere(group, await readConnections(context, pooler));
+  const open = group.filter((one) => !one.paused && !isProbe(one));
+  // The operator may have revoked CONNECT on the probe's database, and on all others but that of the lookup.
+  const other = open.find(({ name }) => name === LOOKUP_DATABASE) ?? open[0];
+  for (const { name } of [group.find(isProbe) ?? [], other ?? []].flat()) {
+    await pooler.queryThrough(name, 'SELECT 1').catch(() => undefined);
+    const leads = leadsHere(group, await readConnections(context, pooler));
+    if (leads !== null) return leads;
+  }
+  return null;
 }
 
 /** The first check that works now. Null: the route also leads to other servers. */

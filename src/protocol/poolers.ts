@@ -33,3 +33,6 @@ export type RouteCheck = (typeof ROUTE_CHECKS)[number];
 
 /** A setting that a pause has set to 0 and not yet restored. */
 export type ChangedSetting = NonNullable<PoolerDiagnostics['changed']>[number];
+
+/** The PgBouncer of `init` looks up passwords in it. It has no clients to pause. */
+export const LOOKUP_DATABASE = 'tenure_pgbouncer';

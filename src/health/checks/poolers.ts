@@ -3,6 +3,7 @@
 import { fixedIn } from '../../base/program-versions.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { PoolerDiagnostics } from '../../protocol/diagnostics.ts';
+import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import { OWN_SERVER_FAILED } from '../../protocol/problem-texts.ts';
 import {
   diagnosed,
@@ -50,8 +51,6 @@ const NO_ANSWER = /no answer|ETIMEDOUT|EHOSTUNREACH/;
 /** `connections.near-limit` reports the cause, and no setting of the pooler is at fault. */
 const NO_CONNECTION_LEFT =
   /too many clients|connection slots are reserved|no more connections allowed/;
-/** PgBouncer looks up passwords in it. It has no clients to pause. */
-const LOOKUP_DATABASE = 'tenure_pgbouncer';
 
 export function hasPoolers({ members }: Facts): boolean {
   return members.some(({ diagnostics }) => diagnostics.known && diagnostics.value.poolers?.length);

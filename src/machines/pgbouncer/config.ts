@@ -4,6 +4,7 @@ import { hasBehavior } from '../../base/program-versions.ts';
 import { serviceCommand } from '../../base/system-commands.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
+import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import { hostPort, type Layout, listenAddress, localAddress, type Ports } from '../layout.ts';
 import { DEFAULT_SIZE } from './pool-sizes.ts';
 
@@ -15,7 +16,6 @@ interface Machine {
 }
 
 export const PGBOUNCER_ROLE = 'tenure_pgbouncer';
-export const LOOKUP_DATABASE = 'tenure_pgbouncer';
 
 const LOOKUP_QUERY = `SELECT * FROM ${PGBOUNCER_ROLE}.credentials($1)`;
 /** PgBouncer's default from version 1.24 on. */

@@ -1,13 +1,15 @@
 /** Logs in with PgBouncer's own role. */
+
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { clock } from '../../base/clock.ts';
 import type { Address } from '../../config/schema/address.ts';
 import { clientConfig } from '../../postgres/sql/connect.ts';
 import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { type Machine, readPasswords, serverTrust } from '../settings.ts';
-import { LOOKUP_DATABASE, PGBOUNCER_ROLE } from './config.ts';
+import { PGBOUNCER_ROLE } from './config.ts';
 import { parseUsers } from './users.ts';
 
 /** After a change of the password, auth_file is current even if passwords.yml is not. */

@@ -1,6 +1,7 @@
 /** The function with which PgBouncer looks up passwords. It has a database of its own, so that no dump contains it. */
+import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import type { Sql } from '../postgres/sql.ts';
-import { LOOKUP_DATABASE, PGBOUNCER_ROLE } from './config.ts';
+import { PGBOUNCER_ROLE } from './config.ts';
 
 const FUNCTION = `${PGBOUNCER_ROLE}.credentials`;
 
