@@ -124,5 +124,6 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     purpose === 'own' && attempt !== null && problem.includes(attempt.error),
   'poolers.lookup-fails': ofPooler,
   'poolers.roles-missing': ofPooler,
+  'poolers.route-unchecked': ofDatabase,
   'poolers.unidentified': ofPooler,
 };
