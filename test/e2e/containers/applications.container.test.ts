@@ -118,10 +118,7 @@ async function standInForLatestMinorRelease(): Promise<void> {
   if (knows.code === 0) return;
   await expect(ctl(3, 'upgrade --to 18 --dry-run')).rejects.toThrow(/option pg_attver.* minor/);
   for (const database of ['redmine', 'queue'])
-    await values(
-      database,
-      'UPDATE pg_attribute SET attoptions = NULL WHERE attrelid >= 16384',
-    );
+    await values(database, 'UPDATE pg_attribute SET attoptions = NULL WHERE attrelid >= 16384');
 }
 
 beforeAll(async () => {
