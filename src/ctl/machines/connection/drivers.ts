@@ -52,7 +52,7 @@ function sqlalchemy(target: Target): string {
 }
 
 /**
- * Rails cannot read a URL with several hosts. Its driver, before version 1.6, gives up at `connect_timeout` instead of
+ * Rails cannot read a URL with several hosts. Version 1.5 of its driver gives up at `connect_timeout` instead of
  * trying the next host, so tcp_user_timeout ends that wait. Rails frees a prepared statement by `DEALLOCATE`, which
  * PgBouncer does not translate.
  */
