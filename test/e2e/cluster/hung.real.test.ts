@@ -15,7 +15,14 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  Lab,
+  type Node,
+  SteadyWriter,
+  signalAll,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { everyRow } from './rows.ts';
 
 const DEADLINE_MS = 90_000;
@@ -44,7 +51,7 @@ function signal(node: Node, whom: 'postmaster' | 'all'): void {
   if (postmaster === undefined) throw new Error(`${node.name} has no PostgreSQL`);
   process.kill(postmaster.pid, 'SIGSTOP');
   if (whom === 'postmaster') return;
-  for (const { pid } of node.postgresProcesses()) process.kill(pid, 'SIGSTOP');
+  signalAll(node.postgresProcesses(), 'SIGSTOP');
 }
 
 describe('a primary that hangs', () => {

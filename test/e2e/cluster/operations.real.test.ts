@@ -7,6 +7,7 @@ import {
   Lab,
   type Node,
   SteadyWriter,
+  signalAll,
   waitFor,
 } from '../../support/lab/index.ts';
 
@@ -169,7 +170,7 @@ describe('a switchover', () => {
     const old = await cluster.healthy(DEADLINE_MS);
     const candidate = cluster.others(old.name)[0] as Node;
     const frozen = candidate.postgresProcesses();
-    for (const { pid } of frozen) process.kill(pid, 'SIGSTOP');
+    signalAll(frozen, 'SIGSTOP');
     try {
       const body = { leader: old.name, candidate: candidate.name };
       const answer = await ask(old, 'POST', '/switchover', body);
@@ -179,7 +180,7 @@ describe('a switchover', () => {
       );
       expect(answer.headers.get('tenure-why')).toContain(`${candidate.name} does not answer`);
     } finally {
-      for (const { pid } of frozen) process.kill(pid, 'SIGCONT');
+      signalAll(frozen, 'SIGCONT');
     }
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(old.name);
   });

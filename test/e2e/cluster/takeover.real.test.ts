@@ -16,7 +16,7 @@ import {
   SteadyWriter,
   waitFor,
 } from '../../support/lab/index.ts';
-import { type ProcessId, processesIn, signalProcess } from '../../support/lab/processes.ts';
+import { processesIn, signalAll } from '../../support/lab/processes.ts';
 import { run } from '../../support/lab/run.ts';
 import { everyRow } from './rows.ts';
 
@@ -51,10 +51,6 @@ async function ready(standbys: number): Promise<Node> {
     );
   });
   return primary;
-}
-
-function signalAll(processes: readonly ProcessId[], signal: NodeJS.Signals): void {
-  for (const one of processes) signalProcess(one, signal);
 }
 
 /** Returns the new primary once it acknowledges commits and has all earlier ones. */

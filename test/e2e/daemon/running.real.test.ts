@@ -7,6 +7,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
@@ -86,7 +87,12 @@ describe('secrets', () => {
         expect((await node.rest(path)).text).not.toMatch(WORDS);
       }
       for (const { pid } of [...node.postgresProcesses(), ...(node.daemon ? [node.daemon] : [])]) {
-        expect(readFileSync(`/proc/${pid}/cmdline`, 'utf8')).not.toMatch(WORDS);
+        // A backend can end after the listing.
+        const words = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch((error) => {
+          if (error.code === 'ENOENT' || error.code === 'ESRCH') return '';
+          throw error;
+        });
+        expect(words).not.toMatch(WORDS);
       }
       expect(readable(node.folder).filter((path) => holdsSecret(path))).toEqual([]);
     }

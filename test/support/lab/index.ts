@@ -25,6 +25,7 @@ export {
   killAllIn,
   type ProcessId,
   processesIn,
+  signalAll,
   signalProcess,
 } from './processes.ts';
 export { type Answered, ask, type Trust } from './rest.ts';

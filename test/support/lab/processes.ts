@@ -59,6 +59,11 @@ export function signalProcess(id: ProcessId, signal: NodeJS.Signals): boolean {
   }
 }
 
+/** Signals those that still run: a server's backends and workers come and go after any listing. */
+export function signalAll(processes: readonly ProcessId[], signal: NodeJS.Signals): void {
+  for (const one of processes) signalProcess(one, signal);
+}
+
 /**
  * Running processes whose working directory is `folder` or below it (also when it is deleted by now).
  * Not those on a terminal: all that a lab starts is in a session of its own, so that is a visitor's shell.
