@@ -37,6 +37,13 @@ const CHECKPOINT_POLL_MS = 1000;
 class RewindFailed extends PostgresError {}
 
 /**
+ * A rewound standby is consistent once it has replayed the source's insert LSN. After a segment switch that lies behind a
+ * page header, which an idle primary may not write for hours. An empty transaction makes it do so.
+ */
+const PASS_PAGE_HEADER = `SELECT txid_current() AS answer
+  WHERE (pg_current_wal_insert_lsn() - '0/0') % current_setting('wal_block_size')::int <= 40`;
+
+/**
  * The server must be stopped.
  * @throws NotBegun it could not be tried, or lost its source before it changed anything
  * @throws PostgresError it failed; the marker stays if the data directory must not be started
@@ -130,6 +137,7 @@ async function rewind(
   if (output.commonCheckpointLsn !== null) {
     refuseUnreplayed(control, output.commonCheckpointLsn);
     await resetArchiveStatus(parts, archiveMode);
+    await source.query(PASS_PAGE_HEADER).catch(() => null);
   }
   parts.log(
     'info',
