@@ -132,8 +132,10 @@ export class Backups {
     };
   }
 
+  /** A standby cluster takes no backups, so those from its time as the primary site are not its concern. */
   status(): BackupStatus | undefined {
-    return this.#service?.status();
+    const { standbyCluster } = this.#options.status.snapshot().settings;
+    return standbyCluster ? undefined : this.#service?.status();
   }
 
   close(): void {
