@@ -208,6 +208,10 @@ function machineParts(path: string | undefined, scope: string): Partial<Session>
     inspectRotation: on(async (one) =>
       (await import('./machines/rotation/inspect.ts')).inspectRotation(one),
     ),
+    machineFile: path,
+    inspectOtherSite: on(async (one) =>
+      (await import('./machines/sites/inspect.ts')).inspectOtherSite(one),
+    ),
     machineProgress: on(async (one) =>
       (await import('./ctl/machines/config-progress.ts')).machineProgress(one),
     ),

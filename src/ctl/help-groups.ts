@@ -29,7 +29,13 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'token',
   ],
   'Back up and import:': ['backup', 'import'],
-  'Manage standby clusters:': ['switchover-site', 'promote-cluster', 'demote-cluster'],
+  'Manage standby clusters:': [
+    'switchover-site',
+    'promote-cluster',
+    'rejoin-site',
+    'demote-cluster',
+    'remove-site',
+  ],
   'Set up and remove:': [
     'init',
     'join',

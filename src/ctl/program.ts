@@ -17,7 +17,9 @@ import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import type { Globals, Inputs } from './inputs.ts';
 import { addMachineCommands, type MachineCommands } from './machines/arguments.ts';
-import { seconds, timeoutOption } from './maintenance/arguments.ts';
+import type { Sites } from './machines/sites/access.ts';
+import type { RejoinOptions } from './machines/sites/rejoin.ts';
+import { seconds, timeoutOption, withProcedureOptions } from './maintenance/arguments.ts';
 import { addDrain } from './maintenance/drain/arguments.ts';
 import {
   type RestartArguments,
@@ -337,18 +339,64 @@ function addNotify(program: Command, commands: Commands): void {
     );
 }
 
+/** @returns false if `init --standby-of` has not linked the cluster with another site */
+async function onSites(session: Session, work: (sites: Sites) => Promise<void>): Promise<boolean> {
+  return await (await import('./machines/sites/access.ts')).withSites(session, work);
+}
+
+const siteRoles = () => import('./machines/sites/roles.ts');
+
 function addClusterRoles(program: Command, commands: Commands): void {
   demotingCommand(program, 'demote-cluster', 'turn a cluster into a standby cluster').action(
     (cluster: string | undefined, options: Parameters<typeof demoteCluster>[1]) =>
-      commands.on(cluster, (session) => demoteCluster(session, options)),
+      commands.on(cluster, async (session) => {
+        const stop = async (sites: Sites) => (await siteRoles()).demoteSite(sites, options.force);
+        const namesSource = options.host ?? options.port ?? options.restoreCommand;
+        if (namesSource || !(await onSites(session, stop))) await demoteCluster(session, options);
+      }),
   );
   program
     .command('promote-cluster')
-    .description('make a standby cluster writable, without checking the other site')
+    .description('make a standby cluster writable, after the loss of the primary site')
     .argument(CLUSTER)
     .option(...FORCE)
     .action((cluster: string | undefined, { force }: { force: boolean }) =>
-      commands.on(cluster, (session) => promoteCluster(session, force)),
+      commands.on(cluster, async (session) => {
+        const promote = async (sites: Sites) => (await siteRoles()).promoteSite(sites, force);
+        if (!(await onSites(session, promote))) await promoteCluster(session, force);
+      }),
+    );
+  withProcedureOptions(
+    program
+      .command('rejoin-site')
+      .description(
+        'make this site stream from the primary site, by a rewind or a clone if need be',
+      ),
+  )
+    .option('--clone', 'delete the data and clone them in any case')
+    .option('--bin-dir <directory>', 'after a major upgrade: the programs, if not in a usual place')
+    .addOption(
+      new Option(
+        '--with <host>',
+        'first renew the link, through this database machine of the primary site',
+      ).conflicts('dryRun'),
+    )
+    .option('--token <token>', 'with --with: a join token of that site')
+    .action((options: RejoinOptions, command: Command) => {
+      if ((options.with === undefined) !== (options.token === undefined))
+        command.error('error: --with and --token need each other');
+      return commands.on(undefined, async (session) => {
+        const { rejoinSite } = await import('./machines/sites/rejoin.ts');
+        if (!(await onSites(session, (sites) => rejoinSite(sites, options))))
+          throw new CtlError(`${session.scope} has no site of tenurectl init --standby-of`);
+      });
+    });
+  program
+    .command('remove-site')
+    .description('forget the other site, and keep no WAL for it')
+    .option(...FORCE)
+    .action(({ force }: { force: boolean }) =>
+      commands.on(undefined, async (session) => (await siteRoles()).removeSite(session, force)),
     );
 }
 
@@ -365,11 +413,17 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
     .option('--dry-run', 'run the checks and show the next step')
     .action((cluster: string | undefined, options: Given, command: Command) => {
       const { to, toConfigFile: configFile, toDcsUrl: dcsUrl } = options;
-      if ((to ?? configFile ?? dcsUrl) === undefined)
+      const unnamed = (): never =>
         command.error('error: name the target with --to, --to-config-file or --to-dcs-url');
+      const isNamed = (to ?? configFile ?? dcsUrl) !== undefined;
       if (options.port !== undefined && options.host === undefined)
         command.error('error: --port requires --host');
       const move = async (source: Session): Promise<void> => {
+        const { faults } = await commands.wiring.editTools();
+        const moveLinked = async (sites: Sites) =>
+          (await import('./machines/sites/move.ts')).moveSite(sites, options, faults);
+        if ((configFile ?? dcsUrl) === undefined && (await onSites(source, moveLinked))) return;
+        if (!isNamed) unnamed();
         const [target] = await (configFile === undefined
           ? commands.sessions([to ?? source.scope], dcsUrl === undefined ? {} : { dcsUrl })
           : commands.sessions(to === undefined ? [] : [to], {
@@ -379,7 +433,6 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
             }));
         if (target === undefined) throw new NoClusterName();
         const { SiteSwitchover } = await import('./sites/switchover-site.ts');
-        const { faults } = await commands.wiring.editTools();
         await new SiteSwitchover({ source, target }, options, faults).run();
       };
       return commands.on(cluster, move, { otherSite: configFile });

@@ -6,10 +6,12 @@ import { runningPhase, stateOf } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
 import type { Done, Session } from '../procedures/session.ts';
 import type { Terminal } from '../procedures/terminal.ts';
+import { otherSiteLine } from '../protocol/other-site.ts';
 import { recordedCauses } from './failover-causes.ts';
 import { type Format, printRows } from './formats.ts';
 import { addressOf, checkChoice, type MemberChoice } from './member-selection.ts';
 import { type ListFormat, printMembers } from './member-table.ts';
+import { otherSiteOf } from './sites/other-site.ts';
 import type { Column } from './table.ts';
 
 const DEFAULT_WATCH_SECONDS = 2;
@@ -67,6 +69,9 @@ async function printCluster(
   const reports = await Promise.all(busy.map((member) => stateOf(session, member, PROGRESS_MS)));
   for (const [index, phase] of reports.map(runningPhase).entries())
     if (phase !== undefined) session.terminal.say(` Progress of ${busy[index]?.name}: ${phase}`);
+  const site = await otherSiteOf(session, view);
+  if (site?.known) session.terminal.say(` ${otherSiteLine(site.value)}`);
+  else if (site) session.terminal.say(` Other site: ${view.otherSite?.scope}, but ${site.why}`);
 }
 
 function missing(): never {

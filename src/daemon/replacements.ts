@@ -138,12 +138,22 @@ export function newReplacements(options: Options) {
     const { RestoreMember } = await import('../restore/member.ts');
     return await RestoreMember.load(restoreContext(options, closing.signal), journalPath);
   });
+  let copier: (MemberContext & Pick<Options, 'store'>) | undefined;
+  const seeSiteCopy = async ({ cluster }: PartialObservation): Promise<ExclusiveWork | null> => {
+    if (!cluster.known || !(copier ?? cluster.value.otherSite?.copy)) return null;
+    copier ??= {
+      ...memberContext(options, closing.signal, "the site's clone"),
+      store: options.store,
+    };
+    return await (await import('./site-copy.ts')).siteCopyWork(copier, cluster.value);
+  };
   return {
     upgrade,
     restore,
     /** @throws Error a journal is damaged */
     start: () => Promise.all([upgrade.start(), restore.start()]),
-    see: async (seen: PartialObservation) => (await upgrade.see(seen)) ?? restore.see(seen),
+    see: async (seen: PartialObservation) =>
+      (await upgrade.see(seen)) ?? (await restore.see(seen)) ?? seeSiteCopy(seen),
     /** Undoes a running conversion, and stops a restore or preview, which the next daemon starts again. */
     close: () => closing.abort(),
   };

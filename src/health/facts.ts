@@ -12,6 +12,7 @@ import type {
 } from '../protocol/diagnostics.ts';
 import type { Finding, Step } from '../protocol/health.ts';
 import type { MachineReport } from '../protocol/machine-services.ts';
+import type { OtherSite } from '../protocol/other-site.ts';
 
 export interface Facts {
   readonly scope: string;
@@ -31,6 +32,8 @@ export interface Facts {
   readonly services?: Known<readonly MachineReport[]> | undefined;
   readonly rotation?: Known<RotationFacts | null> | undefined;
   readonly ownEtcd?: Known<OwnEtcdFacts | null> | undefined;
+  /** Absent: the cluster has none. */
+  readonly otherSite?: Known<OtherSite> | undefined;
 }
 
 /** The etcd that `init` set up, as one of its machines sees it. */
@@ -126,6 +129,13 @@ export function ownTimeout(from: Diagnostics | null, failure: string | null): Un
 
 export const hasOwnEtcd = ({ services, ownEtcd }: Facts): boolean =>
   ownEtcd?.known ? ownEtcd.value !== null : services !== undefined;
+
+/** Whether this is the standby site of `init --standby-of`, which shares the settings of the primary site. */
+export const isStandbySite = (facts: Facts): boolean =>
+  facts.otherSite !== undefined &&
+  (facts.otherSite.known
+    ? !facts.otherSite.value.isPrimaryHere
+    : statusOf(facts, leaderOf(facts) ?? '')?.role === 'standby_leader');
 
 export const leaderOf = ({ leader }: Facts): string | null => (leader.known ? leader.value : null);
 

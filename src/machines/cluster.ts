@@ -116,7 +116,7 @@ export class Cluster {
   /** Changes the registry in a transaction, with the keys of `also`. `change` runs again if another writer was faster. */
   async update(
     change: (snapshot: Snapshot) => Registry | Promise<Registry>,
-    also?: (snapshot: Snapshot) => Record<string, string>,
+    also?: (snapshot: Snapshot) => Record<string, string | null>,
   ): Promise<Snapshot> {
     const [machines, removed] = [machinesKey(this.#keys), removedKey(this.#keys)];
     for (let attempt = 0; attempt < UPDATE_ATTEMPTS; attempt++) {

@@ -37,6 +37,8 @@ export function layoutOf(root: string) {
     /** Asks the next start of tenure-etcd to found a cluster. It is deleted before that cluster serves. */
     foundEtcd: join(etc, 'found-etcd'),
     caCert: join(tls, 'ca.crt'),
+    /** ca.crt and the CAs of the other site. */
+    sitesCert: join(tls, 'sites.crt'),
     caKey: join(tls, 'ca.key'),
     cert: join(tls, 'machine.crt'),
     key: join(tls, 'machine.key'),
@@ -49,6 +51,7 @@ export function layoutOf(root: string) {
     /** The CA and the key that `rotate --finish` changes to. */
     nextTls: join(tls, 'next'),
     rotation: join(etc, 'rotation.json'),
+    site: join(etc, 'site.json'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),
     etcdCheckConfig: join(lib, 'etcd-check/etcd.json'),
@@ -63,6 +66,10 @@ export function layoutOf(root: string) {
     units: join(root, 'etc/systemd/system'),
   };
 }
+
+/** The file that applications need in order to verify PostgreSQL. */
+export const clientsCa = ({ site, sitesCert, caCert }: Layout): string =>
+  existsSync(site) ? sitesCert : caCert;
 
 /** The folder for a new machine's data. Red Hat's packages have their own, but earlier releases used Debian's there too. */
 export function newDataFolder({ root, databases }: Layout): string {

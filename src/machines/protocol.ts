@@ -32,6 +32,10 @@ export const applicationSchema = z.object({
   applicant: applicantSchema,
   /** Absent: an earlier release, which writes its own pg_hba. */
   followsConfig: z.boolean().optional(),
+  /** Absent: an earlier release, which would ignore the other site. */
+  knowsSites: z.boolean().optional(),
+  /** With `init --standby-of`: the name of the site that the applicant founds. */
+  site: z.string().regex(NAME).optional(),
   /** It waits for {@link INSPECTION_MS}, which an earlier release does not. */
   waits: z.boolean().optional(),
   /** With `join --adopt`: the system identifier of the applicant's running member. */
@@ -58,6 +62,7 @@ export const offerSchema = z.object({
   needed: z.array(z.object({ host: z.string(), port: z.int(), what: z.string() })),
   /** Those of `listening` that the cluster could not reach. */
   unreachable: z.array(z.int()),
+  knowsSites: z.boolean().optional(),
 });
 
 /** The PEM files of an external etcd. */
@@ -109,6 +114,7 @@ export const statusSchema = z.object({
   poolRemarks: z.array(z.string()).optional(),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),
+  knowsSites: z.boolean().optional(),
 });
 
 export type Application = z.infer<typeof applicationSchema>;
@@ -152,7 +158,7 @@ export function fetchAuthority(
 export async function askDatabaseMachine<T>(
   contact: Address,
   ca: string,
-  path: '/inspect' | '/join' | '/renew',
+  path: '/inspect' | '/join' | '/site/join' | '/renew',
   body: object,
   schema: z.ZodType<T>,
 ): Promise<T> {

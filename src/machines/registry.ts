@@ -1,10 +1,12 @@
 /** The list of machines and join tokens, which is one value in etcd, and the rules for changing it. */
+
 import { createHash, randomBytes } from 'node:crypto';
 import * as z from 'zod';
 import { slotName } from '../core/model/names.ts';
 import { adoptionSchema } from './adoption/record.ts';
 import { progressSchema, rotationSchema } from './rotation/record.ts';
 import { addressSchema, NAME } from './settings.ts';
+import { siteSchema } from './sites/record.ts';
 
 /** HAProxy has this many server slots. */
 export const MAX_MACHINES = 16;
@@ -37,6 +39,8 @@ export const registrySchema = z.looseObject({
   machines: z.array(entrySchema),
   rotation: rotationSchema.optional(),
   adoption: adoptionSchema.optional(),
+  /** Null: the other site was removed. */
+  site: siteSchema.nullish(),
   tokens: z.array(z.looseObject({ hash: z.string(), expires: z.number(), uses: z.int() })),
   removed: z.array(z.looseObject({ id: z.string(), name: z.string(), address: z.string() })),
 });
@@ -90,30 +94,54 @@ export function isRemoved({ removed }: Registry, request: string): boolean {
   return removed.some(({ id }) => id === sha256(request));
 }
 
-/**
- * Adds a machine and counts one use of its token. A machine that repeats an interrupted join uses nothing up.
- * @throws Refusal
- */
-export function admit(
+/** Counts one use of the token. A request that `repeats` an interrupted one uses nothing up. @throws Refusal */
+export function useToken(
   registry: Registry,
   secret: string,
-  applicant: Applicant,
   now: number,
+  repeats: boolean,
 ): Registry {
   const again = 'create another with tenurectl join-token create';
   const token = registry.tokens.find(({ hash }) => hash === sha256(secret));
   if (token === undefined) throw new Refusal(`the token is not valid for this cluster; ${again}`);
   if (now >= token.expires)
     throw new Refusal(`the token expired at ${new Date(token.expires).toISOString()}; ${again}`);
-  const { name, address, witness, request } = applicant;
-  const known = registry.machines.find((one) => one.request === request);
-  if (known?.name === name && known.address === address && known.witness === witness)
-    return registry;
+  if (repeats) return registry;
   if (token.uses < 1) throw new Refusal(`the token is used up; ${again}`);
   const tokens = registry.tokens.map((one) =>
     one === token ? { ...one, uses: one.uses - 1 } : one,
   );
-  return { ...withMachine(registry, applicant), tokens };
+  return { ...registry, tokens };
+}
+
+/** Adds a machine that has a token. @throws Refusal */
+export function admit(
+  registry: Registry,
+  secret: string,
+  applicant: Applicant,
+  now: number,
+): Registry {
+  const { name, address, witness, request } = applicant;
+  const known = registry.machines.find((one) => one.request === request);
+  const repeats = known?.name === name && known.address === address && known.witness === witness;
+  const charged = useToken(registry, secret, now, repeats);
+  const other = registry.site?.other;
+  if (other && !witness) refuseClash(other.machines, applicant, other.scope);
+  return repeats ? charged : withMachine(charged, applicant);
+}
+
+type Named = Pick<Applicant, 'name' | 'address'>;
+
+/** A primary would take the other site's member of the same name for its synchronous standby. @throws Refusal */
+export function refuseClash(machines: readonly Named[], applicant: Named, scope: string): void {
+  const other = machines.find(
+    ({ name, address }) =>
+      slotName(name) === slotName(applicant.name) || address === applicant.address,
+  );
+  if (other !== undefined)
+    throw new Refusal(
+      `${other.name} (${other.address}) of the site ${scope} has this name or address; choose another with --name or --address`,
+    );
 }
 
 /** @throws Refusal */

@@ -67,6 +67,8 @@ const settingsSchema = z.object({
   published: z.boolean().optional(),
   /** The machine on which `init` ran. */
   first: z.boolean(),
+  /** `init --standby-of` ran here. Like one that has joined, this machine got its data by a clone. */
+  second_site: z.boolean().optional(),
   witness: z.boolean(),
   /** The options of `join` with which main.yml begins. `delay` is a value of recovery_min_apply_delay. */
   read_only: z.boolean().optional(),

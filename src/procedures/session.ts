@@ -5,6 +5,7 @@ import type { OwnEtcdFacts, RotationFacts } from '../health/facts.ts';
 import type { MemberApi } from '../peers/member-api.ts';
 import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { MachineProgress, MachineServices } from '../protocol/machine-services.ts';
+import type { OtherSite } from '../protocol/other-site.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import type { Terminal } from './terminal.ts';
 
@@ -37,6 +38,10 @@ export interface Session {
   readonly machineProgress?: () => Promise<readonly MachineProgress[] | null>;
   /** Null: as for `services`. */
   readonly inspectRotation?: () => Promise<RotationFacts | null>;
+  /** Asks the other site now. Null: as for `services`. */
+  readonly inspectOtherSite?: () => Promise<OtherSite | null>;
+  /** The configuration file, if it names the cluster's etcd. It may be that of a machine. */
+  readonly machineFile?: string | undefined;
   /** On a machine of `init` or `join`, appends the remedy to an error about an unreachable etcd or a missing leader. */
   readonly withWayOut?: (message: string) => Promise<string>;
   readonly terminal: Terminal;

@@ -11,6 +11,7 @@ import type { ObservedVoter } from './etcd-voters.ts';
 import type { FailoverRecord } from './failover-record.ts';
 import type { ClusterHealth } from './health.ts';
 import type { ReceiverStatus } from './notifications.ts';
+import type { OtherSite } from './other-site.ts';
 import type { Resources } from './resources.ts';
 
 export type ClusterState =
@@ -115,6 +116,8 @@ export interface ClusterStatus {
   readonly upgrade?: { readonly phase: string; readonly text: string } | undefined;
   /** A restore in place or its rollback, until it is cancelled or finished. */
   readonly restore?: { readonly phase: string; readonly text: string } | undefined;
+  /** Absent: there is no site of `init --standby-of`, or the leader's machine has not reported on it. */
+  readonly otherSite?: OtherSite | undefined;
   readonly totals: {
     /** Unplanned changes of the primary. */
     readonly failovers: number;

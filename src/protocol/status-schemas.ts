@@ -19,6 +19,7 @@ import type {
 import type { FailoverRecord } from './failover-record.ts';
 import { clusterHealth } from './health-schemas.ts';
 import { receiverStatus } from './notifications.ts';
+import { otherSiteSchema } from './other-site.ts';
 import { resources } from './resources.ts';
 
 const text = (): z.ZodType<string | null> => z.string().nullable();
@@ -225,6 +226,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
         )
         .optional(),
     }),
+    otherSite: otherSiteSchema().optional(),
     silences: z
       .array(
         z.object({

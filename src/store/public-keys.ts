@@ -49,8 +49,10 @@ export async function readPublicKeys(
   const addresses = kvs
     .filter(({ key }) => key === machinesKey(keys))
     .map((kv) => {
-      const machines = decodeMachines(kv).machineAddresses?.map((address) => ({ address }));
-      return { ...kv, value: JSON.stringify({ machines }) };
+      const { machineAddresses, otherSite } = decodeMachines(kv);
+      const machines = machineAddresses?.map((address) => ({ address }));
+      const site = otherSite && { other: { scope: otherSite.scope } };
+      return { ...kv, value: JSON.stringify({ machines, site }) };
     });
   return {
     namespace,

@@ -49,6 +49,8 @@ export class TestMachine {
   readonly name: string;
   readonly address: string;
   readonly layout: Layout;
+  /** The words before a command that runs in this machine's network. */
+  readonly enter: readonly string[];
   readonly #lab: Lab;
   readonly #env: Environment;
   #commands: readonly string[][] = [];
@@ -57,7 +59,8 @@ export class TestMachine {
   readonly #wanted = new Map<readonly string[], LabProcess>();
   #runs = 0;
 
-  constructor(lab: Lab, name: string, address: string, env: Environment) {
+  constructor(lab: Lab, name: string, address: string, env: Environment, enter: string[] = []) {
+    this.enter = enter;
     this.#lab = lab;
     this.#env = env;
     this.name = name;
@@ -117,8 +120,12 @@ export class TestMachine {
   }
 
   /** Kills a command that takes `--root` as soon as `reached` holds for its output. The code is then null. */
-  async runUntil(args: readonly string[], reached: (text: string) => boolean): Promise<Outcome> {
-    const running = await this.#spawnCommand([...args, '--root', this.layout.root]);
+  runUntil(args: readonly string[], reached: (text: string) => boolean): Promise<Outcome> {
+    return this.killWhen([...args, '--root', this.layout.root], reached);
+  }
+
+  async killWhen(args: readonly string[], reached: (text: string) => boolean): Promise<Outcome> {
+    const running = await this.#spawnCommand(args);
     const output = (): string => readFileSync(running.log, 'utf8');
     await waitFor(`a step of ${args[0]}`, 180_000, () => !running.isAlive() || reached(output()));
     await running.end('SIGKILL', 10_000);
@@ -208,7 +215,11 @@ export class TestMachine {
   /** Restarts a service that exits, as its unit does. */
   async #start(command: readonly string[]): Promise<void> {
     const name = command[0]?.split('/').at(-1) ?? '';
-    const running = await this.#lab.spawn(command, { name, cwd: this.layout.root, env: this.#env });
+    const running = await this.#lab.spawn([...this.enter, ...command], {
+      name,
+      cwd: this.layout.root,
+      env: this.#env,
+    });
     this.#services.push(running);
     this.#wanted.set(command, running);
     void running.exited
@@ -233,7 +244,7 @@ export class TestMachine {
 
   #spawnCommand(args: readonly string[]): Promise<LabProcess> {
     const options = { name: `${this.name}-${++this.#runs}`, cwd: this.#lab.path('commands') };
-    return this.#lab.spawn([join(CHECKOUT, 'bin/tenurectl'), ...args], options);
+    return this.#lab.spawn([...this.enter, join(CHECKOUT, 'bin/tenurectl'), ...args], options);
   }
 
   async tenurectl(args: readonly string[]): Promise<Outcome> {

@@ -127,6 +127,20 @@ export const CLUSTER_METRICS: readonly Metric<ClusterStatus>[] = [
     },
   },
   {
+    name: 'tenure_site_streaming',
+    type: 'gauge',
+    help: 'By other site: 1 while the standby site streams from the primary site, otherwise 0.',
+    samples: ({ otherSite: site }) =>
+      site ? [{ labels: { site: site.name }, value: Number(site.state === 'streaming') }] : [],
+  },
+  {
+    name: 'tenure_site_loss_seconds',
+    type: 'gauge',
+    help: 'By other site: the commits that the loss of the primary site would cost at most.',
+    samples: ({ otherSite: site }) =>
+      site?.lossSeconds == null ? [] : [{ labels: { site: site.name }, value: site.lossSeconds }],
+  },
+  {
     name: 'tenure_status_timestamp_seconds',
     type: 'gauge',
     help: 'When the cluster status behind these metrics was collected, in seconds since the epoch.',

@@ -309,6 +309,8 @@ export interface ClusterView {
   readonly removedMembers?: readonly string[];
   /** The addresses from which the machines of `init` and `join` connect. Absent without their registry. */
   readonly machineAddresses?: readonly string[];
+  /** The site that `init --standby-of` has linked with this one. */
+  readonly otherSite?: { readonly scope: string; readonly copy?: SiteCopy };
   /** Absent: the cluster was not adopted from another daemon. */
   readonly adoption?: 'open' | 'finished';
   /** Those of the machines that are no witnesses. */
@@ -335,4 +337,14 @@ export interface ClusterView {
 export function isPaused({ config }: ClusterView): boolean {
   const pause = config.kind === 'valid' ? config.values.pause : undefined;
   return ['true', 'on', 'yes', '1'].includes(String(pause).toLowerCase());
+}
+
+/** These members of a standby site delete their data once, and clone the primary site. */
+export interface SiteCopy {
+  readonly id: string;
+  /** The system identifier and the major version of the primary site. */
+  readonly system: string;
+  readonly version: number;
+  readonly binDir?: string;
+  readonly members: readonly string[];
 }

@@ -71,6 +71,7 @@ function mayCopy(situation: Situation): boolean {
   if (!hasEmptyDirectory(observation) && postgres.interrupted === null) return false;
   if (postgres.postmaster.kind !== 'none' || postgres.orphans > 0) return false;
   if (cluster.leader !== null || settings.paused || settings.tags.nofailover) return false;
+  if (settings.cloneHold !== undefined) return false;
   if (cluster.initialize.kind === 'absent')
     return settings.mayBootstrap && evidenceOfCluster(situation) === null;
   // Unlike a primary cluster, one that has lost all its data can get it again.

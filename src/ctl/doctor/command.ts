@@ -3,6 +3,7 @@
 import { sudo } from '../../base/system-commands.ts';
 import { hexEscape } from '../../health/remedies.ts';
 import type { Session } from '../../procedures/session.ts';
+import { otherSiteLine } from '../../protocol/other-site.ts';
 import { jsonText, yamlText } from '../formats.ts';
 import type { Globals } from '../inputs.ts';
 import { unusedDefaults, unusedFeatures } from '../unused-features.ts';
@@ -20,7 +21,9 @@ export async function doctor(
     ...(dcsUrl ? ['-d', dcsUrl] : []),
     ...(insecure ? ['-k'] : []),
   ];
-  const report = examineWithHistory(await gather(session, options));
+  const facts = await gather(session, options);
+  const site = facts.otherSite?.known && { otherSite: facts.otherSite.value };
+  const report = { ...examineWithHistory(facts), ...site };
   if (format === 'pretty') session.terminal.say(reportText(report, await offers(session, report)));
   else session.terminal.say(format === 'json' ? jsonText(report) : yamlText(report));
   return { healthy: report.errors === 0, complete: report.unchecked.length === 0 };
@@ -52,6 +55,7 @@ export function reportText(report: DoctorReport, offered: readonly string[] = []
     ...(summary
       ? [
           `${summary.resilience} ${summary.restore}`,
+          ...(report.otherSite ? [otherSiteLine(report.otherSite)] : []),
           ...maintenance.map((text) => `Maintenance: ${text}`),
           '',
         ]

@@ -1,4 +1,5 @@
 /** Asks etcd and all members at once. A source that fails becomes an unknown fact. */
+
 import { messageOf } from '../../base/errors.ts';
 import { TlsError } from '../../base/net/tls.ts';
 import { isObject } from '../../base/objects.ts';
@@ -12,6 +13,7 @@ import type { Session } from '../../procedures/session.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Diagnostics, diagnosticsSchema } from '../../protocol/diagnostics.ts';
 import { listMembers } from '../member-list.ts';
+import { otherSiteOf } from '../sites/other-site.ts';
 
 /** Above the daemon's own limit for a collection. */
 const DIAGNOSTICS_MS = 7000;
@@ -36,6 +38,7 @@ export async function gather(session: Session, options: readonly string[]): Prom
     (value) => ({ known: true, value }) as const,
     (error: unknown) => unknown(messageOf(error)),
   );
+  const otherSite = view.then((found) => otherSiteOf(session, found));
   const asked = askMembers(session).catch(async (error: unknown) => {
     // An etcd member with other data may be what hides the cluster.
     const found = await own;
@@ -52,6 +55,7 @@ export async function gather(session: Session, options: readonly string[]): Prom
     ownEtcd,
     rotation: await rotation,
     services: await services,
+    otherSite: (await Promise.race([view, null])) ? await otherSite : undefined,
     // The slots only complete a remedy, which is not worth a wait for etcd.
     logicalSlots: logicalSlotsIn(await Promise.race([view, null])),
   };

@@ -11,12 +11,14 @@ import { silenceOf } from '../../health/silences.ts';
 import { summarize } from '../../health/summary.ts';
 import { isUnjudged } from '../../health/unjudged.ts';
 import type { Finding, HealthSummary, TrackedFinding } from '../../protocol/health.ts';
+import type { OtherSite } from '../../protocol/other-site.ts';
 
 export interface DoctorReport extends Report {
   /** Without `since` while the cluster has not confirmed them. */
   readonly findings: readonly (Finding & Partial<TrackedFinding>)[];
   readonly summary?: HealthSummary;
   readonly maintenance?: readonly string[];
+  readonly otherSite?: OtherSite;
 }
 
 export function examineWithHistory(facts: Facts): DoctorReport {

@@ -21,8 +21,9 @@ export interface SetupOptions extends RootOption {
   readonly dryRun?: boolean;
 }
 
-export interface InitOptions extends SetupOptions, InitBackupOptions {
-  /** Absent only with `restoreFrom` or `adopt`. */
+export interface InitOptions extends SetupOptions, InitBackupOptions, JoinToken {
+  readonly standbyOf?: string;
+  /** Absent only with `restoreFrom`, `adopt` or `standbyOf`. */
   readonly scope?: string;
   readonly tokenUses: string;
   readonly tokenTtl: string;
@@ -44,9 +45,12 @@ export interface InitOptions extends SetupOptions, InitBackupOptions {
   readonly etcdPasswordFile?: string;
 }
 
-export interface JoinOptions extends SetupOptions {
+export interface JoinToken {
   readonly token?: string;
   readonly tokenFile?: string;
+}
+
+export interface JoinOptions extends SetupOptions, JoinToken {
   readonly witness?: boolean;
   readonly readOnly?: boolean;
   readonly delay?: string;
@@ -299,6 +303,12 @@ function addServiceCommands(program: Command, run: Run): void {
     .action(run('updateServices'));
 }
 
+/** The options of `init` whose values a second site gets from the first. */
+const FROM_FIRST_SITE = [
+  ...['adopt', 'restoreFrom', 'postgresVersion', 'portOffset', 'certificateLifetime', 'etcd'],
+  ...['clientNetworks', 'dnsName', 'pgbouncer', 'backupRepository', 'backupOption', 'secretsFile'],
+];
+
 function addInit(program: Command, run: Run): void {
   const external = (flags: string, text: string): Option =>
     new Option(flags, `with --etcd: ${text}`);
@@ -309,7 +319,7 @@ function addInit(program: Command, run: Run): void {
   )
     .option(
       '--scope <name>',
-      'name of the cluster, unless --adopt finds one; with --restore-from, another name makes a copy',
+      'name of the cluster, unless --adopt finds one; with --restore-from, another name makes a copy; with --standby-of, the name of this site (default: that of the first, with -2)',
     )
     .addOption(
       new Option(
@@ -343,6 +353,14 @@ function addInit(program: Command, run: Run): void {
       '--reindex',
       'with --adopt of a volume: rebuild the indexes if the sort order may differ',
     )
+    .addOption(
+      new Option(
+        '--standby-of <host>',
+        'found a second site, which follows the cluster of this database machine',
+      ).conflicts(FROM_FIRST_SITE),
+    )
+    .option('--token <token>', 'with --standby-of: a join token of that cluster')
+    .addOption(new Option('--token-file <file>', 'a file that holds it').conflicts('token'))
     .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
     .addOption(external('--etcd-cacert <file>', 'its CA'))
     .addOption(external('--etcd-cert <file>', 'a client certificate'))
@@ -350,7 +368,7 @@ function addInit(program: Command, run: Run): void {
     .addOption(external('--etcd-user <name>', 'a user'))
     .addOption(external('--etcd-password-file <file>', "a file with that user's password"));
   withInitBackupOptions(init).action(async (options: InitOptions) => {
-    if ((options.scope ?? options.restoreFrom ?? options.adopt) === undefined)
+    if ((options.scope ?? options.restoreFrom ?? options.adopt ?? options.standbyOf) === undefined)
       init.error("error: required option '--scope <name>' not specified");
     await run('init')(options);
   });

@@ -11,6 +11,7 @@ import { nextEtcdChange } from '../../machines/etcd/membership.ts';
 import { hostPort, httpsUrl, type Layout, localAddress } from '../../machines/layout.ts';
 import { isStandby, remoteSql, type Sql } from '../../machines/postgres/sql.ts';
 import { statusOf } from '../../machines/protocol.ts';
+import { leadsBy } from '../../machines/sites/record.ts';
 import { findProgram, output } from '../../machines/system/programs.ts';
 import { HttpMemberApi } from '../../peers/member-api.ts';
 import { stateOf } from '../../peers/member-status.ts';
@@ -86,7 +87,11 @@ export const confirmsCommits: Condition = ({ machine: { name } }, { view }) => {
   const zones = JSON.stringify(values.tenure ?? {}).includes('synchronous_cross_zone');
   const tags = view.members.find((one) => one.name === name)?.tags;
   const expected =
-    values.synchronous_mode === 'quorum' && !zones && !tags?.nosync && !tags?.nofailover;
+    leadsBy(view) &&
+    values.synchronous_mode === 'quorum' &&
+    !zones &&
+    !tags?.nosync &&
+    !tags?.nofailover;
   const listed = view.leader?.name === name || view.sync?.standbys.includes(name);
   return listed || !expected ? null : `${name} is not a synchronous standby yet`;
 };
@@ -144,18 +149,19 @@ function whyNotPrimary(proxy: string, sql: Sql): Promise<string | null> {
   );
 }
 
-export const proxyReachesPrimary: Condition = async ({ machine }) => {
+export const proxyReachesPrimary: Condition = async ({ machine }, { view }) => {
   // A new machine's proxies admit no client until tenure-machine has applied the list.
   const status = await statusOf(machine, machine.address);
   if (status?.configRevision === 0) return 'tenure-machine has not applied /config yet';
   const problem = status?.problems.find((one) => one.includes(RESTRICT_CLIENTS));
   if (problem !== undefined) return problem;
+  if (leadsBy(view) === false) return null;
   const sql = await remoteSql(machine, localAddress(machine.address), machine.ports.primary);
   return await whyNotPrimary('HAProxy', sql);
 };
 
-export const poolerReachesPrimary: Condition = async ({ machine }) => {
-  if (!machine.cluster.pgbouncer) return null;
+export const poolerReachesPrimary: Condition = async ({ machine }, { view }) => {
+  if (!machine.cluster.pgbouncer || leadsBy(view) === false) return null;
   const sql = await remoteSql(machine, machine.address, machine.ports.pgbouncer);
   const why = await whyNotPrimary('PgBouncer', sql);
   return why && [why, ...((await statusOf(machine, machine.address))?.problems ?? [])].join('; ');
@@ -177,7 +183,8 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   const snapshot = await cluster.read();
   const leads = snapshot.view.leader?.name === name;
   const standby = cluster.machine.read_only ? 'a read-only standby' : 'a streaming standby';
-  const role = witness ? 'a witness' : leads ? 'the primary' : standby;
+  const leader = leadsBy(snapshot.view) === false ? 'the standby leader' : 'the primary';
+  const role = witness ? 'a witness' : leads ? leader : standby;
   terminal.say(`\n${name} is ${role} of cluster ${scope}.\n${etcdSummary(snapshot)}`);
   if (snapshot.registry.adoption?.phase === 'joining')
     terminal.say(`If all members have joined, run on one of them: ${sudo('tenurectl adopt')}`);

@@ -1,4 +1,4 @@
-/** `demote-cluster` and `promote-cluster`. Each changes one cluster and knows nothing of the other site. */
+/** `demote-cluster` and `promote-cluster`. Each changes one cluster; machines/sites/roles.ts adds the checks of a linked site. */
 
 import { messageOf } from '../../base/errors.ts';
 import { pollUntil } from '../../base/wait.ts';
@@ -54,10 +54,12 @@ export async function promoteCluster(session: Session, force: boolean): Promise<
   await changeRole(session, null, force);
 }
 
-async function changeRole(
+/** @param section null promotes */
+export async function changeRole(
   session: Session,
   section: Section | null,
   force: boolean,
+  plan: { readonly lines: readonly string[]; beforeChange?(): Promise<void> } = { lines: [] },
 ): Promise<void> {
   const { members, scope, store, terminal } = session;
   const change = section === null ? PROMOTE : DEMOTE;
@@ -77,8 +79,10 @@ async function changeRole(
     terminal.warn(
       `Warning: the logical slots (${slots}) do not keep their positions through a ${noun}; their consumers must resynchronize`,
     );
+  for (const line of plan.lines) terminal.say(line);
   if (!force && !(await terminal.confirm(`Are you sure you want to ${verb} ${scope} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`);
+  await plan.beforeChange?.();
   const failed = `Failed to ${verb} ${scope} cluster`;
   const { status, text } = await members
     .send(leader, 'PATCH', 'config', ANSWER_MS, { standby_cluster: section })

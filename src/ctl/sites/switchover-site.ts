@@ -69,9 +69,11 @@ export class SiteSwitchover {
   }
 
   /** @throws CtlError with the cause, and how to continue or back out */
-  async run(): Promise<void> {
+  async run(onConfirmed?: () => Promise<unknown>): Promise<void> {
     try {
-      if (await this.#prepare()) await this.#move();
+      if (!(await this.#prepare())) return;
+      await onConfirmed?.();
+      await this.#move();
     } catch (error) {
       throw new CtlError(`${messageOf(error)}. ${ADVICE[this.#phase]}`, { cause: error });
     }

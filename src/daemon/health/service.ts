@@ -35,7 +35,7 @@ const FIRST_READ_MS = 10_000;
 
 /** What tenure-machine knows, on the machines of `init` and `join`. */
 export interface MachineSource {
-  readonly facts: Pick<Facts, 'services' | 'ownEtcd' | 'rotation'>;
+  readonly facts: Pick<Facts, 'services' | 'ownEtcd' | 'rotation' | 'otherSite'>;
   /** Never rejects. */
   refresh(): Promise<void>;
 }
@@ -295,7 +295,12 @@ export class HealthService {
       all?.map(({ finding }) => finding),
     );
     const health = healthOf(evidence, status, open, suspected);
-    return { ...status, health: ready ? health : { ...health, checkedAt: null } };
+    const site = machines?.facts.otherSite;
+    return {
+      ...status,
+      ...(site?.known && { otherSite: site.value }),
+      health: ready ? health : { ...health, checkedAt: null },
+    };
   }
 
   #memberFacts(

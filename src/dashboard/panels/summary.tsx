@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import type { ArchiveStatus, ClusterStatus } from '../../protocol/cluster-status.ts';
-import { ago, count, duration, label, UNKNOWN } from '../model/format.ts';
+import { ago, count, duration, label, seconds, UNKNOWN } from '../model/format.ts';
 import { isSynchronous, isWorking } from '../model/members.ts';
 
 interface FigureProps {
@@ -36,7 +36,7 @@ function archiveDetail(archive: ArchiveStatus | null, now: string): string {
 }
 
 export function Summary({ status }: { status: ClusterStatus }): VNode {
-  const { leader, members, etcd, synchronousMode, collectedAt } = status;
+  const { leader, members, etcd, synchronousMode, collectedAt, otherSite } = status;
   const leading = members.find(({ name }) => name === leader?.name);
   const archive = leading?.server?.archive ?? null;
   const healthy = members.filter(isWorking).length;
@@ -73,6 +73,16 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
       >
         {archiveDetail(archive, collectedAt)}
       </Figure>
+      {otherSite && (
+        <Figure
+          name={`Other site: ${otherSite.name}`}
+          value={label(otherSite.state)}
+          alarm={otherSite.state !== 'streaming'}
+        >
+          Commits at risk if {otherSite.isPrimaryHere ? 'this site' : otherSite.name} is lost:{' '}
+          {seconds(otherSite.lossSeconds)}
+        </Figure>
+      )}
       <Figure
         name="etcd"
         value={etcd.reachable ? 'Reachable' : 'Unreachable'}

@@ -9,6 +9,7 @@ import { COMMITS_WAIT, NO_REMOTE_STREAM, NO_REPORT_YET } from '../../protocol/pr
 import {
   type Facts,
   type Finding,
+  isStandbySite,
   leaderOf,
   mayBePrimary,
   need,
@@ -143,8 +144,9 @@ export function* checkFailover(facts: Facts): Results {
   if (status.upgrade !== undefined) yield openUpgrade(facts, status.upgrade);
   if (status.restore !== undefined) yield openRestore(facts, status.restore);
   yield* checkZones(facts, status.members);
+  // The check of the sites names the cause.
   for (const { name } of status.members)
-    if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
+    if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`) && !isLinkFaulty(facts))
       yield {
         id: 'failover.no-remote-stream',
         severity: 'error',
@@ -173,6 +175,8 @@ export function* checkFailover(facts: Facts): Results {
     };
   } else if (!status.etcd.reachable)
     yield { member: null, reason: 'failover candidates are unknown without etcd' };
+  // A standby site may have a single machine.
+  else if (isStandbySite(facts) && status.members.length === 1) return;
   else if (status.failoverCandidate === null && !status.members.some(isUnreported))
     yield noCandidate(facts, status);
 }
@@ -399,3 +403,6 @@ function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding
     remedy,
   };
 }
+
+const isLinkFaulty = ({ otherSite }: Facts): boolean =>
+  otherSite?.known === true && otherSite.value.why !== null;

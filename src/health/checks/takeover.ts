@@ -1,7 +1,7 @@
 /** Whether a takeover is possible where `tenure.takeover_after` asks for it, and other failures are as short. */
 import { hungAfterMs } from '../../core/memory/unresponsive.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
-import { type Facts, type Results, step } from '../facts.ts';
+import { type Facts, isStandbySite, type Results, step } from '../facts.ts';
 import { editConfig, tenurectl } from '../remedies.ts';
 
 /** These pass within moments, or have a finding of their own. Only the first obstacle is named. */
@@ -15,7 +15,7 @@ export function hidesObstacles({ takeover, paused, state }: ClusterStatus): bool
 }
 
 export function* checkTakeover(facts: Facts, status: ClusterStatus): Results {
-  if (!hidesObstacles(status)) yield* checkObstacle(facts, status);
+  if (!hidesObstacles(status) && !isStandbySite(facts)) yield* checkObstacle(facts, status);
   yield* checkTimeouts(facts, status);
   yield* checkTimeoutOrder(facts, status);
 }

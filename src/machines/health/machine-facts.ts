@@ -21,7 +21,7 @@ const OLDER_MS = 60_000;
 const answerSchema = serviceReportSchema.extend({ overview: overviewSchema().optional() });
 
 type Answer = ServiceReport & { readonly overview?: Overview | undefined };
-type Found = Pick<Facts, 'services' | 'ownEtcd' | 'rotation'>;
+type Found = Pick<Facts, 'services' | 'ownEtcd' | 'rotation' | 'otherSite'>;
 
 export class MachineFacts {
   readonly #layout: Layout;
@@ -52,7 +52,15 @@ export class MachineFacts {
     const overview = this.#overview();
     const own =
       machine?.cluster.own_etcd === false ? null : overview && this.#ownEtcd(overview, machines);
+    const [site] = reports
+      .flatMap((one) => one.overview?.otherSite ?? [])
+      .sort((a, b) => b.checkedAt.localeCompare(a.checkedAt));
     return {
+      ...(overview?.hasOtherSite && {
+        otherSite: site
+          ? { known: true, value: site }
+          : { known: false, why: "the leader's tenure-machine has not reported on it" },
+      }),
       services:
         machine && reports.length === machines.length ? { known: true, value: reports } : unknown,
       ownEtcd: own === undefined ? unknown : { known: true, value: own },

@@ -1,5 +1,7 @@
 /** What tenure-machine knows of the cluster from its own rounds. The daemons' health checks read it, which costs etcd nothing. */
+
 import * as z from 'zod';
+import { otherSiteSchema } from '../../protocol/other-site.ts';
 import type { Parsed } from '../../protocol/parsed.ts';
 
 export const overviewSchema = () =>
@@ -21,6 +23,9 @@ export const overviewSchema = () =>
       .nullable(),
     problems: z.array(z.string()),
     etcdFault: z.string().nullable(),
+    hasOtherSite: z.boolean().optional(),
+    /** Only on the machine that asks that site. */
+    otherSite: otherSiteSchema().optional(),
   });
 
 export type Overview = Parsed<typeof overviewSchema>;

@@ -9,6 +9,7 @@ import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { type Machine, readPasswords, serverTrust } from '../settings.ts';
+import { readSite } from '../sites/trust.ts';
 import { PGBOUNCER_ROLE } from './config.ts';
 import { parseUsers } from './users.ts';
 
@@ -20,10 +21,11 @@ export async function pgbouncerPassword(layout: Layout): Promise<string> {
 
 export function pgbouncerConnection(
   machine: Machine,
-  target: Address,
+  server: Address | (() => Promise<Address>),
   database: string,
 ): PoolerConnection {
   return new PoolerConnection(clock, async () => {
+    const target = typeof server === 'function' ? await server() : server;
     const user = {
       username: PGBOUNCER_ROLE,
       password: await pgbouncerPassword(machine.layout),
@@ -41,10 +43,14 @@ export function pgbouncerConsole(machine: Machine): PoolerConnection {
   );
 }
 
-/** To the primary, through this machine's HAProxy. */
+/** To the primary, through this machine's HAProxy. A standby site has none, and its own server has the same catalogs. */
 export function lookupConnection(machine: Machine): PoolerConnection {
-  const primary = { host: localAddress(machine.address), port: machine.ports.primary };
-  return pgbouncerConnection(machine, primary, LOOKUP_DATABASE);
+  const { address, layout, ports } = machine;
+  const server = async (): Promise<Address> =>
+    (await readSite(layout))?.leads === false
+      ? { host: address, port: ports.postgres }
+      : { host: localAddress(address), port: ports.primary };
+  return pgbouncerConnection(machine, server, LOOKUP_DATABASE);
 }
 
 export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff }: Layout): boolean =>

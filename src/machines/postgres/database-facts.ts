@@ -1,4 +1,5 @@
 /** What a joining machine has to match and to hold. This machine's own data directory may be empty. */
+
 import { join } from 'node:path';
 import { clock, within } from '../../base/clock.ts';
 import { readIfThere } from '../../base/files.ts';
@@ -8,6 +9,7 @@ import { localAddress } from '../layout.ts';
 import type { Offer } from '../protocol.ts';
 import { Refusal } from '../registry.ts';
 import { type Machine, readDocument } from '../settings.ts';
+import { leadsBy } from '../sites/record.ts';
 import { localSql, remoteSql, type Sql } from './sql.ts';
 
 const QUERY_MS = 5000;
@@ -21,19 +23,20 @@ const FACTS =
 /** @throws Refusal the version is unknown */
 export async function readDatabaseFacts(
   machine: Machine,
-  { view: { upgrade } }: Snapshot,
+  { view }: Snapshot,
   applicantWaits = false,
 ): Promise<Pick<Offer, 'postgresVersion' | 'databaseBytes'>> {
   const { layout, address, ports, name } = machine;
+  const { upgrade } = view;
   const ask = (sql: Sql) =>
     within(clock, applicantWaits ? LONG_QUERY_MS : QUERY_MS, 'PostgreSQL', sql(FACTS));
-  // Until an adoption has switched, HAProxy knows no primary.
+  const askLocal = async () => ask(await localSql(machine));
+  const askPrimary = () =>
+    remoteSql(machine, localAddress(address), ports.primary).then(ask).catch(askLocal);
+  // HAProxy knows no primary until an adoption has switched, nor at a standby site.
   const [row] = formerManages(layout)
     ? []
-    : await remoteSql(machine, localAddress(address), ports.primary)
-        .then(ask)
-        .catch(async () => ask(await localSql(machine)))
-        .catch(() => []);
+    : await (leadsBy(view) === false ? askLocal() : askPrimary()).catch(() => []);
   if (row !== undefined) return { postgresVersion: Number(row[0]), databaseBytes: Number(row[1]) };
   if (upgrade?.phase === 'switched') return { postgresVersion: upgrade.target.version };
   const dataDir = (await readDocument(layout.tenure))?.getIn(['postgresql', 'data_dir']);

@@ -42,6 +42,8 @@ export class DaemonCheck {
     );
     // A server that outlived its daemon may be the primary, whose lease cannot wait.
     const runs = this.#serverRuns();
+    if (!runs && existsSync(this.#layout.site))
+      await (await import('../sites/stop-writes.ts')).awaitOwnRole(this.#layout, this.#log);
     await this.#ask(() => !runs);
     if (!runs) this.#currentAt = clock.now();
   }

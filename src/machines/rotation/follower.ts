@@ -1,6 +1,7 @@
 /** The part of tenure-machine that follows the rotation in the registry, with or without a running command. */
 
 import { readFile } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { scaled } from '../../base/time-scale.ts';
@@ -8,7 +9,7 @@ import type { Snapshot } from '../cluster.ts';
 import { unloadedSettings } from '../daemon/loaded-files.ts';
 import { loadIntoHaproxy, needsReload } from '../haproxy/certificates.ts';
 import { type Entry, isRemoved, type Registry } from '../registry.ts';
-import type { Machine } from '../settings.ts';
+import { type Machine, type Passwords, readPasswords } from '../settings.ts';
 import { etcdProcesses, killEtcd, reload } from '../system/processes.ts';
 import { etcdFollows, presentsFormer } from '../tls/handshakes.ts';
 import type { FollowerContext, Service } from './context.ts';
@@ -25,6 +26,12 @@ import { endRemainingSessions, endSessions, roleKeeper } from './roles.ts';
 const RELOAD_AGAIN_MS = scaled(5000, 2000);
 /** How long a phase may take before it is reported as a problem. */
 const PATIENCE_MS = 10_000;
+
+/** `id` is that of the rotation that made them, or 0. */
+interface SitePasswords {
+  readonly id: number;
+  readonly values: Passwords;
+}
 
 export class RotationFollower {
   readonly #context: FollowerContext;
@@ -68,6 +75,35 @@ export class RotationFollower {
     const reloadsHaproxy = await needsReload(machine.layout).catch(() => false);
     const waiting = this.#isOverdue() ? this.#waiting : null;
     return { id, applied, waiting, obstacles, reloadsHaproxy };
+  }
+
+  /** What the standby site must use. Undefined: the roles are about to change, or this machine is behind. */
+  async presentPasswords({ rotation }: Registry): Promise<SitePasswords | undefined> {
+    const { machine, state } = this.#context;
+    const { received, passwords } = await state.read();
+    const { id = 0, passwords: phase } = rotation ?? {};
+    if (received < id || phase === 'prepare' || phase === 'accept') return undefined;
+    return { id, values: passwords ?? (await readPasswords(machine.layout)) };
+  }
+
+  /**
+   * At the standby site, whose roles are the primary site's. It records a finished rotation, which each machine then
+   * follows like one that it has missed.
+   */
+  async adoptPasswords({ id: theirs, values }: SitePasswords): Promise<void> {
+    const { machine, state, cluster } = this.#context;
+    const last = (await cluster().read()).registry.rotation?.id ?? 0;
+    const { received, passwords, formerApiPassword } = await state.read();
+    const inFiles = await readPasswords(machine.layout);
+    const isSame = isDeepStrictEqual(passwords ?? inFiles, values);
+    const id = Math.max(theirs, isSame ? received : last + 1);
+    if (id <= last) return;
+    const former = inFiles.api === values.api ? formerApiPassword : inFiles.api;
+    await state.update({ received: id, passwords: values, formerApiPassword: former });
+    await cluster().update(({ registry }) => ({
+      ...registry,
+      rotation: { ...registry.rotation, id, passwordsOnly: true, passwords: 'done' },
+    }));
   }
 
   /** Follows a change of the CA in a round in which etcd does not answer. */

@@ -5,6 +5,7 @@ import type { Snapshot } from '../cluster.ts';
 import { localAddress } from '../layout.ts';
 import { rolePasswords, rotationOfRoles, setRolePasswords } from '../postgres/role-passwords.ts';
 import { isStandby, literal, localSql } from '../postgres/sql.ts';
+import { SITE_SLOT } from '../sites/settings.ts';
 import { isListening } from '../system/own-address.ts';
 import type { FollowerContext } from './context.ts';
 
@@ -87,14 +88,16 @@ async function passwordsInData({
 async function terminate({ machine, log }: FollowerContext, { registry }: Snapshot): Promise<void> {
   const sql = await localSql(machine);
   const list = (values: Iterable<string>): string => [...values].map(literal).join(', ');
-  const names = registry.machines.map(({ name }) => name);
-  const addresses = registry.machines.map(({ address }) => address);
+  const machines = [...registry.machines, ...(registry.site?.other.machines ?? [])];
+  const names = machines.map(({ name }) => name);
+  const addresses = machines.map(({ address }) => address);
+  const slots = [...names.map(slotName), ...(registry.site ? [SITE_SLOT] : [])];
   // Machines on loopback addresses all connect from this one.
   if (localAddress(machine.address) === machine.address) addresses.push('127.0.0.1');
   const ended = await sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity a
     WHERE client_addr IS NOT NULL AND usename IN (${list((await rolePasswords(machine)).keys())})
     AND NOT EXISTS (SELECT FROM pg_replication_slots
-      WHERE active_pid = a.pid AND slot_name IN (${list(names.map(slotName))}))
+      WHERE active_pid = a.pid AND slot_name IN (${list(slots)}))
     AND NOT (client_addr IN (${list(addresses)}) AND usename <> ${literal(machine.cluster.roles.superuser)}
       AND (application_name IN (${list([...names, 'pg_basebackup', 'pg_rewind'])})
         OR application_name LIKE '%slotsync worker'))`);

@@ -10,7 +10,7 @@ import { upgradeLine } from '../../core/model/upgrade.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { readInheritance, refuseOlderRelease } from '../daemon/inheritance.ts';
 import { oldestVersion } from '../etcd/versions.ts';
-import type { Layout } from '../layout.ts';
+import type { Layout, Ports } from '../layout.ts';
 import { pgbouncerSetting } from '../pgbouncer/setting.ts';
 import { readDatabaseFacts } from '../postgres/database-facts.ts';
 import { readNeeds } from '../postgres/read-needs.ts';
@@ -22,6 +22,7 @@ import { withHolders, withIssued } from '../rotation/registry-changes.ts';
 import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
+import { withOtherSite } from '../sites/admission.ts';
 import { issue, type Subject, witnessOf } from '../tls/certificates.ts';
 
 /** Well below the time for which a witness waits for its certificate. */
@@ -36,6 +37,8 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
   if (unfinished(registry.rotation) === 'finish')
     throw new Refusal(`the CA is being replaced; complete that with ${COMMANDS.finish}`);
   if (!applicant.witness && !application.followsConfig) refuseOlderRelease(snapshot);
+  if (!applicant.witness && registry.site && !application.knowsSites)
+    throw new Refusal("this machine's release has no second sites; install the cluster's release");
   if (!applicant.witness) checkAdoption(cluster, registry, application);
   const upgrading = applicant.witness ? null : upgradeProblem(snapshot.view);
   if (upgrading !== null) throw new Refusal(upgrading);
@@ -81,9 +84,15 @@ export async function inspect(cluster: Cluster, application: Application): Promi
   const { machine } = cluster;
   const { ports } = machine;
   const snapshot = await cluster.read();
-  admitted(cluster, snapshot, application);
-  const { applicant, listening } = application;
-  const ours = listening.filter((port) => Object.values(ports).includes(port));
+  const { applicant, listening, site: scope, secret } = application;
+  const founder = { ...applicant, requests: [applicant.request] };
+  if (scope === undefined) admitted(cluster, snapshot, application);
+  else {
+    const site = { scope, machines: [founder], authorities: [] };
+    await withOtherSite(cluster, snapshot, { secret, site });
+  }
+  const used = scope === undefined ? Object.values(ports) : portsBetweenSites(ports);
+  const ours = listening.filter((port) => used.includes(port));
   const reached = await Promise.all(ours.map((port) => isReachable(applicant.address, port)));
   const statuses = await Promise.all(
     snapshot.voters.map((one) => cluster.etcd.status(cluster.etcdUrl(one)).catch(() => null)),
@@ -109,26 +118,39 @@ export async function inspect(cluster: Cluster, application: Application): Promi
     ...(await readDatabaseFacts(machine, snapshot, application.waits)),
     upgrade: upgradeLine(snapshot.view.upgrade) ?? undefined,
     etcdVersion,
-    needed: await neededPorts(cluster, snapshot, applicant.witness),
+    needed: await neededPorts(cluster, snapshot, applicant.witness, scope !== undefined),
+    knowsSites: true,
     unreachable: ours.filter((_port, index) => !reached[index]),
     time: clock.wall().getTime(),
   };
 }
+
+const portsBetweenSites = ({ postgres, rest, machine }: Ports): number[] => [
+  postgres,
+  rest,
+  machine,
+];
 
 /** The cluster's ports that answer this machine. A dead machine must not keep its replacement from joining. */
 async function neededPorts(
   cluster: Cluster,
   snapshot: Snapshot,
   witness: boolean,
+  isOtherSite: boolean,
 ): Promise<Offer['needed']> {
   const { address, ports } = cluster.machine;
   const databases = witness ? [] : snapshot.registry.machines.filter((one) => !one.witness);
-  const all = [
+  const etcd = [
     ...cluster
       .etcdHosts(snapshot, address)
       .flatMap((host) => parseAddress(host, ports.etcdClient) ?? [])
       .map((target) => ({ ...target, what: 'etcd' })),
     ...snapshot.members.map((one) => ({ host: one.address, port: ports.etcdPeer, what: 'etcd' })),
+  ];
+  const all = [
+    ...(isOtherSite
+      ? databases.map((one) => ({ host: one.address, port: ports.machine, what: 'tenure-machine' }))
+      : etcd),
     ...databases.flatMap(({ address: host }) => [
       { host, port: ports.postgres, what: 'PostgreSQL' },
       { host, port: ports.rest, what: 'the REST API' },

@@ -1,4 +1,5 @@
 /** The requests that tenure-machine answers. callers.ts says what each kind of caller must prove. */
+
 import * as z from 'zod';
 import { runReportPart } from '../../postgres/exec/report-part.ts';
 import { restartRequestSchema } from '../../protocol/machine-services.ts';
@@ -20,6 +21,9 @@ import { movesSchema } from '../recovery/report.ts';
 import type { RecoveryWatch } from '../recovery/watch.ts';
 import { Refusal } from '../registry.ts';
 import type { RotationFollower } from '../rotation/follower.ts';
+import { admitSite, siteApplicationSchema } from '../sites/admission.ts';
+import { commitsIn, hasVersion, programsSchema, stretchesSchema } from '../sites/local-data.ts';
+import type { SiteWatch } from '../sites/watch.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 import type { Caller } from './callers.ts';
 import type { HealthReport } from './health-report.ts';
@@ -30,6 +34,7 @@ export interface Rounds {
   readonly cluster: Cluster;
   readonly healthReport: HealthReport;
   readonly rotation: RotationFollower;
+  readonly sites: SiteWatch;
   overview(): Promise<Overview>;
   introduce(addresses: readonly string[]): void;
 }
@@ -79,11 +84,15 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   '/join': route('anyone', applicationSchema, (on, body) =>
     admitMachine(databaseCluster(on), body, on.log),
   ),
+  '/site/join': route('anyone', siteApplicationSchema, (on, body) =>
+    admitSite(databaseCluster(on), body, (snapshot) => on.rounds().sites.report(snapshot)),
+  ),
   '/renew': route('anyone', renewalRequestSchema, (on, body) => renew(databaseCluster(on), body)),
   '/recoveries': route('anyone', noticesSchema, (on, body) => on.recovery.exchangeNotices(body)),
 
   '/status': route('machine', noBody, (on) => on.status()),
   '/rotation': route('machine', noBody, (on) => on.rounds().rotation.report()),
+  '/site/status': route('machine', noBody, (on) => on.rounds().sites.exchange()),
   '/introduce': route('machine', introductionSchema, (on, { addresses }) =>
     on.rounds().introduce(addresses),
   ),
@@ -100,6 +109,8 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     problems: (await on.rounds().overview()).problems,
   })),
   '/way-back': route('database', noBody, (on) => inspectWayBack(databaseCluster(on).machine)),
+  '/site/commits': route('database', stretchesSchema, (on, body) => commitsIn(on.layout, body)),
+  '/site/version': route('registered', programsSchema, (on, body) => hasVersion(on.layout, body)),
   // It never has query text, because a removed machine's certificate is enough.
   '/report': route('database', z.object({}), ({ layout }) =>
     runReportPart({ configFile: machineConfigFile(layout), environment: {}, queryText: false }),
@@ -113,5 +124,9 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   '/own-settings': route('registered', noBody, (on) => answerOwnSettings(databaseCluster(on))),
   '/edit-settings': route('registered', fileEditSchema, (on, edit) =>
     answerEditSettings(databaseCluster(on), edit, on.log),
+  ),
+
+  '/site': route('otherSite', z.object({ stamp: z.string().optional() }), (on, { stamp }) =>
+    on.rounds().sites.answer(stamp),
   ),
 };

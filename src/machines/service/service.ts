@@ -37,6 +37,7 @@ import { daemonUse } from '../secrets/daemon-use.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
+import { SiteWatch } from '../sites/watch.ts';
 import { stampOf } from '../system/file-stamp.ts';
 import { processesOf, reload } from '../system/processes.ts';
 import { nextTick } from '../system/tick.ts';
@@ -78,6 +79,7 @@ class MachineService implements Backend, Rounds {
   readonly log: (line: string) => void;
   readonly #machine: Machine;
   readonly rotation: RotationFollower;
+  readonly sites: SiteWatch;
   #server: Server | undefined;
   readonly #problems = new Map<string, string>();
   #applied: string | null = null;
@@ -139,7 +141,8 @@ class MachineService implements Backend, Rounds {
       },
     };
     this.#etcdDuties = machine.cluster.own_etcd ? etcdDuties(context) : [];
-    this.#duties = DUTIES.map((create) => create(context));
+    this.sites = new SiteWatch({ ...context, rotation: this.rotation, wake: () => this.#wake() });
+    this.#duties = [...DUTIES.map((create) => create(context)), this.sites];
   }
 
   introduce(addresses: readonly string[]): void {
@@ -156,6 +159,7 @@ class MachineService implements Backend, Rounds {
       applied: this.#reloadDue ? null : this.#applied,
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
+      knowsSites: true,
       poolRemarks: this.#pools?.remarks,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),
@@ -178,6 +182,8 @@ class MachineService implements Backend, Rounds {
       rotation: this.#lockedOut ? ownLockout(this.#machine) : rotation,
       problems: [...this.#problems.values()],
       etcdFault: this.#etcdFault,
+      hasOtherSite: Boolean(registry?.site),
+      otherSite: this.sites.status,
     };
   }
 
@@ -191,6 +197,7 @@ class MachineService implements Backend, Rounds {
     const files = this.#monitorFiles();
     const logins = this.#logins?.run();
     const pools = this.#pools?.run();
+    const sites = this.sites.run(() => this.#finished);
     while (!this.#finished) {
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
@@ -202,6 +209,8 @@ class MachineService implements Backend, Rounds {
       await this.#schedule.pause(this.#isBusy());
       await this.#schedule.yieldWhile(() => this.#watch.isSwitchingOver);
     }
+    this.sites.wake();
+    await sites;
     await files;
     await monitoring;
     await watching;
@@ -362,7 +371,7 @@ class MachineService implements Backend, Rounds {
     const { layout, address, name, scope } = this.#machine;
     if (!(await exists(layout.removed)))
       await writeAtomically(layout.removed, `${name} was removed from ${scope}.\n`, 0o644);
-    await rm(layout.caKey, { force: true });
+    for (const path of [layout.caKey, layout.site]) await rm(path, { force: true });
     await deleteNextKeys(layout);
     const running = (['tenure', 'haproxy', 'pgbouncer'] as const).flatMap((program) =>
       processesOf(layout, program),

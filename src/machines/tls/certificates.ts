@@ -26,6 +26,17 @@ export function fingerprintOf(certificate: string | Buffer): string {
   return new X509Certificate(certificate).fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
+/** Whether the certificate is for the key of one of these signing requests. */
+export function isKeyOfAny(
+  certificate: X509Certificate | undefined,
+  requests: readonly string[],
+): boolean {
+  const key = certificate?.publicKey.export({ type: 'spki', format: 'der' });
+  const holds = (request: string): boolean =>
+    key !== undefined && Buffer.from(request.replace(/-----.*-----/g, ''), 'base64').includes(key);
+  return requests.some(holds);
+}
+
 /**
  * A certificate is renewed halfway through its life, which leaves the other half for retries. One that was issued under
  * a clock in the future is not valid yet, and is renewed at once.

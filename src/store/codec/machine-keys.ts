@@ -1,13 +1,13 @@
 /** The keys of a cluster that `tenurectl init` set up. */
 
-import { isObject } from '../../base/objects.ts';
+import { isObject, valueAt } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import type { Keys } from './keys.ts';
 import type { Report } from './problems.ts';
 
-/** The machines and join tokens. A daemon reads only the names, the addresses and the phase of an adoption. */
+/** The machines and join tokens. A daemon reads only the names, the addresses, the phase of an adoption and the other site. */
 export function machinesKey({ base }: Keys): string {
   return `${base}/tenure/machines`;
 }
@@ -36,10 +36,13 @@ export function decodeRemoved(
 
 export function decodeMachines(
   kv: KeyValue | undefined,
-): Pick<ClusterView, 'machineAddresses' | 'databaseMachines' | 'adoption'> {
+): Pick<ClusterView, 'machineAddresses' | 'databaseMachines' | 'adoption' | 'otherSite'> {
   const registry = kv && parseJson(kv.value);
   if (!isObject(registry) || !Array.isArray(registry.machines)) return {};
-  const addresses = registry.machines.filter(isObject).flatMap((one) => [one.address, one.sources]);
+  const others = valueAt(registry, ['site', 'other', 'machines']);
+  const addresses = [...registry.machines, ...(Array.isArray(others) ? others : [])]
+    .filter(isObject)
+    .flatMap((one) => [one.address, one.sources]);
   const databaseMachines = registry.machines
     .filter(isObject)
     .flatMap(({ name, address, witness }) =>
@@ -51,5 +54,23 @@ export function decodeMachines(
       adoption: registry.adoption.phase === 'finished' ? 'finished' : 'open',
     }),
     ...(databaseMachines.length > 0 && { databaseMachines }),
+    ...decodeSite(registry.site),
+  };
+}
+
+function decodeSite(site: unknown): Pick<ClusterView, 'otherSite'> {
+  const [scope, copy] = [valueAt(site, ['other', 'scope']), valueAt(site, ['copy'])];
+  if (typeof scope !== 'string') return {};
+  const { id, system, version, members, binDir } = isObject(copy)
+    ? copy
+    : ({} as Record<string, unknown>);
+  const isCopy =
+    typeof id === 'string' &&
+    typeof system === 'string' &&
+    typeof version === 'number' &&
+    Array.isArray(members);
+  const named = typeof binDir === 'string' && { binDir };
+  return {
+    otherSite: { scope, ...(isCopy && { copy: { id, system, version, members, ...named } }) },
   };
 }

@@ -35,8 +35,11 @@ beforeAll(async () => {
   const machines = [await machine('database', own), await machine('witness', own)];
   await machine('removed', own);
   await machine('foreign', layoutFor('foreign'));
+  const { request } = await machine('other-site', layoutFor('other-site'));
+  await machine('removed-there', layoutFor('other-site'));
+  const site = { other: { machines: [{ requests: [request] }] } };
   const settings = { address, layout: own, ports: { machine: 0 } };
-  const cluster = { machine: settings, read: async () => ({ registry: { machines } }) };
+  const cluster = { machine: settings, read: async () => ({ registry: { machines, site } }) };
   const rounds = () => ({ cluster, rotation: { report: async () => ({}) }, introduce: () => {} });
   const backend = { rounds, status: async () => ({}), log: () => {} };
   server = await listen(settings as never, backend as never);
@@ -54,11 +57,19 @@ function ask(caller: string, path: string, body: object) {
   return post({ host: address, port, path, ca: readFileSync(own.caCert), ...login }, body, 30_000);
 }
 
-const CALLERS = ['database', 'removed', 'witness', 'foreign', 'nobody'];
+const CALLERS = [
+  'database',
+  'removed',
+  'witness',
+  'foreign',
+  'other-site',
+  'removed-there',
+  'nobody',
+];
 const ADMITTED = [
-  [['/inspect', '/join', '/renew', '/recoveries'], CALLERS],
+  [['/inspect', '/join', '/site/join', '/renew', '/recoveries'], CALLERS],
   [
-    ['/status', '/rotation', '/introduce', '/services', '/restart'],
+    ['/status', '/rotation', '/introduce', '/services', '/restart', '/site/status'],
     ['database', 'removed', 'witness'],
   ],
   [
@@ -66,13 +77,15 @@ const ADMITTED = [
       '/adoption',
       '/way-back',
       '/report',
+      '/site/commits',
       '/recovery/report',
       '/recovery/hold',
       '/recovery/release',
     ],
     ['database', 'removed'],
   ],
-  [['/own-settings', '/edit-settings'], ['database']],
+  [['/own-settings', '/edit-settings', '/site/version'], ['database']],
+  [['/site'], ['other-site']],
 ] as const;
 
 it('has an expectation for every route', () => {

@@ -1,7 +1,9 @@
 /** `tenurectl connection`, and its short form in the report of `init` and `join`. */
+
 import { readFile } from 'node:fs/promises';
 import { accessListOf, proxiesAreClosed } from '../../../config/access.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
+import { clientsCa } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import { type ConnectionOptions, DRIVERS } from '../arguments.ts';
@@ -26,8 +28,15 @@ export async function printConnection(
     throw new Error('PgBouncer is off; run tenurectl edit-config -s tenure.pgbouncer=true');
   const snapshot = await cluster.read();
   const target = targetOf(machine, snapshot, options);
+  const other = snapshot.registry.site?.other;
+  if (other && target.direct && driver === 'node-postgres')
+    throw new Error(`${NO_DIRECT_ROUTE}, or name the proxy of one site with --host`);
+  if (other && !target.direct)
+    terminal.warn(
+      `Warning: these settings find the primary only while it is not at ${other.scope}.`,
+    );
   terminal.say(driver ? DRIVER_SETTINGS[driver].text(target) : overview(machine, snapshot, target));
-  if (driver && !direct && proxiesAreClosed(snapshot.view))
+  if (driver && !target.direct && proxiesAreClosed(snapshot.view))
     terminal.warn(`Warning: clients may connect from ${clientsOf(snapshot)}.`);
   if (machine.cluster.former?.own_certificate && !pgbouncer)
     return terminal.warn(
@@ -35,10 +44,12 @@ export async function printConnection(
     );
   const ca = await readFile(machine.layout.caCert, 'utf8');
   const port = pgbouncer ? machine.ports.pgbouncer : machine.ports.postgres;
+  const elsewhere = other?.machines.map(({ address }) => address) ?? [];
+  const hosts = target.hosts.filter((host) => !elsewhere.includes(host));
   const checks = snapshot.registry.machines
     .filter(({ witness }) => !witness)
     .map(async ({ name, address }) => {
-      const problem = await certificateProblem({ host: address, port }, ca, target.hosts);
+      const problem = await certificateProblem({ host: address, port }, ca, hosts);
       return problem === null ? [] : `Warning: the certificate on ${name} ${problem}.`;
     });
   for (const warning of (await Promise.all(checks)).flat()) terminal.warn(warning);
@@ -56,7 +67,7 @@ function overview({ layout, cluster }: Machine, snapshot: Snapshot, target: Targ
       ? `For LISTEN, session locks, temporary tables and migrations, leave out --pgbouncer.\n`
       : '',
   ];
-  return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : layout.caCert}, and the password: in PGPASSWORD, or for JDBC in the property password.
+  return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : clientsCa(layout)}, and the password: in PGPASSWORD, or for JDBC in the property password.
 ${notes.join('')}Clients may connect from ${clientsOf(snapshot)}.`;
 }
 

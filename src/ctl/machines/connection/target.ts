@@ -69,9 +69,15 @@ export function targetOf(
   { registry, view }: Pick<Snapshot, 'registry' | 'view'>,
   options: ConnectionOptions,
 ): Target {
-  const { direct = false, replicas = false, pgbouncer = false } = options;
+  const { replicas = false, pgbouncer = false } = options;
+  // A proxy knows only the primary of its own site.
+  const other = pgbouncer || options.host !== undefined ? undefined : registry.site?.other;
+  const direct = options.direct === true || other !== undefined;
   const machines = registry.machines.filter(({ witness }) => !witness);
-  const servers = machines.flatMap((one) => (isForReports(view, one) ? [] : one.address));
+  const servers = [
+    ...machines.flatMap((one) => (isForReports(view, one) ? [] : one.address)),
+    ...(other?.machines ?? []).flatMap((one) => (one.readOnly ? [] : one.address)),
+  ];
   const addresses = direct ? servers : machines.map((one) => one.address);
   const database = textFrom('--dbname', options.dbname ?? 'postgres');
   const given = listFrom('--host', 'dns_names', options.host);
@@ -86,7 +92,8 @@ export function targetOf(
   if (first === undefined)
     throw new Error('no database machine is registered; see tenurectl member list');
   const own = pgbouncer ? undefined : cluster.former?.own_certificate;
-  const caFile = own ? (own.sslrootcert ?? 'your-ca.crt') : layout.caCert;
+  const usual = registry.site ? layout.sitesCert : layout.caCert;
+  const caFile = own ? (own.sslrootcert ?? 'your-ca.crt') : usual;
   const proxyPort = pgbouncer ? ports.pgbouncer : replicas ? ports.replicas : ports.primary;
   return {
     hosts,

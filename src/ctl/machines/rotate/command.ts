@@ -5,6 +5,7 @@ import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { parseJson } from '../../../core/model/input-limits.ts';
 import { type Cluster, keysOfMachine, withCluster } from '../../../machines/cluster.ts';
+import { clientsCa } from '../../../machines/layout.ts';
 import { PGBOUNCER_ROLE } from '../../../machines/pgbouncer/config.ts';
 import { rolePasswords } from '../../../machines/postgres/role-passwords.ts';
 import { COMMANDS, type Mode, unfinished } from '../../../machines/rotation/record.ts';
@@ -19,7 +20,7 @@ import { act } from './actions.ts';
 import { type Facts, type LoginCheck, observe } from './facts.ts';
 import { checkLogins } from './login-check.ts';
 import { type Action, nextStep, type State, stateSchema } from './next-step.ts';
-import { lockedOutBy, offLines, planOf } from './plan.ts';
+import { lockedOutBy, offLines, planOf, siteLines } from './plan.ts';
 
 const tokenNamesSchema = z.object({ tokens: z.array(z.object({ name: z.string() })) });
 
@@ -41,7 +42,8 @@ export async function rotate(
   const roles = [...(await rolePasswords(machine)).keys()].filter(
     (role) => settings.pgbouncer || role !== PGBOUNCER_ROLE,
   );
-  const setting = { layout, roles, superuser: settings.roles.superuser };
+  const files = { caCert: clientsCa(layout), passwords: layout.passwords };
+  const setting = { layout: files, roles, superuser: settings.roles.superuser };
   const previous = await readPasswords(layout);
   const { rotation } = (await withCluster(layout, (cluster) => cluster.read())).registry;
   const isInterrupted = unfinished(rotation) === mode;
@@ -64,7 +66,8 @@ export async function rotate(
         observe: async () => {
           last = await withCluster(layout, observe);
           lockedOut ??= mode === 'all' ? lockedOutBy(mode, last) : undefined;
-          off = offLines(mode, last, lockedOut);
+          const silentSite = last.otherSite?.follows === null ? siteLines(mode, last) : [];
+          off = [...offLines(mode, last, lockedOut), ...silentSite];
           return { ...last, logins, continued };
         },
         plan: (facts) => planOf(mode, facts, { ...setting, now: clock.wall().getTime() }),
@@ -94,13 +97,15 @@ export async function rotate(
 
 function whatRemains(mode: Mode, { layout }: Machine): string[] {
   if (mode === 'finish')
-    return [`Applications still trust the previous CA, until they get ${layout.caCert} once more.`];
+    return [
+      `Applications still trust the previous CA, until they get ${clientsCa(layout)} once more.`,
+    ];
   const passwords = `The new passwords are in ${layout.passwords}.`;
   const risk = 'a removed machine can still read and write etcd, and so control the cluster.';
   if (mode === 'passwords') return [passwords, `The CA and the keys are unchanged: ${risk}`];
   return [
     passwords,
-    `Give ${layout.caCert} to all applications, then run: ${COMMANDS.finish}`,
+    `Give ${clientsCa(layout)} to all applications, then run: ${COMMANDS.finish}`,
     `Until then, ${risk}`,
   ];
 }

@@ -1,4 +1,5 @@
 /** What `tenurectl rotate` observes. */
+
 import { messageOf } from '../../../base/errors.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { upgradeProblem } from '../../../core/model/in-progress.ts';
@@ -20,6 +21,7 @@ import {
 import { isPrepared, removedHolders } from '../../../machines/rotation/registry-changes.ts';
 import { UNKNOWN_REQUEST } from '../../../machines/services-client.ts';
 import type { Machine } from '../../../machines/settings.ts';
+import { askExchange } from '../../../machines/sites/inspect.ts';
 import { isListening } from '../../../machines/system/own-address.ts';
 import { etcdFollows } from '../../../machines/tls/handshakes.ts';
 import { UPDATE_SERVICES } from '../../../protocol/machine-services.ts';
@@ -64,6 +66,8 @@ export interface Facts {
   readonly stoppedServers?: readonly string[];
   /** Why a login with this machine's passwords and ca.crt fails. Tested once all machines have followed. */
   readonly loginFailure: string | null;
+  /** `follows`: it has this site's present passwords, keys and CAs. Null: it cannot be asked. */
+  readonly otherSite?: { readonly name: string; readonly follows: boolean | null };
   /** Absent until this command has tried the logins. */
   readonly logins?: LoginCheck | undefined;
   /** This command did not make the new passwords, but an interrupted one did. */
@@ -95,6 +99,9 @@ export async function observe(cluster: Cluster): Promise<Facts> {
     archiveStandbys: namesOf(running.filter(({ tags }) => tags.nostream)),
     stoppedServers: namesOf(standbys.filter((one) => !running.includes(one))),
     loginFailure: null,
+    ...(registry.site && {
+      otherSite: { name: registry.site.other.scope, follows: await siteFollows(machine, snapshot) },
+    }),
   };
   if (!rotation || !machines.every((one) => hasFollowed(one, rotation))) return facts;
   const withEtcd = machines.map(async (one): Promise<MachineFacts> => {
@@ -108,6 +115,13 @@ export async function observe(cluster: Cluster): Promise<Facts> {
     machines: await Promise.all(withEtcd),
     loginFailure: await tryLogins(machine, snapshot, rotation, machines),
   };
+}
+
+async function siteFollows(machine: Machine, snapshot: Snapshot): Promise<boolean | null> {
+  const found = await askExchange(machine, snapshot).catch(() => null);
+  // The leader's tenure-machine is waited for anyway, and may only be restarting.
+  if (found === null) return false;
+  return found.other === null ? null : found.other.followed === found.own.stamp;
 }
 
 async function observeMachine(
@@ -151,7 +165,9 @@ function obstaclesOf(
     (leader === undefined || leader.report === 'off') && 'the cluster has no running primary',
     parseBoolean(values.pause) === true && 'the cluster is paused; run tenurectl resume',
     asksForStandbyCluster(values.standby_cluster) &&
-      'a standby cluster has the roles of its source, and cannot change their passwords',
+      (registry.site
+        ? `this is the standby site, whose passwords follow a rotation at ${registry.site.other.scope}; its own CA can be replaced while it is the primary site`
+        : 'a standby cluster has the roles of its source, and cannot change their passwords'),
     members.some(({ address }) => vacated(registry, 'address').includes(address)) &&
       'etcd still has the member of a removed machine',
     upgradeProblem(view),

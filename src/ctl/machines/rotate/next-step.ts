@@ -161,6 +161,7 @@ function awaited(mode: Mode, facts: Facts, rotation: Rotation): Next | null {
     return wait(`for ${causes.join('; ') || 'the machines'}`);
   }
   if (loginFailure !== null) return wait(`for a login at ${loginFailure}`);
+  if (facts.otherSite?.follows === false) return wait(`for the site ${facts.otherSite.name}`);
   if (mode === 'passwords' || rotation.passwords === 'prepare') return null;
   const unanswered = machines.find(({ etcd }) => etcd === 'unanswered');
   if (unanswered) return wait(`for etcd on ${unanswered.name}`);

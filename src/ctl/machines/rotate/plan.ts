@@ -42,6 +42,7 @@ export function planOf(mode: Mode, facts: Facts, setting: Setting): Plan<State> 
       ...etcdLines(mode, facts),
       ...haproxyLines(mode, facts),
       ...offLines(mode, facts),
+      ...siteLines(mode, facts),
     ],
   };
 }
@@ -78,7 +79,7 @@ function startLines(mode: Mode, facts: Facts, { layout, roles, superuser }: Sett
     roles.includes(superuser)
       ? `Applications that log in as ${superuser} need the new password at once. It will be in ${layout.passwords}.`
       : `The password of ${superuser} stays, because Tenure did not make it.`,
-    'A standby cluster or another client that uses these roles needs their new passwords.',
+    `${facts.otherSite ? 'Any other client' : 'A standby cluster or another client'} that uses these roles needs their new passwords.`,
     ...standbyLines(facts),
     ...(mode === 'all'
       ? [`Creates a new CA. The present one stays valid until ${COMMANDS.finish}.`]
@@ -113,6 +114,16 @@ function finishLines({ layout }: Setting): string[] {
     'Gives every machine a new key, with a certificate of the new CA, and removes the previous CA.',
     `Applications that lack the present ${layout.caCert} can then open no verified connection. Open ones stay.`,
     'Revokes all join tokens.',
+  ];
+}
+
+export function siteLines(mode: Mode, { otherSite }: Facts): string[] {
+  if (otherSite === undefined) return [];
+  const { name, follows } = otherSite;
+  if (follows !== null) return [`The site ${name} follows by itself, and keeps its own CA.`];
+  const limit = ` If it has not heard of the new CA before ${COMMANDS.finish}, it needs tenurectl rejoin-site with a join token.`;
+  return [
+    `The site ${name} does not answer, and follows when it returns.${mode === 'passwords' ? '' : limit}`,
   ];
 }
 

@@ -23,6 +23,7 @@ import { fromBackup } from './origins/backup.ts';
 import { fromNothing } from './origins/new.ts';
 import { fromPatroni, resumeFromPatroni } from './origins/patroni.ts';
 import { fromServer } from './origins/server.ts';
+import { fromFirstSite } from './origins/site.ts';
 import type { Plan } from './origins/steps.ts';
 import { fromVolume } from './origins/volume.ts';
 
@@ -33,14 +34,23 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     ttlMs: durationFrom('--token-ttl', options.tokenTtl, 1),
   };
   if (options.dsn !== undefined && !options.adopt) throw new Error('--dsn needs --adopt');
-  const files = [options.etcdCacert, options.etcdCert, options.etcdKey, options.etcdPasswordFile];
+  if ((options.token ?? options.tokenFile) !== undefined && options.standbyOf === undefined)
+    throw new Error('--token needs --standby-of; to add a machine to a cluster, use join');
+  const files = [
+    options.tokenFile,
+    options.etcdCacert,
+    options.etcdCert,
+    options.etcdKey,
+    options.etcdPasswordFile,
+  ];
   files.push(...(await filesOfSecretsFile(options.secretsFile)));
   const host = await hostFrom(options, terminal, files);
   const existing = await findMachine(host.layout);
-  if (existing) await refuseOtherInit(host, existing, options);
-  const plan = await planByOrigin(host, options, existing);
+  const isSecondSite = options.standbyOf !== undefined || existing?.second_site === true;
+  if (existing && !isSecondSite) await refuseOtherInit(host, existing, options);
+  const plan = await (isSecondSite ? fromFirstSite : planByOrigin)(host, options, existing);
   if (!(await runSteps(terminal, plan.steps, options.dryRun))) return;
-  if (plan.machine.cluster.former) {
+  if (plan.machine.cluster.former && !isSecondSite) {
     // The token admits the other members, whose number only the former daemon knows.
     const uses = await continueWhenAllJoined(host, plan.machine, options);
     if (uses > 0)

@@ -93,8 +93,8 @@ export function refuseOtherOptions(
   given: Readonly<Record<string, readonly [now: unknown, before: unknown]>>,
 ): void {
   const already = `this machine is already ${machine.name} (${machine.address}) in cluster ${machine.scope}`;
-  if (machine.first !== (command === 'init'))
-    throw new Error(`${already}; it was set up by ${machine.first ? 'init' : 'join'}`);
+  const used = machine.first || machine.second_site ? 'init' : 'join';
+  if (used !== command) throw new Error(`${already}; it was set up by ${used}`);
   const other = Object.entries(given)
     .filter(([, [now, before]]) => now !== undefined && now !== before)
     .map(([option]) => option);

@@ -1,34 +1,17 @@
 /** `tenurectl join`: adds this machine to a cluster. */
 
 import { readFile } from 'node:fs/promises';
-import { isIPv6 } from 'node:net';
-import type * as z from 'zod';
 import { clock } from '../../../base/clock.ts';
-import { invalid } from '../../../base/errors.ts';
 import { readIfThere, removeIfThere, writeAtomically } from '../../../base/files.ts';
 import { isReachable } from '../../../base/net/accepts.ts';
 import { clockAdvice } from '../../../base/system-commands.ts';
 import { readable } from '../../../base/users/kept-files.ts';
-import { type Address, parseAddress } from '../../../config/schema/address.ts';
 import { readFormerRecord } from '../../../machines/adoption/files.ts';
 import { withCluster } from '../../../machines/cluster.ts';
 import { keepInheritance } from '../../../machines/daemon/inheritance.ts';
-import { DEFAULT_PORTS, hostPort } from '../../../machines/layout.ts';
-import {
-  type Application,
-  admissionSchema,
-  askDatabaseMachine,
-  fetchAuthority,
-  type Offer,
-  offerSchema,
-} from '../../../machines/protocol.ts';
-import {
-  parseToken,
-  Refusal,
-  type Token,
-  withEtcdFailed,
-  withFields,
-} from '../../../machines/registry.ts';
+import { hostPort } from '../../../machines/layout.ts';
+import { admissionSchema, type Offer, offerSchema } from '../../../machines/protocol.ts';
+import { parseToken, type Token, withEtcdFailed, withFields } from '../../../machines/registry.ts';
 import { writeLocalSecrets } from '../../../machines/secrets/files.ts';
 import { registerSources } from '../../../machines/service/source-addresses.ts';
 import {
@@ -51,7 +34,7 @@ import {
 } from '../adopt/prepare.ts';
 import type { Survey } from '../adopt/survey.ts';
 import { findFormer, survey } from '../adopt/survey.ts';
-import type { JoinOptions } from '../arguments.ts';
+import type { JoinOptions, JoinToken } from '../arguments.ts';
 import { identityFrom, readOnlyFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
 import { warnOfRepository } from './backups/checks.ts';
@@ -62,6 +45,7 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
+import { askContact, type Contact, contactAddress, findContact } from './contact.ts';
 import { containerIdentity, containerProblems } from './container/checks.ts';
 import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
@@ -80,13 +64,10 @@ import { findPostgres } from './postgres-version.ts';
 
 const MAX_CLOCK_DIFFERENCE_MS = 5000;
 
-/** A verified machine of the cluster, and the token for it. */
-interface Contact {
-  readonly address: Address;
-  readonly ca: string;
-  readonly secret: string;
-  /** The system identifier of the member that `--adopt` brings in. */
-  readonly system: string | undefined;
+export async function tokenFrom({ token, tokenFile }: JoinToken): Promise<string> {
+  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : token;
+  if (text === undefined) throw new Error('--token or --token-file is required');
+  return text;
 }
 
 export async function join(
@@ -94,18 +75,15 @@ export async function join(
   options: JoinOptions,
   terminal: Terminal,
 ): Promise<void> {
-  const address = parseAddress(isIPv6(target) ? `[${target}]` : target, DEFAULT_PORTS.machine);
-  if (address === undefined) throw invalid('host', target, 'host or host:port');
-  const { tokenFile } = options;
-  const host = await hostFrom(options, terminal, [tokenFile]);
-  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : options.token;
-  if (text === undefined) throw new Error('--token or --token-file is required');
+  contactAddress(target);
+  const host = await hostFrom(options, terminal, [options.tokenFile]);
+  const text = await tokenFrom(options);
   const token = parseToken(text);
   const existing = await findMachine(host.layout);
   const found = options.adopt && !existing ? await surveyMember(host) : undefined;
   const { machine, steps } = existing
     ? await resume(existing, token, options)
-    : await begin(host, address, token, options, found);
+    : await begin(host, await findContact(target, text), options, found);
   if (found || (await readFormerRecord(host.layout))) {
     if (await runSteps(terminal, [...steps, ...memberSteps(host, machine, found)], options.dryRun))
       await continueWhenAllJoined(host, machine, options);
@@ -175,48 +153,52 @@ function retryEtcdStep({ layout, address }: Machine): Step {
   };
 }
 
-async function ask<T>(
-  { address, ca, secret, system }: Contact,
-  path: '/inspect' | '/join',
-  application: Omit<Application, 'secret'>,
-  schema: z.ZodType<T>,
-): Promise<T> {
-  try {
-    return await askDatabaseMachine(
-      address,
-      ca,
-      path,
-      { ...application, secret, system, followsConfig: true },
-      schema,
-    );
-  } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    throw new Error(`${address.host} refused the join: ${error.message}`, { cause: error });
-  }
+async function begin(host: Host, contact: Contact, options: JoinOptions, found?: Survey) {
+  const { machine, steps } = await checkJoin(host, contact, options, { found });
+  const admission = admissionStep(host, machine, contact, found?.server.system);
+  return { machine, steps: [...steps, admission] };
 }
 
-async function begin(
+/** A second site has its own etcd, and may have its own directory as the backup repository. */
+function forSecondSite(offer: Offer, scope: string, contact: string): Offer {
+  if (!offer.knowsSites)
+    throw new Error(`${contact} runs a release of Tenure without second sites; upgrade it first`);
+  const { needs, cluster } = offer;
+  const backup = needs?.backup && { ...needs.backup, files: needs.backup.files && [] };
+  return {
+    ...offer,
+    scope,
+    cluster: { ...cluster, own_etcd: true, namespace: undefined, recovered_at: undefined },
+    needs: needs && { ...needs, backup },
+    etcdVersion: null,
+  };
+}
+
+/**
+ * Checks this machine against the cluster, and changes nothing.
+ * @param as the member that `--adopt` brings in, or the name of the site that `init --standby-of` founds
+ * @returns the machine as it will be, and the steps before its admission
+ */
+export async function checkJoin(
   host: Host,
-  address: Address,
-  token: Token,
+  contact: Contact,
   options: JoinOptions,
-  found: Survey | undefined,
+  { found, site }: { readonly found?: Survey | undefined; readonly site?: string },
 ) {
   const { layout } = host;
-  const { ca, ownAddress } = await fetchAuthority(address, token.fingerprint);
-  const contact = { address, ca, secret: token.secret, system: found?.server.system };
+  const { address, ownAddress } = contact;
+  const inspect = async (application: object): Promise<Offer> => {
+    const body = { ...application, system: found?.server.system, ...(site && { site }) };
+    const answer = await askContact(contact, '/inspect', body, offerSchema);
+    return site === undefined ? answer : forSecondSite(answer, site, address.host);
+  };
   const identity = found
     ? memberIdentity(found, options)
     : await (host.container ? containerIdentity : identityFrom)(options, () => ownAddress);
   const witness = options.witness === true;
   const request = (await readIfThere(layout.request)) ?? '';
   const applicant = { name: identity.name, address: identity.address, witness, request };
-  const offer = await ask(
-    contact,
-    '/inspect',
-    { applicant, listening: [], waits: true },
-    offerSchema,
-  );
+  const offer = await inspect({ applicant, listening: [], waits: true });
   if (offer.upgrade !== undefined && !witness)
     host.terminal.say(`Note: ${offer.upgrade}. A rollback needs both versions on this machine.`);
   const clones = !witness && !found;
@@ -224,6 +206,7 @@ async function begin(
   const machine = machineOf(layout, {
     scope: offer.scope,
     first: false,
+    ...(site && { second_site: true }),
     witness,
     data_dir:
       dataDirFrom(options.dataDir, layout, offer.scope) ??
@@ -241,16 +224,14 @@ async function begin(
     clones && !debian.some(({ online }) => online),
   );
   const sentAt = clock.wall().getTime();
-  const tested = await ask(contact, '/inspect', { applicant, listening }, offerSchema).finally(
-    () => {
-      for (const server of servers) server.close();
-    },
-  );
+  const tested = await inspect({ applicant, listening }).finally(() => {
+    for (const server of servers) server.close();
+  });
   const clocks = clockProblems(tested.time, sentAt, clock.wall().getTime());
   if (
     host.container &&
     options.address === undefined &&
-    tested.unreachable.length === listening.length &&
+    tested.unreachable.length >= (site ? 2 : listening.length) &&
     listening.length > 0
   )
     throw new Error(
@@ -272,7 +253,6 @@ async function begin(
   const steps = [
     ...stopDebianSteps(host, debian),
     ...(found ? [recordFormerStep(host, machine, found)] : []),
-    admissionStep(host, machine, contact),
   ];
   return { machine, steps };
 }
@@ -297,12 +277,12 @@ async function networkProblems(offer: Offer, contact: string, own: string): Prom
   ].map((problem) => `${problem}; check the firewall`);
 }
 
-function admissionStep(host: Host, machine: Machine, contact: Contact): Step {
+function admissionStep(host: Host, machine: Machine, contact: Contact, system?: string): Step {
   const { layout, name, address, witness } = machine;
   const apply = async (): Promise<void> => {
     // The key is on disk before the token is used, so that an interrupted join is recognized.
     const applicant = { name, address, witness, request: await ensureRequest(layout) };
-    const admission = await ask(contact, '/join', { applicant, listening: [] }, admissionSchema);
+    const admission = await askContact(contact, '/join', { applicant, system }, admissionSchema);
     const { caKey, passwords, peers } = admission;
     await writeAtomically(layout.caCert, contact.ca, 0o644);
     await writeAtomically(layout.cert, admission.certificate, 0o600);

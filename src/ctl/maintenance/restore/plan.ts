@@ -26,6 +26,7 @@ import {
 } from '../../../procedures/members.ts';
 import type { RestoreCheck } from '../../../protocol/restore.ts';
 import { knownLogicalSlots } from '../../sites/logical-slots.ts';
+import { otherSiteNotes } from '../../sites/other-site.ts';
 import { byText } from '../member-checks.ts';
 import type { Facts } from '../upgrade/facts.ts';
 import { configOf, isStrict } from '../upgrade/plan.ts';
@@ -229,7 +230,8 @@ function* consequences(
     if (obstacle && name !== source)
       yield `${name} is cloned only after --finish, because ${obstacle}.`;
   }
-  for (const text of remarks(facts, checks)) yield `Note: ${text}.`;
+  for (const text of [...remarks(facts, checks), ...otherSiteNotes(facts.view, 'restore')])
+    yield `Note: ${text}.`;
 }
 
 /** The source takes the passwords from its own server. */

@@ -16,6 +16,7 @@ import { shell } from '../../../health/remedies.ts';
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
 import type { PlannedOutdated, Replication, UpgradeCheck } from '../../../protocol/upgrade.ts';
 import { knownLogicalSlots } from '../../sites/logical-slots.ts';
+import { otherSiteNotes } from '../../sites/other-site.ts';
 import { byText } from '../member-checks.ts';
 import type { Checks, Facts } from './facts.ts';
 
@@ -68,7 +69,7 @@ export function* clusterProblems(facts: Facts): Generator<string> {
   if (view.adoption === 'open') yield ADOPTION_OPEN;
   if (isPaused(view)) yield 'the cluster is paused';
   if (asksForStandbyCluster(configOf(facts).standby_cluster))
-    yield 'this is a standby cluster; upgrade its primary site, and create this one again';
+    yield `this is a standby cluster; upgrade its primary site, and ${view.otherSite ? 'run tenurectl rejoin-site here' : 'create this one again'}`;
   if (leader === null) yield 'the cluster has no leader';
   if (view.failover?.leader || view.failover?.candidate)
     yield 'a switchover or failover is pending';
@@ -174,6 +175,7 @@ function* lostReaders(
   reports: readonly Replication[],
   what: string,
 ): Generator<string> {
+  yield* otherSiteNotes(view, what);
   for (const reader of namesIn(reports, 'readers'))
     if (!members.some(({ name }) => nameKey(name) === nameKey(reader)))
       yield `the replication client "${reader}" is not a member, and cannot follow the ${what}`;

@@ -42,7 +42,7 @@ export function setupArguments(program: Command, env: NodeJS.ProcessEnv): string
   if (contact && !isSet('TOKEN', 'TOKEN_FILE'))
     throw new Error(`${JOIN} needs ${PREFIX}TOKEN or ${PREFIX}TOKEN_FILE`);
   if (contact) return ['join', ...words, '--', contact];
-  if (!isSet('SCOPE', 'RESTORE_FROM'))
+  if (!isSet('SCOPE', 'RESTORE_FROM', 'STANDBY_OF'))
     throw new Error(`set ${PREFIX}SCOPE on the first host, and ${JOIN} on the others`);
   if (!isSet('ADDRESS')) throw new Error(`set ${PREFIX}ADDRESS to the address of this host`);
   return ['init', ...words];

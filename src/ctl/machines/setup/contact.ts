@@ -1,0 +1,44 @@
+/** The machine of a running cluster through which a token's holder enters it. */
+import { isIPv6 } from 'node:net';
+import type * as z from 'zod';
+import { invalid } from '../../../base/errors.ts';
+import { type Address, parseAddress } from '../../../config/schema/address.ts';
+import { DEFAULT_PORTS } from '../../../machines/layout.ts';
+import { askDatabaseMachine, fetchAuthority } from '../../../machines/protocol.ts';
+import { parseToken, Refusal } from '../../../machines/registry.ts';
+
+/** A verified machine of the cluster, and the token for it. */
+export interface Contact {
+  readonly address: Address;
+  readonly ca: string;
+  readonly secret: string;
+  /** From which this machine reaches it. */
+  readonly ownAddress: string;
+}
+
+export function contactAddress(target: string): Address {
+  const address = parseAddress(isIPv6(target) ? `[${target}]` : target, DEFAULT_PORTS.machine);
+  if (address === undefined) throw invalid('host', target, 'host or host:port');
+  return address;
+}
+
+export async function findContact(target: string, token: string): Promise<Contact> {
+  const [address, { fingerprint, secret }] = [contactAddress(target), parseToken(token)];
+  return { address, secret, ...(await fetchAuthority(address, fingerprint)) };
+}
+
+export async function askContact<T>(
+  { address, ca, secret }: Contact,
+  path: '/inspect' | '/join' | '/site/join',
+  application: object,
+  schema: z.ZodType<T>,
+): Promise<T> {
+  const body = { ...application, secret, followsConfig: true, knowsSites: true };
+  try {
+    return await askDatabaseMachine(address, ca, path, body, schema);
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    const what = 'site' in application ? 'the second site' : 'the join';
+    throw new Error(`${address.host} refused ${what}: ${error.message}`, { cause: error });
+  }
+}

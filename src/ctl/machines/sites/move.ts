@@ -1,0 +1,58 @@
+/** `switchover-site` between the sites of `init --standby-of`. It finds the direction and the options itself. */
+import { pollUntil } from '../../../base/wait.ts';
+import { describeSite } from '../../../machines/sites/report.ts';
+import { changeSite, followingSection, SITE_SLOT } from '../../../machines/sites/settings.ts';
+import type { Exchange } from '../../../machines/sites/watch.ts';
+import { CtlError } from '../../../procedures/errors.ts';
+import type { EditTools } from '../../config-commands.ts';
+import { type SiteOptions, SiteSwitchover } from '../../sites/switchover-site.ts';
+import { exchange, otherSession, type Sites } from './access.ts';
+
+const AGREEMENT = { limitMs: 30_000, everyMs: 250 };
+
+/** An interrupted move is continued. Otherwise the target is the site that did not lead last. */
+export function targetOf({ own, other }: Exchange, begun: string | undefined): string {
+  const ledHere = own.leads === other?.leads ? own.term > other.term : own.leads;
+  return begun ?? (ledHere ? (other?.scope ?? '') : own.scope);
+}
+
+export async function moveSite(
+  sites: Sites,
+  options: SiteOptions & { readonly to?: string | undefined },
+  faults: EditTools['faults'],
+): Promise<void> {
+  const { session, cluster, site } = sites;
+  const { scope, terminal, clock } = session;
+  // The target gets the last changes of passwords and settings while the source still leads.
+  const isSettled = ({ status }: Exchange): boolean =>
+    status.current || status.state !== 'streaming';
+  const found = await pollUntil(clock, AGREEMENT, () => exchange(sites), isSettled);
+  const { status, other } = found;
+  if (other === null)
+    throw new CtlError(`${status.why}. If the primary site is lost, use tenurectl promote-cluster`);
+  if (status.state === 'needs-rejoin')
+    throw new CtlError(`${status.why}; run tenurectl rejoin-site there first`);
+  if (!isSettled(found))
+    throw new CtlError(
+      "the sites have not taken over each other's last changes; run tenurectl doctor at both",
+    );
+  const to = options.to ?? targetOf(found, site.moveTo);
+  if (to !== scope && to !== other.scope)
+    throw new CtlError(`--to ${to} is neither of the sites ${scope} and ${other.scope}`);
+  const remote = await otherSession(sites, other.speaker);
+  const [source, target] = to === scope ? [remote, session] : [session, remote];
+  const machines =
+    to === scope
+      ? await describeSite(cluster.machine, (await cluster.read()).registry)
+      : site.other;
+  const { host } = followingSection(machines, cluster.machine.ports.postgres);
+  terminal.say(`The source is ${source.scope}, and the target is ${target.scope}.`);
+  terminal.say(
+    'Applications find the primary at the target only with the settings that tenurectl connection prints for both sites.',
+  );
+  const record = (moveTo: string | undefined): Promise<unknown> =>
+    changeSite(cluster, (before) => ({ ...before, moveTo }));
+  const complete = { host, primarySlotName: SITE_SLOT, ...options };
+  await new SiteSwitchover({ source, target }, complete, faults).run(() => record(to));
+  if (!options.dryRun) await record(undefined);
+}

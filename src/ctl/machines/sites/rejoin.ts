@@ -1,0 +1,181 @@
+/** `tenurectl rejoin-site`: makes this site stream from the primary site, by a rewind or a clone if need be. */
+import { randomUUID } from 'node:crypto';
+import { asUser } from '../../../base/system-commands.ts';
+import { isPaused } from '../../../core/model/cluster.ts';
+import { shell } from '../../../health/remedies.ts';
+import { type Cluster, keysOfMachine, type Snapshot } from '../../../machines/cluster.ts';
+import { requestPeer } from '../../../machines/protocol.ts';
+import { siteAdmissionSchema } from '../../../machines/sites/admission.ts';
+import { relationOf } from '../../../machines/sites/link.ts';
+import { commitsSchema } from '../../../machines/sites/local-data.ts';
+import { leadsBy } from '../../../machines/sites/record.ts';
+import { describeSite, type Server } from '../../../machines/sites/report.ts';
+import { changeConfig, changeSite, followingSection } from '../../../machines/sites/settings.ts';
+import { type State, stateOf } from '../../../peers/member-status.ts';
+import { serverAdvice } from '../../../postgres/requirements/packages.ts';
+import { CtlError } from '../../../procedures/errors.ts';
+import { JobFailures, jobFailureOf } from '../../../procedures/job-failures.ts';
+import type { ProcedureOptions } from '../../../procedures/procedure.ts';
+import { confirmName } from '../../../procedures/runner.ts';
+import { type Awaited, refuseProblems, waitFor } from '../../../procedures/step-list.ts';
+import { askContact, findContact } from '../setup/contact.ts';
+import { exchange, type Sites } from './access.ts';
+import { planLines, primaryToFollow } from './rejoin-plan.ts';
+
+const COMMITS_MS = 30 * 60_000;
+const ANSWER_MS = 10_000;
+
+export interface RejoinOptions extends ProcedureOptions {
+  readonly clone?: boolean;
+  readonly binDir?: string;
+  readonly with?: string;
+  readonly token?: string;
+}
+
+type Source = Pick<Server, 'system' | 'version'> & { readonly binDir: string | undefined };
+
+export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<void> {
+  const { session, cluster } = given;
+  const { terminal, scope } = session;
+  const { machine } = cluster;
+  if (options.with !== undefined) await renewLink(cluster, options.with, options.token ?? '');
+  const snapshot = await cluster.read();
+  const site = snapshot.registry.site ?? given.site;
+  const sites = { ...given, site };
+  if (isPaused(snapshot.view)) throw new CtlError('this site is paused; run tenurectl resume');
+  const found = await exchange(sites);
+  const primary = primaryToFollow(found);
+  const source = { system: primary.system, version: primary.version, binDir: options.binDir };
+  const { own, status } = found;
+  const relation = own.server && relationOf(own.server, primary);
+  const { initialize } = snapshot.view;
+  const isOtherSystem =
+    initialize.kind === 'initialized' && initialize.systemIdentifier !== primary.system;
+  const clones = options.clone === true || isOtherSystem || relation?.kind === 'needs-clone';
+  // An interrupted run has started the work, or none is needed.
+  const onlyWaits = own.following && !clones && relation?.kind !== 'diverged';
+  if (!onlyWaits) {
+    const commits =
+      relation?.kind === 'diverged'
+        ? await requestPeer(machine, own.speaker, '/site/commits', relation.own, COMMITS_MS)
+            .then((answer) => commitsSchema.parse(answer))
+            .catch(() => null)
+        : null;
+    const server = ['-h', machine.layout.sockets, '-p', String(machine.ports.postgres)];
+    const dump = `${shell(...asUser(machine.cluster.roles.superuser), 'pg_dumpall', ...server)} > ${scope}.sql`;
+    for (const line of planLines({ scope, other: status.name, relation, commits, clones, dump }))
+      terminal.say(line);
+    refuseProblems(terminal, clones ? await missingVersions(cluster, snapshot, source) : []);
+  }
+  if (options.dryRun) return terminal.say('This was a dry run; nothing was changed.');
+  if (!onlyWaits && !options.force)
+    await confirmName(session, `Let ${scope} follow ${status.name}?`);
+  const section = followingSection(site.other, machine.ports.postgres);
+  const former = new Set<string | undefined>();
+  const clone = async (): Promise<void> => {
+    for (const [, live] of await statesOf(sites))
+      if (typeof live !== 'string') former.add(live.postmaster_start_time);
+    await requestCopy(cluster, source);
+  };
+  if (clones) await clone();
+  if (!own.following)
+    await changeConfig(cluster, (config) => {
+      if (config.standby_cluster == null) throw new CtlError('this site was promoted meanwhile');
+      return { ...config, standby_cluster: section };
+    });
+  const failures = new JobFailures();
+  const check = async (): Promise<Awaited> => {
+    const awaited = await awaitedOf(sites, former);
+    const failure =
+      typeof awaited === 'object' && awaited && 'attempt' in awaited ? awaited : undefined;
+    // Only a confirmed plan may delete the data.
+    if (failure === undefined || onlyWaits || former.size > 0) return awaited;
+    const lasting = failures.note(failure, session.clock.now());
+    if (lasting === null) return failure.why;
+    terminal.say(`Cloning instead, because ${lasting}`);
+    await clone();
+    return 'the members are deleting their data';
+  };
+  await waitFor(terminal, check, options.timeout);
+  const { members } = (await cluster.read()).view;
+  for (const { name, witness } of snapshot.registry.machines)
+    if (!witness && !members.some((one) => one.name === name))
+      terminal.say(`${name} is off. It follows when it returns.`);
+  terminal.say(`${scope} is the standby site, and streams from ${status.name}.`);
+}
+
+/** For sites that no longer know each other's keys, as after a rotation while one was off. */
+async function renewLink(cluster: Cluster, target: string, token: string): Promise<void> {
+  const { view, registry } = await cluster.read();
+  if (leadsBy(view) !== false)
+    throw new CtlError(
+      'this is a primary site; to give up its commits, run tenurectl demote-cluster',
+    );
+  const contact = await findContact(target, token);
+  const body = { site: await describeSite(cluster.machine, registry), returns: true };
+  const { report } = await askContact(contact, '/site/join', body, siteAdmissionSchema);
+  await changeSite(cluster, (site) => ({ ...site, other: report.description, term: 0 }));
+}
+
+/** A machine that is off finds out by itself, and keeps its data until the version is installed. */
+async function missingVersions(
+  { machine }: Cluster,
+  { registry }: Snapshot,
+  { version, binDir }: Source,
+): Promise<string[]> {
+  const checks = registry.machines
+    .filter(({ witness }) => !witness)
+    .map(async ({ name, address }) => {
+      const asked = requestPeer(machine, address, '/site/version', { version, binDir }, ANSWER_MS);
+      const isMissing = (await asked.catch(() => null)) === false;
+      return isMissing ? `${name} lacks PostgreSQL ${version}: ${serverAdvice(version)}` : [];
+    });
+  return (await Promise.all(checks)).flat();
+}
+
+/** The keys about the former data go in the same transaction. */
+async function requestCopy(cluster: Cluster, source: Source): Promise<void> {
+  const keys = keysOfMachine(cluster.machine);
+  const id = randomUUID();
+  const outdated = [keys.status, keys.sync, keys.history, keys.handover, keys.floor, keys.demotion];
+  await cluster.update(
+    ({ registry, view }) => {
+      const { site, machines } = registry;
+      if (!site || leadsBy(view) !== false) throw new CtlError('this site was promoted meanwhile');
+      const members = machines
+        .filter(({ witness }) => !witness)
+        .toSorted((a, b) => Number(a.readOnly ?? false) - Number(b.readOnly ?? false))
+        .map(({ name }) => name);
+      return { ...registry, site: { ...site, copy: { id, ...source, members } } };
+    },
+    () => ({
+      ...Object.fromEntries(outdated.map((key) => [key, null])),
+      [keys.initialize]: source.system,
+    }),
+  );
+}
+
+async function statesOf({ session }: Sites): Promise<(readonly [string, State | string])[]> {
+  const { members } = await session.store.read();
+  return await Promise.all(
+    members.map(async (one) => [one.name, await stateOf(session, one)] as const),
+  );
+}
+
+/** @param former the start times of the servers whose data are to be deleted */
+async function awaitedOf(sites: Sites, former: ReadonlySet<string | undefined>): Promise<Awaited> {
+  const states = await statesOf(sites);
+  for (const [name, live] of states) {
+    const job = typeof live === 'string' ? null : live.tenure?.job;
+    if (job?.outcome === null)
+      return { busy: `the ${job.kind} of ${name} is running (${job.phase})` };
+  }
+  for (const [name, live] of states) {
+    if (typeof live === 'string') return `the daemon of ${name} does not answer (${live})`;
+    // A delayed standby streams only once it has replayed the WAL that it has.
+    const streams = live.replication_state === 'streaming' || live.tags?.nofailover === true;
+    if (live.state === 'running' && streams && !former.has(live.postmaster_start_time)) continue;
+    return jobFailureOf(name, live) ?? `${name} does not stream yet: ${live.tenure?.why}`;
+  }
+  return (await exchange(sites)).status.why;
+}

@@ -1,0 +1,135 @@
+/** `promote-cluster`, `demote-cluster` and `remove-site` at one of the sites of `init --standby-of`. */
+
+import { within } from '../../../base/clock.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { synchronousModeOf } from '../../../core/model/settings.ts';
+import { megabytes } from '../../../health/facts.ts';
+import { httpsUrl } from '../../../machines/layout.ts';
+import { isStandby, remoteSql } from '../../../machines/postgres/sql.ts';
+import { nextTerm } from '../../../machines/sites/record.ts';
+import {
+  changeConfig,
+  changeSite,
+  STOPPED_SECTION,
+  withSiteSlot,
+} from '../../../machines/sites/settings.ts';
+import type { Exchange } from '../../../machines/sites/watch.ts';
+import { stateOf } from '../../../peers/member-status.ts';
+import { CtlError } from '../../../procedures/errors.ts';
+import type { Session } from '../../../procedures/session.ts';
+import { commandAuthor } from '../../config/author.ts';
+import { changeRole } from '../../sites/cluster-role.ts';
+import { configOf, isStandby as isStandbySite } from '../../sites/site.ts';
+import { exchange, onMachine, otherSession, type Sites } from './access.ts';
+
+const ANSWER_MS = 3000;
+
+/** Asks each machine's PostgreSQL and its daemon, since either may be the only one that answers. @throws CtlError */
+async function refuseWritableSite({ session, cluster, site }: Sites, remote: Session) {
+  const { machine } = cluster;
+  const { ports, layout } = machine;
+  const trusting = { ...machine, layout: { ...layout, caCert: layout.sitesCert } };
+  const checks = site.other.machines.map(async ({ name, address }) => {
+    const standby = remoteSql(trusting, address, ports.postgres).then(isStandby);
+    const [inRecovery, live] = await Promise.all([
+      within(session.clock, ANSWER_MS, name, standby).catch(() => null),
+      stateOf(remote, { name, apiUrl: httpsUrl(address, ports.rest) }, ANSWER_MS),
+    ]);
+    const reported =
+      typeof live !== 'string' && live.role === 'primary' && live.state === 'running';
+    return inRecovery === false || reported ? [name] : [];
+  });
+  const [primary] = (await Promise.all(checks)).flat();
+  if (primary !== undefined)
+    throw new CtlError(
+      `${primary} of ${site.other.scope} accepts writes, so nothing was changed. To move without loss, run tenurectl switchover-site`,
+    );
+}
+
+export function lossLines({ status, own }: Pick<Exchange, 'status' | 'own'>): string[] {
+  const { name, completeUntil, lossSeconds, lagBytes, why } = status;
+  const lacking = lagBytes ? ` At the last contact it lacked ${megabytes(lagBytes)} of WAL.` : '';
+  if (!own.following || status.state === 'needs-rejoin')
+    return [`This site does not follow ${name}, and lacks all that ${name} has committed since.`];
+  return [
+    ...(why === null ? [] : [`${why}.`]),
+    completeUntil === null
+      ? `It is unknown which of the last commits of ${name} this site lacks. They will be lost.`
+      : `This site has every commit that ${name} acknowledged until ${completeUntil}, ${lossSeconds} s ago. Later ones will be lost.${lacking}`,
+  ];
+}
+
+export async function promoteSite(sites: Sites, force: boolean): Promise<void> {
+  const { session, cluster, site } = sites;
+  const { terminal, clock } = session;
+  const view = await session.store.read();
+  if (!isStandbySite(view)) return await changeRole(session, null, force);
+  const remote = await otherSession(sites);
+  const [found] = await Promise.all([
+    exchange(sites).catch(messageOf),
+    refuseWritableSite(sites, remote),
+  ]);
+  const { synchronous_mode: mode, synchronous_mode_strict: strict } = configOf(view);
+  const blocks =
+    view.members.length < 2 && [mode, strict].every((one) => synchronousModeOf(one) !== 'off');
+  const lines = [
+    ...(typeof found === 'string'
+      ? [`It is unknown which commits will be lost, because ${found}.`]
+      : lossLines(found)),
+    `If ${site.other.scope} still runs, it accepts writes until it reaches this site again.`,
+    ...(blocks
+      ? ['Commits will wait until a second machine joins, or synchronous_mode_strict is off.']
+      : []),
+  ];
+  const beforeChange = async (): Promise<void> => {
+    // The question may have been open for long.
+    if (!force) await refuseWritableSite(sites, remote);
+    // A site that answers and has no primary right now could elect one at any moment.
+    if (typeof found !== 'string' && found.other?.leads) await stopOtherSite(remote);
+    await changeSite(cluster, (one) => ({ ...one, term: nextTerm(one, clock.wall().getTime()) }));
+  };
+  await changeRole(session, null, force, { lines, beforeChange });
+  terminal.say(`When ${site.other.scope} is back, run there: tenurectl rejoin-site`);
+}
+
+/** A failure is no obstacle: that site then stops once it hears of the promotion. */
+async function stopOtherSite({ store, scope, terminal }: Session): Promise<void> {
+  try {
+    const view = await store.read();
+    const values = { ...configOf(view), standby_cluster: STOPPED_SECTION };
+    const author = commandAuthor('promote-cluster');
+    if (view.config.kind === 'valid' && !isStandbySite(view))
+      await store.replaceConfig(values, view.config.modRevision, author);
+  } catch (error) {
+    terminal.warn(`Warning: ${scope} could not be made a standby site: ${messageOf(error)}`);
+  }
+}
+
+/** The site follows nobody afterwards, so that `rejoin-site` can name the commits that only it has. */
+export async function demoteSite({ session }: Sites, force: boolean): Promise<void> {
+  const lines = [
+    'This site will accept no writes. tenurectl rejoin-site makes it follow the other.',
+  ];
+  await changeRole(session, STOPPED_SECTION, force, { lines });
+}
+
+export async function removeSite(session: Session, force: boolean): Promise<void> {
+  const { terminal, scope } = session;
+  const removed = await onMachine(session, async (cluster) => {
+    const { site } = (await cluster.read()).registry;
+    if (site) {
+      const { scope: name } = site.other;
+      terminal.say(
+        `${scope} forgets ${name}, and keeps no WAL for it. If both are primary sites, neither stops any more.`,
+      );
+      if (!force && !(await terminal.confirm(`Remove the site ${name}?`)))
+        throw new CtlError('Aborted. Nothing was changed.');
+      await cluster.update(({ registry }) => ({ ...registry, site: null }));
+    }
+    return (await changeConfig(cluster, (config) => withSiteSlot(config, false))) || Boolean(site);
+  });
+  if (!removed) throw new CtlError(`${scope} has no site of tenurectl init --standby-of`);
+  terminal.say(
+    'The other site is removed. Its machines still know the passwords and secrets; run tenurectl rotate --passwords.',
+  );
+}

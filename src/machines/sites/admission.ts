@@ -1,0 +1,95 @@
+/** How the primary site answers a token's holder that wants to be its other site. */
+import * as z from 'zod';
+import { clock } from '../../base/clock.ts';
+import { valueAt } from '../../base/objects.ts';
+import { proxiesAreClosed } from '../../config/access.ts';
+import { parseBoolean } from '../../config/schema/values.ts';
+import { ADOPTION_OPEN, upgradeProblem } from '../../core/model/in-progress.ts';
+import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
+import type { Cluster, Snapshot } from '../cluster.ts';
+import { readInheritance } from '../daemon/inheritance.ts';
+import { admissionSchema, statusOf } from '../protocol.ts';
+import { Refusal, type Registry, refuseClash, useToken } from '../registry.ts';
+import { COMMANDS, unfinished } from '../rotation/record.ts';
+import { passwordsSchema, readPasswords } from '../settings.ts';
+import { descriptionSchema, leadsBy, requestsOf } from './record.ts';
+import { type Report, reportSchema } from './report.ts';
+import { changeConfig, withSiteSlot } from './settings.ts';
+
+export const siteApplicationSchema = z.object({
+  secret: z.string().max(64),
+  site: descriptionSchema,
+  /** The site exists, and renews a link that was lost or removed. */
+  returns: z.boolean().optional(),
+});
+
+export const siteAdmissionSchema = admissionSchema.pick({ inheritance: true }).extend({
+  report: reportSchema,
+  passwords: passwordsSchema,
+});
+
+type SiteApplication = z.infer<typeof siteApplicationSchema>;
+
+function* obstacles({ machine }: Cluster, { view, registry }: Snapshot): Generator<string> {
+  const config = view.config.kind === 'valid' ? view.config.values : {};
+  const rotation = unfinished(registry.rotation);
+  if (leadsBy(view) !== true) yield `${machine.scope} is not a primary site`;
+  if (view.adoption === 'open') yield ADOPTION_OPEN;
+  if (proxiesAreClosed(view))
+    yield 'an adopted cluster needs tenure.client_networks first; set it with tenurectl edit-config';
+  if (machine.cluster.former?.own_certificate)
+    yield 'PostgreSQL has your own certificate here, so write the standby cluster by hand';
+  if (parseBoolean(valueAt(config, ['postgresql', 'use_slots'])) === false)
+    yield 'a second site needs postgresql.use_slots';
+  if (rotation !== null) yield `a rotation has not ended; continue it with ${COMMANDS[rotation]}`;
+  yield* [upgradeProblem(view)].filter((one) => one !== null);
+}
+
+/** @returns the registry with the applicant as the other site. @throws Refusal */
+export async function withOtherSite(
+  cluster: Cluster,
+  snapshot: Snapshot,
+  { secret, site: other, returns }: SiteApplication,
+): Promise<Registry> {
+  const { machine } = cluster;
+  const { site, machines } = snapshot.registry;
+  const now = clock.wall().getTime();
+  const isSame = site?.other.scope === other.scope;
+  const repeats = isSame && requestsOf(other).some((one) => requestsOf(site.other).includes(one));
+  const registry = useToken(snapshot.registry, secret, now, repeats);
+  if (other.scope === machine.scope)
+    throw new Refusal(`${other.scope} is the name of the first site; choose another --scope`);
+  if (site && !repeats && !(isSame && returns))
+    throw new Refusal(
+      `${machine.scope} has the second site ${site.other.scope} already; join that one, or run tenurectl remove-site at ${machine.scope} first`,
+    );
+  for (const one of other.machines) refuseClash(machines, one, machine.scope);
+  const [obstacle] = obstacles(cluster, snapshot);
+  if (obstacle !== undefined) throw new Refusal(obstacle);
+  const statuses = await Promise.all(machines.map(({ address }) => statusOf(machine, address)));
+  const older = machines.filter((_one, index) => statuses[index] && !statuses[index].knowsSites);
+  if (older.length > 0)
+    throw new Refusal(
+      `the release on ${older.map(({ name }) => name).join(', ')} has no second sites; install this one there, and run ${UPDATE_SERVICES}`,
+    );
+  const first = { leads: true, term: now, otherTerm: 0, settings: {} };
+  return { ...registry, site: { ...(site ?? first), other, followed: undefined } };
+}
+
+export async function admitSite(
+  cluster: Cluster,
+  application: SiteApplication,
+  report: (snapshot: Snapshot) => Promise<Report>,
+): Promise<z.infer<typeof siteAdmissionSchema>> {
+  const { machine } = cluster;
+  const before = await cluster.read();
+  // Whatever can fail comes before the token is used, and after it is checked.
+  await withOtherSite(cluster, before, application);
+  const [first] = application.site.machines;
+  const applicant = first && { ...first, witness: false, request: '' };
+  const inheritance = applicant && (await readInheritance(machine, before, applicant));
+  const passwords = await readPasswords(machine.layout);
+  const snapshot = await cluster.update((now) => withOtherSite(cluster, now, application));
+  await changeConfig(cluster, (config) => withSiteSlot(config, true));
+  return { report: await report(snapshot), passwords, inheritance };
+}

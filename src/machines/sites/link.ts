@@ -1,0 +1,140 @@
+/** Judges the link between the sites from a report of each. Pure. */
+import type { OtherSite } from '../../protocol/other-site.ts';
+import type { Server, Side } from './report.ts';
+
+/** A standby site that streams, and lacks older commits than this, counts as stalled. */
+const BEHIND_SECONDS = 60;
+
+/** WAL on one timeline. */
+export interface Stretch {
+  readonly timeline: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+export type Relation =
+  | { readonly kind: 'follows' }
+  | { readonly kind: 'needs-clone'; readonly why: string }
+  | { readonly kind: 'diverged'; readonly why: string; readonly own: readonly Stretch[] };
+
+function stretchesOf({ history, timeline }: Server, end: number): Stretch[] {
+  return [...history, { timeline, switchLsn: end }].map((entry, index) => ({
+    timeline: entry.timeline,
+    from: history[index - 1]?.switchLsn ?? 0,
+    to: entry.switchLsn,
+  }));
+}
+
+/** What the standby site's data need in order to follow the primary. `why` continues that site's name. */
+export function relationOf(standby: Server, primary: Server): Relation {
+  if (standby.system !== primary.system)
+    return {
+      kind: 'needs-clone',
+      why: `has the data from before a major upgrade or its rollback (PostgreSQL ${standby.version})`,
+    };
+  if (standby.streams) return { kind: 'follows' };
+  const ours = stretchesOf(standby, standby.lsn);
+  const theirs = stretchesOf(primary, Number.POSITIVE_INFINITY);
+  const own = ours.flatMap((one) => {
+    const from = theirs.find(({ timeline }) => timeline === one.timeline)?.to ?? one.from;
+    return from < one.to ? { ...one, from } : [];
+  });
+  if (own.length > 0) return { kind: 'diverged', why: 'has WAL that the primary site lacks', own };
+  return standby.lsn < primary.oldestLsn
+    ? {
+        kind: 'needs-clone',
+        why: 'is too far behind: the primary has removed the WAL that it needs',
+      }
+    : { kind: 'follows' };
+}
+
+type Verdict = Pick<OtherSite, 'state' | 'why'>;
+
+function verdictOf(own: Side, other: Side): Verdict {
+  const both = `${own.scope} and ${other.scope} are both`;
+  if (own.leads && other.leads) return { state: 'two-primaries', why: `${both} primary sites` };
+  if (!own.leads && !other.leads) return { state: 'no-primary', why: `${both} standby sites` };
+  const [primary, standby] = own.leads ? [own, other] : [other, own];
+  const is = (state: Verdict['state'], why: string): Verdict => ({
+    state,
+    why: `${standby.scope} ${why}`,
+  });
+  if (standby.server?.inRecovery === false)
+    return is(
+      'two-primaries',
+      `still runs a primary, although ${primary.scope} has taken its place`,
+    );
+  if (!standby.following)
+    return is('needs-rejoin', 'has stopped accepting writes, and does not follow the primary site');
+  if (standby.server === null) return is('stalled', 'has no running standby leader');
+  if (primary.server?.inRecovery !== false)
+    return { state: 'stalled', why: `${primary.scope} has no running primary` };
+  const relation = relationOf(standby.server, primary.server);
+  if (relation.kind !== 'follows') return is('needs-rejoin', relation.why);
+  return standby.server.streams
+    ? { state: 'streaming', why: null }
+    : is('stalled', `does not stream from ${primary.scope}`);
+}
+
+/**
+ * Remembers until when the standby site is known to have every commit. That is the time of the last one that it has
+ * replayed, or of a reading of the primary's position that it has since received.
+ */
+export class LinkJudge {
+  #leads: boolean | undefined;
+  #completeUntil: number | null = null;
+  #received: number | null = null;
+  #written: number | null = null;
+  /** The oldest reading that the standby site has not reached. */
+  #awaited: Server | null = null;
+
+  /** @param other its report, or why there is none */
+  judge(own: Side, name: string, other: Side | string, now: number): OtherSite {
+    const report = typeof other === 'string' ? null : other;
+    let verdict: Verdict = report
+      ? verdictOf(own, report)
+      : { state: 'unreachable', why: `${name} does not answer (${other})` };
+    const [primary, standby] = own.leads ? [own, report] : [report, own];
+    const isLinked =
+      ['streaming', 'stalled', 'unreachable'].includes(verdict.state) &&
+      standby?.following !== false;
+    if (!isLinked || own.leads !== this.#leads) this.#forget();
+    this.#leads = own.leads;
+    if (isLinked) this.#note(primary?.server ?? null, standby?.server ?? null);
+    const until = this.#completeUntil;
+    const lossSeconds =
+      until === null
+        ? null
+        : Math.max(0, Math.ceil(((primary?.server?.now ?? now) - until) / 1000));
+    if (verdict.state === 'streaming' && (lossSeconds ?? 0) > BEHIND_SECONDS)
+      verdict = { state: 'stalled', why: `${standby?.scope} streams, but is far behind` };
+    const [written, received] = [this.#written, this.#received];
+    return {
+      name,
+      isPrimaryHere: own.leads,
+      ...verdict,
+      lossSeconds,
+      completeUntil: until === null ? null : new Date(until).toISOString(),
+      lagBytes: written === null || received === null ? null : Math.max(0, written - received),
+      current: report?.followed === own.stamp && own.followed === report.stamp,
+      checkedAt: new Date(now).toISOString(),
+    };
+  }
+
+  #forget(): void {
+    [this.#completeUntil, this.#received, this.#written, this.#awaited] = [null, null, null, null];
+  }
+
+  #note(primary: Server | null, standby: Server | null): void {
+    const reading = primary?.inRecovery === false ? primary : null;
+    this.#received = standby?.lsn ?? this.#received;
+    this.#written = reading?.lsn ?? this.#written;
+    const isReceived = ({ lsn }: Server): boolean => lsn <= (this.#received ?? -1);
+    const reached = [this.#awaited, reading].flatMap((one) =>
+      one && isReceived(one) ? one.now : [],
+    );
+    const times = [this.#completeUntil, standby?.lastCommitAt].flatMap((one) => one ?? []);
+    if (reached.length + times.length > 0) this.#completeUntil = Math.max(...reached, ...times);
+    if (this.#awaited === null || isReceived(this.#awaited)) this.#awaited = reading;
+  }
+}

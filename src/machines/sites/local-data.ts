@@ -1,0 +1,85 @@
+/** What `tenurectl rejoin-site` asks a machine about its own data and programs. */
+import { dirname } from 'node:path';
+import * as z from 'zod';
+import { clock } from '../../base/clock.ts';
+import { formatLsn } from '../../core/model/lsn.ts';
+import { run } from '../../postgres/exec/run.ts';
+import { packagedBinDirs, parseVersion, Tools } from '../../postgres/exec/tools.ts';
+import type { Layout } from '../layout.ts';
+import { daemonConfig } from '../recovery/local-server.ts';
+import { openWal } from '../recovery/local-wal.ts';
+import { output } from '../system/programs.ts';
+
+const STALL_MS = 20_000;
+const COMMIT = /tx: +(\d+),.*? desc: COMMIT(?:_PREPARED (\d+):)? (\S+ \S+ UTC)/;
+
+export const stretchesSchema = z.array(
+  z.object({ timeline: z.int(), from: z.number(), to: z.number() }),
+);
+
+export const commitsSchema = z.object({
+  count: z.int(),
+  /** The times of the first and the last commit. */
+  times: z.array(z.string()),
+  /** The lowest and the highest transaction id. */
+  ids: z.array(z.int()),
+  /** False: some of that WAL could not be read. */
+  complete: z.boolean(),
+});
+
+export type Commits = z.infer<typeof commitsSchema>;
+
+export async function commitsIn(
+  layout: Layout,
+  stretches: z.infer<typeof stretchesSchema>,
+): Promise<Commits> {
+  const { waldump, places } = await openWal(daemonConfig(layout));
+  const found: Commits = { count: 0, times: [], ids: [], complete: true };
+  for (const { timeline, from, to } of stretches) {
+    let rest = '';
+    const onOutput = (chunk: Buffer): void => {
+      const lines = (rest + chunk.toString('latin1')).split('\n');
+      rest = lines.pop() ?? '';
+      for (const [, xid, prepared, time = ''] of lines.flatMap((one) => [COMMIT.exec(one) ?? []])) {
+        if (xid === undefined) continue;
+        const ids = [...found.ids, Number(prepared ?? xid)];
+        found.count += 1;
+        found.times = [found.times[0] ?? time, time];
+        found.ids = [Math.min(...ids), Math.max(...ids)];
+      }
+    };
+    const range = ['-t', String(timeline), '-s', formatLsn(from), '-e', formatLsn(to)];
+    const args = ['--rmgr=Transaction', '-p', places.wal, ...range];
+    const env = { TZ: 'UTC' };
+    const { exitCode } = await run({
+      file: waldump,
+      args,
+      env,
+      clock,
+      stallMs: STALL_MS,
+      onOutput,
+    });
+    found.complete &&= exitCode === 0;
+  }
+  return found;
+}
+
+export const programsSchema = z.object({ version: z.int(), binDir: z.string().optional() });
+
+/** Looks where the daemon will: in `binDir`, beside the present version, and where the packages put it. */
+export async function hasVersion(
+  layout: Layout,
+  { version, binDir }: z.infer<typeof programsSchema>,
+): Promise<boolean> {
+  const { postgresql, tenure } = daemonConfig(layout);
+  const tools = new Tools(postgresql.bin_dir, undefined, tenure.state_dir);
+  const present = tools.findAll('postgres', version).map(dirname);
+  const beside = present.map((one) => one.replace(/\d+(?:\.\d+)*(?=\D*$)/, String(version)));
+  const versions = [
+    ...(binDir ? [binDir] : []),
+    ...present,
+    ...beside,
+    ...packagedBinDirs(version),
+  ].map((folder) => output(`${folder}/postgres`, '--version').then(parseVersion, () => null));
+  return (await Promise.all(versions)).includes(version);
+}

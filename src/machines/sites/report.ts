@@ -1,0 +1,164 @@
+/** What a site answers when the other one asks. */
+import { readFile } from 'node:fs/promises';
+import * as z from 'zod';
+import { clock, within } from '../../base/clock.ts';
+import { parseHistory } from '../../postgres/wal/history.ts';
+import type { Snapshot } from '../cluster.ts';
+import { localSql } from '../postgres/sql.ts';
+import { type Registry, sha256 } from '../registry.ts';
+import { readLocalSecrets } from '../secrets/files.ts';
+import { secretsSchema, versionOf } from '../secrets/secrets.ts';
+import { type Machine, passwordsSchema } from '../settings.ts';
+import { certificatesIn, generationOf } from '../tls/authority-files.ts';
+import { type Description, descriptionSchema, leadsBy } from './record.ts';
+import { isFollowing, sharedSettings } from './settings.ts';
+
+const QUERY_MS = 2000;
+/** A heartbeat from one site would hide the silence of the other. */
+const OWN_SECRETS = ['notify-heartbeat'];
+
+/** The leader's PostgreSQL. Times are in epoch ms. */
+const serverSchema = z.object({
+  name: z.string(),
+  inRecovery: z.boolean(),
+  system: z.string(),
+  version: z.int(),
+  /** Read before `lsn`. */
+  now: z.number(),
+  /** Written by a primary, received by a standby. */
+  lsn: z.number(),
+  /** Where the WAL in its pg_wal begins. */
+  oldestLsn: z.number(),
+  streams: z.boolean(),
+  /** Of the last commit that a standby has replayed. */
+  lastCommitAt: z.number().nullable(),
+  timeline: z.int(),
+  history: z.array(z.object({ timeline: z.int(), switchLsn: z.number() })),
+});
+
+/** The part of a report that holds no secret. */
+export const sideSchema = z.object({
+  scope: z.string(),
+  leads: z.boolean(),
+  term: z.number(),
+  /** It is a standby site that streams from the other one, or tries to. */
+  following: z.boolean(),
+  /** The address of the machine that has the most to say. */
+  speaker: z.string(),
+  /** Null: this machine does not run the leader. */
+  server: serverSchema.nullable(),
+  /** Changes with everything that the other site has to follow. */
+  stamp: z.string(),
+  followed: z.string().optional(),
+});
+
+export const reportSchema = sideSchema.extend({
+  description: descriptionSchema,
+  /** Absent: its `/config` is unknown. */
+  settings: z.record(z.string(), z.unknown()).optional(),
+  secrets: secretsSchema,
+  /** Only from the speaker of the primary site. `id` is that of their rotation. */
+  passwords: z.object({ id: z.int(), values: passwordsSchema }).optional(),
+});
+
+export type Server = z.infer<typeof serverSchema>;
+export type Side = z.infer<typeof sideSchema>;
+export type Report = z.infer<typeof reportSchema>;
+
+/** The leader's machine, or else one that runs. It alone follows the other site, so that no older report wins. */
+export function speakerOf({ view, registry }: Snapshot, own: string): string {
+  const names = [view.leader?.name, ...view.members.map(({ name }) => name)];
+  const machines = names.flatMap(
+    (name) => registry.machines.find((one) => one.name === name) ?? [],
+  );
+  return machines[0]?.address ?? own;
+}
+
+export async function describeSite(
+  { scope, layout }: Machine,
+  { machines }: Pick<Registry, 'machines'>,
+): Promise<Description> {
+  const trusted = certificatesIn(await readFile(layout.caCert, 'utf8'));
+  return {
+    scope,
+    machines: machines
+      .filter(({ witness }) => !witness)
+      .map(({ name, address, sources, readOnly, request, rotation }) => ({
+        name,
+        address,
+        sources,
+        readOnly,
+        requests: rotation?.request ? [request, rotation.request] : [request],
+      })),
+    authorities: trusted.filter((one) => generationOf(one, scope) !== null).sort(),
+  };
+}
+
+/** Without the server, which costs a login. */
+export async function reportOf(
+  machine: Machine,
+  snapshot: Snapshot,
+  passwords: Report['passwords'],
+): Promise<Report> {
+  const { view, registry } = snapshot;
+  const config = view.config.kind === 'valid' ? view.config.values : undefined;
+  const leads = leadsBy(view) ?? registry.site?.leads ?? false;
+  const speaker = speakerOf(snapshot, machine.address);
+  const all = await readLocalSecrets(machine.layout);
+  const secrets = all.filter(({ name }) => !OWN_SECRETS.includes(name));
+  const content = {
+    leads,
+    term: registry.site?.term ?? 0,
+    description: await describeSite(machine, registry),
+    settings: config && sharedSettings(config, machine.scope),
+    passwords: leads && speaker === machine.address ? passwords : undefined,
+  };
+  return {
+    ...content,
+    scope: machine.scope,
+    following: config ? isFollowing(config) : !leads,
+    speaker,
+    server: null,
+    secrets,
+    stamp: sha256(JSON.stringify([content, versionOf(secrets)])),
+    followed: registry.site?.followed,
+  };
+}
+
+const serverQuery = (timeline: number): string => `SELECT pg_is_in_recovery(),
+  (SELECT system_identifier::text FROM pg_control_system()),
+  current_setting('server_version_num')::int / 10000,
+  extract(epoch FROM statement_timestamp()) * 1000,
+  CASE WHEN pg_is_in_recovery() THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
+    ELSE pg_current_wal_lsn() END - '0/0',
+  (SELECT min(substr(name, 9) COLLATE "C") FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'),
+  (SELECT bytes_per_wal_segment FROM pg_control_init()),
+  EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+  extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000,
+  pg_read_file('pg_wal/' || lpad(upper(to_hex(${timeline})), 8, '0') || '.history', 0, 1000000, true)`;
+
+/** Null: this machine does not run the leader, or that does not answer. */
+export async function readServer(machine: Machine, { view }: Snapshot): Promise<Server | null> {
+  const { name } = machine;
+  const timeline = view.members.find((one) => one.name === name)?.timeline;
+  if (view.leader?.name !== name || timeline == null) return null;
+  const asked = localSql(machine).then((sql) => sql(serverQuery(timeline)));
+  const [row] = await within(clock, QUERY_MS, 'PostgreSQL', asked).catch(() => []);
+  if (row === undefined) return null;
+  const [inRecovery, system, version, now, lsn, oldest, segmentBytes, streams, commit, history] =
+    row;
+  const hex = (from: number): number => Number.parseInt(String(oldest).slice(from, from + 8), 16);
+  return {
+    name,
+    inRecovery: inRecovery === true,
+    system: String(system),
+    version: Number(version),
+    now: Math.floor(Number(now)),
+    lsn: Number(lsn),
+    oldestLsn: hex(0) * 2 ** 32 + hex(8) * Number(segmentBytes),
+    streams: streams === true,
+    lastCommitAt: commit === null ? null : Math.floor(Number(commit)),
+    timeline,
+    history: parseHistory(String(history ?? '')).map(({ reason: _reason, ...entry }) => entry),
+  };
+}

@@ -1,0 +1,101 @@
+/** The dynamic configuration of two sites: what they share, and the keys that link them. */
+import { isDeepStrictEqual } from 'node:util';
+import { restoredDynamic } from '../../backup/source-settings.ts';
+import { isObject } from '../../base/objects.ts';
+import { sharedBackup, withSharedBackup } from '../../config/cluster-backup.ts';
+import type { Tree } from '../../config/merge.ts';
+import { SLOT_KEYS } from '../../core/model/settings.ts';
+import { type Cluster, keysOfMachine } from '../cluster.ts';
+import { hostPort } from '../layout.ts';
+import { sha256 } from '../registry.ts';
+import type { Description, Site } from './record.ts';
+
+/** The primary site keeps this slot for the standby site. */
+export const SITE_SLOT = 'tenure_site';
+/** A standby cluster with this section follows nobody, so its own commits stay readable and are not rewound. */
+export const STOPPED_SECTION = { restore_command: 'exit 1' };
+const ATTEMPTS = 10;
+
+export function followingSection(other: Description, port: number) {
+  const leaders = other.machines.filter(({ readOnly }) => !readOnly);
+  const host = leaders.map(({ address }) => hostPort(address, port)).join(',');
+  return { host, primary_slot_name: SITE_SLOT };
+}
+
+export const isFollowing = ({ standby_cluster: section }: Tree): boolean =>
+  isObject(section) && Boolean(section.host);
+
+/** Without what names this site's consumers, scripts and servers. Both sites back up to one stanza. */
+export function sharedSettings(config: Tree, scope: string): Tree {
+  const backup = sharedBackup(config);
+  const stanza = scope.replace(/[^\w-]/g, '_');
+  return withSharedBackup(restoredDynamic(config, {}).dynamic, backup && { stanza, ...backup });
+}
+
+/** By path, as JSON, because a name may contain dots. */
+function leavesOf(tree: Tree, at: readonly string[] = []): [string, unknown][] {
+  return Object.entries(tree).flatMap(([key, value]): [string, unknown][] =>
+    isObject(value) && Object.keys(value).length > 0
+      ? leavesOf(value, [...at, key])
+      : [[JSON.stringify([...at, key]), value]],
+  );
+}
+
+/** Undefined removes the key, and each map that becomes empty. */
+function withLeaf(tree: Tree, [key = '', ...rest]: readonly string[], value: unknown): Tree {
+  const { [key]: before, ...others } = tree;
+  const inner = rest.length > 0 ? withLeaf(isObject(before) ? before : {}, rest, value) : null;
+  const next = inner === null ? value : Object.keys(inner).length > 0 ? inner : undefined;
+  return next === undefined ? others : { ...tree, [key]: next };
+}
+
+export function digestsOf(settings: Tree): Site['settings'] {
+  return Object.fromEntries(
+    leavesOf(settings).map(([path, value]) => [path, sha256(JSON.stringify(value)).slice(0, 12)]),
+  );
+}
+
+/** Takes over what the other site has changed since `seen`. A value that was set here stays until then. */
+export function withChanges(config: Tree, seen: Site['settings'], settings: Tree): Tree {
+  const [now, values] = [digestsOf(settings), new Map(leavesOf(settings))];
+  const removed = Object.keys(seen).filter((path) => !values.has(path));
+  const changed = Object.keys(now).filter((path) => now[path] !== seen[path]);
+  return [...removed, ...changed].reduce(
+    (tree, path) => withLeaf(tree, JSON.parse(path), values.get(path)),
+    config,
+  );
+}
+
+export function withSiteSlot(config: Tree, wanted: boolean): Tree {
+  const key = SLOT_KEYS.find((one) => Object.keys(config[one] ?? {}).length > 0) ?? 'slots';
+  const slot = wanted ? { type: 'physical', cluster_type: 'primary' } : undefined;
+  return withLeaf(config, [key, SITE_SLOT], slot);
+}
+
+/** `change` runs again if another writer was faster. @returns whether `/config` changed */
+export async function changeConfig(
+  cluster: Cluster,
+  change: (config: Tree, site: Site | null | undefined) => Tree,
+): Promise<boolean> {
+  const key = keysOfMachine(cluster.machine).config;
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const { view, registry } = await cluster.read();
+    if (view.config.kind !== 'valid') throw new Error('the cluster has no valid /config');
+    const { values, modRevision } = view.config;
+    const next = change(values, registry.site);
+    if (isDeepStrictEqual(next, values)) return false;
+    if (await cluster.etcd.replace(key, modRevision, { [key]: JSON.stringify(next) })) return true;
+  }
+  throw new Error(`the key ${key} keeps changing; try again`);
+}
+
+/** Does nothing once the other site is removed. @returns the record as it is now */
+export async function changeSite(
+  cluster: Cluster,
+  change: (site: Site) => Site,
+): Promise<Site | null | undefined> {
+  const { registry } = await cluster.update(({ registry: before }) =>
+    before.site ? { ...before, site: change(before.site) } : before,
+  );
+  return registry.site;
+}

@@ -1,0 +1,74 @@
+/**
+ * How the sites trust each other. Only PostgreSQL's clients trust the other CA, through tls/sites.crt, so no machine of
+ * one site can use the other's etcd. The machines identify each other by their keys, which excludes a removed one.
+ */
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { messageOf } from '../../base/errors.ts';
+import { exists, removeIfThere, writeIfChanged } from '../../base/files.ts';
+import { readJson, writeJson } from '../../base/json-file.ts';
+import type { Layout } from '../layout.ts';
+import { post, readTls } from '../protocol.ts';
+import { editYaml, type Machine, readDocument, textAt } from '../settings.ts';
+import { isKeyOfAny } from '../tls/certificates.ts';
+import { addressesOf, type Description, requestsOf, type Site, siteSchema } from './record.ts';
+import { type Report, reportSchema } from './report.ts';
+
+const ANSWER_MS = 3000;
+
+export const ROOT_CERT_KEYS = ['superuser', 'replication', 'rewind'].map(
+  (role) => `postgresql.authentication.${role}.sslrootcert`,
+);
+
+/** A damaged copy counts as missing, because the registry has the original. */
+export const readSite = (layout: Layout): Promise<Site | null> =>
+  readJson(layout.site, siteSchema, 'ignore');
+
+/** Null: the other site was removed. @returns whether main.yml changed */
+export async function writeSiteFiles(layout: Layout, site: Site | null): Promise<boolean> {
+  await (site === null ? removeIfThere(layout.site) : writeJson(layout.site, site));
+  if (site === null && !(await exists(layout.sitesCert))) return false;
+  const own = await readFile(layout.caCert, 'utf8');
+  await writeIfChanged(layout.sitesCert, own + (site?.other.authorities.join('') ?? ''), 0o644);
+  const config: unknown = (await readDocument(layout.tenure))?.toJS();
+  const keys = ROOT_CERT_KEYS.filter((key) => textAt(config, key) === layout.caCert);
+  const values = Object.fromEntries(keys.map((key) => [key, layout.sitesCert]));
+  return keys.length > 0 && (await editYaml(layout.tenure, values));
+}
+
+/**
+ * Asks the other site's speaker, or else whichever machine answers first.
+ * @param stamp lets that site see whether it has to ask back
+ * @throws Error no machine has answered
+ */
+export async function askOtherSite(
+  { layout, ports }: Machine,
+  other: Description,
+  {
+    speaker,
+    stamp,
+  }: { readonly speaker?: string | undefined; readonly stamp?: string | undefined },
+): Promise<Report> {
+  const options = {
+    ...(await readTls(layout)),
+    ca: other.authorities,
+    port: ports.machine,
+    path: '/site',
+    checkServerIdentity: (_host: string, { raw }: { raw: Buffer }) =>
+      isKeyOfAny(new X509Certificate(raw), requestsOf(other))
+        ? undefined
+        : new Error('its key is not known here'),
+  };
+  const ask = async (host: string): Promise<Report> =>
+    reportSchema.parse(await post({ ...options, host }, { stamp }, ANSWER_MS));
+  const addresses = addressesOf(other);
+  if (speaker !== undefined && addresses.includes(speaker)) {
+    const report = await ask(speaker).catch(() => null);
+    if (report?.speaker === speaker) return report;
+  }
+  const answers = new Map(addresses.map((host) => [host, ask(host)]));
+  const first = await Promise.any(answers.values()).catch(({ errors }: AggregateError) => {
+    throw new Error(errors.map(messageOf).join('; '));
+  });
+  return (await answers.get(first.speaker)?.catch(() => null)) ?? first;
+}

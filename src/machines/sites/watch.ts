@@ -1,0 +1,208 @@
+/** The part of tenure-machine that asks the other site, and brings this one in line with it. */
+import { isDeepStrictEqual } from 'node:util';
+import * as z from 'zod';
+import { clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import { isObject } from '../../base/objects.ts';
+import { SingleFlight } from '../../base/single-flight.ts';
+import type { Tree } from '../../config/merge.ts';
+import { type OtherSite, otherSiteSchema } from '../../protocol/other-site.ts';
+import type { Snapshot } from '../cluster.ts';
+import type { Duty, DutyContext } from '../duty.ts';
+import { Refusal } from '../registry.ts';
+import type { RotationFollower } from '../rotation/follower.ts';
+import { merged } from '../secrets/secrets.ts';
+import { updateSecrets } from '../secrets/store.ts';
+import { LinkJudge } from './link.ts';
+import { isSuperseded, leadsBy, type Site, withRole } from './record.ts';
+import { type Report, readServer, reportOf, sideSchema } from './report.ts';
+import {
+  changeConfig,
+  changeSite,
+  digestsOf,
+  followingSection,
+  isFollowing,
+  withChanges,
+  withSiteSlot,
+} from './settings.ts';
+import { stopIfSuperseded } from './stop-writes.ts';
+import { askOtherSite, readSite, writeSiteFiles } from './trust.ts';
+
+/** The pauses between two requests. Another machine asks only in case the speaker's service is down. */
+const PAUSE_MS = { least: 250, unanswered: 1000, speaker: 5000, others: 30_000 };
+
+/** The answer to `/site/status`. */
+export const exchangeSchema = z.object({
+  status: otherSiteSchema(),
+  own: sideSchema,
+  other: sideSchema.nullable(),
+});
+
+export type Exchange = z.infer<typeof exchangeSchema>;
+
+interface Context extends DutyContext {
+  readonly rotation: Pick<RotationFollower, 'presentPasswords' | 'adoptPasswords'>;
+  /** Asks for a round. */
+  wake(): void;
+}
+
+export class SiteWatch implements Duty {
+  readonly name = 'follow the other site';
+  /** As of the last request. Undefined: there is no other site, or this machine is not the speaker. */
+  status: OtherSite | undefined;
+  readonly #context: Context;
+  readonly #judge = new LinkJudge();
+  readonly #flight = new SingleFlight(() => this.#exchange());
+  /** The rounds follow it, because they alone change this machine's files. */
+  #unfollowed: Report | null = null;
+  #otherSpeaker: string | undefined;
+  /** Undefined: there is no other site. */
+  #stamp: string | undefined;
+  #changed = new AbortController();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  wake(): void {
+    this.#changed.abort('changed');
+  }
+
+  /** Asks the other site now. @throws Refusal there is none */
+  exchange(): Promise<Exchange> {
+    return this.#flight.run();
+  }
+
+  /** Never rejects. The rounds report an etcd that cannot be read. */
+  async run(isFinished: () => boolean): Promise<void> {
+    while (!isFinished()) {
+      this.#changed = new AbortController();
+      const { signal } = this.#changed;
+      const isLinked = this.#stamp !== undefined;
+      const done = isLinked ? await this.exchange().catch(() => null) : null;
+      if (done === null) this.status = undefined;
+      const speaks = done?.own.speaker === this.#context.cluster().machine.address;
+      const ownPause = done?.other ? PAUSE_MS.speaker : PAUSE_MS.unanswered;
+      const pauseMs = speaks || (isLinked && done === null) ? ownPause : PAUSE_MS.others;
+      await clock.wait(PAUSE_MS.least);
+      await clock.wait(isLinked ? pauseMs : 3_600_000, signal);
+    }
+  }
+
+  /** For the other site. @param stamp that of its own report */
+  async answer(stamp: string | undefined): Promise<Report> {
+    const cluster = this.#context.cluster();
+    const snapshot = await cluster.read();
+    if (stamp !== undefined && stamp !== snapshot.registry.site?.followed) this.wake();
+    return {
+      ...(await this.report(snapshot)),
+      server: await readServer(cluster.machine, snapshot),
+    };
+  }
+
+  async report(snapshot: Snapshot): Promise<Report> {
+    const { cluster, rotation } = this.#context;
+    return await reportOf(
+      cluster().machine,
+      snapshot,
+      await rotation.presentPasswords(snapshot.registry),
+    );
+  }
+
+  async follow(snapshot: Snapshot): Promise<void> {
+    const cluster = this.#context.cluster();
+    const { layout, witness, address } = cluster.machine;
+    if (witness) return;
+    let { site } = snapshot.registry;
+    if (site === undefined) {
+      // This machine has founded the site, or etcd has lost the registry.
+      site = await readSite(layout);
+      if (site === null) return;
+      await cluster.update(({ registry }) => ({ site, ...registry }));
+    }
+    if (await writeSiteFiles(layout, site)) this.#context.requestReload();
+    const own = site && (await this.report(snapshot));
+    const stamp = own ? `${own.stamp} ${own.speaker} ${own.following}` : undefined;
+    if (stamp !== this.#stamp) this.wake();
+    this.#stamp = stamp;
+    const { config } = snapshot.view;
+    if (site === null || own?.speaker !== address || config.kind !== 'valid') return;
+    if (!isDeepStrictEqual(config.values, withSiteSlot(config.values, true)))
+      await changeConfig(cluster, (values, now) => withSiteSlot(values, Boolean(now)));
+    const report = this.#unfollowed;
+    if (report !== null) await this.#followReport(own.leads, report);
+    if (this.#unfollowed === report) this.#unfollowed = null;
+  }
+
+  async #exchange(): Promise<Exchange> {
+    const { cluster: current, log, wake } = this.#context;
+    const cluster = current();
+    const { machine } = cluster;
+    const snapshot = await cluster.read();
+    let { site } = snapshot.registry;
+    if (!site) throw new Refusal('this cluster has no other site');
+    const { other: description } = site;
+    const own = await this.report(snapshot);
+    const speaks = own.speaker === machine.address;
+    // The primary's position is read first, so that an idle standby has reached it.
+    if (own.leads) own.server = await readServer(machine, snapshot);
+    const hints = { speaker: this.#otherSpeaker, stamp: speaks ? own.stamp : undefined };
+    const answer = await askOtherSite(machine, description, hints).catch(messageOf);
+    if (!own.leads) own.server = await readServer(machine, snapshot);
+    const other = typeof answer === 'string' ? null : answer;
+    this.#otherSpeaker = other?.speaker;
+    if (own.leads !== site.leads) {
+      const otherWrites = other?.leads === true && other.server?.inRecovery === false;
+      const now = clock.wall().getTime();
+      ({ site } = (
+        await cluster.update(({ registry, view }) =>
+          registry.site && leadsBy(view) === own.leads
+            ? { ...registry, site: withRole(registry.site, own.leads, otherWrites, now) }
+            : registry,
+        )
+      ).registry);
+    }
+    if (site && other && isSuperseded(site, other)) await stopIfSuperseded(cluster, other, log);
+    this.#unfollowed = speaks && other?.stamp !== site?.followed ? other : null;
+    if (this.#unfollowed !== null) wake();
+    const status = this.#judge.judge(own, description.scope, answer, clock.wall().getTime());
+    if (speaks && status.state !== this.status?.state)
+      log(`other site: ${status.why ?? 'the standby site streams'}`);
+    this.status = speaks ? status : undefined;
+    return exchangeSchema.parse({ status, own, other });
+  }
+
+  /** Every step can be repeated, and the last one records that all are done. */
+  async #followReport(leads: boolean, other: Report): Promise<void> {
+    const cluster = this.#context.cluster();
+    const { description, passwords, secrets, settings } = other;
+    const takesOver = !leads && other.leads;
+    // First, because it decides who may have the secrets.
+    await changeSite(cluster, (site) => ({ ...site, other: description, otherTerm: other.term }));
+    if (takesOver && passwords) await this.#context.rotation.adoptPasswords(passwords);
+    await updateSecrets(cluster, (own) => merged(own, secrets));
+    const section = followingSection(description, cluster.machine.ports.postgres);
+    const changed = await changeConfig(cluster, (config, site) => {
+      if (!site || leadsIn(config)) return config;
+      return withHosts(
+        takesOver && settings ? withChanges(config, site.settings, settings) : config,
+        section,
+      );
+    });
+    if (changed) this.#context.log(`took over the changed settings or machines of ${other.scope}`);
+    await changeSite(cluster, (site): Site => {
+      // While neither or both lead, a change stays pending for the site that follows in the end.
+      const seen = leads === other.leads || !settings ? site.settings : digestsOf(settings);
+      return site.leads === leads ? { ...site, settings: seen, followed: other.stamp } : site;
+    });
+  }
+}
+
+const leadsIn = ({ standby_cluster: section }: Tree): boolean => !isObject(section);
+
+function withHosts(config: Tree, { host }: { readonly host: string }): Tree {
+  const { standby_cluster: section } = config;
+  return isFollowing(config) && isObject(section) && host !== ''
+    ? { ...config, standby_cluster: { ...section, host } }
+    : config;
+}

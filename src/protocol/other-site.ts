@@ -1,0 +1,42 @@
+/** What a site of `tenurectl init --standby-of` knows about the other one. */
+import * as z from 'zod';
+import type { Parsed } from './parsed.ts';
+
+export const otherSiteSchema = () =>
+  z.object({
+    /** The other site's cluster. */
+    name: z.string(),
+    /** This site is configured as the primary site. */
+    isPrimaryHere: z.boolean(),
+    state: z.enum([
+      'streaming',
+      'stalled',
+      'unreachable',
+      'needs-rejoin',
+      'two-primaries',
+      'no-primary',
+    ]),
+    /** A clause that explains any state but `streaming`. */
+    why: z.string().nullable(),
+    /** The loss of the primary site would cost at most this many seconds of commits. */
+    lossSeconds: z.number().nullable(),
+    /** The standby site has every commit that was acknowledged before this time, by the primary's clock. */
+    completeUntil: z.string().nullable(),
+    /** The WAL that the standby site lacked when both positions were last known. */
+    lagBytes: z.number().nullable(),
+    /** Each site has the other's present machines, CAs and secrets, and the standby site the passwords and settings. */
+    current: z.boolean(),
+    checkedAt: z.string(),
+  });
+
+export type OtherSite = Parsed<typeof otherSiteSchema>;
+
+/** One line for people. */
+export function otherSiteLine({ name, isPrimaryHere, why, lossSeconds }: OtherSite): string {
+  const loss =
+    lossSeconds === null
+      ? ''
+      : ` The loss of ${isPrimaryHere ? 'this site' : name} would cost at most ${lossSeconds} s of commits.`;
+  const state = isPrimaryHere ? `${name} streams from this one` : `this one streams from ${name}`;
+  return `Other site: ${why ?? state}.${loss}`;
+}

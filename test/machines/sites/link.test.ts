@@ -1,0 +1,180 @@
+import { describe, expect, it } from 'vitest';
+import { targetOf } from '../../../src/ctl/machines/sites/move.ts';
+import { planLines, primaryToFollow } from '../../../src/ctl/machines/sites/rejoin-plan.ts';
+import { LinkJudge, relationOf } from '../../../src/machines/sites/link.ts';
+import { isSuperseded, withRole } from '../../../src/machines/sites/record.ts';
+import type { Server, Side } from '../../../src/machines/sites/report.ts';
+import {
+  digestsOf,
+  sharedSettings,
+  withChanges,
+  withSiteSlot,
+} from '../../../src/machines/sites/settings.ts';
+
+const PRIMARY: Server = {
+  name: 'db1',
+  inRecovery: false,
+  system: '1',
+  version: 17,
+  now: 100_000,
+  lsn: 500,
+  oldestLsn: 100,
+  streams: false,
+  lastCommitAt: null,
+  timeline: 1,
+  history: [],
+};
+const STANDBY: Server = { ...PRIMARY, name: 'dr1', inRecovery: true, streams: true };
+const side = (scope: string, leads: boolean, server: Server | null, more = {}): Side => ({
+  scope,
+  leads,
+  term: 0,
+  following: !leads,
+  speaker: '',
+  server,
+  stamp: scope,
+  ...more,
+});
+const shop = (server = {}, more = {}) => side('shop', true, { ...PRIMARY, ...server }, more);
+const west = (server = {}, more = {}) => side('west', false, { ...STANDBY, ...server }, more);
+
+describe('the loss', () => {
+  it('is none while an idle standby has all WAL, however old the last commit is', () => {
+    const status = new LinkJudge().judge(shop(), 'west', west({ lastCommitAt: 5 }), 0);
+    expect(status).toMatchObject({ state: 'streaming', lossSeconds: 0, lagBytes: 0 });
+  });
+
+  it('counts from the last replayed commit, or from a position that has arrived since', () => {
+    const judge = new LinkJudge();
+    const behind = west({ lsn: 400, lastCommitAt: 10_000 });
+    expect(judge.judge(shop(), 'west', behind, 0)).toMatchObject({
+      state: 'stalled',
+      lossSeconds: 90,
+    });
+    const later = judge.judge(shop({ now: 105_000, lsn: 900 }), 'west', west({ lsn: 600 }), 0);
+    expect(later).toMatchObject({ state: 'streaming', lossSeconds: 5, lagBytes: 300 });
+  });
+
+  it('grows while the primary site is silent, and is unknown without any reading', () => {
+    const judge = new LinkJudge();
+    expect(judge.judge(west(), 'shop', 'no answer', 0).lossSeconds).toBeNull();
+    judge.judge(west(), 'shop', shop(), 100_000);
+    expect(judge.judge(west(), 'shop', 'no answer', 130_000)).toMatchObject({
+      state: 'unreachable',
+      lossSeconds: 30,
+    });
+  });
+
+  it('is unknown for a site that has diverged, although its LSN is higher', () => {
+    const promoted = shop({ timeline: 12, history: [{ timeline: 1, switchLsn: 300 }] });
+    const status = new LinkJudge().judge(promoted, 'west', west({ lsn: 900, streams: false }), 0);
+    expect(status).toMatchObject({ state: 'needs-rejoin', lossSeconds: null });
+  });
+});
+
+describe('a standby site', () => {
+  const stopped = { ...STANDBY, streams: false };
+
+  it('has its own WAL on each timeline since the fork', () => {
+    const own = { ...stopped, timeline: 2, lsn: 700, history: [{ timeline: 1, switchLsn: 450 }] };
+    const primary = { ...PRIMARY, timeline: 12, history: [{ timeline: 1, switchLsn: 300 }] };
+    expect(relationOf(own, primary)).toMatchObject({
+      own: [
+        { timeline: 1, from: 300, to: 450 },
+        { timeline: 2, from: 450, to: 700 },
+      ],
+    });
+  });
+
+  it('needs a clone only for another system, or for WAL that is gone', () => {
+    const kinds = [{ system: '2' }, { lsn: 99 }, { lsn: 100 }].map(
+      (change) => relationOf({ ...stopped, ...change }, PRIMARY).kind,
+    );
+    expect(kinds).toEqual(['needs-clone', 'needs-clone', 'follows']);
+  });
+
+  it('is not rejoined while it accepts writes', () => {
+    const [own, other] = [side('west', true, PRIMARY), shop()];
+    const status = new LinkJudge().judge(own, 'shop', other, 0);
+    expect(status.state).toBe('two-primaries');
+    expect(() => primaryToFollow({ status, own, other })).toThrow('demote-cluster first');
+  });
+
+  it('does not count as stopped while a pause keeps its primary running', () => {
+    const paused = west({ inRecovery: false }, { following: false });
+    expect(new LinkJudge().judge(paused, 'shop', shop(), 0).state).toBe('two-primaries');
+  });
+
+  it('never claims that WAL which could not be read holds no commit', () => {
+    const relation = { kind: 'diverged', why: '', own: [{ timeline: 1, from: 1, to: 2 }] } as const;
+    const commits = { count: 0, times: [], ids: [], complete: false };
+    const lines = planLines({
+      scope: 'a',
+      other: 'b',
+      relation,
+      commits,
+      clones: false,
+      dump: 'dump',
+    });
+    expect(lines.join()).toMatch(/could not be read.*discarded.*dump/s);
+  });
+});
+
+describe('the terms', () => {
+  const other = { scope: 'shop', machines: [], authorities: [] };
+  const standby = { other, leads: false, term: 3, otherTerm: 9000, settings: {} };
+  const first = { ...standby, leads: true, term: 9000 };
+
+  it('let a promoted site stop the former one, whatever its clock says', () => {
+    const promoted = withRole(standby, true, false, 5);
+    expect([isSuperseded(first, promoted), isSuperseded(promoted, first)]).toEqual([true, false]);
+  });
+
+  it('stop a site that was promoted beside a running primary', () => {
+    const promoted = withRole(standby, true, true, 99_999);
+    expect([isSuperseded(first, promoted), isSuperseded(promoted, first)]).toEqual([false, true]);
+  });
+
+  it('give the direction of an interrupted move', () => {
+    const [own, target] = [side('shop', false, null, { term: 9 }), west()];
+    const status = new LinkJudge().judge(own, 'west', target, 0);
+    expect(targetOf({ status, own, other: target }, undefined)).toBe('west');
+    expect(targetOf({ status, own: target, other: own }, undefined)).toBe('west');
+    const moved = { status, own, other: side('west', true, null) };
+    expect([targetOf(moved, 'west'), targetOf(moved, undefined)]).toEqual(['west', 'shop']);
+  });
+});
+
+describe('the settings', () => {
+  it("leave out the site's own keys, and name its stanza", () => {
+    const config = {
+      pause: true,
+      slots: { cdc: null },
+      standby_cluster: { host: 'a' },
+      ttl: 30,
+      tenure: { backup: { repository: '/backups' } },
+    };
+    expect(sharedSettings(config, 'shop')).toEqual({
+      ttl: 30,
+      tenure: { backup: { repository: '/backups', stanza: 'shop' } },
+    });
+  });
+
+  it('follow changes and removals, and keep what was set here', () => {
+    const before = {
+      ttl: 30,
+      loop_wait: 10,
+      postgresql: { parameters: { 'cron.host': 'a', jit: 'on' } },
+    };
+    const now = { ttl: 30, postgresql: { parameters: { 'cron.host': 'b', jit: 'on' } } };
+    const own = { ...before, ttl: 60, pause: true };
+    expect(withChanges(own, digestsOf(before), now)).toEqual({ ...now, ttl: 60, pause: true });
+  });
+
+  it('put the slot into the map that is in use, and leave no empty one', () => {
+    expect(Object.keys(withSiteSlot({ permanent_slots: { a: null } }, true))).toEqual([
+      'permanent_slots',
+    ]);
+    expect(withSiteSlot(withSiteSlot({ ttl: 30 }, true), false)).toEqual({ ttl: 30 });
+  });
+});
