@@ -201,6 +201,7 @@ groups:
       - alert: TenureRestoreImpossible
         expr: |
           max by (cluster) (tenure_backup_restorable{job="tenure"}) == 0
+          unless on (cluster) tenure_backup_second_restorable{job="tenure"} == 1
         for: 15m
         labels:
           severity: critical

@@ -10,7 +10,7 @@ import { readIfThere } from '../base/files.ts';
 import { installAdvice } from '../base/packages.ts';
 import { chownAdvice } from '../base/system-commands.ts';
 import { currentUserName } from '../base/users/account.ts';
-import { repositoryPath, shellLine } from '../config/backup.ts';
+import { repositoriesOf, repositoryPath, shellLine } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { readCatalog } from './catalog.ts';
@@ -31,13 +31,19 @@ export interface AccessOptions {
   readonly limitMs?: number;
 }
 
-/** Null: the repository is usable, or backups are off. Never rejects. */
-export async function backupProblem(
+/** Null: all repositories are usable, or backups are off. Never rejects. */
+export async function backupProblem(clock: Clock, config: Config): Promise<string | null> {
+  const all = repositoriesOf(config);
+  const [first, second] = await Promise.all(all.map((one) => repositoryProblem(clock, one)));
+  return [first, second && `repository 2: ${second}`].filter(Boolean).join('; ') || null;
+}
+
+/** @param config one of `repositoriesOf` */
+export async function repositoryProblem(
   clock: Clock,
   config: Config,
   { expectsStanza = false, limitMs = LIMIT_MS }: AccessOptions = {},
 ): Promise<string | null> {
-  if (config.tenure.backup === undefined) return null;
   const stop = new AbortController();
   const task = { clock, signal: stop.signal, progress: () => undefined };
   // A program that waits for a dead mount may not end, so it is not awaited.

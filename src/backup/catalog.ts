@@ -115,7 +115,7 @@ export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog
     const hint = /(Crypto|Format)Error/.test(cause)
       ? '; repo1-cipher-pass may be wrong, missing or not needed'
       : '';
-    throw new Error(`cannot read the backup repository: ${tool.mask(cause)}${hint}`);
+    throw new Error(`cannot read the backup repository: ${tool.mask(cause + hint)}`);
   }
   const earlier = info.db.slice(0, -1).map((system) => databaseOf(info, system));
   return { ...databaseOf(info, current), earlier };

@@ -35,8 +35,8 @@ export class Coordinator {
     this.#signal = signal;
   }
 
-  /** Makes at most one change. */
-  async step(state: State | null, facts: LeaderFacts): Promise<void> {
+  /** Makes at most one change. @param takeTurn false while the other repository's job must end first */
+  async step(state: State | null, facts: LeaderFacts, takeTurn: () => boolean): Promise<void> {
     if (state === null || this.#shouldInspect(state) || (await this.#archiverComplained(state)))
       return await this.#inspect(state);
     const { clock, key, log } = this.#context;
@@ -45,7 +45,7 @@ export class Coordinator {
     if (beat !== this.#heard.beat) this.#heard = { beat, at: clock.now() };
     const silentMs = clock.now() - this.#heard.at;
     const next = plan(state, { ...facts, silentMs, now: clock.wall().getTime(), id: randomUUID() });
-    if (next === state) return;
+    if (next === state || (next.job?.attempt && !takeTurn())) return;
     const written = await key.update((current) =>
       isDeepStrictEqual(current, state) ? next : current,
     );

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
 import { parseBoolean } from '../config/schema/values.ts';
 import { ANNOTATIONS } from './catalog.ts';
-import { optionOf, type PgBackRest } from './pgbackrest.ts';
+import { optionOf, type PgBackRest, sectionName } from './pgbackrest.ts';
 import {
   DEFAULT_RETENTION,
   expiredSets,
@@ -67,7 +67,7 @@ function expires(section: BackupSection): boolean {
 }
 
 function warningFor(
-  stanza: string,
+  { stanza, repo }: PgBackRest,
   backups: readonly StoredBackup[],
   record: StanzaRecord | undefined,
 ): string | null {
@@ -77,7 +77,7 @@ function warningFor(
     foreign.length > 0
       ? `backups that are not marked as Tenure's (${foreign.length}, from ${foreign[0]?.label} on)`
       : 'WAL from before Tenure used it';
-  return `stanza ${stanza} holds ${what}; these files and all archived WAL are kept until you set tenure.backup.retention, which then applies to the whole stanza`;
+  return `stanza ${stanza} holds ${what}; these files and all archived WAL are kept until you set ${sectionName(repo)}.retention, which then applies to the whole stanza`;
 }
 
 /** Why the repository grows without limit. Null: it does not, or the operator chose so. */
@@ -88,7 +88,7 @@ export async function retentionWarning(
   record: StanzaRecord | undefined,
 ): Promise<string | null> {
   if (retentionOf(section).limit !== undefined || !expires(section)) return null;
-  return warningFor(tool.stanza, await readStored(task, tool, record), record);
+  return warningFor(tool, await readStored(task, tool, record), record);
 }
 
 /** Returns the labels of the full backups that it removed. */
@@ -102,7 +102,7 @@ export async function expire(
   task.progress('applying retention');
   const backups = await readStored(task, tool, record);
   const retention = retentionOf(section);
-  const warning = retention.limit === undefined ? warningFor(tool.stanza, backups, record) : null;
+  const warning = retention.limit === undefined ? warningFor(tool, backups, record) : null;
   if (warning !== null) task.warn?.(warning);
   const options = {
     'repo1-retention-full-type': 'count',

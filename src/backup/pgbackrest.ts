@@ -8,13 +8,20 @@ import { isMissing, makePrivateFolder, writeIfChanged } from '../base/files.ts';
 import { Redactor } from '../base/log/redact.ts';
 import { hasBehavior } from '../base/program-versions.ts';
 import { isSecretName } from '../base/secret-names.ts';
-import { pgbackrestFile, repositoryPath, stanzaOf } from '../config/backup.ts';
+import {
+  entriesInFile,
+  pgbackrestFile,
+  repoOf,
+  repositoryPath,
+  stanzaOf,
+} from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import {
   type BackupSection,
   FILE_OPTION,
   KEEP_ALL,
   PASSPHRASE_OPTION,
+  type Repo,
   STORED_OPTION,
 } from '../config/schema/backup.ts';
 import { failureOf, type RunRequest, type RunResult } from '../postgres/exec/run.ts';
@@ -41,6 +48,9 @@ export function sectionOf({ tenure }: Config): BackupSection {
   return tenure.backup;
 }
 
+export const sectionName = (repo: Repo): string =>
+  repo === 1 ? 'tenure.backup' : 'tenure.backup.second';
+
 /** An option that the operator has set. As in pgBackRest, a variable overrides the file. */
 export function optionOf(section: BackupSection, name: string): string | undefined {
   const value =
@@ -51,12 +61,20 @@ export function optionOf(section: BackupSection, name: string): string | undefin
 export class PgBackRest {
   readonly file: string;
   readonly stanza: string;
+  readonly repo: Repo;
   readonly #redactor: Redactor;
   readonly #section: BackupSection;
 
-  private constructor(file: string, stanza: string, redactor: Redactor, section: BackupSection) {
+  private constructor(
+    file: string,
+    stanza: string,
+    repo: Repo,
+    redactor: Redactor,
+    section: BackupSection,
+  ) {
     this.file = file;
     this.stanza = stanza;
+    this.repo = repo;
     this.#redactor = redactor;
     this.#section = section;
   }
@@ -68,10 +86,15 @@ export class PgBackRest {
     stanza: string = stanzaOf(config),
   ): Promise<PgBackRest> {
     const section = sectionOf(config);
+    const repo = repoOf(config);
+    const variable = Object.keys(process.env).find((name) => /^PGBACKREST_REPO\d/.test(name));
+    if (repo === 2 && variable !== undefined)
+      throw new Error(`${variable} would apply to both repositories; use options or option_files`);
     const secrets = await readSecrets(config);
     // Earlier releases ignored a passphrase in option_files without a cipher type, and left the repository unencrypted.
     const encrypts =
-      PASSPHRASE_OPTION in secrets && (await storedOptions(config)).includes(PASSPHRASE_OPTION);
+      PASSPHRASE_OPTION in secrets &&
+      (repo === 2 || PASSPHRASE_OPTION in (await storedFiles(config)));
     const options = {
       'compress-type': 'zst',
       'repo1-bundle': true,
@@ -101,11 +124,11 @@ export class PgBackRest {
     );
     const redactor = new Redactor();
     redactor.add([...Object.values(secrets), ...secretVariables()]);
-    return new PgBackRest(file, stanza, redactor, section);
+    return new PgBackRest(file, stanza, repo, redactor, section);
   }
 
   withStanza(stanza: string): PgBackRest {
-    return new PgBackRest(this.file, stanza, this.#redactor, this.#section);
+    return new PgBackRest(this.file, stanza, this.repo, this.#redactor, this.#section);
   }
 
   arguments(words: readonly string[], options: Options): string[] {
@@ -180,8 +203,9 @@ export class PgBackRest {
     return !hasBehavior('lacksAnnotations', await installedVersion(task));
   }
 
+  /** Hides the secrets, and gives the options the names that the operator knows. */
   mask(text: string): string {
-    return this.#redactor.text(text);
+    return this.#redactor.text(text).replace(/(?<![\w/])repo1(?=[-: ])/g, `repo${this.repo}`);
   }
 }
 
@@ -217,12 +241,16 @@ function valueText(value: unknown): string {
   return value ? 'y' : 'n';
 }
 
-async function storedOptions({ tenure: { secrets_dir: folder } }: Config): Promise<string[]> {
-  if (folder === undefined) return [];
+/** By option, this repository's files in `secrets_dir`. */
+async function storedFiles(config: Config): Promise<Record<string, string>> {
+  const folder = config.tenure.secrets_dir;
+  if (folder === undefined) return {};
   try {
-    return (await readdir(folder)).filter((name) => STORED_OPTION.test(name)).sort();
+    const names = (await readdir(folder)).filter((name) => STORED_OPTION.test(name)).sort();
+    const files = names.map((name): [string, string] => [name, join(folder, name)]);
+    return Object.fromEntries(entriesInFile(files, repoOf(config)));
   } catch (error) {
-    if (isMissing(error)) return [];
+    if (isMissing(error)) return {};
     throw new Error(`tenure.secrets_dir: ${messageOf(error)}`);
   }
 }
@@ -230,9 +258,9 @@ async function storedOptions({ tenure: { secrets_dir: folder } }: Config): Promi
 /** The file of each option that has one. What the section sets takes precedence over `secrets_dir`. */
 export async function optionFiles(config: Config): Promise<Record<string, unknown>> {
   const { options = {}, option_files: named } = sectionOf(config);
-  const stored = (await storedOptions(config))
-    .filter((name) => options[name] === undefined)
-    .map((name) => [name, join(String(config.tenure.secrets_dir), name)]);
+  const stored = Object.entries(await storedFiles(config)).filter(
+    ([name]) => options[name] === undefined,
+  );
   return { ...Object.fromEntries(stored), ...named };
 }
 
@@ -240,7 +268,10 @@ async function readSecrets(config: Config): Promise<Record<string, string>> {
   const secrets: Record<string, string> = {};
   for (const [name, path] of Object.entries(await optionFiles(config))) {
     const isNamed = sectionOf(config).option_files?.[name] !== undefined;
-    const key = isNamed ? `tenure.backup.option_files.${name}` : `the secret ${name}`;
+    const written = name.replace(/^repo1/, `repo${repoOf(config)}`);
+    const key = isNamed
+      ? `${sectionName(repoOf(config))}.option_files.${written}`
+      : `the secret ${written}`;
     const text = await readFile(String(path), 'utf8').catch((error: unknown) => {
       throw new Error(`${key}: ${messageOf(error)}`);
     });

@@ -6,12 +6,13 @@ import type { Config } from '../config/config.ts';
 import { DEFAULT_LOGIN_MS, type Session } from '../postgres/sql/session.ts';
 import { type Database, requireCatalog, timelineOf } from './catalog.ts';
 import { withLocalSession } from './local-server.ts';
-import type { PgBackRest } from './pgbackrest.ts';
+import { type PgBackRest, sectionOf } from './pgbackrest.ts';
 import type { Kind } from './state.ts';
 import type { Task } from './task.ts';
 
 /** A backup goes on without an answer, because pgBackRest waits for the archiver itself. */
 const PROBE_MS = { backup: 10_000, verify: 60_000 };
+const COPY_WAIT = { limitMs: 45_000, everyMs: 5000 };
 /** PostgreSQL's archiver pauses for a minute after this many failures. */
 const TRIES = 3;
 
@@ -78,13 +79,21 @@ export async function requireWalInRepository(
   tool: PgBackRest,
   job: Kind | undefined,
 ): Promise<void> {
+  // A file that one of two repositories has missed is copied there later, and a backup waits for that.
+  const mayFollow = sectionOf(config).second !== undefined;
+  if (mayFollow && job !== 'verify') return;
   const archiver = await withLocalSession(task, config, (session) =>
     job === undefined ? archiverOf(session) : probe(task, session, job),
   );
   if (archiver === null || (job === undefined && !archiver.isSinceReload)) return;
   // The repository can change without a reload of PostgreSQL.
   if (job === undefined && Number(archiver.archivedAt) < (await stat(tool.file)).mtimeMs) return;
-  const catalog = await requireCatalog(task, tool);
+  const catalog = await pollUntil(
+    task.clock,
+    { ...COPY_WAIT, signal: task.signal },
+    () => requireCatalog(task, tool),
+    (found) => !mayFollow || missingFromRepository(archiver, found, tool.stanza) === null,
+  );
   const fault =
     missingFromRepository(archiver, catalog, tool.stanza) ??
     (job === 'verify' ? foreignTimeline(archiver, catalog) : null);

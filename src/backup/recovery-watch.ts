@@ -31,6 +31,7 @@ import { type State, shortened } from './state.ts';
 import type { StateKey } from './state-key.ts';
 import { damageFaults, gapFaults, surveyArchive, windowsOf } from './survey.ts';
 import type { Task } from './task.ts';
+import { type CopyRequest, copyMissingWal } from './wal-copy.ts';
 
 const CYCLE_MS = 1000;
 /** The shortest pause while WAL is being archived. */
@@ -51,6 +52,8 @@ export interface WatchOptions {
   readonly key: StateKey;
   readonly config: () => Config;
   readonly tool: () => Promise<PgBackRest>;
+  /** The other repository's, if there are two. */
+  readonly otherTool?: () => Promise<PgBackRest> | undefined;
   readonly snapshot: () => Pick<Snapshot, 'name' | 'role' | 'state' | 'cluster'>;
   readonly status: () => BackupStatus | undefined;
 }
@@ -60,6 +63,8 @@ interface Findings extends Omit<RecoveryStatus, 'checkedAt'> {
   readonly late?: string;
   /** A new backup would make the present data restorable. `newestAt` is the catalog's, and null if it has none. */
   readonly needs?: { readonly newestAt: number | null };
+  /** Present if the archive lacks files that another repository may have. */
+  readonly missing?: CopyRequest['ranges'];
 }
 
 const NOTHING_YET: Findings = { windows: [], restorable: false, faults: [] };
@@ -74,7 +79,9 @@ function unreadable(text: string, { timeline }: Archiver): Findings {
   const history = historyName(timeline);
   const fault = only({ kind: 'unreadable', text });
   // A backup archives its timeline's history file.
-  return text.includes(history) ? { ...fault, late: history, needs: { newestAt: 0 } } : fault;
+  return text.includes(history)
+    ? { ...fault, late: history, needs: { newestAt: 0 }, missing: [] }
+    : fault;
 }
 
 /** @param seen the newest backup when the examination began */
@@ -156,13 +163,7 @@ export class RecoveryWatch {
     } else if (archiverMs === this.#last.archiverMs || at - this.#last.at < ARCHIVING_MS) return;
     this.#last = { at, jobs, archiverMs };
     const archiver = await readArchiver(this.#task, config());
-    const {
-      late = '',
-      needs,
-      ...findings
-    } = await this.#examine(archiver).catch((error: unknown) =>
-      unreadable(messageOf(error), archiver),
-    );
+    const { late = '', needs, missing: _, ...findings } = await this.#examineAndCopy(archiver);
     if (this.#task.signal.aborted) return;
     if (late !== this.#late.files) this.#late = { files: late, since: at };
     if (late !== '' && at - this.#late.since < LATE_MS) {
@@ -185,6 +186,37 @@ export class RecoveryWatch {
         )
       )
         this.#options.log('warning', `restores are limited: ${text}`);
+  }
+
+  async #examineAndCopy(archiver: Archiver): Promise<Findings> {
+    const { config, tool, otherTool, log } = this.#options;
+    const examine = (): Promise<Findings> =>
+      this.#examine(archiver).catch((error: unknown) => unreadable(messageOf(error), archiver));
+    const found = await examine();
+    const { missing: ranges, faults } = found;
+    try {
+      const from = ranges && (await otherTool?.());
+      if (!ranges || !from) return found;
+      const request = { config: config(), from, to: await tool(), archiver, ranges };
+      const count = await copyMissingWal(this.#task, request);
+      if (count === 0) return found;
+      log('info', `copied missing WAL files from repository ${from.repo}: ${count}`);
+    } catch (error) {
+      const text = shortened(
+        `missing WAL cannot be copied from the other repository: ${messageOf(error)}`,
+      );
+      return {
+        ...found,
+        faults: [...faults.filter(({ kind }) => kind !== 'mismatch'), { kind: 'wal-gap', text }],
+      };
+    }
+    this.#listing = null;
+    const rest = await examine();
+    if (rest.missing === undefined) return rest;
+    // The next cycle goes on at once. No backup is asked for while the copy makes progress.
+    this.#last.jobs = '';
+    const { needs: _, ...copying } = rest;
+    return copying;
   }
 
   async #examine(archiver: Archiver): Promise<Findings> {
@@ -218,9 +250,14 @@ export class RecoveryWatch {
       await this.#list(tool, catalog),
     );
     // Before the first backup, the archiver's last file may be older than the stanza.
+    const behind = missingFromRepository(archiver, catalog, tool.stanza);
     const mismatch =
-      foreignTimeline(archiver, catalog) ??
-      (catalog.backups.length > 0 ? missingFromRepository(archiver, catalog, tool.stanza) : null);
+      foreignTimeline(archiver, catalog) ?? (catalog.backups.length > 0 ? behind : null);
+    const last = String(archiver.segment);
+    const missing = [
+      ...survey.gaps.filter(({ isDamaged }) => !isDamaged),
+      ...(behind === null ? [] : [{ first: catalog.archive?.lastSegment ?? last, last }]),
+    ];
     const faults: RecoveryFault[] = [
       ...(mismatch === null ? [] : [{ kind: 'mismatch', text: mismatch } as const]),
       ...gapFaults(survey).slice(-KEPT),
@@ -235,6 +272,7 @@ export class RecoveryWatch {
       .map(gapText);
     return {
       late: added.every((text) => inherited.includes(text)) ? added.join() : '',
+      ...(missing.length > 0 && { missing }),
       windows: windowsOf(survey).slice(-KEPT),
       restorable: survey.isComplete && mismatch === null,
       ...(!survey.isComplete &&

@@ -20,6 +20,8 @@ const REFRESH_MS = 10_000;
 export interface ServiceOptions extends AttemptContext {
   readonly section: () => BackupSection;
   readonly dataDir?: string;
+  /** The other repository's service. Their jobs take turns, because they share a port and the disks. */
+  readonly other?: () => BackupService | undefined;
   readonly snapshot: () => Pick<Snapshot, 'name' | 'role' | 'state' | 'cluster'>;
 }
 
@@ -38,6 +40,8 @@ export class BackupService {
   /** etcd's revision, as the HA loop had seen it before the last read. */
   #revision: number | undefined;
   #coordinator: Coordinator | null = null;
+  /** The last job that this member, as the leader, has assigned. etcd shows that only later. */
+  #assigned: string | null = null;
   /** The job or the TLS server that runs on this member. */
   #activity: Activity | null = null;
   readonly #failures = new WarnOnce((what, error: unknown) => {
@@ -125,8 +129,20 @@ export class BackupService {
     if (facts === null) this.#coordinator = null;
     else if (!isDelayed) {
       this.#coordinator ??= new Coordinator(this.#options, this.#closed.signal);
-      await this.#coordinator.step(this.#state, facts);
+      await this.#coordinator.step(this.#state, facts, () => this.#takeTurn());
     }
+  }
+
+  #takeTurn(): boolean {
+    const other = this.#options.other?.();
+    if (!this.#hasTurn() && (other ? other.#hasTurn() : false)) return false;
+    this.#assigned = this.#state?.job?.id ?? null;
+    return true;
+  }
+
+  #hasTurn(): boolean {
+    const job = this.#state?.job;
+    return job ? job.attempt !== null || job.id === this.#assigned : false;
   }
 
   async #readIfChanged(): Promise<void> {

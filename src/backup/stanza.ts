@@ -74,7 +74,7 @@ export async function openStanza(
     stanzas: withRecord(state?.stanzas ?? [], record),
     problem:
       catalog === null && !creates
-        ? `stanza ${tool.stanza} is missing from ${repositoryPath(sectionOf(config))} on ${config.name}, although this cluster had it there; mount or repair the repository, or, if it is lost for good, run tenurectl backup create --new-stanza`
+        ? `stanza ${tool.stanza} is missing from ${repositoryPath(sectionOf(config))} on ${config.name}, although this cluster had it there; mount or repair the repository, or, if it is lost for good, run tenurectl backup create --new-stanza${config.backupRepo ? ' --repo 2' : ''}`
         : null,
   };
 }

@@ -1,5 +1,6 @@
 /** Reads and changes `tenure/backup`. Every write compares the revision, so only one member gets a job. */
 import { decodeJson } from '../base/json-file.ts';
+import type { Repo } from '../config/schema/backup.ts';
 import type { Keys } from '../store/codec/keys.ts';
 import type { KeyValueStore } from '../store/keyvalue.ts';
 import { type State, stateSchema } from './state.ts';
@@ -7,13 +8,17 @@ import { type State, stateSchema } from './state.ts';
 const CALL = { timeoutMs: 10_000 };
 const MAX_CONFLICTS = 10;
 
+/** The second repository has a key of its own, which earlier releases leave alone. */
+export const backupKey = ({ backup }: Keys, repo: Repo): string =>
+  repo === 1 ? backup : `${backup}-second`;
+
 export class StateKey {
   readonly #store: KeyValueStore;
   readonly #keys: Keys;
 
-  constructor(store: KeyValueStore, keys: Keys) {
+  constructor(store: KeyValueStore, keys: Keys, repo: Repo = 1) {
     this.#store = store;
-    this.#keys = keys;
+    this.#keys = { ...keys, backup: backupKey(keys, repo) };
   }
 
   /** Null: the key is absent or invalid, and the leader will write a new one. */

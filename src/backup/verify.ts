@@ -33,7 +33,7 @@ const FAULT_LENGTH = 180;
 
 function scratchFolder(config: Config): string {
   const parent = sectionOf(config).verify_dir ?? backupFolder(config);
-  return join(parent, `verify-${stanzaOf(config)}-${config.name}`);
+  return join(parent, `verify${config.backupRepo ?? ''}-${stanzaOf(config)}-${config.name}`);
 }
 
 export async function removeScratch(config: Config): Promise<void> {

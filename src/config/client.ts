@@ -63,6 +63,7 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     store,
     /** The unvalidated section of a member's file, for finding PostgreSQL's programs. */
     postgresql: () => postgresqlInForce(tree),
+    hasSecondRepository: valueAt(tree, ['tenure', 'backup', 'second']) !== undefined,
     hasBackupSection: valueAt(tree, ['tenure', 'backup', 'repository']) !== undefined,
     apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),

@@ -4,10 +4,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { readIfThere } from '../base/files.ts';
 import { isObject, valueAt } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
+import { withBucket } from './backup.ts';
 import type { Config } from './config.ts';
 import { CACHE_FILE } from './dynamic.ts';
 import { overlay, type Tree, withoutNulls } from './merge.ts';
-import { type BackupSection, backupSchema, DEFAULT_PORT, parseBucket } from './schema/backup.ts';
+import { type BackupSection, backupSchema, DEFAULT_PORT } from './schema/backup.ts';
 
 const PATH = ['tenure', 'backup'];
 const REST_PORT = 8008;
@@ -23,13 +24,7 @@ export function sharedBackup(dynamic: Tree | null): Tree | undefined {
 /** Fills in the defaults, and turns a bucket's URL into pgBackRest's options. Undefined: it is invalid. */
 export function readBackupSection(written: Tree): BackupSection | undefined {
   const section = backupSchema.safeParse(written).data;
-  const bucket = section && parseBucket(section.repository);
-  if (!section || !bucket) return section;
-  return {
-    ...section,
-    repository: bucket.path,
-    options: { ...section.options, ...bucket.options },
-  };
+  return section && withBucket(section);
 }
 
 /** The options and the stanza apply only to the repository that they were set for. */

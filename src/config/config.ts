@@ -20,6 +20,8 @@ export interface Config extends LocalConfig {
   };
   /** `tenure.backup` as written, because its defaults must not override `/config`. */
   readonly typedBackup?: Tree;
+  /** Set by `repositoriesOf`: `tenure.backup` describes the second repository. */
+  readonly backupRepo?: 2;
   /** `bootstrap.dcs` as written, without unusable values: it becomes `/config`, so nothing in it may be rounded. */
   readonly bootstrapDynamic: Tree;
   /** The file, folder or variable that it was read from, for messages. */

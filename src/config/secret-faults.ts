@@ -24,11 +24,12 @@ export function secretFaults(before: Tree, after: Tree): string[] {
 export function secretAt(path: readonly string[], text: string): string | null {
   if (!path.includes('backup')) return null;
   const name = (path.at(-1) ?? '').toLowerCase().replaceAll('_', '-');
-  if (/^\w+:\/\/.*:.*@/.test(text)) return 'repo1-s3-key repo1-s3-key-secret';
+  const repo = path.includes('second') ? 'repo2' : 'repo1';
+  if (/^\w+:\/\/.*:.*@/.test(text)) return `${repo}-s3-key ${repo}-s3-key-secret`;
   const mayBePath = path.at(-2) === 'option_files' || FILE_OPTION.test(name);
   if (mayBePath && text.startsWith('/')) return null;
   if (mayBeSecretName(name)) return name;
   if (text.includes('PRIVATE KEY-----')) return name;
   // Options that were written as a list or as one text.
-  return /repo1-[a-z\d-]+-(key|secret|token|pass)(?=["=:])/.exec(text)?.[0] ?? null;
+  return /repo[12]-[a-z\d-]+-(key|secret|token|pass)(?=["=:])/.exec(text)?.[0] ?? null;
 }

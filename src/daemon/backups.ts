@@ -1,8 +1,10 @@
-/** Loads and runs the backup service while `tenure.backup` is configured. */
+/** Loads and runs a backup service for each repository of `tenure.backup`. */
+import type { LocalWork } from '../backup/local-work.ts';
 import type { BackupService } from '../backup/service.ts';
 import { type Clock, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
+import { repoOf, repositoriesOf } from '../config/backup.ts';
 import type { Config } from '../config/index.ts';
 import type { PlanRequest, ReplicaPlan } from '../postgres/provision/repository.ts';
 import type { BackupStatus } from '../protocol/backup-status.ts';
@@ -25,13 +27,19 @@ export interface BackupsOptions {
   readonly log: Log;
 }
 
+interface Repository {
+  config: Config;
+  readonly work: LocalWork;
+  readonly service: BackupService;
+}
+
 export class Backups {
   readonly #options: BackupsOptions;
   readonly #policy: Policy;
   #config: Config;
   #wanted = false;
   #closed = false;
-  #service: BackupService | null = null;
+  readonly #repositories: Repository[] = [];
 
   constructor(options: BackupsOptions, policy: Policy) {
     this.#policy = policy;
@@ -57,60 +65,73 @@ export class Backups {
   async apply(): Promise<void> {
     const { config } = this.#policy;
     this.#wanted = config.tenure.backup !== undefined && !this.#closed;
-    if (!this.#wanted) {
-      if (!this.#closed) void this.#service?.turnOff();
-      this.#service = null;
-      return;
-    }
+    if (this.#closed) return;
     // Addresses and paths of PostgreSQL do not follow a reload.
     const { authentication } = config.postgresql;
-    this.#config = {
-      ...config,
-      postgresql: { ...this.#options.config.postgresql, authentication },
-    };
-    if (this.#service !== null) return this.#service.reload();
-    await this.#load().catch((error: unknown) =>
-      this.#options.log('error', `cannot set up backups: ${messageOf(error)}`),
-    );
+    const postgresql = { ...this.#options.config.postgresql, authentication };
+    const wanted = repositoriesOf({ ...config, postgresql });
+    this.#config = wanted[0] ?? this.#config;
+    for (const { service } of this.#repositories.splice(wanted.length)) void service.turnOff();
+    for (const [index, one] of this.#repositories.entries()) {
+      one.config = wanted[index] ?? one.config;
+      one.service.reload();
+    }
+    if (wanted.length > this.#repositories.length)
+      await this.#load().catch((error: unknown) =>
+        this.#options.log('error', `cannot set up backups: ${messageOf(error)}`),
+      );
   }
 
   async #load(): Promise<void> {
-    const { BackupService, LocalWork, RecoveryWatch, StateKey, sectionOf } = await import(
-      '../backup/index.ts'
-    );
-    if (!this.#wanted || this.#service !== null) return;
-    const { config, clock, etcd, status, log } = this.#options;
+    const parts = await import('../backup/index.ts');
+    if (!this.#wanted) return;
+    const added = repositoriesOf(this.#config).slice(this.#repositories.length);
+    for (const config of added) this.#repositories.push(this.#run(parts, config));
+    await Promise.all(this.#repositories.map(({ work }) => work.configure()));
+  }
+
+  #run(parts: typeof import('../backup/index.ts'), initial: Config): Repository {
+    const { BackupService, LocalWork, RecoveryWatch, StateKey, sectionOf } = parts;
+    const {
+      config: { namespace, scope },
+      clock,
+      etcd,
+      status,
+    } = this.#options;
+    const repo = repoOf(initial);
+    const log: Log = (level, text, ...rest) =>
+      this.#options.log(level, repo === 1 ? text : `repository 2: ${text}`, ...rest);
+    const config = (): Config => own.config;
+    const other = (): Repository | undefined => this.#repositories.find((one) => one !== own);
     const work = new LocalWork(
-      () => this.#config,
+      config,
       log,
       () => status.snapshot().cluster?.restore,
       () => this.#policy.seenConfig,
     );
-    const key = new StateKey(etcd, keysOf(config.namespace, config.scope));
-    this.#service = new BackupService({
-      clock,
-      log,
+    const key = new StateKey(etcd, keysOf(namespace, scope), repo);
+    const common = { clock, log, key, snapshot: () => status.snapshot() };
+    const service = new BackupService({
+      ...common,
       work,
-      key,
-      section: () => sectionOf(this.#config),
-      dataDir: config.postgresql.data_dir,
-      snapshot: () => status.snapshot(),
+      section: () => sectionOf(config()),
+      dataDir: initial.postgresql.data_dir,
+      other: () => other()?.service,
     });
+    const own: Repository = { config: initial, work, service };
     const closed = new AbortController();
-    void this.#service.run().finally(() => closed.abort());
+    void service.run().finally(() => closed.abort());
     void new RecoveryWatch(
       {
-        clock,
-        log,
-        key,
-        config: () => this.#config,
+        ...common,
+        config,
         tool: () => work.configure(),
-        snapshot: () => status.snapshot(),
-        status: () => this.status(),
+        otherTool: () => other()?.work.configure(),
+        status: () => service.status(),
       },
       closed.signal,
     ).run();
-    await work.configure();
+    return own;
   }
 
   async planReplica(request: PlanRequest): Promise<ReplicaPlan> {
@@ -120,27 +141,31 @@ export class Backups {
 
   async diagnose(): Promise<Diagnostics['backup']> {
     if (!this.#wanted) return { enabled: false, problem: { known: true, value: null } };
-    const { backupProblem, noAnswer } = await import('../backup/access-check.ts');
-    const value = await backupProblem(this.#options.clock, this.#config, {
-      expectsStanza: Boolean(this.status()?.last),
-      limitMs: DIAGNOSIS_MS,
-    });
-    const isLate = value === noAnswer(DIAGNOSIS_MS);
-    return {
-      enabled: true,
-      problem: isLate ? { known: false, why: value } : { known: true, value },
-    };
+    const { repositoryProblem, noAnswer } = await import('../backup/access-check.ts');
+    const [problem = { known: true, value: null } as const, secondProblem] = await Promise.all(
+      repositoriesOf(this.#config).map(async (config, index) => {
+        const value = await repositoryProblem(this.#options.clock, config, {
+          expectsStanza: Boolean(this.#repositories[index]?.service.status()?.last),
+          limitMs: DIAGNOSIS_MS,
+        });
+        const isLate = value === noAnswer(DIAGNOSIS_MS);
+        return isLate ? ({ known: false, why: value } as const) : ({ known: true, value } as const);
+      }),
+    );
+    return { enabled: true, problem, ...(secondProblem && { secondProblem }) };
   }
 
   /** A standby cluster takes no backups, so those from its time as the primary site are not its concern. */
   status(): BackupStatus | undefined {
-    const { standbyCluster } = this.#options.status.snapshot().settings;
-    return standbyCluster ? undefined : this.#service?.status();
+    if (this.#options.status.snapshot().settings.standbyCluster) return undefined;
+    const [first, second] = this.#repositories.map(({ service }) => service.status());
+    // A drain and a rolling restart wait for the job of either repository.
+    return first && second ? { ...first, running: first.running ?? second.running, second } : first;
   }
 
   close(): void {
     this.#closed = true;
     this.#wanted = false;
-    this.#service?.close();
+    for (const { service } of this.#repositories) service.close();
   }
 }

@@ -30,7 +30,14 @@ function restoreOf(facts: Facts): Restore {
   const archive = leader?.server?.archive ?? null;
   if (leader?.role === 'standby_leader')
     return unknown('a standby cluster is backed up at its primary site');
-  if (backup !== undefined) return fromRepository(backup, archive, facts.now);
+  if (backup !== undefined) {
+    const first = fromRepository(backup, archive, facts.now);
+    const second = backup.second && fromRepository(backup.second, archive, facts.now);
+    const isBetter = (second?.restorableUntil ?? '') > (first.restorableUntil ?? '');
+    return second && isBetter && !(backup.recovery?.restorable && first.restorableUntil)
+      ? { ...second, restore: `Repository 2: ${second.restore}` }
+      : first;
+  }
   if (archive === null) return unknown('no primary reports its WAL archiving');
   if (archive.state === 'off') return nothing('no backups are set up');
   const archiving = archive.state === 'failing' ? 'WAL archiving is failing' : 'WAL is archived';

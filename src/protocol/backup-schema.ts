@@ -20,6 +20,9 @@ export const recoveryStatus = (): z.ZodType<RecoveryStatus> =>
   });
 
 export const backupStatus = (): z.ZodType<BackupStatus> =>
+  repositoryStatus().extend({ second: repositoryStatus().optional() });
+
+const repositoryStatus = () =>
   z.object({
     last: z.object({ label: z.string(), at: z.string() }).nullable(),
     verified: z.object({ label: z.string(), at: z.string(), verifiedAt: z.string() }).nullable(),

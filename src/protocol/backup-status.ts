@@ -45,8 +45,13 @@ export function windowText(windows: readonly RestoreWindow[], title = 'Restore w
   return `${title}: ${periods.join(', and ') || 'none'}.`;
 }
 
-/** The backups in the cluster status. Times are ISO 8601. */
-export interface BackupStatus {
+/** The backups in the cluster status. Apart from `running`, the fields describe the first repository. */
+export interface BackupStatus extends RepositoryStatus {
+  readonly second?: RepositoryStatus | undefined;
+}
+
+/** Times are ISO 8601. */
+export interface RepositoryStatus {
   /** The newest backup in the repository, and when it ended. Null: none is known. */
   readonly last: { readonly label: string; readonly at: string } | null;
   /** The newest backup that passed a test restore, when it ended, and when it was tested. */

@@ -354,7 +354,13 @@ export function diagnosticsSchema() {
     /** Older daemons omit it. */
     logicalSlots: known(logicalSlots()).optional(),
     /** Whether `tenure.backup` is in force, and why the repository cannot be used. Older daemons omit it. */
-    backup: z.object({ enabled: z.boolean(), problem: known(text()) }).optional(),
+    backup: z
+      .object({
+        enabled: z.boolean(),
+        problem: known(text()),
+        secondProblem: known(text()).optional(),
+      })
+      .optional(),
     /** The daemon got too little processor time meanwhile, so its timeouts prove nothing. */
     overloaded: z.boolean().optional(),
     etcd: z.array(endpoint()),

@@ -41,7 +41,7 @@ export class Hints {
       return before !== this.#consumerSlots;
     }
     if (key === this.#keys.optime) return false;
-    if (key === this.#keys.failovers || key === this.#keys.backup) return false;
+    if (key === this.#keys.failovers || key.startsWith(this.#keys.backup)) return false;
     if (key === this.#keys.heartbeat) return value === null;
     if (key.startsWith(this.#keys.poolers)) return false;
     if (this.#isOwn(key, value)) return false;

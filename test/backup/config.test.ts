@@ -20,6 +20,11 @@ it.each([
   [{ schedule: { start: 'Son 01:00' } }, 'a time in UTC'],
   [{ options: { 'pg1-path': '/data' } }, 'Tenure controls pg1-path'],
   [{ options: { 'repo2-path': '/more' } }, 'use repo1'],
+  [{ second: { repository: '/backups/' } }, 'another place than the first'],
+  [
+    { second: { repository: '/more', options: { 'repo1-block': true } } },
+    'repo2 in tenure.backup.second',
+  ],
   [{ options: { 'process-max': '2\nstanza=x' } }, 'one line of text'],
   [{ options: { 'repo1-s3-key-secret': 'hunter2' } }, /^(?!.*hunter2).*use option_files/s],
   [{ option_files: { 'repo1-cipher-pass': 'hunter2' } }, /^(?!.*hunter2).*absolute path/s],

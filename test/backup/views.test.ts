@@ -79,6 +79,24 @@ const damaged = withRecovery({
 const report = (of: typeof status) =>
   examine({ ...factsWith(), now: Date.parse(AT), status: known(of) });
 
+it('names the repository that is down, and keeps the series of the first', () => {
+  const fault = { kind: 'unreadable', text: 'no answer' } as const;
+  const [sound, down] = [{}, { windows: [], restorable: false, faults: [fault] }].map(
+    (changes) => ({ ...(withRecovery(changes).backup as BackupStatus), verificationError: null }),
+  ) as [BackupStatus, BackupStatus];
+  const firstDown = clusterStatus({ backup: { ...down, second: sound } });
+  expect(reportText(report(firstDown))).toMatch(
+    /Problem: Repository 1: No answer.*Repository 2 restores the present data.*backup list --repo 1/s,
+  );
+  const facts = { ...factsWith(), now: Date.parse(AT), status: known(firstDown) };
+  expect(summarize(facts, []).restore).toMatch(/^Repository 2: A restore could bring back/);
+  const text = exposition(CLUSTER_METRICS, firstDown, { scope: 's', name: 'n' });
+  expect(text.match(/^tenure_backup\w*_restorable.*/gm)).toEqual([
+    'tenure_backup_restorable{scope="s",name="n"} 0',
+    'tenure_backup_second_restorable{scope="s",name="n"} 1',
+  ]);
+});
+
 it('reports the restore window and a damaged file as metrics', () => {
   const text = exposition(CLUSTER_METRICS, damaged, { scope: 's', name: 'n' });
   expect(

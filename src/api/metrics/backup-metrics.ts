@@ -36,7 +36,7 @@ const damagedFiles: Samples = ({ backup }) =>
     }));
   });
 
-export const BACKUP_METRICS: readonly Metric<ClusterStatus>[] = [
+const OF_FIRST: readonly Metric<ClusterStatus>[] = [
   {
     name: 'tenure_backup_age_seconds',
     type: 'gauge',
@@ -103,3 +103,16 @@ export const BACKUP_METRICS: readonly Metric<ClusterStatus>[] = [
     samples: damagedFiles,
   },
 ];
+
+/** Other names in place of a label, so that the first repository's series stay as they are. */
+const OF_SECOND = OF_FIRST.map(
+  ({ name, type, samples }): Metric<ClusterStatus> => ({
+    name: name.replace('_backup_', '_backup_second_'),
+    type,
+    help: `Like ${name}, for the second repository.`,
+    samples: (status) =>
+      status.backup?.second ? samples({ ...status, backup: status.backup.second }) : [],
+  }),
+);
+
+export const BACKUP_METRICS: readonly Metric<ClusterStatus>[] = [...OF_FIRST, ...OF_SECOND];

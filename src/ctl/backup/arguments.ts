@@ -1,18 +1,26 @@
 /** The arguments of `tenurectl backup`. The commands themselves are loaded on demand. */
 
 import { type Command, Option } from 'commander';
+import type { Repo } from '../../config/schema/backup.ts';
 import type { Session } from '../../procedures/session.ts';
 import { type Format, formatOption } from '../formats.ts';
 import { type InPlaceOptions, withInPlaceOptions } from '../maintenance/restore/arguments.ts';
 
-export interface JobOptions {
+export interface RepoOption {
+  readonly repo?: `${Repo}`;
+}
+
+export const repoOption = (description: string): Option =>
+  new Option('--repo <number>', description).choices(['1', '2']);
+
+export interface JobOptions extends RepoOption {
   readonly type: 'full' | 'diff' | 'incr' | 'verify';
   readonly backup?: string;
   readonly wait: boolean;
   readonly newStanza?: boolean;
 }
 
-export interface RestoreOptions {
+export interface RestoreOptions extends RepoOption {
   readonly from: string;
   readonly time?: string;
   readonly lsn?: string;
@@ -21,10 +29,14 @@ export interface RestoreOptions {
   readonly tablespaceDir?: string;
 }
 
+export interface ListOptions extends RepoOption {
+  readonly format: Format;
+}
+
 export interface BackupCommands {
   request(cluster: string | undefined, options: JobOptions): Promise<void>;
   cancel(cluster: string | undefined): Promise<void>;
-  list(stanza: string | undefined, format: Format): Promise<void>;
+  list(stanza: string | undefined, options: ListOptions): Promise<void>;
   restore(options: RestoreOptions): Promise<void>;
 }
 
@@ -48,6 +60,7 @@ export function addBackup(
       new Option('--type <type>', 'backup type').choices(['full', 'diff', 'incr']).default('full'),
     )
     .option('--new-stanza', 'create the stanza again if the repository has lost it')
+    .addOption(repoOption('only in this repository (default: each; with --new-stanza, 1)'))
     .option(...NO_WAIT)
     .action(async (cluster: string | undefined, options: JobOptions) =>
       (await load()).request(cluster, options),
@@ -59,6 +72,7 @@ export function addBackup(
     )
     .argument('[cluster]')
     .option('--backup <label>', 'check only this backup (default: the newest, and the repository)')
+    .addOption(repoOption('only this repository (default: each; with --backup, 1)'))
     .option(...NO_WAIT)
     .action(async (cluster: string | undefined, options: Omit<JobOptions, 'type'>) =>
       (await load()).request(cluster, { ...options, type: 'verify' }),
@@ -73,8 +87,9 @@ export function addBackup(
     .description("list the backups and the restore window; needs a member's configuration file")
     .argument('[stanza]')
     .addOption(formatOption())
-    .action(async (stanza: string | undefined, { format }: { format: Format }) =>
-      (await load()).list(stanza, format),
+    .addOption(repoOption('only this repository (default: each; with --format, 1)'))
+    .action(async (stanza: string | undefined, options: ListOptions) =>
+      (await load()).list(stanza, options),
     );
   addRestore(backup, sessions, load);
 }
@@ -104,7 +119,8 @@ function addRestore(
     .option(
       '--tablespace-dir <directory>',
       'where tablespaces go (default: data_dir with .tablespaces appended)',
-    );
+    )
+    .addOption(repoOption('with --from: read this repository (default: 1)').conflicts('inPlace'));
   withInPlaceOptions(command).action(
     async (cluster: string | undefined, options: InPlaceOptions & Partial<RestoreOptions>) => {
       const { from, inPlace } = options;

@@ -1,17 +1,17 @@
 /** `tenurectl backup`. `list` and `restore` read the repository themselves, so they work when the cluster is gone. */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { PgBackRest } from '../../backup/pgbackrest.ts';
+import { resolve } from 'node:path';
+import { withTool } from '../../backup/access-check.ts';
+import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import { restoreCluster } from '../../backup/restore.ts';
 import { stateSchema, TURNED_OFF } from '../../backup/state.ts';
-import { StateKey } from '../../backup/state-key.ts';
+import { backupKey, StateKey } from '../../backup/state-key.ts';
 import { parseTarget } from '../../backup/target.ts';
 import type { Task } from '../../backup/task.ts';
 import { RealClock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import { asPostgresExample } from '../../base/system-commands.ts';
+import { repositoriesOf } from '../../config/backup.ts';
 import { type ClientOptions, loadClient } from '../../config/client.ts';
 import {
   cachedDynamic,
@@ -24,7 +24,7 @@ import type { Environment } from '../../config/input/file-variables.ts';
 import { readSource } from '../../config/input/read.ts';
 import { loadTree } from '../../config/load.ts';
 import { overlay, type Tree } from '../../config/merge.ts';
-import { STANZA_NAME } from '../../config/schema/backup.ts';
+import { type Repo, STANZA_NAME } from '../../config/schema/backup.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import { NoClusterName } from '../../procedures/errors.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
@@ -32,14 +32,20 @@ import type { RecoveryFault } from '../../protocol/backup-status.ts';
 import { type Keys, keysOf } from '../../store/codec/keys.ts';
 import { machinesKey, removedKey, secretsKey } from '../../store/codec/machine-keys.ts';
 import { EtcdKeyValueStore } from '../../store/etcd/etcd.ts';
-import type { Format } from '../formats.ts';
-import type { BackupCommands, JobOptions, RestoreOptions } from './arguments.ts';
+import type {
+  BackupCommands,
+  JobOptions,
+  ListOptions,
+  RepoOption,
+  RestoreOptions,
+} from './arguments.ts';
 import { printBackups } from './listing.ts';
 import { progressOn } from './progress.ts';
 import { awaitSetup, cancelJob, requestJob } from './request.ts';
 
 const ETCD_MS = 10_000;
 const GLANCE_MS = 2000;
+const NO_SECOND = '--repo 2 needs tenure.backup.second';
 
 /** Unused here. In a container only the daemon has them, from the entry point. */
 const PLACEHOLDERS = {
@@ -70,32 +76,73 @@ export class Commands implements BackupCommands {
 
   async request(cluster: string | undefined, options: JobOptions): Promise<void> {
     checkName('backup label', options.backup);
-    const key = new StateKey(...this.#etcd(cluster));
-    const { hasBackupSection } = loadClient(this.#options, this.#env);
-    if (hasBackupSection || sharedBackup(await this.#dynamicOf(cluster)))
-      await awaitSetup(this.#task, key);
-    else if ((await key.read())?.problem === TURNED_OFF) throw new Error(TURNED_OFF);
-    this.#terminal.say(await requestJob(this.#task, key, options));
+    const [etcd, keys] = this.#etcd(cluster);
+    const both = [new StateKey(etcd, keys), new StateKey(etcd, keys, 2)] as const;
+    const { hasBackupSection, hasSecondRepository } = loadClient(this.#options, this.#env);
+    const shared = sharedBackup(await this.#dynamicOf(cluster));
+    // This command's own file may lack the section that the members have in theirs.
+    const hasSecond =
+      hasSecondRepository ||
+      shared?.second !== undefined ||
+      (options.repo === '2' && (await both[1].read()) !== null);
+    // A label belongs to one repository, and the other one's stanza may only be unmounted.
+    const isForOne = options.backup !== undefined || options.newStanza === true;
+    await this.#inEach(
+      hasSecond ? 2 : 1,
+      options.repo ?? (isForOne ? '1' : undefined),
+      async (repo) => {
+        const [key, other] = repo === 1 ? both : [both[1], both[0]];
+        if (hasBackupSection || shared) await awaitSetup(this.#task, key);
+        else if ((await key.read())?.problem === TURNED_OFF) throw new Error(TURNED_OFF);
+        this.#terminal.say(await requestJob(this.#task, key, options, other));
+      },
+    );
+  }
+
+  /** The failure of one repository does not keep the other from its turn. */
+  async #inEach(
+    count: number,
+    only: RepoOption['repo'],
+    work: (repo: Repo) => Promise<void>,
+  ): Promise<void> {
+    if (only === '2' && count < 2) throw new Error(NO_SECOND);
+    if (only !== undefined || count < 2) return await work(only === '2' ? 2 : 1);
+    const failures: string[] = [];
+    for (const repo of [1, 2] as const) {
+      this.#terminal.say(`Repository ${repo}:`);
+      await work(repo).catch((error: unknown) =>
+        failures.push(`repository ${repo}: ${messageOf(error)}`),
+      );
+    }
+    if (failures.length > 0) throw new Error(failures.join('; '));
   }
 
   async cancel(cluster: string | undefined): Promise<void> {
-    this.#terminal.say(await cancelJob(this.#task, new StateKey(...this.#etcd(cluster))));
+    const [etcd, keys] = this.#etcd(cluster);
+    this.#terminal.say(
+      await cancelJob(this.#task, new StateKey(etcd, keys), new StateKey(etcd, keys, 2)),
+    );
   }
 
-  async list(given: string | undefined, format: Format): Promise<void> {
+  async list(given: string | undefined, { format, repo: only }: ListOptions): Promise<void> {
     checkName('stanza', given);
-    await this.#withRepository(async (own, config) => {
-      const tool = own.withStanza(given ?? own.stanza);
-      const mismatches = tool.stanza === own.stanza ? await this.#mismatches(config.scope) : [];
-      await printBackups(this.#task, this.#terminal, { config, tool, format, mismatches });
-    });
+    const config = await this.#memberConfig();
+    const count = repositoriesOf(config).length;
+    await this.#inEach(count, only ?? (format === 'pretty' ? undefined : '1'), (repo) =>
+      withRepository(config, repo, async (own, config) => {
+        const tool = own.withStanza(given ?? own.stanza);
+        const mismatches =
+          tool.stanza === own.stanza ? await this.#mismatches(config.scope, repo) : [];
+        await printBackups(this.#task, this.#terminal, { config, tool, format, mismatches });
+      }),
+    );
   }
 
   /** What the primary last found missing from the repository. The list does not depend on etcd. */
-  async #mismatches(scope: string): Promise<RecoveryFault[]> {
+  async #mismatches(scope: string, repo: Repo): Promise<RecoveryFault[]> {
     try {
       const [etcd, keys] = this.#etcd(scope);
-      const get = [{ get: keys.backup }];
+      const get = [{ get: backupKey(keys, repo) }];
       const [found] = (await etcd.transact([], get, [], { timeoutMs: GLANCE_MS })).reads;
       const recovery = found ? stateSchema.parse(JSON.parse(found.value)).recovery : undefined;
       return recovery?.faults.filter(({ kind }) => kind === 'mismatch') ?? [];
@@ -114,7 +161,8 @@ export class Commands implements BackupCommands {
       throw new Error(
         `cannot restore as root; run this as the user of the daemon (${asPostgresExample('tenurectl')})`,
       );
-    await this.#withRepository(async (tool, config) => {
+    const config = await this.#memberConfig(from);
+    await withRepository(config, options.repo === '2' ? 2 : 1, async (tool) => {
       const [etcd, keys] = this.#etcd(config.scope);
       // tenure-machine writes these again after `tenurectl remove`.
       const ofMachines = [machinesKey(keys), removedKey(keys), secretsKey(keys)];
@@ -149,7 +197,7 @@ export class Commands implements BackupCommands {
           `Start Tenure on this member, then on the other members of ${config.scope}.`,
         ].join('\n'),
       );
-    }, from);
+    });
   }
 
   /** Null: the cluster has no `/config`, or etcd does not answer. */
@@ -185,10 +233,7 @@ export class Commands implements BackupCommands {
     return [etcd, keysOf(namespace, name)];
   }
 
-  async #withRepository(
-    work: (tool: PgBackRest, config: Config) => Promise<void>,
-    restoredFrom?: string,
-  ): Promise<void> {
+  async #memberConfig(restoredFrom?: string): Promise<Config> {
     const source = readSource(this.#options.path, this.#env);
     if (source.tree.postgresql === undefined)
       throw new Error(
@@ -199,13 +244,18 @@ export class Commands implements BackupCommands {
     // The secrets and an unfinished restore must be removed before the process ends.
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
       process.once(signal, () => this.#stop.abort(new Error(`interrupted by ${signal}`)));
-    const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
-    try {
-      await work(await PgBackRest.open(config, folder), config);
-    } finally {
-      await rm(folder, { recursive: true, force: true });
-    }
+    return config;
   }
+}
+
+async function withRepository(
+  config: Config,
+  repo: Repo,
+  work: (tool: PgBackRest, config: Config) => Promise<void>,
+): Promise<void> {
+  const own = repo === 1 ? config : repositoriesOf(config)[1];
+  if (own === undefined) throw new Error(NO_SECOND);
+  await withTool(own, (tool) => work(tool, own));
 }
 
 function checkName(what: string, name: string | undefined): void {

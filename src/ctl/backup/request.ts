@@ -37,11 +37,12 @@ export async function awaitSetup({ clock, progress }: Task, key: StateKey): Prom
   await pollUntil(clock, { everyMs: POLL_MS, limitMs: SETUP_MS }, isSetUp);
 }
 
-/** Returns the line that reports the success. */
+/** Returns the line that reports the success. @param other the other repository's key, whose job may come first */
 export async function requestJob(
   task: Task,
   key: StateKey,
   { type: kind, backup: label, wait, newStanza }: JobOptions,
+  other: StateKey,
 ): Promise<string> {
   const id = randomUUID();
   for (;;) {
@@ -51,10 +52,10 @@ export async function requestJob(
     );
     if (job === null || job.id === id) break;
     if (!wait) throw new Error(`another job is running: ${KIND_NAMES[job.kind]}`);
-    await follow(task, key, job.id, 'waiting for the running ');
+    await follow(task, [key, other], job.id, 'waiting for the running ');
   }
   if (!wait) return `The ${KIND_NAMES[kind]} is submitted`;
-  const result = (await follow(task, key, id, '')).results[resultKey(kind, label)];
+  const result = (await follow(task, [key, other], id, '')).results[resultKey(kind, label)];
   if (result?.id !== id)
     throw new Error(`the result of the ${KIND_NAMES[kind]} is no longer in etcd`);
   for (const text of result.warnings ?? []) (task.warn ?? task.progress)(text);
@@ -64,7 +65,7 @@ export async function requestJob(
 
 async function follow(
   { clock, progress }: Task,
-  key: StateKey,
+  [key, other]: readonly [StateKey, StateKey],
   id: string,
   prefix: string,
 ): Promise<State> {
@@ -75,8 +76,12 @@ async function follow(
     if (read === undefined) return null;
     const state = required(read);
     if (state.job?.id !== id) return state;
-    progress(prefix + describe(state.job), state.job.attempt?.percent ?? undefined);
-    const text = JSON.stringify(state.job);
+    const ahead = state.job.attempt ? null : (await other.read().catch(() => null))?.job;
+    const [lead, job] = ahead?.attempt
+      ? ["waiting for the other repository's ", ahead]
+      : [prefix, state.job];
+    progress(lead + describe(job), job.attempt?.percent ?? undefined);
+    const text = JSON.stringify(job);
     if (text !== lastText) onProgress();
     lastText = text;
     return null;
@@ -99,8 +104,14 @@ function describe({ kind, attempt, failures }: Job): string {
   );
 }
 
-export async function cancelJob({ clock }: Pick<Task, 'clock'>, key: StateKey): Promise<string> {
-  const { job } = required(await key.read());
+/** Of two jobs, it ends the one that runs. */
+export async function cancelJob(
+  { clock }: Pick<Task, 'clock'>,
+  first: StateKey,
+  second?: StateKey,
+): Promise<string> {
+  const [own, other] = [required(await first.read()).job, (await second?.read())?.job];
+  const [key, job] = second && other && (other.attempt || !own) ? [second, other] : [first, own];
   if (job === null) return 'No backup or verification is running';
   await key.update((state) =>
     state.job?.id === job.id ? endJob(state, clock.wall().getTime(), false, CANCELLED) : state,

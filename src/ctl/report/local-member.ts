@@ -80,12 +80,13 @@ async function readParameters({ postgresql }: Config): Promise<Record<string, st
 
 async function learnSecrets(mask: Mask, config: Config): Promise<void> {
   mask.hide(secretsOf(config));
-  const [inForce, dynamic, backup] = await Promise.all([
+  const [inForce, dynamic, ...backups] = await Promise.all([
     textOf(join(config.tenure.state_dir, 'last-good.json')),
     textOf(join(config.postgresql.data_dir, 'patroni.dynamic.json')),
     textOf(join(config.tenure.state_dir, 'backup/pgbackrest.conf')),
+    textOf(join(config.tenure.state_dir, 'backup/repo2/pgbackrest.conf')),
   ]);
-  mask.learn([fieldsOf(inForce), fieldsOf(dynamic), backup]);
+  mask.learn([fieldsOf(inForce), fieldsOf(dynamic), ...backups]);
 }
 
 async function learnFolder(mask: Mask, folder: string | undefined): Promise<void> {

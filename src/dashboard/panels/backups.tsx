@@ -11,6 +11,17 @@ export function Backups({
   status: ClusterStatus;
 }): VNode | null {
   if (backup === undefined) return null;
+  const { second } = backup;
+  const first = second?.running ? { ...backup, running: null } : backup;
+  return (
+    <>
+      <Repository backup={first} collectedAt={collectedAt} suffix={second ? ' in repository 1' : ''} />
+      {second && <Repository backup={second} collectedAt={collectedAt} suffix=" in repository 2" />}
+    </>
+  );
+}
+
+function Repository({ backup, collectedAt, suffix }: { backup: BackupStatus; collectedAt: string; suffix: string }): VNode {
   const { last, verified, running, backupError, verificationError } = backup;
   const faults = backup.recovery?.faults ?? [];
   const isDamaged = (name: string | undefined): boolean =>
@@ -18,9 +29,9 @@ export function Backups({
   const age = (at: string | undefined, overdue: boolean): string =>
     (at === undefined ? 'None' : label(ago(at, collectedAt))) + (overdue ? ', overdue' : '');
   return (
-    <dl class="summary full" aria-label="Backups">
+    <dl class="summary full" aria-label={`Backups${suffix}`}>
       <Figure
-        name="Last backup"
+        name={`Last backup${suffix}`}
         value={age(last?.at, backup.backupOverdue)}
         alarm={backup.backupOverdue || backupError !== null || isDamaged(last?.label)}
       >

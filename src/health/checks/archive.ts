@@ -205,12 +205,16 @@ function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Resul
 
 /** A lost primary takes its latest records with it, but the repository shows what it archived. No restore needs older WAL. */
 function restorable(facts: Facts, timeline: number): WalRange[] {
-  const windows = backupOf(facts)?.recovery?.windows ?? [];
-  return windows.map(({ fromLsn, toLsn }, index) => [
-    timeline,
-    index === 0 ? 0 : parseLsn(fromLsn),
-    parseLsn(toLsn),
-  ]);
+  const backup = backupOf(facts);
+  return [backup, backup?.second].flatMap((one) =>
+    (one?.recovery?.windows ?? []).map(
+      ({ fromLsn, toLsn }, index): WalRange => [
+        timeline,
+        index === 0 ? 0 : parseLsn(fromLsn),
+        parseLsn(toLsn),
+      ],
+    ),
+  );
 }
 
 function missing([timeline, from, to]: WalRange, archived: readonly WalRange[]): string[] {

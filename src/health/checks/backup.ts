@@ -1,5 +1,11 @@
 /** Whether there are backups, and whether those of `tenure.backup` are recent and known to restore. */
-import { type BackupStatus, type RecoveryFault, windowText } from '../../protocol/backup-status.ts';
+import type { Repo } from '../../config/schema/backup.ts';
+import {
+  type BackupStatus,
+  type RecoveryFault,
+  type RepositoryStatus,
+  windowText,
+} from '../../protocol/backup-status.ts';
 import { diagnosticsOf, type Facts, leaderOf, type Results, statusOf, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { shell } from '../remedies.ts';
@@ -20,17 +26,19 @@ export const BACKUP_FINDINGS: FindingKinds = {
   'backup.wal-gap': { cluster: true },
 };
 
+type BackupCommand = (name: string, ...words: string[]) => string;
+
 const TASKS = [
   {
     task: 'backup',
     ids: { failed: 'backup.failed', overdue: 'backup.overdue' },
-    command: 'create',
+    name: 'create',
     impact: 'A restore has more WAL to replay, and is impossible without any backup.',
   },
   {
     task: 'verification',
     ids: { failed: 'backup.verification-failed', overdue: 'backup.verification-overdue' },
-    command: 'verify',
+    name: 'verify',
     impact: 'The newest backup is not known to restore.',
   },
 ] as const;
@@ -72,14 +80,18 @@ export function lacksBackups(facts: Facts): boolean {
   return archivesNothing && statusOf(facts, leader)?.role === 'primary' && !backupOf(facts);
 }
 
-export function backupAges({ last, verified, recovery }: BackupStatus, now: number): string {
+export function backupAges(
+  { last, verified, recovery, second }: BackupStatus,
+  now: number,
+): string {
   const age = (backup: BackupStatus['last']): string => {
     if (backup === null) return 'none';
     const minutes = Math.max(0, Math.floor((now - Date.parse(backup.at)) / 60_000));
     return minutes < 120 ? `${minutes} min old` : `${Math.floor(minutes / 60)} h old`;
   };
   const ages = `Last backup: ${age(last)}. Last verified backup: ${age(verified)}.`;
-  return recovery ? `${ages} ${windowText(recovery.windows)}` : ages;
+  const own = recovery ? `${ages} ${windowText(recovery.windows)}` : ages;
+  return second ? `Repository 1: ${own}\nRepository 2: ${backupAges(second, now)}` : own;
 }
 
 export function* checkBackup(facts: Facts): Results {
@@ -96,6 +108,41 @@ export function* checkBackup(facts: Facts): Results {
     };
   const backup = backupOf(facts);
   if (backup === undefined) return;
+  if (backup.second === undefined) return yield* checkRepository(facts, backup, []);
+  yield* checkOneOfTwo(facts, 1, backup, backup.second);
+  yield* checkOneOfTwo(facts, 2, backup.second, backup);
+}
+
+function* checkOneOfTwo(
+  facts: Facts,
+  repo: Repo,
+  own: RepositoryStatus,
+  other: RepositoryStatus,
+): Results {
+  const spare = other.recovery?.restorable
+    ? ` Repository ${3 - repo} restores the present data.`
+    : '';
+  for (const result of checkRepository(facts, own, ['--repo', String(repo)]))
+    yield 'id' in result
+      ? {
+          ...result,
+          // The first one's findings keep their identity, and with it their silences.
+          ...(repo === 2 && { subject: 'repo2' }),
+          problem: `Repository ${repo}: ${result.problem}`,
+          impact: `Repository ${repo}: ${result.impact}${spare}`,
+        }
+      : { ...result, reason: `repository ${repo}: ${result.reason}` };
+}
+
+/** @param which the options of `tenurectl backup` that select it */
+function* checkRepository(
+  facts: Facts,
+  backup: RepositoryStatus,
+  which: readonly string[],
+): Results {
+  const command: BackupCommand = (name, ...words) =>
+    shell('tenurectl', ...facts.options, 'backup', name, ...which, ...words);
+  const section = backup === backupOf(facts) ? 'tenure.backup' : 'tenure.backup.second';
   if (backup.retentionWarning !== undefined)
     yield {
       id: 'backup.retention-not-set',
@@ -103,11 +150,11 @@ export function* checkBackup(facts: Facts): Results {
       member: null,
       problem: `Retention is not set: ${backup.retentionWarning}.`,
       impact: 'The repository grows without limit.',
-      remedy: [step('Set tenure.backup.retention with tenurectl edit-config.')],
+      remedy: [step(`Set ${section}.retention with tenurectl edit-config.`)],
     };
-  yield* checkRecovery(facts, backup);
-  yield* checkUsable(facts, backup);
-  for (const { task, ids, command, impact } of TASKS) {
+  yield* checkRecovery(facts, backup, command);
+  yield* checkUsable(facts, backup, command);
+  for (const { task, ids, name, impact } of TASKS) {
     const error = backup[`${task}Error`];
     if (error === null && !backup[`${task}Overdue`]) continue;
     yield {
@@ -120,7 +167,7 @@ export function* checkBackup(facts: Facts): Results {
       remedy: [
         step(
           error === null ? 'Run it now' : 'Remove the cause and run it again',
-          shell('tenurectl', ...facts.options, 'backup', command, '--', facts.scope),
+          command(name, '--', facts.scope),
         ),
       ],
     };
@@ -128,10 +175,9 @@ export function* checkBackup(facts: Facts): Results {
 }
 
 /** For the causes that no other finding names. */
-function* checkUsable(facts: Facts, backup: BackupStatus): Results {
+function* checkUsable(facts: Facts, backup: RepositoryStatus, command: BackupCommand): Results {
   const { noUsableBackup, recovery, last, backupError, running } = backup;
   if (!noUsableBackup || recovery?.faults.length || (last === null && backupError !== null)) return;
-  const create = ['backup', 'create', '--type', 'full', '--', facts.scope];
   yield {
     id: 'backup.none-usable',
     severity: 'error',
@@ -141,12 +187,16 @@ function* checkUsable(facts: Facts, backup: BackupStatus): Results {
     remedy: [
       running?.kind.endsWith('backup')
         ? step(`Wait for the ${running.kind} that is running on ${running.member}.`)
-        : step('Take a full backup', shell('tenurectl', ...facts.options, ...create)),
+        : step('Take a full backup', command('create', '--type', 'full', '--', facts.scope)),
     ],
   };
 }
 
-function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results {
+function* checkRecovery(
+  facts: Facts,
+  { recovery, last }: RepositoryStatus,
+  command: BackupCommand,
+): Results {
   if (recovery === undefined) {
     if (last !== null)
       yield { member: null, reason: 'the primary has not reported the restore window' };
@@ -157,7 +207,6 @@ function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results
     yield { member: null, reason: `the restore window was last checked at ${checkedAt}` };
   const end = windows.at(-1)?.to;
   const lost = end ? `Nothing after ${end} can be restored.` : 'No backup is known to restore.';
-  const command = (...words: string[]) => shell('tenurectl', ...facts.options, 'backup', ...words);
   const list = step('List the backups', command('list'));
   const create = step('Take a full backup', command('create', '--', facts.scope));
   for (const { kind, text, backup } of faults) {

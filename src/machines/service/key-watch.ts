@@ -82,7 +82,7 @@ export class KeyWatch {
   /** WAL positions change in every HA cycle, and the backup key with every archived segment. No duty reads them. */
   #matters({ key, value }: Change): boolean {
     const { members, status, backup } = this.#keys;
-    if (!key.startsWith(members)) return key !== status && key !== backup;
+    if (!key.startsWith(members)) return key !== status && !key.startsWith(backup);
     const before = this.#members.get(key);
     const member = parseJson(value ?? '');
     if (!isObject(member)) {

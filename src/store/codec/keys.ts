@@ -32,7 +32,7 @@ export interface Keys {
   readonly failovers: string;
   /** Prefix of the markers of paused poolers. */
   readonly poolers: string;
-  /** The current backup job and the last results. No HA rule reads it. */
+  /** The current backup job and the last results, and the prefix of the second repository's key. No HA rule reads it. */
   readonly backup: string;
   /** The hashes of the API tokens. No HA rule reads it. */
   readonly tokens: string;

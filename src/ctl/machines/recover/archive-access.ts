@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { PgBackRest } from '../../../backup/pgbackrest.ts';
 import { stateSchema } from '../../../backup/state.ts';
 import { exists, readIfThere } from '../../../base/files.ts';
-import { backupFolder } from '../../../config/backup.ts';
+import { backupFolder, repositoriesOf } from '../../../config/backup.ts';
 import { sharedBackup } from '../../../config/cluster-backup.ts';
 import { type Config, effectiveSettings, postgresOptions } from '../../../config/index.ts';
 import type { Tree } from '../../../config/merge.ts';
@@ -57,7 +57,8 @@ export async function openArchive(request: ArchiveRequest): Promise<Archive | nu
     onFetch(name);
     await mkdir(scratch, { recursive: true });
     try {
-      if (hasRepository) await PgBackRest.open(config, backupFolder(config));
+      for (const one of hasRepository ? repositoriesOf(config) : [])
+        await PgBackRest.open(one, backupFolder(one));
       const wrapped = `${wrapRestoreCommand(command, files)}; exit 0`;
       await runInDataDirectory({ places, clock, stallMs }, 'restore_command', wrapped, path);
       const failure = await readIfThere(files.failure);

@@ -1,9 +1,11 @@
 /** Keeps a change of the secrets from cutting the cluster off from its backups. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
-import { backupProblem } from '../../../backup/access-check.ts';
-import { optionFiles } from '../../../backup/pgbackrest.ts';
+import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { repositoryProblem } from '../../../backup/access-check.ts';
+import { sectionOf } from '../../../backup/pgbackrest.ts';
 import { clock } from '../../../base/clock.ts';
+import { exists } from '../../../base/files.ts';
+import { nameInFile, repoOf, repositoriesOf } from '../../../config/backup.ts';
 import type { Config } from '../../../config/config.ts';
 import { PASSPHRASE_OPTION, STORED_OPTION } from '../../../config/schema/backup.ts';
 import type { Layout } from '../../../machines/layout.ts';
@@ -15,14 +17,18 @@ import {
 
 /** The passphrases that the changes would replace or remove. Older backups need them even while backups are off. */
 export function replacedPassphrases(
-  { tenure }: Config,
+  config: Config,
   secrets: Secrets,
   changes: SecretChanges,
 ): string[] {
-  const file = basename(String(tenure.backup?.option_files?.[PASSPHRASE_OPTION] ?? ''));
+  const files = repositoriesOf(config).map((one) =>
+    basename(String(sectionOf(one).option_files?.[PASSPHRASE_OPTION] ?? '')),
+  );
   return [...changes].flatMap(([name, value]) => {
     const before = secretValue(secrets, name);
-    return [PASSPHRASE_OPTION, file].includes(name) && before !== null && before !== value
+    return [PASSPHRASE_OPTION, 'repo2-cipher-pass', ...files].includes(name) &&
+      before !== null &&
+      before !== value
       ? [name]
       : [];
   });
@@ -35,36 +41,43 @@ export function overriddenSecrets(
   changes: SecretChanges,
 ): string[] {
   return [...changes.keys()].filter((name) => {
-    const own = backup?.option_files?.[name] ?? backup?.options?.[name];
+    const section = name.startsWith('repo2-') ? backup?.second : backup;
+    const own = section?.option_files?.[name] ?? section?.options?.[name];
     return STORED_OPTION.test(name) && own !== undefined && own !== join(layout.secrets, name);
   });
 }
 
-/** Reads the repository with the changed secrets. Null: that works, or the backups use none of them. */
+/** Reads a repository with the changed secrets. Null: that works, or it uses none of them. @param config one of `repositoriesOf` */
 export async function problemAfter(
   config: Config,
   layout: Layout,
   changes: SecretChanges,
 ): Promise<string | null> {
-  const section = config.tenure.backup;
-  if (section === undefined) return null;
-  const files = await optionFiles(config);
+  const section = sectionOf(config);
+  const named = Object.entries(section.option_files ?? {}).map(
+    ([option, path]) => [option, String(path)] as const,
+  );
+  const isUsed = (name: string): boolean =>
+    (STORED_OPTION.test(name) && nameInFile(name, repoOf(config)) !== null) ||
+    named.some(([, path]) => path === join(layout.secrets, name));
+  if (![...changes.keys()].some(isUsed)) return null;
   const folder = await mkdtemp(join(layout.lib, 'secrets-'));
   try {
-    let isUsed = false;
+    if (await exists(layout.secrets))
+      await cp(layout.secrets, folder, { recursive: true, dereference: true });
     for (const [name, value] of changes) {
-      const path = join(layout.secrets, name);
-      if (STORED_OPTION.test(name) && section.options?.[name] === undefined) files[name] ??= path;
+      await rm(join(folder, name), { force: true });
       if (value !== null) await writeFile(join(folder, name), value, { mode: 0o600 });
-      for (const option of Object.keys(files).filter((one) => files[one] === path)) {
-        isUsed = true;
-        if (value === null && section.option_files?.[option] === undefined) delete files[option];
-        else files[option] = join(folder, name);
-      }
     }
-    const backup = { ...section, option_files: files };
-    const tenure = { ...config.tenure, backup, secrets_dir: folder };
-    return isUsed ? await backupProblem(clock, { ...config, tenure }) : null;
+    const moved = named.map(([option, path]) => [
+      option,
+      dirname(path) === layout.secrets ? join(folder, basename(path)) : path,
+    ]);
+    const backup = { ...section, option_files: Object.fromEntries(moved) };
+    return await repositoryProblem(clock, {
+      ...config,
+      tenure: { ...config.tenure, backup, secrets_dir: folder },
+    });
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

@@ -1,8 +1,9 @@
 /** `tenurectl secret`. */
-import { backupProblem } from '../../../backup/access-check.ts';
+import { repositoryProblem } from '../../../backup/access-check.ts';
 import { clock } from '../../../base/clock.ts';
 import { sudo } from '../../../base/system-commands.ts';
 import { pollUntil } from '../../../base/wait.ts';
+import { repositoriesOf } from '../../../config/backup.ts';
 import { cachedDynamic, withClusterBackup } from '../../../config/cluster-backup.ts';
 import { loadConfig } from '../../../config/load.ts';
 import { NOTIFY_PREFIX } from '../../../config/notifications.ts';
@@ -111,13 +112,15 @@ async function guardBackups(
   const former = [...changes.keys()].find((name) => /^former-.*-\d{17}$/.test(name));
   if (former !== undefined && !force)
     throw new Error(`${former} is the passphrase of earlier backups; add --force to give them up`);
-  const problem = await problemAfter(config, layout, changes);
-  // A repository that is unusable already may need several changes.
-  if (problem !== null && !force && (await backupProblem(clock, config)) === null)
-    throw new Error(
-      `backups and WAL archiving would fail: ${problem}. Nothing was changed; add --force to go on`,
-    );
-  if (problem !== null) warnings.push(`backups and WAL archiving fail: ${problem}`);
+  for (const one of repositoriesOf(config)) {
+    const problem = await problemAfter(one, layout, changes);
+    // A repository that is unusable already may need several changes.
+    if (problem !== null && !force && (await repositoryProblem(clock, one)) === null)
+      throw new Error(
+        `backups and WAL archiving would fail: ${problem}. Nothing was changed; add --force to go on`,
+      );
+    if (problem !== null) warnings.push(`backups and WAL archiving fail: ${problem}`);
+  }
   return { changes: all, warnings };
 }
 

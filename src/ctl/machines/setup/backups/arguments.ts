@@ -1,7 +1,8 @@
 /** The options of `tenurectl init` for backups and for a restore. */
 import { type Command, Option } from 'commander';
+import { type RepoOption, repoOption } from '../../../backup/arguments.ts';
 
-export interface InitBackupOptions {
+export interface InitBackupOptions extends RepoOption {
   readonly backupRepository?: string;
   readonly backupOption?: readonly string[];
   readonly secretsFile?: string;
@@ -34,6 +35,7 @@ export function withInitBackupOptions(init: Command): Command {
         'restore the cluster from this backup repository',
       ).conflicts('adopt'),
     )
+    .addOption(repoOption('with --restore-from: 2 uses the secrets and options named repo2-'))
     .addOption(restoring('--stanza <name>', 'which stanza, if there are several'))
     .addOption(restoring('--time <time>', 'stop at this time').conflicts('lsn'))
     .addOption(restoring('--lsn <lsn>', 'stop before this LSN'))

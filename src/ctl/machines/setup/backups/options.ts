@@ -8,7 +8,14 @@ import { placeFrom } from './repository.ts';
 /** @returns them with absolute paths, because the working directory may change with the user */
 export function withBackupOptions(options: InitOptions): InitOptions {
   const { restoreFrom, backupRepository, stanza, time, lsn, backup, skipExtensionCheck } = options;
-  const ofRestore = { stanza, time, lsn, backup, 'skip-extension-check': skipExtensionCheck };
+  const ofRestore = {
+    repo: options.repo,
+    stanza,
+    time,
+    lsn,
+    backup,
+    'skip-extension-check': skipExtensionCheck,
+  };
   for (const [name, value] of Object.entries(restoreFrom === undefined ? ofRestore : {}))
     if (value !== undefined) throw new Error(`--${name} needs --restore-from`);
   if (options.backupOption !== undefined && (restoreFrom ?? backupRepository) === undefined)
@@ -17,6 +24,10 @@ export function withBackupOptions(options: InitOptions): InitOptions {
     throw new Error('with the secrets on standard input, the restore cannot ask; add --force');
   return {
     ...options,
+    ...(options.repo === '2' &&
+      options.backupOption && {
+        backupOption: options.backupOption.map((pair) => pair.replace(/^repo2-/, 'repo1-')),
+      }),
     ...(restoreFrom !== undefined && { restoreFrom: placeFrom('--restore-from', restoreFrom) }),
     ...(backupRepository !== undefined && {
       backupRepository: placeFrom('--backup-repository', backupRepository),

@@ -160,7 +160,7 @@ function withOwnRules(
 /** The source's schedule, retention and tuning, for the repository that the options name. */
 export function restoredSection(source: Tree, given: Tree): Tree {
   const ofPlace =
-    /^(repository|stanza|options|option_files|port|verify_dir|repo1-(type|s3|gcs|azure|sftp|storage|cipher)\b.*|.*-path)$/;
+    /^(repository|second|stanza|options|option_files|port|verify_dir|repo1-(type|s3|gcs|azure|sftp|storage|cipher)\b.*|.*-path)$/;
   const portable = (tree: Tree): Tree =>
     Object.fromEntries(Object.entries(tree).filter(([key]) => !ofPlace.test(key)));
   const options = portable(mapAt(source, 'options'));

@@ -7,6 +7,7 @@ import { messageOf } from '../../../../base/errors.ts';
 import { exists } from '../../../../base/files.ts';
 import { valueAt } from '../../../../base/objects.ts';
 import { bootId, isAlive } from '../../../../base/proc.ts';
+import { entriesInFile } from '../../../../config/backup.ts';
 import { sharedBackup } from '../../../../config/cluster-backup.ts';
 import type { Tree } from '../../../../config/merge.ts';
 import { STORED_OPTION } from '../../../../config/schema/backup.ts';
@@ -51,10 +52,10 @@ interface Inputs {
 export async function readBackupSetup(host: Host, options: InitOptions): Promise<BackupSetup> {
   const { terminal } = host;
   const { restoreFrom, secretsFile, backupOption = [], stanza, time, lsn } = options;
-  const secrets =
-    secretsFile === undefined
-      ? new Map<string, string>()
-      : await readSecretsFile(terminal, secretsFile);
+  const given =
+    secretsFile === undefined ? [] : [...(await readSecretsFile(terminal, secretsFile))];
+  // The repository that is restored from becomes the new cluster's first.
+  const secrets = new Map(options.repo === '2' ? entriesInFile(given, 2) : given);
   checkSize(withChanges([], secrets, 0));
   const journal = await interruptedRestore(host);
   if (restoreFrom === undefined) {
@@ -68,15 +69,25 @@ export async function readBackupSetup(host: Host, options: InitOptions): Promise
   const target =
     same?.target ??
     parseTarget(time !== undefined ? { time } : lsn !== undefined ? { lsn } : { end: true });
-  const repository = repositoryFrom(restoreFrom, backupOption, secrets);
   const missing = await programProblem(QUIET, null);
   if (missing !== null) throw new Error(missing);
-  const source = await readSource(terminal, repository, {
-    stanza: same?.stanza ?? stanza,
-    label: options.backup,
-    target,
-  });
-  return new BackupSetup(host, options, { secrets, journal, source });
+  try {
+    const source = await readSource(terminal, repositoryFrom(restoreFrom, backupOption, secrets), {
+      stanza: same?.stanza ?? stanza,
+      label: options.backup,
+      target,
+    });
+    return new BackupSetup(host, options, { secrets, journal, source });
+  } catch (cause) {
+    const text = messageOf(cause);
+    if (options.repo === '2') throw new Error(text.replaceAll(' repo1-', ' repo2-'), { cause });
+    const mayBeSecond =
+      text.includes('repo1') &&
+      [...secrets.keys(), ...backupOption].some((one) => one.startsWith('repo2-'));
+    throw mayBeSecond
+      ? new Error(`${text}. For a second repository, add --repo 2`, { cause })
+      : cause;
+  }
 }
 
 /** Null also for data that a daemon has used: they may be the only copy of later commits. */
@@ -182,6 +193,8 @@ export class BackupSetup {
     const stanza = (continues && this.#journal.backup?.stanza) || this.#stanza;
     const backups = place === undefined ? undefined : `new stanza ${stanza} in ${place}`;
     for (const line of planLines(source, this.scope, backups)) terminal.say(line);
+    if (backups && source.record?.backup.second)
+      terminal.say('The new cluster has no second repository until you set tenure.backup.second.');
     const restored = this.#journal.restore?.result
       ? ' Data that it has already restored lack what was archived since.'
       : '';
