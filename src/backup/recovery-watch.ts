@@ -84,6 +84,15 @@ function unreadable(text: string, { timeline }: Archiver): Findings {
     : fault;
 }
 
+/** Of two repositories, one that is behind the archiver is no sign of a wrong archive_command. */
+function withCopyFault(found: Findings, state: string): Findings {
+  const faults = found.faults.filter(({ kind }) => kind !== 'mismatch');
+  return {
+    ...found,
+    faults: [...faults, { kind: 'wal-gap', text: shortened(`missing WAL ${state}`) }],
+  };
+}
+
 /** @param seen the newest backup when the examination began */
 function unrestorableOf(
   { unrestorable, newest, recovery }: State,
@@ -193,7 +202,7 @@ export class RecoveryWatch {
     const examine = (): Promise<Findings> =>
       this.#examine(archiver).catch((error: unknown) => unreadable(messageOf(error), archiver));
     const found = await examine();
-    const { missing: ranges, faults } = found;
+    const ranges = found.missing;
     try {
       const from = ranges && (await otherTool?.());
       if (!ranges || !from) return found;
@@ -202,13 +211,10 @@ export class RecoveryWatch {
       if (count === 0) return found;
       log('info', `copied missing WAL files from repository ${from.repo}: ${count}`);
     } catch (error) {
-      const text = shortened(
-        `missing WAL cannot be copied from the other repository: ${messageOf(error)}`,
+      return withCopyFault(
+        found,
+        `cannot be copied from the other repository: ${messageOf(error)}`,
       );
-      return {
-        ...found,
-        faults: [...faults.filter(({ kind }) => kind !== 'mismatch'), { kind: 'wal-gap', text }],
-      };
     }
     this.#listing = null;
     const rest = await examine();
@@ -216,7 +222,7 @@ export class RecoveryWatch {
     // The next cycle goes on at once. No backup is asked for while the copy makes progress.
     this.#last.jobs = '';
     const { needs: _, ...copying } = rest;
-    return copying;
+    return withCopyFault(copying, 'is being copied from the other repository');
   }
 
   async #examine(archiver: Archiver): Promise<Findings> {

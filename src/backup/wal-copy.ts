@@ -15,7 +15,7 @@ import type { Gap } from './restore-window.ts';
 import type { Task } from './task.ts';
 
 /** After this long, the caller publishes what is still missing. */
-const BATCH_MS = 30_000;
+const BATCH_MS = 60_000;
 /** A former primary may be writing a newer file to the other repository, and two writers share one temporary file. */
 const SETTLED_MS = 15_000;
 const FILE = /^([\dA-F]{8}\.history|[\dA-F]{24})(?:-([\da-f]{40})(?:\.(?:gz|bz2|lz4|zst))?)?$/;

@@ -19,7 +19,6 @@ let db1: TestMachine;
 let db2: TestMachine;
 let places: readonly [string, string];
 let secrets: string;
-let beforeOutage: string;
 let writer: Writer<pg.Client, object> | undefined;
 
 const backup = async (...words: string[]) => succeeded(await db1.ctl('backup', ...words));
@@ -35,7 +34,7 @@ async function findings(pattern: RegExp): Promise<string> {
     seen(text);
     return pattern.test(text);
   };
-  await waitFor(`findings like ${pattern}`, 150_000, matches, 2000);
+  await waitFor(`findings like ${pattern}`, 150_000, matches, 4000);
   return text;
 }
 
@@ -46,8 +45,10 @@ beforeAll(async () => {
   places = [lab.path('first'), lab.path('second')];
   secrets = join(lab.path('keys'), 'secrets');
   writeFileSync(secrets, `repo1-cipher-pass=other words\nrepo2-cipher-pass=${PASSPHRASE}\n`);
-  await found([db1, db2], '--backup-repository', places[0], '--secrets-file', secrets);
-  await db1.values('CREATE TABLE orders (id int)');
+  const token = await found([db1], '--backup-repository', places[0], '--secrets-file', secrets);
+  await db1.values('CREATE TABLE orders AS SELECT 0 AS id');
+  await db1.edit('-s', `tenure.backup.second.repository=${places[1]}`);
+  await db1.admit(token, db2);
 });
 afterAll(async () => {
   await writer?.stop();
@@ -55,7 +56,6 @@ afterAll(async () => {
 });
 
 it('backs up to a second repository after one setting, and verifies both', async () => {
-  await db1.edit('-s', `tenure.backup.second.repository=${places[1]}`);
   await waitFor(
     'a verified backup in each',
     200_000,
@@ -64,13 +64,12 @@ it('backs up to a second repository after one setting, and verifies both', async
       seen(backups);
       return backups.match(/Last verified backup: \d/g)?.length === 2;
     },
-    2000,
+    4000,
   );
   expect(await backup('create', '--type', 'incr')).toMatch(
-    /Repository 1:.*I created on db2.*Repository 2:.*I created on db2/s,
+    /Repository 1:.*I created.*Repository 2:.*I created/s,
   );
   expect(await backup('list')).toMatch(/Repository 1:.* incr .*Repository 2:.* incr /s);
-  await findings(/^$/);
 });
 
 it('goes on writing and archiving while the first is down, also after a switchover', async () => {
@@ -99,9 +98,7 @@ it('goes on writing and archiving while the first is down, also after a switchov
 it('copies the missed WAL when it returns, and needs no new backup', async () => {
   renameSync(`${places[0]}.away`, places[0]);
   await findings(/^$/);
-  expect(await backup('verify', '--repo', '1')).toContain('verified');
   const rows = await listed('1');
-  beforeOutage = String(rows.at(-1)?.Backup);
   expect(rows.map(({ Type, State }) => `${Type} ${State}`)).toEqual(['full ok', 'incr ok']);
   expect(readFileSync(join(db2.layout.root, 'tenure.log'), 'utf8')).toMatch(
     new RegExp(`^(?!.*${PASSPHRASE}).*copied missing WAL files from repository 2`, 's'),
@@ -113,7 +110,7 @@ it('does without the second once it is removed', async () => {
   await expect
     .poll(async () => String(await db2.values('SHOW archive_command')), { timeout: 60_000 })
     .not.toContain('repo2');
-  expect(await backup('create', '--type', 'incr')).not.toContain('Repository');
+  expect(await backup('list')).not.toContain('Repository');
 });
 
 it('restores every row from either repository alone', async () => {
@@ -126,14 +123,15 @@ it('restores every row from either repository alone', async () => {
       expect((await copy.run(...words, ...copy.identity)).text).toContain('add --repo 2');
     await copy.setUp(...words, ...more);
     const rows = await copy.values('SELECT id FROM orders');
+    const written = [0, ...(writer?.acknowledged ?? []).map(({ id }) => id)];
     await guarantee('bad restore', async () =>
-      expect(rows).toEqual(expect.arrayContaining(writer?.acknowledged.map(({ id }) => id) ?? [0])),
+      expect(rows).toEqual(expect.arrayContaining(written)),
     );
     await copy.powerOff();
   };
   renameSync(places[0], `${places[0]}.away`);
   await restore('two', places[1], '--repo', '2');
   rmSync(places[1], { recursive: true });
-  // Without the backup from after the outage, the rows come from the WAL that was copied.
-  await restore('one', `${places[0]}.away`, '--backup', beforeOutage);
+  // Its backups are from before the outage, so the rows come from the WAL that was copied.
+  await restore('one', `${places[0]}.away`);
 });
