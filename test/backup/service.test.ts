@@ -43,14 +43,16 @@ class Scene {
     return this;
   }
 
-  start(name: string) {
+  start(name: string, repo: 1 | 2 = 1) {
     const service = new BackupService({
       clock: this.clock,
       log: () => undefined,
       key: new StateKey(
         this.store.client(() => (this.cutOff.has(name) ? 'lost request' : null)),
         KEYS,
+        repo,
       ),
+      other: () => this.services.get(repo === 1 ? `${name}/2` : name),
       work: this.#work(name),
       section: () => this.section,
       snapshot: () => ({
@@ -65,7 +67,7 @@ class Scene {
         } as unknown as ClusterView,
       }),
     });
-    this.services.set(name, service);
+    this.services.set(repo === 1 ? name : `${name}/2`, service);
     void service.run();
   }
 
@@ -116,6 +118,16 @@ it('runs a long backup once, also if etcd is unreachable at its end and the lead
   await scene.pass(100);
   expect(scene.events).toEqual(['n2 starts', 'n2 ends']);
   expect(scene.services.get('n3')?.status()).toMatchObject({ last: { label: 'F' }, running: null });
+});
+
+it("starts the second repository's job only after the first one's", async () => {
+  const scene = await new Scene().begin([]);
+  for (const name of NAMES) for (const repo of [1, 2] as const) scene.start(name, repo);
+  await scene.pass(100);
+  expect(scene.events).toEqual(['n2 starts']);
+  scene.finish();
+  await scene.pass(10);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends', 'n2 starts']);
 });
 
 it('stops a member that is cut off before another one takes over', async () => {

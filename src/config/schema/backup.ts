@@ -58,9 +58,9 @@ const path = () => matching(PATH, isAbsolute);
 
 function optionFault(name: string, value: unknown, inFile: boolean, repo: Repo): string | null {
   if (!/^[a-z][a-z\d-]*$/.test(name)) return 'names are written like repo1-s3-bucket';
-  if (OWN_OPTION.test(name)) return `Tenure controls ${name}`;
   if (new RegExp(`^repo(?!${repo}-)|^repo${repo}-host`).test(name))
     return `${name} is not supported: use repo1 in tenure.backup and repo2 in tenure.backup.second, without a repository host`;
+  if (OWN_OPTION.test(name)) return `Tenure controls ${name}`;
   const isPath = FILE_OPTION.test(name) && String(value).startsWith('/');
   if (!inFile && !isPath && isSecretName(name))
     return `${name} is a secret: use option_files or tenurectl secret set`;

@@ -72,6 +72,15 @@ it('backs up to a second repository after one setting, and verifies both', async
   expect(await backup('list')).toMatch(/Repository 1:.* incr .*Repository 2:.* incr /s);
 });
 
+it("guards the second one's passphrase, and reads the repository with it for another secret", async () => {
+  const set = (name: string) => {
+    writeFileSync(`${secrets}.new`, `${name}=new\n`);
+    return db1.run('secret', 'set', '--secrets-file', `${secrets}.new`);
+  };
+  expect((await set('repo2-cipher-pass')).text).toContain('cannot be read with another passphrase');
+  expect(succeeded(await set('repo2-s3-key'))).not.toContain('fail');
+});
+
 it('goes on writing and archiving while the first is down, also after a switchover', async () => {
   writer = new Writer({
     open: () => db1.connect(PORTS.primary),
