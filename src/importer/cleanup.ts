@@ -5,8 +5,17 @@ import { ForeignContents } from './contents.ts';
 import { dropPlaceholders } from './handover.ts';
 import { Job, type Operator } from './job.ts';
 import { dropSlot, dropSubscription } from './logical/replication.ts';
-import { allowConnections, connectBeside } from './logical/source-access.ts';
-import { Target } from './target.ts';
+import {
+  admitting,
+  dropReverse,
+  RECORD,
+  readRecord,
+  reverseName,
+  reverseOf,
+  unsubscribeSource,
+} from './logical/reverse.ts';
+import { allowConnections, connectBeside, isClosed } from './logical/source-access.ts';
+import { alterDatabase, Target } from './target.ts';
 
 /** For each side. Long enough for a failover with the default ttl. */
 const CLEANUP_MS = 60_000;
@@ -30,6 +39,11 @@ export async function cleanUp(job: Job, target: Target, source: Endpoint | null)
     await dropSubscription(copy, importName);
     copy.close();
   }
+  // Without the marker and a slot, the role is that of a killed trial.
+  const reverse = await reverseName(target);
+  const slot = 'SELECT FROM pg_replication_slots WHERE slot_name = $1';
+  if (marker !== null || !(await admin.exists(slot, [reverse])))
+    await dropReverse(job, admin, reverse);
   // A failover can lose the marker of an import that has already created its slot.
   if (source !== null && (marker === null || marker.replicates !== undefined))
     await cleanSource(job, source, importName, marker !== null);
@@ -75,7 +89,7 @@ export function keptNotice(logical: boolean): string {
   return `The target database was already open to clients and is kept${logical ? '; the source stays closed' : ''}`;
 }
 
-async function retried<T>(operator: Operator, work: (job: Job) => Promise<T>): Promise<T> {
+export async function retried<T>(operator: Operator, work: (job: Job) => Promise<T>): Promise<T> {
   const job = new Job(operator, new AbortController());
   let problem = `not finished after ${CLEANUP_MS / 1000} s`;
   const attempts = async (): Promise<T> => {
@@ -103,10 +117,7 @@ async function cleanSource(
   const beside = await connectBeside(job, source);
   // One of them could otherwise still close the database or create the slot.
   await terminateSessions(job, beside, name);
-  const closed = await beside.exists(
-    'SELECT FROM pg_database WHERE datname = $1 AND NOT datallowconn',
-    [source.database],
-  );
+  const closed = await isClosed(beside, source.database);
   if (closed && reopen) {
     await beside.query(allowConnections(source.database, true));
     job.say('The source accepts connections again');
@@ -114,12 +125,19 @@ async function cleanSource(
   await dropSlot(job, beside, name);
   if (closed && !reopen) return;
   const inside = await job.connect(source);
+  if (reopen) {
+    const reverse = reverseOf(name);
+    const record = await readRecord(beside, source.database, reverse);
+    await unsubscribeSource(inside, reverse, record);
+    if (record !== null)
+      await alterDatabase(beside, source.database, [...admitting(record), `RESET ${RECORD}`]);
+  }
   // A standby rejects even DROP PUBLICATION IF EXISTS.
   if (await inside.exists('SELECT FROM pg_publication WHERE pubname = $1', [name]))
     await inside.query(`DROP PUBLICATION ${name}`);
 }
 
-function terminateSessions(job: Job, admin: Connection, name: string): Promise<void> {
+export function terminateSessions(job: Job, admin: Connection, name: string): Promise<void> {
   const terminate =
     'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1';
   return job.until(async () => (await admin.query(terminate, [name])).length === 0);

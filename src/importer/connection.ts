@@ -39,8 +39,8 @@ const OVERRIDES = [
   'lc_monetary=C',
 ];
 
-/** Statements on the target contain passwords: of the subscription, of roles and of user mappings. */
-const NO_STATEMENT_LOGGING = [
+/** Statements contain passwords: of a subscription, of roles and of user mappings. */
+export const NO_STATEMENT_LOGGING = [
   'log_statement=none',
   'log_min_error_statement=panic',
   'log_min_duration_statement=-1',

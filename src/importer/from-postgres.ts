@@ -14,6 +14,7 @@ import type { Job } from './job.ts';
 import { checkLogical } from './logical/checks.ts';
 import { cutOver } from './logical/cutover.ts';
 import { Replication } from './logical/replication.ts';
+import { Reverse, reverseName } from './logical/reverse.ts';
 import { unreplicatedState } from './logical/unreplicated.ts';
 import { comparable } from './outbound.ts';
 import type { ImportRequest } from './request.ts';
@@ -39,9 +40,13 @@ export async function importPostgres(
       ({ ofExtension }) => !(ofExtension && request.dataOnly),
     );
   const tables = await listed();
-  if (logical) await checkLogical(job, source, target, tables);
+  if (logical) await checkLogical(job, source, target, tables, request.reversible === true);
+  const reverse = request.reversible
+    ? new Reverse(job, source, target, await reverseName(target))
+    : null;
   const context = { job, request, source, target, tables, tools, excluded };
   const plan = await (request.dataOnly ? prepareRows(context) : prepareWhole(context));
+  await reverse?.tryLogin();
   if (request.dryRun) return await plan.rehearse?.();
 
   const connectionLimit = Number(
@@ -73,8 +78,10 @@ export async function importPostgres(
     copy,
     target,
     replication,
+    reverse,
     plan,
     tables,
+    excluded: excluded.relations,
     baseline,
     connectionLimit,
     timeoutMs,
@@ -85,4 +92,6 @@ export async function importPostgres(
     // Not before the snapshot, because an event trigger on the source may record it in a table.
     await replication.dropPublication();
   }
+  await copy.query('COMMIT');
+  await reverse?.verify();
 }

@@ -7,6 +7,7 @@ import { cleanUp, cleanUpAfterFailure, keptNotice } from './cleanup.ts';
 import type { Endpoint } from './connection.ts';
 import { importPostgres } from './from-postgres.ts';
 import { Job, type Operator, printable } from './job.ts';
+import { finish, rollBack } from './logical/rollback.ts';
 import type { ImportRequest } from './request.ts';
 import { parseSourceUrl } from './source-url.ts';
 import { Target } from './target.ts';
@@ -17,7 +18,7 @@ export async function runImport(
   { superuser, binDir }: { readonly superuser: Credentials; readonly binDir: string },
 ): Promise<void> {
   const named =
-    request.method === 'sqlite'
+    request.method === 'sqlite' || request.source === ''
       ? null
       : parseSourceUrl(request.source, process.env, request.password);
   const source = named && { ...named, user: withToolFiles(named.user) };
@@ -36,6 +37,8 @@ export async function runImport(
     target = await Target.lock(job, withToolFiles(superuser), database);
     // A dry run that was killed leaves it.
     await target.dropRehearsal();
+    if (request.finish) return await finish(job, source, target);
+    if (request.rollback && source) return await rollBack(job, request, source, target);
     if (!request.cleanup) return await importInto(job, { binDir, ...request }, source, target);
     const discarded = await cleanUp(job, target, source);
     job.say(

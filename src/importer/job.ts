@@ -8,7 +8,21 @@ export interface Operator {
   /** Once aborted, every query and tool fails with the reason. */
   readonly stop: AbortController;
   leader(): Promise<{ readonly host: string; readonly port: number }>;
-  cutoverApproved(): Promise<void>;
+  /** Asks the operator to type `word`, which has `effect`. */
+  approved(word: string, effect: string): Promise<void>;
+  slot(name: string): Promise<ClusterSlot>;
+}
+
+/** What the cluster knows about a logical slot of its primary, which need not exist yet. */
+export interface ClusterSlot {
+  /** The leader comes first. */
+  readonly members: readonly { readonly host: string; readonly port: number }[];
+  /** `tenure.keep_logical_slots` is on. */
+  readonly kept: boolean;
+  /** The candidates without a usable copy. */
+  readonly lacking: readonly string[];
+  /** The consumer may have read WAL that a failover abandoned, or that is unknown. */
+  readonly forked: boolean;
 }
 
 const PROGRESS_MS = 5000;

@@ -1,7 +1,7 @@
 /** What `tenurectl import` was asked to do. */
 export interface ImportRequest {
   readonly method: 'dump' | 'logical' | 'sqlite';
-  /** A connection URL, which may contain a password, or the path of an SQLite file. */
+  /** A connection URL, which may contain a password, or the path of an SQLite file. Only `finish` allows ''. */
   readonly source: string;
   /** The source's password, if it was typed at the prompt. */
   readonly password?: string | undefined;
@@ -12,6 +12,10 @@ export interface ImportRequest {
   readonly cutoverTimeoutMs: number;
   readonly dryRun?: boolean;
   readonly cleanup?: boolean;
+  /** After the cut-over, the source subscribes to the target until a `rollback` or `finish`. */
+  readonly reversible?: boolean;
+  readonly rollback?: boolean;
+  readonly finish?: boolean;
   /** Copy only rows and sequence values, into tables that the target database already has. */
   readonly dataOnly?: boolean;
   /** With `dataOnly`: delete the rows that those tables hold. */

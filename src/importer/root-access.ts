@@ -10,6 +10,7 @@ export async function keepSource(
   { method, source, cleanup }: ImportRequest,
   account: Account,
 ): Promise<void> {
+  if (source === '') return;
   if (method !== 'sqlite') {
     const { user } = parseSourceUrl(source, process.env);
     return keepFiles(

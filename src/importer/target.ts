@@ -121,13 +121,8 @@ export class Target {
   }
 
   async marker(): Promise<Marker | null> {
-    const [json] = await this.admin.column(
-      `SELECT option_value
-         FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, pg_options_to_table(setconfig)
-        WHERE datname = $1 AND setrole = 0 AND option_name = $2`,
-      [this.database, MARKER],
-    );
-    return json === undefined ? null : (JSON.parse(json) as Marker);
+    const json = await databaseSetting(this.admin, this.database, MARKER);
+    return json === null ? null : (JSON.parse(json) as Marker);
   }
 
   /** The database must be missing or empty, or with `dataOnly` exist. */
@@ -290,12 +285,32 @@ export class Target {
   async #alter(markerChange: string, connectionLimit: number): Promise<void> {
     const limit =
       this.database === MAINTENANCE_DATABASE ? [] : [`CONNECTION LIMIT ${Number(connectionLimit)}`];
-    await this.admin.query(
-      [markerChange, ...limit]
-        .map((change) => `ALTER DATABASE ${this.#quoted} ${change}`)
-        .join(';'),
-    );
+    await alterDatabase(this.admin, this.database, [markerChange, ...limit]);
   }
+}
+
+/** Makes all changes in one transaction. */
+export async function alterDatabase(
+  connection: Connection,
+  database: string,
+  changes: readonly string[],
+): Promise<void> {
+  const alter = `ALTER DATABASE ${escapeIdentifier(database)}`;
+  await connection.query(changes.map((change) => `${alter} ${change}`).join(';'));
+}
+
+export async function databaseSetting(
+  connection: Connection,
+  database: string,
+  name: string,
+): Promise<string | null> {
+  const [value = null] = await connection.column(
+    `SELECT option_value
+       FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, pg_options_to_table(setconfig)
+      WHERE datname = $1 AND setrole = 0 AND option_name = $2`,
+    [database, name],
+  );
+  return value;
 }
 
 /** A position after every commit so far. Flushes them, including those with synchronous_commit off. */

@@ -57,7 +57,8 @@ async function importFile(
       terminal: { say: () => {}, warn: (text) => warnings.push(text.replace('Warning: ', '')) },
       stop: new AbortController(),
       leader: async () => ({ host: HOST, port: server.port }),
-      cutoverApproved: async () => {},
+      approved: async () => {},
+      slot: () => Promise.reject(new Error('SQLite needs no slot')),
     },
     { superuser: { ...ACCOUNTS.superuser, ...login }, binDir: binDir() },
   );

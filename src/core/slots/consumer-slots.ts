@@ -9,6 +9,8 @@ import type { KeptSlot, Settings } from '../model/settings.ts';
 export const TABLE_SYNC = /^pg_\d+_sync_\d+/;
 /** The name of the slot, the publication and the subscription of `tenurectl import`. */
 export const IMPORT_NAME = /^tenure_import_[\da-f]{12}$/;
+/** The slot from which the source of a reversible import follows the cluster. It lasts. */
+export const REVERSE_NAME = /^tenure_reverse_[\da-f]{12}$/;
 
 /** False for a slot that serves one copy of the data, and is not worth a restart of every standby. */
 export function isLasting(name: string): boolean {

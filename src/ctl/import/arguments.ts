@@ -37,7 +37,7 @@ export function addImport(
     .command('import')
     .description('copy a PostgreSQL or SQLite database into the cluster and compare the rows')
     .usage('[options] [cluster] <postgresql://user@host:port/database | file>')
-    .argument('<source...>')
+    .argument('[source...]')
     .addOption(method.choices(['dump', 'logical']))
     .option('--dbname <name>', 'target database (default: the name of the source)')
     .option('--owner <role>', 'owner of the database and tables imported from SQLite')
@@ -56,10 +56,30 @@ export function addImport(
       seconds,
       30,
     )
-    .option('--force', 'cut over as soon as logical replication has caught up')
+    .addOption(
+      new Option('--reversible', 'after the cut-over, replicate back to the source').conflicts([
+        'dataOnly',
+      ]),
+    )
+    .addOption(
+      new Option(
+        '--rollback',
+        'move the writes of a reversible import back to the source',
+      ).conflicts(['cleanup']),
+    )
+    .addOption(
+      new Option('--finish', 'give up that way back; with --dbname, it needs no source').conflicts([
+        'cleanup',
+        'rollback',
+        'dryRun',
+      ]),
+    )
+    .option('--force', 'cut over, roll back or finish without a prompt')
     .option('--dry-run', 'run the checks and change nothing')
     .addOption(new Option('--cleanup', 'remove what an unfinished import left').conflicts('dryRun'))
-    .action(async (words: string[], given: Given, command: Command) => {
+    .action(async (typed: string[], given: Given, command: Command) => {
+      const isSourceless = given.finish && !CONNECTION_STRING.test(typed.at(-1) ?? '');
+      const words = isSourceless ? [...typed, ''] : typed;
       const { terminal, runImport } = commands.wiring;
       const [source = '', cluster] = words.toReversed();
       const problem = usageProblem(words, given);
@@ -99,6 +119,10 @@ function usageProblem(words: readonly string[], given: Given): string | null {
   const [source = '', cluster = ''] = words.toReversed();
   if (words.length > 2 || CONNECTION_STRING.test(cluster))
     return 'expected one source, optionally preceded by the cluster name';
+  if (given.finish && source === '')
+    return given.dbname === undefined ? "--finish needs the source's URL, or --dbname" : null;
+  if (given.reversible && given.method !== 'logical')
+    return '--reversible applies only with --method logical';
   if (given.truncate && !given.dataOnly) return '--truncate applies only with --data-only';
   if (given.dataOnly && given.owner !== undefined)
     return '--owner does not apply with --data-only, because the tables keep their owners';
@@ -109,8 +133,8 @@ function usageProblem(words: readonly string[], given: Given): string | null {
   }
   if (source === '' || CONNECTION_STRING.test(source))
     return 'the source must be a postgresql:// URL or the path of an SQLite file';
-  if (given.method || given.password || given.binDir)
-    return '--method, --password and --bin-dir apply only to a PostgreSQL source';
+  if (given.method || given.password || given.binDir || given.rollback)
+    return '--method, --password, --bin-dir and --rollback apply only to a PostgreSQL source';
   if (given.excludeSchema || given.excludeExtension || given.excludeRole)
     return '--exclude-schema, --exclude-extension and --exclude-role apply only to a PostgreSQL source';
   return null;

@@ -1,6 +1,9 @@
 /** `import`: connects the work in src/importer to the cluster's leader, the terminal and signals. */
 import type { Clock } from '../../base/clock.ts';
+import { mayLead } from '../../core/election/candidacy.ts';
 import type { Upstream } from '../../core/model/model.ts';
+import { upstreamOf } from '../../core/situation.ts';
+import type { ClusterSlot } from '../../importer/job.ts';
 import type { ImportRequest } from '../../importer/request.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
@@ -32,10 +35,25 @@ class TerminalOperator {
   }
 
   /** A typing error must neither start an outage nor discard hours of copying. */
-  async cutoverApproved(): Promise<void> {
-    const question = 'Type "cutover" to close the source database, or press Ctrl-C to cancel';
+  async approved(word: string, effect: string): Promise<void> {
+    const question = `Type "${word}" to ${effect}, or press Ctrl-C to cancel`;
     let approved = this.#force;
-    while (!approved) approved = (await this.terminal.ask(question)) === 'cutover';
+    while (!approved) approved = (await this.terminal.ask(question)) === word;
+  }
+
+  async slot(name: string): Promise<ClusterSlot> {
+    const { members, leader, config, status } = await this.#session.store.read();
+    const primary = members.filter((one) => one.name === leader?.name);
+    const standbys = members.filter((one) => one.name !== leader?.name);
+    const tenure = config.kind === 'valid' ? config.values.tenure : undefined;
+    return {
+      members: [...primary, ...standbys].flatMap((one) => upstreamOf(one) ?? []),
+      kept: /^(true|on|yes|1)$/i.test(String(Object(tenure).keep_logical_slots)),
+      lacking: standbys
+        .filter((one) => mayLead(one) && !one.tenure?.usableSlots?.includes(name))
+        .map((one) => one.name),
+      forked: status.logical?.primary !== leader?.name || status.logical?.forks[name] !== undefined,
+    };
   }
 }
 

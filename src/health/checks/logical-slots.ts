@@ -1,7 +1,7 @@
 /** Logical consumers that may have missed changes, that are held up, or that a failover would leave without a slot. */
 import { slotName } from '../../core/model/names.ts';
 import { parseTags } from '../../core/model/tags.ts';
-import { isLasting } from '../../core/slots/consumer-slots.ts';
+import { isLasting, REVERSE_NAME } from '../../core/slots/consumer-slots.ts';
 import type { LogicalSlotFacts } from '../../protocol/diagnostics.ts';
 import {
   diagnosticsOf,
@@ -57,6 +57,16 @@ export function* checkLogicalSlots(facts: Facts): Results {
 
 type Slot = LogicalSlotFacts['slots'][number];
 
+/** Null: it is not the primary's slot of a reversible import. */
+export function finishImport(facts: Facts, member: string, slot: string): Step | null {
+  if (member !== leaderOf(facts) || !REVERSE_NAME.test(slot)) return null;
+  const { database } = slotsOf(facts, member).find(({ name }) => name === slot) ?? {};
+  const text = 'The source of an import follows this slot. To give up the way back to it';
+  return database
+    ? step(text, tenurectl(facts, 'import', [], ['--finish', '--dbname', database]))
+    : step(`${text}, run tenurectl import --finish with its URL.`);
+}
+
 /** A consumer that still runs would move the new slot to its former position, and continue without an error. */
 export function replaceSlot(
   facts: Facts,
@@ -64,6 +74,8 @@ export function replaceSlot(
   { name, database, plugin, failover }: Pick<Slot, 'name' | 'database' | 'plugin' | 'failover'>,
   exists: boolean,
 ): Step[] {
+  const finish = finishImport(facts, member, name);
+  if (finish !== null) return [finish];
   const text = exists ? 'Drop the slot and create it again' : 'Create the slot again';
   const statements = [
     ...(exists ? [`SELECT pg_drop_replication_slot(${literal(name)})`] : []),

@@ -16,7 +16,7 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
-import { checkLogicalSlots, followsPrimary, replaceSlot } from './logical-slots.ts';
+import { checkLogicalSlots, finishImport, followsPrimary, replaceSlot } from './logical-slots.ts';
 import { checkSlotCount } from './replication-limits.ts';
 
 export const SLOTS_FINDINGS: FindingKinds = {
@@ -147,6 +147,8 @@ export function releaseSlot(facts: Facts, member: string, name: string): Step[] 
         `This copy follows the primary's slot. Check its consumer, and PostgreSQL's log on ${member}.`,
       ),
     ];
+  const finish = finishImport(facts, member, name);
+  if (finish !== null) return [finish];
   const expected = diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
   const active = statusOf(facts, member)?.server?.slots?.some(
     (one) => one.name === name && one.active,

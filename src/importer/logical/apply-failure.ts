@@ -2,9 +2,8 @@
 import type { Connection } from '../connection.ts';
 
 const TAIL_BYTES = 65_536;
-const ELSEWHERE = "the leader's PostgreSQL log has the cause";
 
-/** A clause that quotes the last such error, if the leader has a log file that it can read. */
+/** A clause that quotes the last such error, if the subscriber has a log file that it can read. */
 export async function applyFailure(copy: Connection): Promise<string> {
   const tail = `SELECT encode(pg_read_binary_file(file, greatest(size - ${TAIL_BYTES}, 0), ${TAIL_BYTES}, true), 'hex')
     FROM pg_current_logfile('stderr') file, pg_stat_file(file, true)`;
@@ -16,5 +15,8 @@ export async function applyFailure(copy: Connection): Promise<string> {
   const error = errors.findLast((text) =>
     /CONTEXT: .*processing remote data|^logical replication/s.test(text),
   );
-  return error === undefined ? ELSEWHERE : `the leader logged: ${error.split('\n')[0]}`;
+  const server = copy.endpoint.side === 'source' ? 'the source' : 'the leader';
+  return error === undefined
+    ? `${server}'s PostgreSQL log has the cause`
+    : `${server} logged: ${error.split('\n')[0]}`;
 }

@@ -2,15 +2,19 @@
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';
 import type { Table } from '../tables.ts';
-import type { Target } from '../target.ts';
+import { MAINTENANCE_DATABASE, type Target } from '../target.ts';
+import { RECORD } from './reverse.ts';
 import { connectBeside } from './source-access.ts';
 
+const NOT_LOGICAL = "SELECT WHERE current_setting('wal_level') <> 'logical'";
+const NO_SLOT =
+  "SELECT FROM pg_replication_slots HAVING count(*) >= current_setting('max_replication_slots')::int";
+
 const SOURCE_PROBLEMS = {
-  'the source needs wal_level = logical, which takes a restart':
-    "SELECT WHERE current_setting('wal_level') <> 'logical'",
+  'the source needs wal_level = logical, which takes a restart': NOT_LOGICAL,
   'the source is a standby; connect to its primary': 'SELECT WHERE pg_is_in_recovery()',
-  'the source has no free replication slot; raise max_replication_slots':
-    "SELECT FROM pg_replication_slots HAVING count(*) >= current_setting('max_replication_slots')::int",
+  'the source has no free replication slot; raise max_replication_slots': NO_SLOT,
+  'the source follows a cluster that it was imported into; end that with --rollback or --finish': `SELECT WHERE current_setting('${RECORD}', true) <> ''`,
   'the source user must be a superuser, or own the database and be a member of pg_signal_backend': `
     SELECT FROM pg_database WHERE datname = current_database()
       AND NOT (pg_has_role(datdba, 'USAGE') AND pg_has_role('pg_signal_backend', 'USAGE'))`,
@@ -24,7 +28,7 @@ const GENERATED_IDENTITIES = `SELECT DISTINCT attrelid::regclass
   FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
   LEFT JOIN pg_index ON indexrelid = pg_get_replica_identity_index(c.oid)
   WHERE c.oid = ANY ($1::regclass[]) AND attgenerated <> '' AND (attnum = ANY (indkey[:indnkeyatts - 1])
-    OR relreplident = 'f' AND current_setting('server_version_num')::int >= 180000)`;
+    OR relreplident = 'f' AND $2::int >= 18)`;
 
 const NO_WORKER = `SELECT FROM pg_stat_subscription
   HAVING count(pid) >= current_setting('max_logical_replication_workers')::int`;
@@ -34,11 +38,14 @@ export async function checkLogical(
   source: Connection,
   target: Target,
   tables: readonly Table[],
+  reversible: boolean,
 ): Promise<void> {
   const problems = await identityProblems(
     source,
     tables.filter(({ publishable }) => publishable),
+    await (reversible ? target.admin : source).majorVersion(),
   );
+  if (reversible) problems.push(...(await reverseProblems(job, source, target)));
   for (const [problem, sql] of Object.entries(SOURCE_PROBLEMS))
     if (await source.exists(sql)) problems.push(problem);
   if (await source.exists('SELECT FROM pg_publication WHERE pubname = $1', [target.importName]))
@@ -72,14 +79,42 @@ export async function checkLogical(
     );
 }
 
-async function identityProblems(source: Connection, tables: readonly Table[]): Promise<string[]> {
+async function reverseProblems(job: Job, source: Connection, target: Target): Promise<string[]> {
+  const { admin, database, importName } = target;
+  const { kept, lacking } = await job.operator.slot(importName);
+  const problems = {
+    'a superuser on the source': (await source.value('SHOW is_superuser')) !== 'on',
+    'a free apply worker on the source; raise max_logical_replication_workers':
+      await source.exists(NO_WORKER),
+    'wal_level = logical in the cluster, which takes a restart': await admin.exists(NOT_LOGICAL),
+    'a free replication slot in the cluster; raise max_replication_slots':
+      await admin.exists(NO_SLOT),
+    'a slot that survives a failover; run tenurectl edit-config -s tenure.keep_logical_slots=true':
+      !kept && lacking.length > 0,
+    'another --dbname than postgres, which a rollback cannot close':
+      database === MAINTENANCE_DATABASE,
+  };
+  return Object.entries(problems).flatMap(([need, unmet]) =>
+    unmet ? `--reversible needs ${need}` : [],
+  );
+}
+
+/** @param version of the newest server that publishes the tables */
+async function identityProblems(
+  source: Connection,
+  tables: readonly Table[],
+  version: number,
+): Promise<string[]> {
   const problems: string[] = [];
   const missing = tables.filter(({ identity }) => identity === 'none').map(({ name }) => name);
   if (missing.length > 0)
     problems.push(
       `publishing tables without a replica identity would break UPDATE and DELETE on the source; add a primary key that is not DEFERRABLE, or set REPLICA IDENTITY FULL, on ${missing.join(', ')}`,
     );
-  const generated = await source.column(GENERATED_IDENTITIES, [tables.map(({ name }) => name)]);
+  const generated = await source.column(GENERATED_IDENTITIES, [
+    tables.map(({ name }) => name),
+    version,
+  ]);
   if (generated.length > 0)
     problems.push(
       `generated columns are not replicated; choose a replica identity without them for ${generated.join(', ')}`,

@@ -5,7 +5,8 @@ import type { Job } from '../job.ts';
 import { beginSnapshot, type Table, TEXT_FORMATS } from '../tables.ts';
 import type { Target } from '../target.ts';
 import type { Replication } from './replication.ts';
-import { allowConnections, closeSource, connectBeside } from './source-access.ts';
+import type { Reverse } from './reverse.ts';
+import { allowConnections, closeDatabase, connectBeside } from './source-access.ts';
 import { requireUnchanged, type UnreplicatedState } from './unreplicated.ts';
 
 interface Cutover {
@@ -14,14 +15,19 @@ interface Cutover {
   readonly copy: Connection;
   readonly target: Target;
   readonly replication: Replication;
+  readonly reverse: Reverse | null;
   readonly plan: CopyPlan;
   readonly tables: readonly Table[];
+  readonly excluded: readonly string[];
   readonly baseline: UnreplicatedState;
   readonly connectionLimit: number;
   readonly timeoutMs: number;
 }
 
-/** The target is close enough when one round of catching up takes less than this. */
+/** The steps of an outage, by their description. */
+export type Phases = Readonly<Record<string, () => Promise<unknown>>>;
+
+/** The subscriber is close enough when one round of catching up takes less than this. */
 const CAUGHT_UP_MS = 3000;
 const CHECK_MS = 250;
 
@@ -30,19 +36,22 @@ const CHECK_MS = 250;
  * can be compared after the clients have resumed.
  */
 export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
-  const { source, copy, target, replication, plan, tables, baseline, timeoutMs } = cutover;
-  await catchUp(job, cutover);
+  const { source, copy, target, replication, reverse, plan, tables, baseline } = cutover;
+  await catchUp(job, replication, target);
+  await reverse?.subscribe(copy, tables);
   await plan.remind?.();
   await approval(job, replication);
   await job.step('Preparing the cut-over', async () => {
     await requireUnchanged(source, baseline);
     await plan.refreshViews(copy);
+    await reverse?.catchUp();
   });
   const beside = await connectBeside(job, source.endpoint);
-  await catchUp(job, cutover);
+  await catchUp(job, replication, target);
 
-  const phases: Readonly<Record<string, () => Promise<unknown>>> = {
-    'disconnecting the clients of the source': () => closeSource(job, source, beside),
+  const reopen = allowConnections(source.endpoint.database, true);
+  const phases: Phases = {
+    'disconnecting the clients of the source': () => closeDatabase(job, source, beside),
     'checking the schema and large objects': () => requireUnchanged(source, baseline),
     'applying the last changes': () => replication.catchUp(),
     'copying unreplicated tables': async () => {
@@ -55,15 +64,31 @@ export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
     },
     'copying sequences': () => plan.copySequences(copy),
     'removing the subscription': () => replication.unsubscribe(),
+    'publishing the changes for the source': async () => reverse?.publish(copy),
     'enabling triggers': () => target.resumeTriggers(copy),
+    'making the source read-only': async () => reverse?.restrictSource(copy, cutover.excluded),
     'waiting for the replicas': () => target.replicated(),
     'taking snapshots': () =>
       Promise.all([beginSnapshot(source, tables), beginSnapshot(copy, tables)]),
+    'admitting the reverse subscription': async () => reverse && beside.query(reopen),
     'opening the target': () => target.finish(cutover.connectionLimit),
     // A new leader that still had the marker would let --cleanup drop a database in use.
     'waiting for the replicas to open too': () => target.replicated(),
   };
   const started = job.clock.now();
+  await runPhases(job, 'Cutting over', phases, cutover.timeoutMs);
+  job.say(
+    `Cut-over complete in ${job.secondsSince(started)}. Point the clients at the cluster now.`,
+  );
+  if (reverse === null) job.say(`The source stays closed. To reopen it: ${reopen}`);
+}
+
+export function runPhases(
+  job: Job,
+  title: string,
+  phases: Phases,
+  timeoutMs: number,
+): Promise<void> {
   let phase = '';
   const work = async (): Promise<void> => {
     for (const [name, run] of Object.entries(phases)) {
@@ -73,20 +98,14 @@ export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
   };
   const late = (): string =>
     `the cut-over exceeded --cutover-timeout (${timeoutMs / 1000} s) while ${phase}`;
-  await job.step(
-    'Cutting over',
+  return job.step(
+    title,
     () => job.within(timeoutMs, late, work),
     () => phase,
   );
-  job.say(
-    `Cut-over complete in ${job.secondsSince(started)}. Point the clients at the cluster now.`,
-  );
-  job.say(
-    `The source stays closed. To reopen it: ${allowConnections(source.endpoint.database, true)}`,
-  );
 }
 
-function catchUp(job: Job, { replication, target }: Cutover): Promise<void> {
+export function catchUp(job: Job, replication: Replication, target: Target): Promise<void> {
   let applied = false;
   const quickRound = async (): Promise<boolean> => {
     const started = job.clock.now();
@@ -107,7 +126,7 @@ function catchUp(job: Job, { replication, target }: Cutover): Promise<void> {
 async function approval(job: Job, replication: Replication): Promise<void> {
   let answered = false;
   await Promise.all([
-    job.operator.cutoverApproved().finally(() => {
+    job.operator.approved('cutover', 'close the source database').finally(() => {
       answered = true;
     }),
     job.until(async () => answered || ((await replication.check()) && answered), CHECK_MS),

@@ -13,6 +13,10 @@ const MAX_ERRORS = 3;
 const MAX_RESTARTS = 5;
 const MAX_DISCONNECTED_MS = 60_000;
 
+/** The connection parameters with which the subscriber finds the publisher and logs in. */
+type Login = Readonly<Record<string, string>>;
+
+/** `source` publishes and `copy` subscribes. In the reverse direction, `source` is the cluster. */
 export class Replication {
   readonly #job: Job;
   readonly #source: Connection;
@@ -40,10 +44,7 @@ export class Replication {
       await this.#source.query(`CREATE PUBLICATION ${this.#name}`);
       // A trial while the publication is empty finds a network or login problem before the long copy.
       await this.trySubscribing();
-      // FOR ALL TABLES would break UPDATE on a table that is created later without a key.
-      for (const { name, publishable } of tables)
-        if (publishable)
-          await this.#source.query(`ALTER PUBLICATION ${this.#name} ADD TABLE ONLY ${name}`);
+      await this.addTables(tables);
       const sender = await this.#job.connect({ ...this.#source.endpoint, replication: 'database' });
       const [slot] = await sender.query(
         `CREATE_REPLICATION_SLOT ${this.#name} LOGICAL pgoutput EXPORT_SNAPSHOT`,
@@ -61,51 +62,76 @@ export class Replication {
     );
   }
 
+  /** FOR ALL TABLES would break UPDATE on a table that is created later without a key. */
+  async addTables(tables: readonly Table[]): Promise<void> {
+    for (const { name, publishable } of tables)
+      if (publishable)
+        await this.#source.query(`ALTER PUBLICATION ${this.#name} ADD TABLE ONLY ${name}`);
+  }
+
+  /** Why the subscription could not be created, or null. */
+  async rejection(login?: Login): Promise<string | null> {
+    const rejection = await this.#copy.rejection(`BEGIN; ${await this.#createSubscription(login)}`);
+    await this.#copy.query('ROLLBACK');
+    return rejection;
+  }
+
   async trySubscribing(): Promise<void> {
-    const rejection = await this.#copy.rejection(
-      `BEGIN; ${await this.#createSubscription()}; ROLLBACK`,
-    );
+    const rejection = await this.rejection();
     if (rejection !== null)
       throw new Error(
         `the leader cannot subscribe to the source; the URL must also work from the leader's machine (${rejection})`,
       );
   }
 
-  async subscribe(): Promise<void> {
-    await this.#copy.query(await this.#createSubscription());
+  async subscribe(login?: Login): Promise<void> {
+    await this.#copy.query(await this.#createSubscription(login));
+    await this.watch();
+  }
+
+  async setLogin(login: Login): Promise<void> {
+    await this.#copy.query(`ALTER SUBSCRIPTION ${this.#name} CONNECTION ${this.#conninfo(login)}`);
+  }
+
+  /** Makes `check` ignore the errors and disconnections so far. */
+  async watch(): Promise<void> {
     this.#countsErrors = (await this.#copy.majorVersion()) >= 15;
+    this.#errors = this.#errorsAtProgress = await this.#errorCount();
     this.#connectedAt = this.#job.clock.now();
   }
 
-  async #createSubscription(): Promise<string> {
+  /** @param given default: the login of the publisher's connection */
+  #conninfo(given?: Login): string {
     const { host, port, database, user } = this.#source.endpoint;
     const { username, ...login } = user;
-    const options = '-c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3';
+    // target_session_attrs would pass over a primary that is read-only because its disk is full.
+    const options =
+      '-c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3 -c default_transaction_read_only=off';
     const conninfo = formatConninfo(
       Object.entries({
-        host,
-        port: String(port),
-        dbname: database,
-        user: username,
         connect_timeout: '20',
         // A subscription's login ignores connect_timeout, and wal_receiver_timeout applies only afterwards.
         keepalives_idle: '10',
         keepalives_interval: '10',
         tcp_user_timeout: '60000',
         options,
-        ...login,
+        ...(given ?? { host, port: String(port), dbname: database, user: username, ...login }),
       }),
     );
+    return escapeLiteral(conninfo);
+  }
+
+  async #createSubscription(login?: Login): Promise<string> {
     // Since PostgreSQL 16 changes are applied as the table's owner, whom row-level security may bind.
     const owner = (await this.#copy.majorVersion()) >= 16 ? ', run_as_owner = true' : '';
     // With the default, off, the source would discard changes that no standby has yet.
-    return `CREATE SUBSCRIPTION ${this.#name} CONNECTION ${escapeLiteral(conninfo)}
+    return `CREATE SUBSCRIPTION ${this.#name} CONNECTION ${this.#conninfo(login)}
       PUBLICATION ${this.#name} WITH (create_slot = false, copy_data = false, synchronous_commit = on${owner})`;
   }
 
-  /** Waits until the target has flushed everything that the source has committed so far. */
-  async catchUp(): Promise<void> {
-    const lsn = await flushedLsn(this.#source);
+  /** Waits until the subscriber has flushed what the publisher has committed, by default so far. */
+  async catchUp(upTo?: string): Promise<void> {
+    const lsn = upTo ?? (await flushedLsn(this.#source));
     await this.#job.until(() => this.check(lsn), 50);
   }
 
@@ -125,7 +151,9 @@ export class Replication {
       [this.#name, lsn],
     );
     if (slot === undefined)
-      throw new Error(`replication slot ${this.#name} was dropped or invalidated on the source`);
+      throw new Error(
+        `replication slot ${this.#name} was dropped or invalidated on the ${this.#source.endpoint.side}`,
+      );
     const now = this.#job.clock.now();
     if (slot.confirmed !== this.#confirmed) {
       this.#sendersSinceProgress.clear();
@@ -147,16 +175,21 @@ export class Replication {
 
   /** A lost connection counts too, so one error does not end the import. */
   async #reportErrors(): Promise<void> {
-    if (!this.#countsErrors) return;
+    const count = await this.#errorCount();
+    if (count > this.#errors)
+      this.#job.warn(
+        `the subscription failed to apply a change; ${await applyFailure(this.#copy)}`,
+      );
+    this.#errors = count;
+  }
+
+  async #errorCount(): Promise<number> {
+    if (!this.#countsErrors) return 0;
     const [count = '0'] = await this.#copy.column(
       'SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subname = $1',
       [this.#name],
     );
-    if (Number(count) > this.#errors)
-      this.#job.warn(
-        `the subscription failed to apply a change; ${await applyFailure(this.#copy)}`,
-      );
-    this.#errors = Number(count);
+    return Number(count);
   }
 
   async unsubscribe(): Promise<void> {

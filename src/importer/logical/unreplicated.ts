@@ -51,7 +51,7 @@ export async function requireUnchanged(
   const changed = [...state.keys()].filter((kind) => state.get(kind) !== baseline.get(kind));
   if (changed.length > 0)
     throw new Error(
-      `the source changed in ways that logical replication does not carry: ${changed.join(', ')}`,
+      `the ${source.endpoint.side} changed in ways that logical replication does not carry: ${changed.join(', ')}`,
     );
 }
 

@@ -40,6 +40,13 @@ it.each<Slot>([{ beyondWal: true }, { forkFile: '/fork' }])(
   },
 );
 
+it('gives up the way back of an import, instead of replacing its slot', () => {
+  const [finding] = findingsWith({ name: 'tenure_reverse_0123456789ab', beyondWal: true }, []);
+  expect(finding?.remedy).toMatchObject([
+    { command: expect.stringMatching(/import \w+ --finish --dbname app$/) },
+  ]);
+});
+
 it('reports a copy that is missing or unusable', () => {
   expect(findingsWith({}, [{}])).toEqual([]);
   for (const copies of [[], [{ usable: false }]])

@@ -10,6 +10,10 @@ it.each([
   [['postgresql://h/db', '--owner', 'app'], 'only to an SQLite source'],
   [['postgresql://h/db', '--lower-case-names'], 'only to an SQLite source'],
   [['a.sqlite', '--exclude-role', 'app'], 'only to a PostgreSQL source'],
+  [['a.sqlite', '--rollback'], 'only to a PostgreSQL source'],
+  [['postgresql://h/db', '--reversible'], 'only with --method logical'],
+  [['--finish'], "needs the source's URL, or --dbname"],
+  [[], 'must be a postgresql:// URL'],
   [['a.sqlite', '--truncate'], 'only with --data-only'],
   [['a.sqlite', '--data-only', '--owner', 'app'], 'keep their owners'],
 ])('import refuses %j without repeating it', async (args, message) => {

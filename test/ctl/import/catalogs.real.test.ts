@@ -54,7 +54,13 @@ async function importing(database: string, options: Options = {}): Promise<strin
       terminal: { say: print, warn: print },
       stop: new AbortController(),
       leader: async () => ({ host: '127.0.0.1', port }),
-      cutoverApproved: async () => void (await atPrompt?.(output)),
+      approved: async () => void (await atPrompt?.(output)),
+      slot: async () => ({
+        members: [{ host: '127.0.0.1', port }],
+        kept: false,
+        lacking: [],
+        forked: false,
+      }),
     },
     { superuser: ACCOUNTS.superuser, binDir: binDir() },
   ).catch((error: unknown) => print(`Error: ${messageOf(error)}`));
