@@ -139,13 +139,16 @@ export function newReplacements(options: Options) {
     return await RestoreMember.load(restoreContext(options, closing.signal), journalPath);
   });
   let copier: (MemberContext & Pick<Options, 'store'>) | undefined;
-  const seeSiteCopy = async ({ cluster }: PartialObservation): Promise<ExclusiveWork | null> => {
+  const seeSiteCopy = async ({
+    cluster,
+    postgres,
+  }: PartialObservation): Promise<ExclusiveWork | null> => {
     if (!cluster.known || !(copier ?? cluster.value.otherSite?.copy)) return null;
     copier ??= {
       ...memberContext(options, closing.signal, "the site's clone"),
       store: options.store,
     };
-    return await (await import('./site-copy.ts')).siteCopyWork(copier, cluster.value);
+    return await (await import('./site-copy.ts')).siteCopyWork(copier, cluster.value, postgres);
   };
   return {
     upgrade,

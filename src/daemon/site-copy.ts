@@ -1,8 +1,10 @@
 /** A member's part when `tenurectl rejoin-site` clones a whole standby site: it deletes its data, once. */
+
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { readIfThere, writeAtomically } from '../base/files.ts';
 import type { ClusterView, SiteCopy } from '../core/model/cluster.ts';
+import type { PostgresFacts } from '../core/model/model.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
@@ -26,13 +28,17 @@ const doneFile = ({ parts }: Context): string => join(parts.places.stateDir, 'si
 export async function siteCopyWork(
   context: Context,
   { otherSite, config, leader, members }: ClusterView,
+  { dataDirectory }: PostgresFacts,
 ): Promise<ExclusiveWork | null> {
   const { name, parts } = context;
   const isStandby = config.kind === 'valid' && asksForStandbyCluster(config.values.standby_cluster);
   const copy = isStandby && otherSite?.copy?.members.includes(name) ? otherSite.copy : undefined;
   // One clone crosses the link between the sites, and the others come from that member.
-  const first = copy?.members.find((one) => members.some((member) => member.name === one)) ?? name;
-  context.holdClone(leader === null && first !== name ? `waiting for the clone of ${first}` : null);
+  const mayClone = (one: string): boolean =>
+    members.some((member) => member.name === one && !member.tags.nofailover);
+  const first = copy?.members.find(mayClone) ?? name;
+  const waits = leader === null && first !== name && dataDirectory.kind !== 'cluster';
+  context.holdClone(waits ? `waiting for the clone of ${first}` : null);
   if (copy === undefined || (await readIfThere(doneFile(context))) === copy.id) return null;
   return () =>
     deleteData(context, copy).then(

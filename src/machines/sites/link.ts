@@ -33,12 +33,18 @@ export function relationOf(standby: Server, primary: Server): Relation {
       why: `has the data from before a major upgrade or its rollback (PostgreSQL ${standby.version})`,
     };
   if (standby.streams) return { kind: 'follows' };
-  const ours = stretchesOf(standby, standby.lsn);
+  const ours = stretchesOf(standby, Math.max(standby.lsn, standby.history.at(-1)?.switchLsn ?? 0));
   const theirs = stretchesOf(primary, Number.POSITIVE_INFINITY);
-  const own = ours.flatMap((one) => {
-    const from = theirs.find(({ timeline }) => timeline === one.timeline)?.to ?? one.from;
-    return from < one.to ? { ...one, from } : [];
-  });
+  // A timeline's number counts only if it began at the same point, after the same timelines.
+  const differs = ours.findIndex(
+    ({ timeline, from }, index) =>
+      theirs[index]?.timeline !== timeline || theirs[index].from !== from,
+  );
+  const last = (differs < 0 ? ours.length : differs) - 1;
+  const fork = Math.min(ours[last]?.to ?? 0, theirs[last]?.to ?? 0);
+  const own = ours.flatMap((one) =>
+    one.to > fork ? { ...one, from: Math.max(one.from, fork) } : [],
+  );
   if (own.length > 0) return { kind: 'diverged', why: 'has WAL that the primary site lacks', own };
   return standby.lsn < primary.oldestLsn
     ? {

@@ -61,14 +61,24 @@ export function nextTerm({ term, otherTerm }: Site, now: number): number {
   return Math.max(now, term + 1, otherTerm + 1);
 }
 
-/**
- * Records a change of this site's role. A promotion beside a running primary is a mistake, such as an edit that dropped
- * `standby_cluster`. It gets no new term, so this site stops again and the other one goes on.
- */
-export function withRole(site: Site, leads: boolean, otherWrites: boolean, now: number): Site {
-  if (leads === site.leads) return site;
-  const term = leads && !otherWrites ? nextTerm(site, now) : site.term;
+/** `writes`: it leads, and has a running primary. */
+type Seen = Pick<Site, 'leads' | 'term'> & { readonly writes: boolean };
+
+/** Records this site's role. @param other null: it does not answer */
+export function withRole(site: Site, leads: boolean, other: Seen | null, now: number): Site {
+  const term = termOf(site, leads, other, now);
+  if (leads === site.leads) return { ...site, term };
   return { ...site, leads, term, followed: undefined, copy: leads ? undefined : site.copy };
+}
+
+/** `promote-cluster` raises the term beforehand. Any other promotion may be a mistake, such as an edit of `/config`. */
+function termOf(site: Site, leads: boolean, other: Seen | null, now: number): number {
+  const { term, otherTerm } = site;
+  // A promotion that was given up must not count for a later one.
+  if (!leads) return other?.writes && term >= other.term ? 0 : term;
+  if (other?.leads === false) return site.leads && term !== other.term ? term : nextTerm(site, now);
+  // Beside a running primary, this site stops again. In doubt the terms are equal, and the operator decides.
+  return site.leads || other?.writes ? term : Math.max(term, otherTerm);
 }
 
 export function isSuperseded(own: Site, other: Pick<Site, 'leads' | 'term'>): boolean {

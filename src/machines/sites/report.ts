@@ -140,13 +140,17 @@ const serverQuery = (timeline: number): string => `SELECT pg_is_in_recovery(),
 /** Null: this machine does not run the leader, or that does not answer. */
 export async function readServer(machine: Machine, { view }: Snapshot): Promise<Server | null> {
   const { name } = machine;
-  const timeline = view.members.find((one) => one.name === name)?.timeline;
+  const { timeline, role } = view.members.find((one) => one.name === name) ?? {};
   if (view.leader?.name !== name || timeline == null) return null;
   const asked = localSql(machine).then((sql) => sql(serverQuery(timeline)));
   const [row] = await within(clock, QUERY_MS, 'PostgreSQL', asked).catch(() => []);
   if (row === undefined) return null;
   const [inRecovery, system, version, now, lsn, oldest, segmentBytes, streams, commit, history] =
     row;
+  // Just after a promotion, the member key has the former timeline.
+  if (!inRecovery && role !== 'primary' && leadsBy(view)) return null;
+  // Without its history, the server's WAL could not be compared. A standby fetches that file when it streams.
+  if (history === null && timeline > 1) return null;
   const hex = (from: number): number => Number.parseInt(String(oldest).slice(from, from + 8), 16);
   return {
     name,

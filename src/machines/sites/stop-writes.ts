@@ -4,7 +4,9 @@ import { messageOf } from '../../base/errors.ts';
 import { asksForStandbyCluster } from '../../core/model/settings.ts';
 import { type Cluster, withCluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
-import { readMachine } from '../settings.ts';
+import { isStandby, localSql } from '../postgres/sql.ts';
+import { stopServer } from '../recovery/local-server.ts';
+import { type Machine, readMachine } from '../settings.ts';
 import { isSuperseded } from './record.ts';
 import type { Side } from './report.ts';
 import { changeConfig, STOPPED_SECTION } from './settings.ts';
@@ -24,6 +26,19 @@ export async function stopIfSuperseded(
   );
   if (stopped)
     log(`${other.scope} is the primary site, so this one stops; run tenurectl rejoin-site`);
+}
+
+/** In failsafe mode a primary runs without etcd. Its daemon starts again, and then waits in {@link awaitOwnRole}. */
+export async function stopWithoutEtcd(
+  machine: Machine,
+  log: (line: string) => void,
+): Promise<void> {
+  const site = await readSite(machine.layout);
+  if (!site?.leads || (await isStandby(await localSql(machine)).catch(() => true))) return;
+  const other = await askOtherSite(machine, site.other, {}).catch(() => null);
+  if (other === null || !isSuperseded(site, other)) return;
+  log(`${other.scope} is the primary site, and etcd does not answer here; stopping PostgreSQL`);
+  await stopServer(machine.layout, 'fast');
 }
 
 /** Before the daemon starts, so that a site that comes back after a disaster does not accept a single write. Never rejects. */

@@ -1,4 +1,5 @@
 /** The part of tenure-machine that asks the other site, and brings this one in line with it. */
+import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
@@ -25,7 +26,7 @@ import {
   withChanges,
   withSiteSlot,
 } from './settings.ts';
-import { stopIfSuperseded } from './stop-writes.ts';
+import { stopIfSuperseded, stopWithoutEtcd } from './stop-writes.ts';
 import { askOtherSite, readSite, writeSiteFiles } from './trust.ts';
 
 /** The pauses between two requests. Another machine asks only in case the speaker's service is down. */
@@ -78,7 +79,8 @@ export class SiteWatch implements Duty {
     while (!isFinished()) {
       this.#changed = new AbortController();
       const { signal } = this.#changed;
-      const isLinked = this.#stamp !== undefined;
+      const isLinked =
+        this.#stamp !== undefined || existsSync(this.#context.cluster().machine.layout.site);
       const done = isLinked ? await this.exchange().catch(() => null) : null;
       if (done === null) this.status = undefined;
       const speaks = done?.own.speaker === this.#context.cluster().machine.address;
@@ -138,7 +140,10 @@ export class SiteWatch implements Duty {
     const { cluster: current, log, wake } = this.#context;
     const cluster = current();
     const { machine } = cluster;
-    const snapshot = await cluster.read();
+    const snapshot = await cluster.read().catch(async (error: unknown) => {
+      await stopWithoutEtcd(machine, log);
+      throw error;
+    });
     let { site } = snapshot.registry;
     if (!site) throw new Refusal('this cluster has no other site');
     const { other: description } = site;
@@ -151,13 +156,14 @@ export class SiteWatch implements Duty {
     if (!own.leads) own.server = await readServer(machine, snapshot);
     const other = typeof answer === 'string' ? null : answer;
     this.#otherSpeaker = other?.speaker;
-    if (own.leads !== site.leads) {
-      const otherWrites = other?.leads === true && other.server?.inRecovery === false;
-      const now = clock.wall().getTime();
+    const seen = other && { ...other, writes: other.leads && other.server?.inRecovery === false };
+    const settled = (before: Site): Site =>
+      withRole(before, own.leads, seen, clock.wall().getTime());
+    if (own.leads !== site.leads || settled(site).term !== site.term) {
       ({ site } = (
         await cluster.update(({ registry, view }) =>
           registry.site && leadsBy(view) === own.leads
-            ? { ...registry, site: withRole(registry.site, own.leads, otherWrites, now) }
+            ? { ...registry, site: settled(registry.site) }
             : registry,
         )
       ).registry);

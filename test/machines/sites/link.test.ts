@@ -86,6 +86,13 @@ describe('a standby site', () => {
     });
   });
 
+  it('does not share a timeline that has the same number and began elsewhere', () => {
+    const on = (switchLsn: number) => ({ timeline: 2, history: [{ timeline: 1, switchLsn }] });
+    expect(relationOf({ ...stopped, ...on(200) }, { ...PRIMARY, ...on(300) })).toMatchObject({
+      own: [{ timeline: 2, from: 200, to: 500 }],
+    });
+  });
+
   it('needs a clone only for another system, or for WAL that is gone', () => {
     const kinds = [{ system: '2' }, { lsn: 99 }, { lsn: 100 }].map(
       (change) => relationOf({ ...stopped, ...change }, PRIMARY).kind,
@@ -125,14 +132,28 @@ describe('the terms', () => {
   const standby = { other, leads: false, term: 3, otherTerm: 9000, settings: {} };
   const first = { ...standby, leads: true, term: 9000 };
 
-  it('let a promoted site stop the former one, whatever its clock says', () => {
-    const promoted = withRole(standby, true, false, 5);
-    expect([isSuperseded(first, promoted), isSuperseded(promoted, first)]).toEqual([true, false]);
+  const stopped = (promoted: typeof standby) => [
+    isSuperseded(first, promoted),
+    isSuperseded(promoted, first),
+  ];
+
+  it('let a site that was moved to stop the former one, whatever its clock says', () => {
+    const source = { ...first, leads: false, writes: false };
+    expect(stopped(withRole(standby, true, source, 5))).toEqual([true, false]);
   });
 
-  it('stop a site that was promoted beside a running primary', () => {
-    const promoted = withRole(standby, true, true, 99_999);
-    expect([isSuperseded(first, promoted), isSuperseded(promoted, first)]).toEqual([false, true]);
+  it('keep the term of promote-cluster while the other site is silent', () => {
+    expect(stopped(withRole({ ...standby, term: 9001 }, true, null, 5))).toEqual([true, false]);
+  });
+
+  it('stop a site that an edit promotes beside a running primary, also after a promotion that was given up', () => {
+    const running = { ...first, writes: true };
+    const following = withRole({ ...standby, term: 9001 }, false, running, 99_999);
+    expect(stopped(withRole(following, true, running, 99_999))).toEqual([false, true]);
+  });
+
+  it('stop neither site after such an edit while the other one is silent', () => {
+    expect(stopped(withRole(standby, true, null, 99_999))).toEqual([false, false]);
   });
 
   it('give the direction of an interrupted move', () => {

@@ -388,4 +388,15 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     succeeded(await dr1.ctl('rejoin-site', '--force', '--with', db1.contact, '--token', token));
     await expect.poll(idsAt(db1), POLL).toEqual([]);
   });
+
+  it('stops a replaced site that runs in failsafe mode, without its etcd', async () => {
+    const primary = await primaryOfShop();
+    await link.cut();
+    await db1.stop('tenure-etcd');
+    succeeded(await dr1.ctl('promote-cluster', '--force'));
+    expect(await isWritable(primary)).toBe(true);
+    await link.mend();
+    await guarantee('two writers', () => expect.poll(() => isWritable(primary), POLL).toBe(false));
+    expect(primary.logs()).toContain('west is the primary site, and etcd does not answer here');
+  });
 });

@@ -121,7 +121,7 @@ export function siteLines(mode: Mode, { otherSite }: Facts): string[] {
   if (otherSite === undefined) return [];
   const { name, follows } = otherSite;
   if (follows !== null) return [`The site ${name} follows by itself, and keeps its own CA.`];
-  const limit = ` If it has not heard of the new CA before ${COMMANDS.finish}, it needs tenurectl rejoin-site with a join token.`;
+  const limit = ` If it has not heard of the new CA before ${COMMANDS.finish}, it needs tenurectl rejoin-site with a join token, and as a former primary site it does not stop by itself.`;
   return [
     `The site ${name} does not answer, and follows when it returns.${mode === 'passwords' ? '' : limit}`,
   ];

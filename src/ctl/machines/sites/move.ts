@@ -46,6 +46,8 @@ export async function moveSite(
       ? await describeSite(cluster.machine, (await cluster.read()).registry)
       : site.other;
   const { host } = followingSection(machines, cluster.machine.ports.postgres);
+  if (options.to === undefined && site.moveTo !== undefined)
+    terminal.say(`This ends an interrupted move to ${to}. Another run then moves back.`);
   terminal.say(`The source is ${source.scope}, and the target is ${target.scope}.`);
   terminal.say(
     'Applications find the primary at the target only with the settings that tenurectl connection prints for both sites.',

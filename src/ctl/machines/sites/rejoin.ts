@@ -25,6 +25,8 @@ import { planLines, primaryToFollow } from './rejoin-plan.ts';
 const COMMITS_MS = 30 * 60_000;
 const ANSWER_MS = 10_000;
 
+class Refused extends CtlError {}
+
 export interface RejoinOptions extends ProcedureOptions {
   readonly clone?: boolean;
   readonly binDir?: string;
@@ -73,6 +75,9 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const section = followingSection(site.other, machine.ports.postgres);
   const former = new Set<string | undefined>();
   const clone = async (): Promise<void> => {
+    // This may be the only copy by now.
+    if (primaryToFollow(await exchange(sites)).system !== source.system)
+      throw new CtlError(`${status.name} has changed its data meanwhile; run the command again`);
     for (const [, live] of await statesOf(sites))
       if (typeof live !== 'string') former.add(live.postmaster_start_time);
     await requestCopy(cluster, source);
@@ -88,15 +93,27 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
     const awaited = await awaitedOf(sites, former);
     const failure =
       typeof awaited === 'object' && awaited && 'attempt' in awaited ? awaited : undefined;
-    // Only a confirmed plan may delete the data.
-    if (failure === undefined || onlyWaits || former.size > 0) return awaited;
+    if (failure === undefined || former.size > 0) return awaited;
     const lasting = failures.note(failure, session.clock.now());
     if (lasting === null) return failure.why;
+    const leaderStreams = (await exchange(sites)).own.server?.streams === true;
+    if (leaderStreams) throw new Refused(`${lasting}. Clone that member with tenurectl reinit`);
+    // Only a plan that said so may delete the data.
+    if (onlyWaits || relation?.kind === 'follows')
+      throw new Refused(`${lasting}. To clone the site instead, add --clone`);
     terminal.say(`Cloning instead, because ${lasting}`);
     await clone();
     return 'the members are deleting their data';
   };
-  await waitFor(terminal, check, options.timeout);
+  // The wait would take an error for a reason to wait.
+  let refusal: CtlError | undefined;
+  const stop = (error: unknown): null => {
+    if (!(error instanceof Refused)) throw error;
+    refusal = error;
+    return null;
+  };
+  await waitFor(terminal, () => check().catch(stop), options.timeout);
+  if (refusal !== undefined) throw refusal;
   const { members } = (await cluster.read()).view;
   for (const { name, witness } of snapshot.registry.machines)
     if (!witness && !members.some((one) => one.name === name))
@@ -142,10 +159,7 @@ async function requestCopy(cluster: Cluster, source: Source): Promise<void> {
     ({ registry, view }) => {
       const { site, machines } = registry;
       if (!site || leadsBy(view) !== false) throw new CtlError('this site was promoted meanwhile');
-      const members = machines
-        .filter(({ witness }) => !witness)
-        .toSorted((a, b) => Number(a.readOnly ?? false) - Number(b.readOnly ?? false))
-        .map(({ name }) => name);
+      const members = machines.flatMap(({ name, witness }) => (witness ? [] : name));
       return { ...registry, site: { ...site, copy: { id, ...source, members } } };
     },
     () => ({

@@ -2,6 +2,7 @@
 
 import { within } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
+import { loadClientFile } from '../../../config/client.ts';
 import { synchronousModeOf } from '../../../core/model/settings.ts';
 import { megabytes } from '../../../health/facts.ts';
 import { httpsUrl } from '../../../machines/layout.ts';
@@ -14,7 +15,7 @@ import {
   withSiteSlot,
 } from '../../../machines/sites/settings.ts';
 import type { Exchange } from '../../../machines/sites/watch.ts';
-import { stateOf } from '../../../peers/member-status.ts';
+import { HttpMemberApi } from '../../../peers/member-api.ts';
 import { CtlError } from '../../../procedures/errors.ts';
 import type { Session } from '../../../procedures/session.ts';
 import { commandAuthor } from '../../config/author.ts';
@@ -24,20 +25,25 @@ import { exchange, onMachine, otherSession, type Sites } from './access.ts';
 
 const ANSWER_MS = 3000;
 
-/** Asks each machine's PostgreSQL and its daemon, since either may be the only one that answers. @throws CtlError */
-async function refuseWritableSite({ session, cluster, site }: Sites, remote: Session) {
+/**
+ * Asks each machine's PostgreSQL and its daemon, since either may be the only one that answers. The health check needs
+ * no login and no verified certificate, which this site may lack after a rotation that it has missed.
+ * @throws CtlError
+ */
+async function refuseWritableSite({ session, cluster, site }: Sites): Promise<void> {
   const { machine } = cluster;
   const { ports, layout } = machine;
   const trusting = { ...machine, layout: { ...layout, caCert: layout.sitesCert } };
+  const tls = { ...loadClientFile(layout.tenure).tls, insecure: true };
+  const api = new HttpMemberApi({ tls, credentials: null });
   const checks = site.other.machines.map(async ({ name, address }) => {
     const standby = remoteSql(trusting, address, ports.postgres).then(isStandby);
-    const [inRecovery, live] = await Promise.all([
+    const member = { name, apiUrl: httpsUrl(address, ports.rest) };
+    const [inRecovery, answer] = await Promise.all([
       within(session.clock, ANSWER_MS, name, standby).catch(() => null),
-      stateOf(remote, { name, apiUrl: httpsUrl(address, ports.rest) }, ANSWER_MS),
+      api.send(member, 'GET', 'primary', ANSWER_MS).catch(() => null),
     ]);
-    const reported =
-      typeof live !== 'string' && live.role === 'primary' && live.state === 'running';
-    return inRecovery === false || reported ? [name] : [];
+    return inRecovery === false || answer?.status === 200 ? [name] : [];
   });
   const [primary] = (await Promise.all(checks)).flat();
   if (primary !== undefined)
@@ -64,11 +70,7 @@ export async function promoteSite(sites: Sites, force: boolean): Promise<void> {
   const { terminal, clock } = session;
   const view = await session.store.read();
   if (!isStandbySite(view)) return await changeRole(session, null, force);
-  const remote = await otherSession(sites);
-  const [found] = await Promise.all([
-    exchange(sites).catch(messageOf),
-    refuseWritableSite(sites, remote),
-  ]);
+  const [found] = await Promise.all([exchange(sites).catch(messageOf), refuseWritableSite(sites)]);
   const { synchronous_mode: mode, synchronous_mode_strict: strict } = configOf(view);
   const blocks =
     view.members.length < 2 && [mode, strict].every((one) => synchronousModeOf(one) !== 'off');
@@ -83,9 +85,10 @@ export async function promoteSite(sites: Sites, force: boolean): Promise<void> {
   ];
   const beforeChange = async (): Promise<void> => {
     // The question may have been open for long.
-    if (!force) await refuseWritableSite(sites, remote);
+    if (!force) await refuseWritableSite(sites);
     // A site that answers and has no primary right now could elect one at any moment.
-    if (typeof found !== 'string' && found.other?.leads) await stopOtherSite(remote);
+    if (typeof found !== 'string' && found.other?.leads)
+      await stopOtherSite(await otherSession(sites, found.other.speaker));
     await changeSite(cluster, (one) => ({ ...one, term: nextTerm(one, clock.wall().getTime()) }));
   };
   await changeRole(session, null, force, { lines, beforeChange });

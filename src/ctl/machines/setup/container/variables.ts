@@ -41,6 +41,9 @@ export function setupArguments(program: Command, env: NodeJS.ProcessEnv): string
   const isSet = (...names: string[]): boolean => names.some((name) => env[PREFIX + name]);
   if (contact && !isSet('TOKEN', 'TOKEN_FILE'))
     throw new Error(`${JOIN} needs ${PREFIX}TOKEN or ${PREFIX}TOKEN_FILE`);
+  const token = ['TOKEN', 'TOKEN_FILE'].find((name) => isSet(name));
+  if (token && !contact && !isSet('STANDBY_OF'))
+    throw new Error(`${PREFIX}${token} needs ${JOIN}, the address of a host of the cluster`);
   if (contact) return ['join', ...words, '--', contact];
   if (!isSet('SCOPE', 'RESTORE_FROM', 'STANDBY_OF'))
     throw new Error(`set ${PREFIX}SCOPE on the first host, and ${JOIN} on the others`);
