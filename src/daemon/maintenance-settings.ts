@@ -46,7 +46,12 @@ export function underMaintenance(
 }
 
 /** A member whose clone must wait gets no slot, which would retain WAL for as long as it waits. */
-export function withCloneHold(settings: Settings, cloneHold: string | null): Settings {
+export function withCloneHold(
+  settings: Settings,
+  cloneHold: string | null,
+  needsWal = false,
+): Settings {
   if (cloneHold === null) return settings;
+  if (needsWal) return { ...settings, cloneHold };
   return { ...settings, cloneHold, tags: parseTags({ ...settings.tags.raw, nostream: true }) };
 }

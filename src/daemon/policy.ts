@@ -56,7 +56,7 @@ export class Policy implements PolicySource {
   #consumerSlots: readonly string[] = [];
   #restriction: Restriction | null = null;
   #maintenance = NO_MAINTENANCE;
-  #cloneHold: { readonly wanted: string | null; applied: boolean } = {
+  #cloneHold: { readonly wanted: string | null; readonly needsWal?: boolean; applied: boolean } = {
     wanted: null,
     applied: true,
   };
@@ -190,8 +190,8 @@ export class Policy implements PolicySource {
   }
 
   /** Takes effect with the next read of etcd. Null allows a clone again. */
-  holdClone(why: string | null): void {
-    if (why !== this.#cloneHold.wanted) this.#cloneHold = { wanted: why, applied: false };
+  holdClone(why: string | null, needsWal = false): void {
+    if (why !== this.#cloneHold.wanted) this.#cloneHold = { wanted: why, needsWal, applied: false };
   }
 
   /** Applies a new read of etcd. Returns whether the effective configuration has changed. */
@@ -269,7 +269,7 @@ export class Policy implements PolicySource {
     const effective = this.effectiveWith(this.#usable);
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     const settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);
-    this.#settings = withCloneHold(settings, this.#cloneHold.wanted);
+    this.#settings = withCloneHold(settings, this.#cloneHold.wanted, this.#cloneHold.needsWal);
     const { hosts } = this.#config.postgresql.listen;
     this.#server = this.#restriction
       ? { ...effective.server, admittedNetworks: admittedNetworks(this.#restriction, hosts) }

@@ -46,10 +46,10 @@ function memberContext(options: Options, closed: AbortSignal, procedure: string)
     observe: () => runtime().freshen(),
     hasFailsafePromise: () => runtime().failsafe.standing !== null,
     // Only changes are passed on, so that a finished upgrade does not lift the hold of a restore, or the reverse.
-    holdClone: (why) => {
+    holdClone: (why, needsWal) => {
       if (why === hold) return;
       hold = why;
-      policy.holdClone(why);
+      policy.holdClone(why, needsWal);
       wakeLoop();
     },
     stopPrimary: (whileStopped) =>

@@ -59,6 +59,8 @@ export const upgradeCheckSchema = () =>
         schema: z.object({ databases: z.int(), tables: z.int() }).optional(),
         /** Why this member could not be cloned while it keeps its old data. */
         obstacleToKeeping: z.string().nullable(),
+        /** Why a standby could not be upgraded by hard links. Absent: an earlier release, which has no part in that. */
+        obstacleToLinking: z.string().nullable().optional(),
         ...replication().shape,
         /** `database: extension`, where the new version has another default version. */
         outdatedExtensions: z.array(z.string()),

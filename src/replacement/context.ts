@@ -19,8 +19,8 @@ export interface MemberContext {
   readonly observe: () => Promise<void>;
   /** This member has promised a leader in failsafe mode not to replace it. */
   readonly hasFailsafePromise: () => boolean;
-  /** Null allows a clone again. */
-  readonly holdClone: (why: string | null) => void;
+  /** Null allows a clone again. Meanwhile the member has no replication slot, unless `needsWal`. */
+  readonly holdClone: (why: string | null, needsWal?: boolean) => void;
   /**
    * Stops the primary as `POST /restart` does, with poolers paused and all WAL archived, and starts it again unless
    * `whileStopped` returns true. That is not called if the restart is refused or the stop fails.

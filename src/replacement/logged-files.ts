@@ -1,10 +1,11 @@
 /** Renames and deletions with a log line each, so that an operator can trace where a member's data went. */
-import { rename, rm, rmdir } from 'node:fs/promises';
+import { readFile, rename, rm, rmdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { exists, syncFolder } from '../base/files.ts';
+import { exists, syncFolder, unlessMissing } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { removeTree } from '../base/remove-tree.ts';
-import { controlPath } from '../postgres/wal/controlbytes.ts';
+import { controlPath, parseControlBytes } from '../postgres/wal/controlbytes.ts';
+import type { ControlData } from '../postgres/wal/controlfile.ts';
 
 export async function renamePath(from: string, to: string, log: Log): Promise<void> {
   await rename(from, to);
@@ -44,6 +45,12 @@ async function deletePath(path: string, log: Log, remove: () => Promise<void>): 
 
 /** PostgreSQL does not start while pg_control has this name. pg_upgrade uses the same one. */
 export const disabledControl = (folder: string): string => `${controlPath(folder)}.old`;
+
+/** Null: it is missing or damaged. */
+export async function readDisabledControl(folder: string): Promise<ControlData | null> {
+  const bytes = await readFile(disabledControl(folder)).catch(unlessMissing);
+  return bytes && parseControlBytes(bytes);
+}
 
 /** Keeps PostgreSQL from starting in the folder. */
 export async function disable(folder: string, log: Log): Promise<void> {

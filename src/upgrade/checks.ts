@@ -38,6 +38,7 @@ import {
   readNeededModules,
   readReplication,
 } from './inventory.ts';
+import { obstacleToLinking } from './link.ts';
 import { type Conversion, checkBesideServer, createCluster, pluginsToAllow } from './pg-upgrade.ts';
 import { findBinDir, presentBinDir, toolsIn, UPGRADE_TOOLS, usualBinDirs } from './programs.ts';
 import { CARRIES_SLOTS, findUnreadSlots } from './slot-checks.ts';
@@ -66,6 +67,7 @@ async function checkRollback(
   const isUntouched =
     journal?.former.version === version &&
     !journal.converted &&
+    !journal.links &&
     ['waiting', 'keeping'].includes(journal.step);
   const isThere =
     isUntouched && (await exists(disabledControl(versionFolder(journal.dataDir, version))));
@@ -134,6 +136,7 @@ async function checkUpgrade(
       tables: databases.reduce((sum, { tables }) => sum + tables, 0),
     },
     obstacleToKeeping: await obstacleToKeeping(dataDir, bytes, parts.places),
+    obstacleToLinking: await obstacleToLinking(context, inventory.isPrimary, version),
     logicalSlots: [...logicalSlots],
     idlePhysicalSlots: [...idlePhysicalSlots],
     subscriptions: [...subscriptions],

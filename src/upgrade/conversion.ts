@@ -3,6 +3,7 @@
  * data. One transaction in etcd then commits the upgrade; until that, any failure returns to the old version.
  */
 
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncFolder } from '../base/files.ts';
 import { pollUntil } from '../base/wait.ts';
@@ -11,6 +12,7 @@ import { filesIn } from '../postgres/archive/wal-files.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
 import { readLayout } from '../postgres/provision/layout.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
+import { controlPath } from '../postgres/wal/controlbytes.ts';
 import type { ControlData } from '../postgres/wal/controlfile.ts';
 import { deleteFile, renamePath } from '../replacement/logged-files.ts';
 import { moveSlotsAside, restoreSlots } from '../replacement/logical-slots.ts';
@@ -41,6 +43,7 @@ import {
 } from './directories.ts';
 import { type ClusterInventory, readCluster } from './inventory.ts';
 import type { Journal } from './journal.ts';
+import { leaveLinkFiles } from './link-files.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
 import { findBinDir, presentBinDir, UPGRADE_TOOLS, usualBinDirs, type Work } from './programs.ts';
 import { CARRIES_SLOTS } from './slot-checks.ts';
@@ -82,6 +85,7 @@ export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
     target: { version, system: await createCluster(conversion), binDir: newBinDir },
     isSource: true,
     converted: true,
+    links: Boolean(upgrade.links?.length),
     layout: await readLayout(parts),
   } as const;
   return { conversion, journal, collations: await findCollationChanges(conversion) };
@@ -126,9 +130,9 @@ export async function verifyShutdown(
 /** The data directory is moved first, so that neither the daemon nor an operator finds pg_upgrade's server in it. */
 export async function convertData(
   prepared: Conversion,
-  timeline: number,
+  control: ControlData,
   collations: readonly CollationChange[],
-  { keepsSlots }: Upgrade,
+  { keepsSlots, links }: Upgrade,
 ): Promise<void> {
   const { parts, dataDir, version, inventory } = prepared;
   const folder = versionFolder(dataDir, version);
@@ -139,10 +143,12 @@ export async function convertData(
   if (await deleteFile(join(old, 'standby.signal'), parts.log)) await syncFolder(old);
   if (inventory.version >= CARRIES_SLOTS && !keepsSlots)
     await moveSlotsAside(old, slotsFolder(dataDir), parts.log);
-  await continueTimeline(conversion, timeline);
+  const stopped = { folder: old, control, atMs: (await stat(controlPath(old))).mtimeMs };
+  await continueTimeline(conversion, control.timeline);
   await convert(conversion, old);
   await carryOverCollationVersions(conversion, collations);
-  await carryOverHistory(conversion, old, timeline);
+  await carryOverHistory(conversion, old, control.timeline);
+  if (links?.length) await leaveLinkFiles(conversion, stopped);
   await carryOverForks(old, folder);
   await carryOverFiles(old, folder, parts.log);
 }

@@ -16,7 +16,9 @@ export const journalSchema = z.object({
   isSource: z.boolean(),
   /** pg_upgrade made them, and has linked the former data into them. */
   converted: z.boolean().optional(),
-  /** The links of the former data directory. */
+  /** The source has files for the standbys that link, or this standby is one of them. */
+  links: z.boolean().optional(),
+  /** The symbolic links of the former data directory. */
   layout: z.record(z.string(), z.string()),
 });
 

@@ -16,9 +16,11 @@
  * | switched   | -          | A standby still has the former data.       | switch                                      |
  * | Any        | switching  | The directories are being renamed.         | switch                                      |
  * | switched   | waiting    | The former data are aside. No clone yet.   | Source: report-ready. In turn: take-turn    |
+ * | switched   | waiting    | The same, on a standby with `links`.       | In turn: link, and then take-turn           |
  * | switched   | waiting    | The keeper has no room for a clone.        | check-room, from time to time               |
  * | switched   | keeping    | The keeper is cloned beside those data.    | report-ready                                |
  * | switched   | done       | The former data are deleted.               | report-ready. Upgraded primary: analyze     |
+ * | switched   | done       | The source has files that no standby needs | end-links                                   |
  * | finished   | -, waiting | The member was absent, or had no room.     | As in `switched`, but nothing is kept       |
  * | finished   | keeping    | A rollback is no longer possible.          | discard                                     |
  * | finished   | done       | No former data are left on this member.    | Keeper: report-discarded                    |
@@ -40,6 +42,8 @@ export type MemberStep =
   | 'convert'
   | 'switch'
   | 'report-ready'
+  | 'link'
+  | 'end-links'
   | 'take-turn'
   | 'check-room'
   | 'analyze'
@@ -81,7 +85,15 @@ function afterSwitch(facts: MemberFacts, upgrade: Upgrade): MemberStep | null {
   if (runs !== null && system === upgrade.target.system && !upgrade.ready.includes(name))
     return 'report-ready';
   const waitsForFinish = keeper === name && upgrade.keeperWaits === true && phase !== 'finished';
-  if (step === 'waiting' && !waitsForFinish && hasTurn(name, view, upgrade)) return 'take-turn';
+  if (step === 'waiting' && !waitsForFinish && hasTurn(name, view, upgrade)) {
+    // The former data must stay until the linked ones are seen in place, because `link` may still be running.
+    if (!journal?.links || journal.isSource || system === upgrade.target.system) return 'take-turn';
+    return system === null ? 'link' : null;
+  }
+  const areLinked =
+    phase === 'finished' || (upgrade.links ?? []).every((one) => upgrade.ready.includes(one));
+  if (step === 'done' && isCurrent && journal?.isSource && journal.links && areLinked)
+    return 'end-links';
   if (step === 'waiting' && waitsForFinish && facts.isRoomCheckDue) return 'check-room';
   if (step === 'keeping' && phase === 'finished') return 'discard';
   if (step === 'done' && phase === 'finished' && keeper === name) return 'report-discarded';
@@ -116,7 +128,7 @@ export function cloneHold(
   if (journal?.step !== 'waiting' || journal.isSource || journal.id !== upgrade?.id) return null;
   return upgrade.keeper === name && upgrade.keeperWaits === true && upgrade.phase !== 'finished'
     ? `keeping the data of PostgreSQL ${journal.former.version}; this member is cloned after tenurectl upgrade --finish`
-    : `waiting for this member's turn to be cloned on PostgreSQL ${journal.target.version}`;
+    : `waiting for this member's turn to be ${journal.links ? 'linked' : 'cloned'} on PostgreSQL ${journal.target.version}`;
 }
 
 function systemOf({ initialize }: ClusterView): string | undefined {

@@ -47,7 +47,7 @@ export class UpgradeMember {
     const file = await openJournal(journalPath, journalSchema, 'docs/guide/major-upgrade.md');
     // The first decision must not start a clone before etcd has shown whose turn it is.
     if (file.entry?.step === 'waiting' && !file.entry.isSource)
-      context.holdClone('a major upgrade is in progress');
+      context.holdClone('a major upgrade is in progress', file.entry.links);
     return new UpgradeMember(context, file);
   }
 
@@ -59,14 +59,14 @@ export class UpgradeMember {
     const { name, holdClone, journalFile } = this.#context;
     const { upgrade } = cluster.value;
     const journal = journalFile.entry;
-    holdClone(cloneHold(name, journal, upgrade));
+    holdClone(cloneHold(name, journal, upgrade), journal?.links);
     const facts = this.#driver.facts(cluster.value, postgres);
     const step = memberStep({ ...facts, journal, system: systemOf(postgres) });
     const failsConversion = step === 'fail' && journal?.step === 'converting';
     if (step === 'undo' || step === 'switch' || step === 'lead' || failsConversion)
       return this.#exclusively(step, upgrade);
     if (step !== null && upgrade !== undefined && !this.#driver.running.has(step))
-      this.#driver.start(step, () => STEPS[step](this.#context, upgrade));
+      this.#driver.start(step, (signal) => STEPS[step]({ ...this.#context, signal }, upgrade));
     return null;
   }
 
@@ -82,9 +82,10 @@ export class UpgradeMember {
   /** A step that fails is tried again in the next cycle, and no HA decision is made until then. */
   #exclusively(step: keyof typeof EXCLUSIVE_STEPS, upgrade: Upgrade | undefined): ExclusiveWork {
     return async (onProgress) => {
-      // A rollback must not move data into a folder that is being emptied.
-      await this.#driver.running.get('take-turn')?.done;
-      await this.#driver.running.get('discard')?.done;
+      // A rollback must not move data into a folder that is being filled or emptied.
+      this.#driver.running.get('link')?.stop.abort();
+      for (const other of ['link', 'end-links', 'take-turn', 'discard'] as const)
+        await this.#driver.running.get(other)?.done;
       const work = EXCLUSIVE_STEPS[step]({ ...this.#context, onProgress }, upgrade);
       const succeeded = await this.#driver.succeeds(step, work);
       // A failed transaction of `lead` may have taken effect, and only a new daemon takes over the leader key.

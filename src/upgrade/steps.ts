@@ -1,4 +1,5 @@
 /** A major upgrade from top to bottom. member-step.ts has the table of its states, and decides which step is due. */
+import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
 import type { WarnOnce } from '../base/warn-once.ts';
@@ -8,6 +9,7 @@ import { realDataDir } from '../postgres/provision/swap.ts';
 import { sizeOf } from '../postgres/reserve/room.ts';
 import type { JournalFile } from '../replacement/journal.ts';
 import { disabledControl } from '../replacement/logged-files.ts';
+import { expectClone } from '../replacement/member-state.ts';
 import type { Context } from './context.ts';
 import {
   convertData,
@@ -18,6 +20,7 @@ import {
 } from './conversion.ts';
 import { discardAll, obstacleToKeeping, removeScratch, versionFolder } from './directories.ts';
 import type { Journal } from './journal.ts';
+import { askLeader, buildByLinks, installLinked, removeLinkFiles } from './link.ts';
 import type { Work } from './programs.ts';
 import type { Records } from './records.ts';
 import { rebuildIndexes } from './reindex.ts';
@@ -39,6 +42,8 @@ export interface StepContext extends Context, Work {
 export const STEPS = {
   convert: upgradePrimary,
   'report-ready': reportReady,
+  link: linkStandby,
+  'end-links': endLinks,
   'take-turn': takeTurn,
   'check-room': checkRoom,
   analyze,
@@ -80,20 +85,20 @@ async function convertAndCommit(
   upgrade: Upgrade,
 ): Promise<void> {
   const { name, parts, store, journalFile, failures, onProgress } = context;
-  const { timeline } = await verifyShutdown(context, upgrade, conversion.inventory);
+  const control = await verifyShutdown(context, upgrade, conversion.inventory);
   parts.log('info', `running pg_upgrade to PostgreSQL ${upgrade.target.version}`, {
     event: 'upgrade.converting',
   });
   await journalFile.write(journal);
   let mayBeCommitted = false;
   try {
-    await convertData({ ...conversion, onProgress }, timeline, collations, upgrade);
+    await convertData({ ...conversion, onProgress }, control, collations, upgrade);
 
     const { leader, upgrade: now } = await store.read();
     if (leader?.name !== name || leader.leaseId === null) throw new Error(NOT_COMMITTED);
     if (now?.id !== upgrade.id || now.phase !== 'converting') throw new Error(NOT_COMMITTED);
     const switchedAt = parts.clock.wall().toISOString();
-    const record = { ...now, phase: 'switched', timeline, switchedAt } as const;
+    const record = { ...now, phase: 'switched', timeline: control.timeline, switchedAt } as const;
     const key = { ...leader, leaseId: leader.leaseId };
     const { logicalSlots } = context.settings();
     // A transaction that throws may still have taken effect.
@@ -134,7 +139,36 @@ async function reportReady({ name, parts, records }: StepContext, upgrade: Upgra
   await records.update(upgrade, ({ ready }) => ({ ready: [...new Set([...ready, name])] }));
 }
 
-/** 5. In its turn, a member deletes its former data unless it is the keeper. The HA loop then clones a standby. */
+/** 5. In its turn, a standby may build its data directory from hard links. Any doubt means a clone. */
+async function linkStandby(context: StepContext, upgrade: Upgrade): Promise<void> {
+  const { name, parts, records, journalFile, signal } = context;
+  const journal = journalFile.entry;
+  // The observation may be older than the last attempt's rename.
+  if (journal === null || (await exists(join(journal.dataDir, 'PG_VERSION')))) return;
+  await removeLinkFiles(parts, journal);
+  const ask = await askLeader(context);
+  const why = await buildByLinks(context, journal, ask).then(() => null, messageOf);
+  signal.throwIfAborted();
+  if (why === null) return await installLinked(parts, journal);
+  parts.log('warning', `this member is cloned instead of upgraded by hard links: ${why}`);
+  await removeLinkFiles(parts, journal);
+  if (Object.keys(journal.layout).length > 0) await expectClone(parts, journal.layout);
+  await records.update(upgrade, ({ links, notLinked }) => ({
+    links: links?.filter((one) => one !== name),
+    notLinked: { ...notLinked, [name]: why },
+  }));
+  await journalFile.write({ ...journal, links: false });
+}
+
+/** The source deletes its files for the standbys that link. */
+async function endLinks({ parts, journalFile }: StepContext): Promise<void> {
+  const journal = journalFile.entry;
+  if (journal === null) return;
+  await removeLinkFiles(parts, journal);
+  await journalFile.write({ ...journal, links: false });
+}
+
+/** Then a member deletes its former data unless it is the keeper. The HA loop clones a standby that has not linked. */
 export async function takeTurn(context: StepContext, upgrade: Upgrade): Promise<void> {
   const { name, parts, records, journalFile } = context;
   const journal = journalFile.entry;

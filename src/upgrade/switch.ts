@@ -17,18 +17,22 @@ import { saveFilesForClone } from './carry-over.ts';
 import type { Context } from './context.ts';
 import { moveAside, moveIntoPlace, takeOverWalDirectory, versionFolder } from './directories.ts';
 import type { Journal } from './journal.ts';
+import { finishReplay, removeLinkFiles } from './link.ts';
 import { findBinDir, presentBinDir, usualBinDirs, type Work } from './programs.ts';
 
 const POLL_MS = 200;
 
 /** Stops PostgreSQL and releases the leader key. @returns the journal with which the switch begins */
 export async function stopForSwitch(
-  context: Context,
+  context: Context & Work,
   upgrade: Upgrade,
   before: Journal | null,
 ): Promise<Journal> {
   const { name, parts, postgres, store } = context;
   const { id, former, target, rollback } = upgrade;
+  const links = upgrade.phase === 'switched' && upgrade.links?.includes(name) === true;
+  if (before?.links) await removeLinkFiles(parts, before);
+  if (links) await finishReplay(context);
   await context.endJob();
   const timeoutMs = timeoutsOf(parts).stallMs;
   const becomeStandby = await exists(join(parts.places.dataDir, 'PG_VERSION'));
@@ -57,6 +61,7 @@ export async function stopForSwitch(
     former: { ...former, binDir: presentBinDir(parts, former.version) },
     target: { ...target, binDir },
     isSource,
+    links,
     layout: { ...(await parts.markers.read())?.layout, ...(await readLayout(parts)) },
   };
 }

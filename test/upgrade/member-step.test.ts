@@ -63,6 +63,8 @@ function stepOf(
 describe("a member's step in an upgrade", () => {
   const converting = journal('converting', { isSource: true });
   const waiting = journal('waiting');
+  const linking = journal('waiting', { links: true });
+  const offering = journal('done', { links: true, isSource: true });
 
   it.each<[string, string, Scene, string | null]>([
     ['the leader converts', 'p', { upgrade: { phase: 'requested' }, initialize: '15' }, 'convert'],
@@ -104,6 +106,32 @@ describe("a member's step in an upgrade", () => {
       'switch',
     ],
     ['a standby with the old data switches', 's', { system: '15' }, 'switch'],
+    ['a standby links in its turn', 's', { journal: linking, upgrade: { ready: ['p'] } }, 'link'],
+    ['but not before the primary has served', 's', { journal: linking }, null],
+    [
+      'it keeps its old data while its disk does not answer',
+      's',
+      { journal: linking, upgrade: { ready: ['p'] }, system: undefined },
+      null,
+    ],
+    [
+      'and deletes its old data once the new ones are in place',
+      's',
+      { journal: linking, upgrade: { ready: ['p'] }, system: '17' },
+      'take-turn',
+    ],
+    [
+      'the source keeps its files for a standby that has yet to link',
+      'p',
+      { journal: offering, upgrade: { links: ['s'], ready: ['p'] }, system: '17' },
+      null,
+    ],
+    [
+      'and deletes them afterwards',
+      'p',
+      { journal: offering, upgrade: { links: ['s'], ready: ['p', 's'] }, system: '17' },
+      'end-links',
+    ],
     ['unreadable data are left alone', 's', { system: undefined }, null],
     ["another cluster's data are left alone", 's', { system: '99' }, null],
     ['a member that the record does not name is left alone', 'x', { system: '15' }, null],

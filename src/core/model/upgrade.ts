@@ -46,8 +46,12 @@ export interface UpgradeRecord {
   readonly keeper: string | null;
   /** The keeper cannot be cloned beside those data. */
   readonly keeperWaits?: boolean | undefined;
-  /** The other members, in the order in which they are cloned. */
+  /** The other members, in the order in which they get the target's data. */
   readonly standbys: readonly string[];
+  /** Those that link their own files instead of being cloned. An earlier release drops this field and the next. */
+  readonly links?: readonly string[] | undefined;
+  /** Why a member has left `links`. */
+  readonly notLinked?: Readonly<Record<string, string>> | undefined;
   /** The members that have run on the target. */
   readonly ready: readonly string[];
   /** The timeline at the upgrade. */

@@ -21,6 +21,8 @@ export function parseUpgrade(value: unknown): UpgradeRecord | null {
     keeper: z.string().nullable(),
     keeperWaits: z.boolean().optional(),
     standbys: z.array(z.string()),
+    links: z.array(z.string()).optional(),
+    notLinked: z.record(z.string(), z.string()).optional(),
     ready: z.array(z.string()),
     timeline: z.int().optional(),
     switchedAt: z.string().optional(),

@@ -142,7 +142,11 @@ function clones(facts: Facts, upgrade: Upgrade): UpgradeStep | null {
     // A member that is absent changes its version when it returns.
     if (isWaiting(upgrade, name) || liveMember(facts, name) === null) continue;
     if (whyNotOn(facts, name, upgrade.target.version) === null) continue;
-    return waitForClone(facts, name);
+    if (!upgrade.links?.includes(name)) return waitForClone(facts, name);
+    // A daemon gives up by itself when its linking stalls.
+    const { error, live } = liveMember(facts, name) ?? {};
+    const advance = error === null && live?.state === 'stopped' ? facts.view.revision : undefined;
+    return waitForJob(facts, name, `Upgrading ${name} by hard links`, advance);
   }
   return null;
 }
@@ -167,7 +171,10 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
     .filter((name) => whyNotOn(facts, name, target.version) === null);
   const sentences = [
     `PostgreSQL ${target.version} runs on ${running.toSorted().join(', ')}.`,
-    ...absent.map((name) => `${name} is absent, and is cloned when it returns.`),
+    ...Object.entries(upgrade.notLinked ?? {}).map(
+      ([name, why]) => `${name} could not use hard links: ${why}.`,
+    ),
+    ...absent.map((name) => `${name} is absent, and changes its version when it returns.`),
     ...waiting.map((name) => `${name} is cloned after --finish.`),
     ...(rollback || statistics === STATISTICS_REBUILT
       ? []

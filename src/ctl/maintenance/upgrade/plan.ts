@@ -23,6 +23,8 @@ import type { Checks, Facts } from './facts.ts';
 /** For the estimate of a clone's duration: a gigabit network, or an ordinary disk. */
 const CLONE_MB_PER_SECOND = 100;
 const CLONE_START_SECONDS = 5;
+/** A standby that links copies the catalogs of each database. */
+const LINK_SECONDS_PER_DATABASE = 0.5;
 /** For the estimate of pg_upgrade's duration, on two slow processors (docs/design/performance.md). */
 const SECONDS_PER = { database: 0.6, table: 0.006 };
 /** The default of `pooler_pause_timeout`, after which clients get errors. */
@@ -105,23 +107,27 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   const primary = serverOf(leader?.name);
   const others = members.filter((member) => member !== leader);
   const rank = ({ name, tags }: Facts['members'][number]): number =>
-    (tags.nofailover ? 4 : 0) +
-    (tags.replicatefrom || tags.nostream ? 2 : 0) +
-    (serverOf(name)?.obstacleToKeeping ? 1 : 0);
+    (tags.nofailover ? 8 : 0) +
+    (tags.replicatefrom || tags.nostream ? 4 : 0) +
+    (serverOf(name)?.obstacleToKeeping ? 2 : 0) +
+    // An earlier release is cloned in any case.
+    (serverOf(name)?.obstacleToLinking === undefined ? 0 : 1);
   const keeper = others.toSorted((a, b) => rank(a) - rank(b))[0]?.name ?? null;
   const obstacle = serverOf(keeper ?? '')?.obstacleToKeeping ?? null;
-  const standbys = [
-    ...others.map(({ name }) => name).filter((name) => name !== keeper),
-    ...(keeper === null ? [] : [keeper]),
-  ];
-  const cloned = obstacle === null ? standbys : standbys.slice(0, -1);
+  const whyCloned = (name: string): string | null =>
+    obstacleToLinking(primary, 'the primary') ?? obstacleToLinking(serverOf(name), 'it');
+  const rest = others.map(({ name }) => name).filter((name) => name !== keeper);
+  const links = rest.filter((name) => whyCloned(name) === null);
+  const unlinked = rest.filter((name) => !links.includes(name));
+  const standbys = [...links, ...unlinked, ...(keeper === null ? [] : [keeper])];
+  const cloned = standbys.slice(links.length, obstacle === null ? undefined : -1);
   const reports = [...checks.values()].flatMap(({ server }) => server ?? []);
   const replication = planReplication(reports, primary, request);
   const problems = [
     ...clusterProblems(facts),
     ...memberProblems(checks),
     ...replication.problems,
-    ...(isStrict(facts) && obstacle !== null && cloned.length === 0
+    ...(isStrict(facts) && obstacle !== null && rest.length === 0
       ? [
           `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the old data, because ${obstacle}`,
         ]
@@ -146,6 +152,7 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     keeper,
     keeperWaits: obstacle !== null,
     standbys,
+    ...(links.length > 0 && { links }),
     ready: [],
   } as const;
   const lines = [
@@ -154,10 +161,16 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     ...collationLines(primary),
     ...outdatedLines(primary, request.version),
     ...consequences(facts, record, primary, cloned, obstacle),
+    ...unlinked.map((name) => `${name} cannot use hard links, because ${whyCloned(name)}.`),
     ...[...replication.notes, ...remarks(facts, primary, reports)].map((text) => `Note: ${text}.`),
   ];
   return { record, lines, problems: [] };
 }
+
+const obstacleToLinking = (server: Server | null, who: string): string | null =>
+  server?.obstacleToLinking === undefined
+    ? `${who} runs an older Tenure`
+    : server.obstacleToLinking;
 
 const lostSlot = (name: string): string =>
   `the logical slot ${name} cannot be kept, so you have to create it again and resynchronize its consumer`;
@@ -230,7 +243,7 @@ function* carriedNotes(
 }
 
 function steps(
-  { source, former, target }: UpgradeRecord,
+  { source, former, target, links }: UpgradeRecord,
   primary: Server,
   cloned: readonly string[],
 ): string[] {
@@ -239,6 +252,11 @@ function steps(
     : 'Clients are disconnected meanwhile.';
   const list = [
     `Stop ${source}, run pg_upgrade --link, and start it on PostgreSQL ${target.version}. ${clients}`,
+    ...(links === undefined
+      ? []
+      : [
+          `Upgrade ${links.join(', then ')} by hard links. A standby that has not replayed all WAL of ${source} is cloned instead.`,
+        ]),
     ...(cloned.length > 0
       ? [
           `Clone ${cloned.join(', then ')} (${megabytes(primary)} MB). A standby serves no reads until it is cloned.`,
@@ -304,7 +322,7 @@ export function* outageLines({
 
 function* consequences(
   facts: Facts,
-  { keeper, former }: UpgradeRecord,
+  { keeper, former, links }: UpgradeRecord,
   primary: Server,
   cloned: readonly string[],
   obstacle: string | null,
@@ -314,8 +332,11 @@ function* consequences(
     return;
   }
   const seconds = CLONE_START_SECONDS + Math.ceil(megabytes(primary) / CLONE_MB_PER_SECOND);
-  const duration =
-    cloned.length > 0
+  const linking =
+    CLONE_START_SECONDS + (primary.schema?.databases ?? 0) * LINK_SECONDS_PER_DATABASE;
+  const duration = links
+    ? `until ${links[0]} is linked: about ${estimate(linking)}`
+    : cloned.length > 0
       ? `until ${cloned[0]} is cloned: about ${estimate(seconds)} at ${CLONE_MB_PER_SECOND} MB/s`
       : 'until --finish';
   yield `The cluster will have one copy of new commits ${duration}.`;

@@ -63,6 +63,25 @@ describe('the plan of an upgrade', () => {
     expect(writes(scene)).toEqual([]);
   });
 
+  it('says which standby links, and lets one of an earlier release keep the old data', async () => {
+    const links = { server: { ...SERVER, obstacleToLinking: null } };
+    const planWith = async (checks: Record<string, object>): Promise<string> => {
+      const scene = await sceneWith(checks);
+      expect(await upgrade(scene, '--to', '17', '--dry-run')).toBe('ok');
+      return scene.person.output;
+    };
+    expect(await planWith({ n1: links, n2: links })).toMatch(
+      /Upgrade n2 by hard links.*Clone n3 \(.*until n2 is linked: about 5 s.*n3 keeps/s,
+    );
+    expect(await planWith({ n2: links, n3: links })).toMatch(
+      /Clone n3, then n2.*n3 cannot use hard links, because the primary runs an older Tenure/s,
+    );
+    const delayed = { server: { ...SERVER, obstacleToLinking: 'it delays its replay' } };
+    expect(await planWith({ n1: links, n2: links, n3: delayed })).toMatch(
+      /Clone n3, then n2.*n3 cannot use hard links, because it delays its replay/s,
+    );
+  });
+
   it('points to the logical method beside Patroni or an older Tenure', async () => {
     const scene = await sceneWith({ n2: 501 });
     expect(await upgrade(scene, '--to', '17')).toMatch(

@@ -113,7 +113,9 @@ describe(
       const elsewhere = otherThan(primary);
       await (await Ctl.start(lab, elsewhere, UPGRADE)).killAt(/Starting/);
       await primary.start();
-      await (await Ctl.start(lab, elsewhere, UPGRADE)).killAt(/Cloning|Rebuilding|Success/);
+      await (await Ctl.start(lab, elsewhere, UPGRADE)).killAt(
+        /hard links|Cloning|Rebuilding|Success/,
+      );
       expect(await succeeds(lab, primary, ...UPGRADE)).toContain(
         `PostgreSQL ${NEW} runs on n1, n2, n3`,
       );

@@ -98,7 +98,7 @@ describe(
       );
       await primary.query('DROP TABLE odd');
       const dryRun = await succeeds(lab, primary, ...UPGRADE, '--dry-run');
-      expect(dryRun).toMatch(/one copy of new commits until n\d is cloned: about \d+ s/);
+      expect(dryRun).toMatch(/one copy of new commits until n\d is linked: about \d+ s/);
       expect(await upgradeOf(primary)).toEqual({});
       expect(existsSync(`${primary.dataDir}.upgrade`)).toBe(false);
     });
@@ -131,9 +131,12 @@ describe(
       const { json: config } = await primary.rest('/config');
       const files = cluster.nodes.map(({ configFile }) => readFileSync(configFile, 'utf8'));
       load = await Load.start(lab, cluster);
-      expect(await succeeds(lab, primary, ...UPGRADE)).toContain(
-        `Success: PostgreSQL ${NEW} runs on n1, n2, n3.`,
-      );
+      const output = await succeeds(lab, primary, ...UPGRADE);
+      expect(output).toContain(`Success: PostgreSQL ${NEW} runs on n1, n2, n3.`);
+      expect(
+        cluster.nodes.filter((node) => /linked \d+ files/.test(saidBy(node))),
+        output,
+      ).toHaveLength(1);
       await primary.query('ALTER EXTENSION amcheck UPDATE');
       expect(await load.finish()).toEqual([]);
       expect(await versions()).toEqual([NEW, NEW, NEW]);
