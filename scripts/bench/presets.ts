@@ -3,7 +3,7 @@ import type { Preset } from './options.ts';
 
 const maintenance = (rows: string, mb: string): Preset => ({
   load: () => import('./maintenance/target.ts'),
-  takes: ['mb', 'rounds', 'logs'],
+  takes: ['rows', 'mb', 'rounds', 'logs'],
   defaults: { rows, mb, rounds: '1' },
 });
 
@@ -58,7 +58,7 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
     defaults: { mb: '100', rounds: '1' },
     oneSize: true,
   },
-  upgrade: maintenance('upgrade', '100,1000'),
+  upgrade: maintenance('upgrade,second-copy', '100,1000'),
   restore: maintenance('restore', '100,1000'),
   reinit: maintenance('reinit', '1000'),
 };

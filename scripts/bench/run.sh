@@ -27,7 +27,10 @@ case $1 in
     sh scripts/env/system-packages.sh $packages iproute2 iptables >&2
     exec sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node $main "$@"
     ;;
-  upgrade) export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}" ;;
+  upgrade)
+    export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
+    export TENURE_LAB_PATH="${TENURE_LAB_NEWER_PGBACKREST_DIR:-$(sh scripts/env/newer-pgbackrest.sh)}"
+    ;;
   checks)
     baseline=$(mktemp -d)
     trap 'rm -rf "$baseline"' EXIT
