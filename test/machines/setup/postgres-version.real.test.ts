@@ -13,13 +13,18 @@ describe(
   needs(NEW > OLD, 'a newer PostgreSQL in TENURE_LAB_NEWER_BIN_DIR', { timeout: 400_000 }),
   () => {
     let lab: Lab;
-    let [db1, db2, db3] = [] as unknown as [TestMachine, TestMachine, TestMachine];
+    let [db1, db2, db3, db4] = [] as unknown as [
+      TestMachine,
+      TestMachine,
+      TestMachine,
+      TestMachine,
+    ];
 
     beforeAll(() => {
       vi.stubEnv('PATH', `${NEW_BIN_DIR}:${process.env.PATH}`);
       lab = Lab.open();
       const machine = siteIn(lab);
-      [db1, db2, db3] = [machine('db1'), machine('db2'), machine('db3')];
+      [db1, db2, db3, db4] = [machine('db1'), machine('db2'), machine('db3'), machine('db4')];
     });
     afterAll(async () => {
       vi.unstubAllEnvs();
@@ -33,7 +38,7 @@ describe(
     });
 
     it('init takes the version of its option, and join follows', async () => {
-      await found([db1, db2], '--postgres-version', String(OLD));
+      await found([db1, db2, db3], '--postgres-version', String(OLD));
       expect([await db1.values(MAJOR), await db2.values(MAJOR)]).toEqual([[OLD], [OLD]]);
       const again = await db1.run(...INIT, ...db1.identity, '--postgres-version', String(NEW));
       expect(again.text).toContain('was set up with another --postgres-version');
@@ -56,9 +61,11 @@ describe(
       },
     );
 
-    it('the upgraded cluster has its rows and its defaults, and switches over', async () => {
+    it('the upgraded cluster has its rows and its defaults, and switches over to the standby that has linked', async () => {
       await db1.values('CREATE TABLE t AS SELECT 7 AS n');
-      succeeded(await db1.ctl(...UPGRADE));
+      const output = succeeded(await db1.ctl(...UPGRADE));
+      expect(output).toContain('Upgrade db3 by hard links');
+      expect(output).not.toContain('could not use hard links');
       succeeded(await db1.ctl('upgrade', '--finish', '--force'));
       const unsettled = `SELECT name FROM pg_settings
       WHERE pending_restart OR name = 'max_locks_per_transaction' AND setting <> boot_val`;
@@ -66,17 +73,17 @@ describe(
       await waitFor(
         'a switchover',
         120_000,
-        async () => succeeded(await db1.ctl('switchover', '--candidate', 'db2', '--force')),
+        async () => succeeded(await db1.ctl('switchover', '--candidate', 'db3', '--force')),
         1000,
       );
       expect(
         await db1.values(`${MAJOR} AS major, n, host(inet_server_addr()) FROM t`, PORTS.primary),
-      ).toEqual([NEW, 7, db2.address]);
+      ).toEqual([NEW, 7, db3.address]);
     });
 
     it('a machine that joins after the upgrade gets the new version', async () => {
-      await db3.join(db2, await db2.newToken());
-      expect(await db3.values(`${MAJOR} AS major, n FROM t`)).toEqual([NEW, 7]);
+      await db4.join(db2, await db2.newToken());
+      expect(await db4.values(`${MAJOR} AS major, n FROM t`)).toEqual([NEW, 7]);
     });
   },
 );
