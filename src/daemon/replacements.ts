@@ -123,6 +123,9 @@ function restoreContext(options: Options, closed: AbortSignal): RestoreContext {
     requireBasebackup: (required) => {
       postgres.requiresBasebackup = required;
     },
+    beforeClone: (reuse) => {
+      postgres.reuseData = reuse;
+    },
   };
 }
 

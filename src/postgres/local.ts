@@ -45,7 +45,7 @@ import { Suspension } from './process/suspension.ts';
 import { killLeftoverTools, killOrphanedProcesses } from './process/wait-for-exit.ts';
 import { configuredWalDir } from './provision/basebackup.ts';
 import { BootstrapRefused, bootstrapServer, isReplacedCluster } from './provision/bootstrap.ts';
-import { cloneServer } from './provision/clone.ts';
+import { cloneServer, type ReuseData } from './provision/clone.ts';
 import { Markers, type WorkMarker } from './provision/markers.ts';
 import type { ReplicaPlanner } from './provision/repository.ts';
 import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
@@ -80,6 +80,8 @@ export class LocalPostgres implements Postgres {
   readonly statistics: StatisticsReader;
   /** Clones skip the other replica methods, whose backups may be of an abandoned history. */
   requiresBasebackup = false;
+  /** A restore in place supplies it. */
+  reuseData: ReuseData | undefined;
   /** The daemon supplies it, because it needs the repository and the other members. */
   planReplica: ReplicaPlanner = () => Promise.reject(new PostgresError('backups are not set up'));
   readonly #parts: Parts;
@@ -379,6 +381,7 @@ export class LocalPostgres implements Postgres {
         basebackup: basebackup || this.requiresBasebackup,
         oldData,
         planReplica: this.planReplica,
+        reuseData: this.reuseData,
       });
     });
   }

@@ -29,6 +29,8 @@ export const restoreCheckSchema = () =>
     /** Why this member cannot provide the requested data. */
     obstacle: z.string().optional(),
     backup: z.object({ label: z.string(), bytes: z.number() }).optional(),
+    /** With `copy`: why this standby cannot be rewound to the copy. Null: it can. */
+    whyCloned: z.string().nullable().optional(),
     /** Absent: PostgreSQL does not answer. */
     server: z
       .object({

@@ -11,6 +11,7 @@ import { flushArchive } from './flush-archive.ts';
 import { asideOf, blocksClone, dataLinks, type Folders } from './folders.ts';
 import { abandonedName, isAbandonedName, RESTORED } from './member-step.ts';
 import type { Work } from './record.ts';
+import { obstacleToRewind } from './rewind-plan.ts';
 
 type Server = NonNullable<RestoreCheck['server']>;
 
@@ -58,7 +59,8 @@ export async function checkMember(work: Work, request: RestoreCheckRequest): Pro
     obstacle: messageOf(error),
   }));
   const server = inventory && (await describeServer(work, inventory));
-  return { problems, warnings, ...source, ...(server && { server }) };
+  const whyCloned = request.copy ? await obstacleToRewind(work).catch(messageOf) : undefined;
+  return { problems, warnings, ...source, whyCloned, ...(server && { server }) };
 }
 
 async function checkSource(

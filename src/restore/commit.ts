@@ -39,13 +39,28 @@ async function requireSource({ context }: Work, request: RestoreRequest): Promis
 async function commit(
   { context: { store, parts, settings } }: Work,
   view: ClusterView,
-  { id, system, point, source, warnings, timeline = 0, keepers: planned = [] }: RestoreRequest,
+  request: RestoreRequest,
   present: readonly string[],
 ): Promise<boolean> {
-  const keepers = [...new Set([...present, ...planned])];
+  const { id, system, point, source, warnings, fork, timeline = 0 } = request;
+  const keepers = [...new Set([...present, ...(request.keepers ?? [])])];
+  // A standby of the plan may have become the leader since.
+  const rewinds = request.rewinds?.filter((name) => !keepers.includes(name));
   const folder = point === null ? abandonedName(view.restore?.last?.timeline ?? 0) : RESTORED;
   const at = parts.clock.wall().toISOString();
-  const change = { id, system, point, source, warnings, timeline, folder, at, keepers };
+  const change = {
+    id,
+    system,
+    point,
+    source,
+    warnings,
+    timeline,
+    folder,
+    at,
+    keepers,
+    fork,
+    rewinds,
+  };
   const last = { ...change, waiting: [], served: false, finished: false };
   if (!(await store.restore.commit(last, view, settings().logicalSlots))) return false;
   parts.log('info', `switched the cluster to the data of ${source}, on timeline ${timeline}`, {

@@ -1,5 +1,6 @@
 /** What a member's part in a restore in place needs from the daemon. */
 import type { Config } from '../config/config.ts';
+import type { ReuseData } from '../postgres/provision/clone.ts';
 import type { MemberContext } from '../replacement/context.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 
@@ -16,4 +17,5 @@ export interface Context extends MemberContext {
   /** Copies the stopped server's unarchived WAL to the spool. */
   readonly saveUnarchivedWal: () => Promise<void>;
   readonly requireBasebackup: (required: boolean) => void;
+  readonly beforeClone: (reuse: ReuseData) => void;
 }

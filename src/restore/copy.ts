@@ -16,7 +16,7 @@ import { shellLine } from '../config/backup.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import type { RestorePoint, RestoreRequest } from '../core/model/restore.ts';
 import { databaseOf } from '../postgres/parts.ts';
-import { writeStubs } from '../postgres/wal/history.ts';
+import { readHistory, writeStubs } from '../postgres/wal/history.ts';
 import { deleteFile, deleteTree, enable } from '../replacement/logged-files.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
 import { type CopyPlan, planCopy, ROOM_REMEDY, withRepository } from './copy-plan.ts';
@@ -24,6 +24,7 @@ import { controlOf, KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
 import { asideOf } from './folders.ts';
 import { RESTORED } from './member-step.ts';
 import { giveUp, recordedWarnings, updateRequest, type Work } from './record.ts';
+import { tablespacesIn } from './rewind-plan.ts';
 import { chooseTimeline, skipTimelines } from './timelines.ts';
 
 const PROGRESS_MS = 2000;
@@ -130,7 +131,7 @@ async function recover(
   task: Task,
   dataDir: string,
   { recovery, archivedTimeline }: CopyPlan,
-): Promise<Contents & Pick<RestoreRequest, 'timeline'>> {
+): Promise<Contents & Pick<RestoreRequest, 'timeline' | 'fork'>> {
   const { parts, store } = work.context;
   const view = await store.read();
   const timeline = chooseTimeline(view, archivedTimeline);
@@ -162,7 +163,17 @@ async function recover(
   await editHistory(dataDir, timeline, withTrueParent);
   // A backup has no history files, and standbys ask for those of earlier timelines.
   await writeStubs({ dataDir, wal: join(dataDir, 'pg_wal') }, timeline, 1, timeline + 1);
-  return { timeline, ...contents };
+  const parent = (await readHistory(join(dataDir, 'pg_wal'), timeline)).entries.at(-1);
+  const fork = parent && {
+    timeline: parent.timeline,
+    lsn: parent.switchLsn,
+    databaseBytes: recovery.backup.databaseBytes,
+    dataChecksums: (await controlOf(work, dataDir)).dataChecksums,
+    tablespaces: await tablespacesIn(dataDir),
+    // So far, the only warnings are about those.
+    hasPrepared: Boolean(contents.warnings?.length),
+  };
+  return { timeline, fork, ...contents };
 }
 
 /** @throws Error the copy is no longer what was restored */

@@ -15,6 +15,8 @@ export const journalSchema = z.object({
   layout: z.record(z.string(), z.string()),
   /** The name of the folder for the former data. */
   aside: z.string(),
+  /** The clone first tries to rewind that folder. Once this has begun, the folder holds no usable history. */
+  rewind: z.enum(['due', 'begun']).optional(),
   /** On the source: the folder with the new data, their timeline, and the time of the switch. */
   incoming: z.object({ name: z.string(), timeline: z.int(), at: z.string() }).optional(),
 });

@@ -24,6 +24,8 @@ export interface MemberFacts extends CommonFacts {
   readonly data: { readonly system: string; readonly timeline: number } | null;
   readonly holdsLeaderKey: boolean;
   readonly folders: readonly string[];
+  /** The folder that the clone is to rewind. */
+  readonly rewinding?: string | undefined;
 }
 
 export type MemberStep =
@@ -143,6 +145,7 @@ export function unneededFolders(facts: MemberFacts): string[] {
   return folders.filter((folder) =>
     folder === RESTORED
       ? pendingRequest(view.restore)?.source !== name
-      : Number(ABANDONED.exec(folder)?.[1]) <= upTo && folder !== keptFolder(facts),
+      : Number(ABANDONED.exec(folder)?.[1]) <= upTo &&
+        ![keptFolder(facts), facts.rewinding].includes(folder),
   );
 }

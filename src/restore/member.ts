@@ -23,6 +23,7 @@ import {
 } from './member-step.ts';
 import type { Work } from './record.ts';
 import { replaceData, stopForReplacement } from './replace-data.ts';
+import { rewindAbandoned } from './rewind.ts';
 import { STEPS } from './steps.ts';
 
 export class RestoreMember {
@@ -56,6 +57,9 @@ export class RestoreMember {
     const member = new RestoreMember({ context, signal: context.closed, folders, journalFile });
     member.#names = await folders.names();
     member.#restrictClone(undefined);
+    context.beforeClone((progress, signal) =>
+      rewindAbandoned({ ...member.#daemon, signal }, progress),
+    );
     return member;
   }
 
@@ -70,7 +74,8 @@ export class RestoreMember {
       if (running !== step || this.#requestId !== request?.id) stop.abort();
     // No HA decision is made until this has succeeded.
     if (step === 'replace-data')
-      return () => this.#driver.succeeds(step, this.#replaceData(facts), closed);
+      return (onProgress) =>
+        this.#driver.succeeds(step, this.#replaceData(facts, onProgress), closed);
     if (step === null || this.#driver.running.size > 0 || closed.aborted) return null;
     const isPlain = facts.runs === 'primary' && this.#switchesAtOnce !== request?.id;
     if (step === 'switch' && request !== undefined && !isPlain)
@@ -92,9 +97,11 @@ export class RestoreMember {
   }
 
   #facts(view: ClusterView, postgres: PostgresFacts): MemberFacts {
+    const { entry } = this.#daemon.journalFile;
     return {
       ...this.#driver.facts(view, postgres),
-      step: this.#daemon.journalFile.entry?.step ?? null,
+      step: entry?.step ?? null,
+      rewinding: entry?.rewind && entry.aside,
       data: dataOf(postgres),
       holdsLeaderKey: this.#context.holdsLeaderKey(),
       folders: this.#names,
@@ -113,7 +120,7 @@ export class RestoreMember {
   }
 
   /** After a success the daemon starts again, so that it remembers nothing of the former data. */
-  async #replaceData(facts: MemberFacts): Promise<void> {
+  async #replaceData(facts: MemberFacts, onProgress: () => void): Promise<void> {
     const { folders, journalFile } = this.#daemon;
     const { name, store, awaitPoolers } = this.#context;
     const [last, { leader }] = [lastSwitch(facts.view), facts.view];
@@ -122,7 +129,7 @@ export class RestoreMember {
     try {
       if (last !== undefined && facts.step !== 'leaving' && facts.step !== 'installing') {
         const incoming = incomingFolder({ ...facts, folders: await folders.names() });
-        await journalFile.write(await stopForReplacement(this.#daemon, last, incoming));
+        await journalFile.write(await stopForReplacement(this.#daemon, last, incoming, onProgress));
       }
       if (journalFile.entry !== null) await replaceData(this.#daemon, journalFile.entry);
     } catch (error) {

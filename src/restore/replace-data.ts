@@ -28,16 +28,20 @@ import type { Work } from './record.ts';
 /** Stops PostgreSQL, and saves what the member needs of its data directory. @returns the first journal */
 export async function stopForReplacement(
   work: Work,
-  { timeline, at }: RestoreSwitch,
+  { timeline, at, rewinds }: RestoreSwitch,
   incoming: string | undefined,
+  onProgress: () => void,
 ): Promise<Journal> {
   const { folders } = work;
-  const { parts, postgres, endJob, observe, saveUnarchivedWal } = work.context;
+  const { name, parts, postgres, endJob, observe, saveUnarchivedWal } = work.context;
   const { dataDir } = folders;
   await endJob();
-  // The former primary has already shut down. A standby's restartpoint would take longer with more data.
   const becomeStandby = await exists(join(dataDir, 'PG_VERSION'));
-  await postgres.stop('immediate', { becomeStandby, timeoutMs: timeoutsOf(parts).stallMs });
+  const how = { becomeStandby, timeoutMs: timeoutsOf(parts).stallMs, onProgress };
+  const isRewound = rewinds?.includes(name);
+  // The former primary has already shut down. Only a rewind is worth the time of a standby's restartpoint.
+  if (isRewound) await postgres.stop('fast', how).catch(() => postgres.stop('immediate', how));
+  else await postgres.stop('immediate', how);
   await observe();
   // An absent member was not checked, and a journal would tie it to this directory.
   const [problem] = await moveProblems(folders);
@@ -56,12 +60,16 @@ export async function stopForReplacement(
     dataDir,
     layout: { ...marker?.layout, ...(await readLayout(parts)) },
     aside,
+    ...(isRewound && marker === null && { rewind: 'due' }),
     ...(incoming !== undefined && { incoming: { name: incoming, timeline, at } }),
   };
 }
 
 /** An unfinished clone has files in tablespaces to which it has no link yet. */
-async function dropClone({ context: { parts } }: Work, { elsewhere }: WorkMarker): Promise<void> {
+export async function dropClone(
+  { context: { parts } }: Work,
+  { elsewhere }: WorkMarker,
+): Promise<void> {
   if (elsewhere === undefined) return;
   const paths = [parts.places.dataDir, ...elsewhere];
   parts.log('info', `deleting the unfinished clone in ${paths.join(', ')}`);

@@ -28,7 +28,7 @@ it('stops a returning member whose data directory cannot be renamed, and names t
   const context = { parts, postgres: { stop }, endJob: vi.fn(), observe: vi.fn() };
   const folders = new Folders('/absent/data', () => undefined);
   await expect(
-    stopForReplacement({ context, folders } as unknown as Work, SWITCHED, undefined),
+    stopForReplacement({ context, folders } as unknown as Work, SWITCHED, undefined, vi.fn()),
   ).rejects.toThrow(/cannot write to .absent.*"If the data directory cannot be renamed"/);
   expect(stop).toHaveBeenCalled();
 });

@@ -68,6 +68,12 @@ describe('the commit of a restore in place', () => {
     expect(store.failovers.value).toBe('[]');
   });
 
+  it('rewinds no keeper', async () => {
+    const { store, work } = await prepared();
+    await commitStopped(work, { ...request, keepers: ['n3'], rewinds: ['n1', 'n4'] });
+    expect((await store.read()).restore?.last?.rewinds).toEqual(['n4']);
+  });
+
   it('lets the keepers of the plan keep their data after a change of the leader', async () => {
     const { store, work } = await prepared();
     await commitStopped(work, { ...request, keepers: ['n3'] });

@@ -138,6 +138,11 @@ describe("a member's step in a restore in place", () => {
   it.each<[string, Scene, string[]]>([
     ['all but the kept data', { last: {} }, ['before-timeline-3']],
     ['these too after the finish', { last: { finished: true } }, ['before-timeline-3', KEPT]],
+    [
+      'not what is being rewound',
+      { last: { finished: true }, rewinding: KEPT },
+      ['before-timeline-3'],
+    ],
     ['nothing without a primary', { last: { finished: true }, leader: null }, []],
     ['nothing without a record', {}, []],
   ])('the keeper deletes %s', (_title, scene, deleted) => {

@@ -24,6 +24,17 @@ export interface RestorePoint {
   readonly text: string;
 }
 
+/** Where the restored data leave the former history, and what else decides whether a standby can be rewound to them. */
+export interface Fork {
+  readonly timeline: number;
+  readonly lsn: number;
+  readonly databaseBytes: number;
+  readonly dataChecksums: boolean;
+  /** Their oids, sorted. */
+  readonly tablespaces: readonly string[];
+  readonly hasPrepared: boolean;
+}
+
 interface Change {
   readonly id: string;
   /** The cluster's system identifier. */
@@ -34,6 +45,9 @@ interface Change {
   readonly source: string;
   /** What the source has found wrong with the new data, such as a damaged backup or an open prepared transaction. */
   readonly warnings?: readonly string[] | undefined;
+  readonly fork?: Fork | undefined;
+  /** The standbys that are rewound, and never a keeper. One that is cloned after all leaves the list. */
+  readonly rewinds?: readonly string[] | undefined;
 }
 
 /** Has no effect on the cluster until it is committed. */

@@ -62,7 +62,11 @@ import {
   removePostgresFiles,
 } from './tablespaces.ts';
 
+/** Tries to fill the data directory from the member's own former data. False: it must be cloned. */
+export type ReuseData = (progress: Progress, signal: AbortSignal) => Promise<boolean>;
+
 export interface CloneOptions {
+  readonly reuseData?: ReuseData | undefined;
   readonly basebackup: boolean;
   readonly oldData: 'keep' | 'discard' | undefined;
   readonly planReplica: ReplicaPlanner;
@@ -80,7 +84,7 @@ export async function cloneServer(
   from: Upstream | Backup,
   progress: Progress,
   signal: AbortSignal,
-  { basebackup, oldData, planReplica }: CloneOptions,
+  { basebackup, oldData, planReplica, reuseData }: CloneOptions,
 ): Promise<string | undefined> {
   const { places, options, configuration } = parts;
   const configured = configuration.settings.replicaCreation?.replicaMethods;
@@ -103,7 +107,9 @@ export async function cloneServer(
     `create_replica_methods names no method${origin.source === null ? ' with no_leader' : ''}`,
   );
   let made: (typeof methods)[number] | undefined;
-  for (const method of methods) {
+  const reused = !request.discard && (await reuseData?.(progress, signal));
+  if (reused) await acceptCopy(request, { incarnation: newIncarnation() }, layout);
+  for (const method of reused ? [] : methods) {
     try {
       if (!(await copyWith(request, method, chosen, planReplica))) continue;
       made = method;
@@ -115,12 +121,13 @@ export async function cloneServer(
         parts.log('warning', `trying the next method: ${failure.message}`);
     }
   }
-  if (made === undefined) throw failure;
+  if (made === undefined && !reused) throw failure;
   await discardMemberFiles(parts);
   await parts.configuration.restoreCopies();
   parts.instance.learnDirectory(places.dataDir);
   progress('removing what was replaced');
   await removeLeftovers(places, null, parts.log);
+  if (made === undefined) return 'its rewound data';
   return made !== 'basebackup' && made.fromRepository ? REPOSITORY : undefined;
 }
 
@@ -415,7 +422,11 @@ async function runProgram(
 }
 
 /** Accepts a program's result if it is a copy of the leader's cluster. */
-async function acceptCopy(request: CopyRequest, marker: WorkMarker, layout: Layout): Promise<void> {
+async function acceptCopy(
+  request: CopyRequest,
+  marker: Pick<WorkMarker, 'incarnation' | 'elsewhere'>,
+  layout: Layout,
+): Promise<void> {
   const { places, markers } = request.parts;
   await refuseAbandonedTimeline(request);
   await makeStandby(request, places.dataDir);

@@ -112,23 +112,9 @@ async function rewind(
   await saveMemberFiles(parts);
   if (signal.aborted) throw new NotBegun('the rewind was cancelled');
   await parts.markers.begin(marker);
-  let result: RunResult;
   try {
     await correction?.apply();
-    const onProgress = (): void => request.progress(output.phase);
-    const target = {
-      ...request,
-      folder: parts.places.dataDir,
-      options: rewindOptions(parts),
-      onProgress,
-    };
-    result = await withSyncfs(target, async (sync) => {
-      const ended = await withRestoreCommand(parts, restoreCommand, () =>
-        runRewind(request, [...flags, ...sync], output),
-      );
-      if (ended.exitCode !== 0) throw errorOf(parts, ended);
-      return ended;
-    });
+    await withRestoreCommand(parts, restoreCommand, () => rewindDurably(request, flags, output));
   } finally {
     await correction?.undo().catch((error: unknown) => {
       throw new InconsistentData(`cannot restore pg_control (${messageOf(error)})`);
@@ -139,10 +125,24 @@ async function rewind(
     await resetArchiveStatus(parts, archiveMode);
     await source.query(PASS_PAGE_HEADER).catch(() => null);
   }
-  parts.log(
-    'info',
-    `pg_rewind: ${(result.stderr || result.stdout).trim().split('\n').at(-1) ?? 'done'}`,
-  );
+}
+
+/** Runs pg_rewind, and syncs its result. @throws PostgresError */
+export async function rewindDurably(
+  request: RewindRequest,
+  flags: readonly string[],
+  output: RewindOutput,
+): Promise<void> {
+  const { parts, progress } = request;
+  const onProgress = (): void => progress(output.phase);
+  const options = rewindOptions(parts);
+  const target = { ...request, folder: parts.places.dataDir, options, onProgress };
+  const { stderr, stdout } = await withSyncfs(target, async (sync) => {
+    const ended = await runRewind(request, [...flags, ...sync], output);
+    if (ended.exitCode !== 0) throw errorOf(parts, ended);
+    return ended;
+  });
+  parts.log('info', `pg_rewind: ${(stderr || stdout).trim().split('\n').at(-1) ?? 'done'}`);
 }
 
 /**
@@ -224,7 +224,7 @@ function errorOf(parts: Parts, result: RunResult): PostgresError {
 }
 
 /** Removes the slots, whose positions predate the rewind. Members' slots are created again. */
-async function removeSlots(dataDir: string): Promise<void> {
+export async function removeSlots(dataDir: string): Promise<void> {
   const folder = join(dataDir, 'pg_replslot');
   const names = await entriesOf(folder);
   for (const name of names) await rm(join(folder, name), { recursive: true, force: true });

@@ -14,12 +14,22 @@ export function parseRestore(value: unknown): RestoreRecord | null {
     z.object({ kind: z.literal('lsn'), lsn: z.int().nonnegative() }),
     z.object({ kind: z.literal('time'), epochMs: z.number(), iso: z.string() }),
   ]);
+  const fork = z.object({
+    timeline,
+    lsn: z.int(),
+    databaseBytes: z.number(),
+    dataChecksums: z.boolean(),
+    tablespaces: names,
+    hasPrepared: z.boolean(),
+  });
   const change = z.object({
     id: z.string(),
     system: z.string().regex(/^\d+$/),
     point: z.object({ target, backup: text, given: z.string(), text: z.string() }).nullable(),
     source: z.string(),
     warnings: names.optional(),
+    fork: fork.optional(),
+    rewinds: names.optional(),
   });
   const request = change.extend({
     phase: z.enum(RESTORE_PHASES),

@@ -11,13 +11,14 @@ export interface InPlaceOptions extends ProcedureOptions {
   readonly backup?: string;
   readonly member?: string;
   readonly preview?: true;
+  readonly clone?: true;
   readonly cancel?: true;
   readonly rollback?: true;
   readonly finish?: true;
 }
 
 const NEW_CLUSTER = ['from', 'tablespaceDir'];
-const STARTING = ['time', 'lsn', 'end', 'backup', 'member', 'preview'];
+const STARTING = ['time', 'lsn', 'end', 'backup', 'member', 'preview', 'clone'];
 const ENDINGS = {
   cancel: 'delete the preview, or stop a restore that has not switched yet',
   rollback: 'return to the data from before the restore in place',
@@ -30,7 +31,12 @@ export function withInPlaceOptions(command: Command): Command {
     .argument('[cluster]', 'with --in-place')
     .option('--in-place', 'take this cluster back to the target; without one, continue')
     .option('--member <name>', 'the member that restores and becomes the primary')
-    .option('--preview', 'stop when the restored data can be queried');
+    .option('--preview', 'stop when the restored data can be queried')
+    .addOption(
+      new Option('--clone', 'at the switch, clone every standby instead of rewinding it').conflicts(
+        'preview',
+      ),
+    );
   for (const [name, description] of Object.entries(ENDINGS)) {
     const others = Object.keys(ENDINGS).filter((other) => other !== name);
     const option = new Option(`--${name}`, description).conflicts([...STARTING, ...others]);

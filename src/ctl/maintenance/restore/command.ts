@@ -118,7 +118,7 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
       if (request?.id !== id) return refusal('another command has changed the restore');
       const checks = await check(session, facts, { copy: request.phase === 'preview' });
       // Each confirmation has its own id, so that one that the daemons withdraw is never written again.
-      return planSwitch(facts, checks, { ...request, id: randomUUID() });
+      return planSwitch(facts, checks, { ...request, id: randomUUID() }, options.clone);
     },
     next: (facts, planned, found) => switchStep(facts, planned, found.restore),
   });
@@ -161,8 +161,8 @@ async function startPreview(call: Call, id: string, point: RestorePoint | null):
       if (problems.length > 0) return refusal(...problems);
       session.terminal.say('Checking the members and the repository');
       const checks = await check(session, facts, { target: point.target, backup: point.backup });
-      const { member, dryRun } = options;
-      return planPreview(facts, checks, { id, point, member, dryRun });
+      const { member, dryRun, clone } = options;
+      return planPreview(facts, checks, { id, point, member, dryRun, clone });
     },
     next: (facts, planned, found) =>
       previewStep(facts, planned, found.restore?.request?.id, options),

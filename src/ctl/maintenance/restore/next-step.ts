@@ -154,7 +154,7 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
   const standbys = standbysOf(facts, last);
   for (const { name, live } of standbys.filter(({ error }) => error === null))
     if (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline)
-      return waitForClone(facts, name);
+      return waitForClone(facts, name, last.rewinds?.includes(name) ? 'Rewinding' : 'Cloning');
   // Either the unresponsive standby's daemon is restarting, or its member key will expire.
   const unresponsive = standbys.find(({ error }) => error !== null);
   if (unresponsive !== undefined) return wait(`Waiting for the daemon of ${unresponsive.name}`);

@@ -91,6 +91,7 @@ export interface Wanted {
   readonly member?: string | undefined;
   /** Also describe the switch, which otherwise has a plan of its own. */
   readonly dryRun?: boolean | undefined;
+  readonly clone?: boolean | undefined;
 }
 
 export function planPreview(facts: Facts, checks: Checks, wanted: Wanted): RestorePlan {
@@ -115,7 +116,7 @@ export function planPreview(facts: Facts, checks: Checks, wanted: Wanted): Resto
     'The cluster keeps serving, and stays unchanged until you confirm the switch.',
     ...(replaced ? [`This replaces the preview of ${replaced.text}.`] : []),
     ...byText(checks, ({ warnings = [] }) => warnings).map((text) => `Warning: ${text}.`),
-    ...(wanted.dryRun ? planSwitch(facts, checks, request).lines : []),
+    ...(wanted.dryRun ? planSwitch(facts, checks, request, wanted.clone).lines : []),
   ];
   return { request, lines, problems };
 }
@@ -130,7 +131,13 @@ function* switchProblems(facts: Facts, checks: Checks, source: string): Generato
     yield `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the abandoned data, because ${obstacle}`;
 }
 
-export function planSwitch(facts: Facts, checks: Checks, request: RestoreRequest): RestorePlan {
+/** @param clone the operator wants no rewind */
+export function planSwitch(
+  facts: Facts,
+  checks: Checks,
+  request: RestoreRequest,
+  clone = false,
+): RestorePlan {
   const { source, lastTransaction, warnings = [] } = request;
   // The archive goes on growing after the copy is made.
   const isEnd = request.point?.target.kind === 'end';
@@ -143,14 +150,21 @@ export function planSwitch(facts: Facts, checks: Checks, request: RestoreRequest
   const obstacle = checks.get(source)?.obstacle;
   if (obstacle !== undefined)
     return refusal(`${source} does not have the restored data: ${obstacle}`);
+  const standbys = [...checks].filter(([name]) => !clone && ![source, ...keepers].includes(name));
+  const rewinds = standbys.filter(([, { whyCloned }]) => whyCloned === null).map(([name]) => name);
   const lines = [
     `Every transaction committed after ${lastKept} will be lost, up to the moment of the switch.`,
-    ...consequences(facts, checks, source, 'for --rollback, until --finish'),
+    ...consequences(facts, checks, source, 'for --rollback, until --finish', rewinds),
+    ...standbys.flatMap(([name, { whyCloned }]) => {
+      if (request.phase === 'restoring')
+        return `Note: once the copy is made, the plan says whether ${name} is rewound instead.`;
+      return whyCloned ? `Note: ${name} is not rewound, because ${whyCloned}.` : [];
+    }),
     ...subscriptionLines(checks, request),
     ...warnings.map(warningLine),
   ];
   return {
-    request: { ...request, point, keepers, phase: 'confirmed', error: undefined },
+    request: { ...request, point, keepers, rewinds, phase: 'confirmed', error: undefined },
     lines,
     problems: [...clusterProblems(facts), ...switchProblems(facts, checks, source)],
   };
@@ -215,15 +229,18 @@ function* consequences(
   checks: Checks,
   source: string,
   until: string,
+  rewinds: readonly string[] = [],
 ): Generator<string> {
   const keepers = keepersOf(facts);
   const server = checks.get(facts.leader?.name ?? '')?.server;
-  const others = [...checks.keys()].filter((name) => name !== source).sort();
+  const others = [...checks.keys()].filter((name) => ![source, ...rewinds].includes(name)).sort();
   const clients = server?.poolers ? 'PgBouncer holds its clients' : 'clients are disconnected';
   yield `Unlogged tables will be empty. ${whatStays(facts, checks, source)}`;
   yield `${source} becomes the primary. Writes stop for a few seconds, and ${clients}.`;
+  if (rewinds.length > 0)
+    yield `${rewinds.toSorted().join(', ')} will be rewound to it, or cloned if that fails.`;
   if (others.length > 0)
-    yield `${others.join(', ')} will be cloned from it. Until the first clone streams, ${isStrict(facts) ? 'commits wait, because synchronous_mode_strict is on' : 'new commits have one copy and no failover is possible'}.`;
+    yield `${others.join(', ')} will be cloned from it. Until the first standby streams, ${isStrict(facts) ? 'commits wait, because synchronous_mode_strict is on' : 'new commits have one copy and no failover is possible'}.`;
   yield `${keepers.join(', ') || 'No member'} ${keepers.length > 1 ? 'keep' : 'keeps'} the abandoned data ${until}.`;
   for (const name of keepers) {
     const obstacle = checks.get(name)?.server?.obstacleToKeeping;

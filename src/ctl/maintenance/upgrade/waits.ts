@@ -16,10 +16,10 @@ export function waitForJob(
   return { kind: 'wait', why: failure ? `${what}; ${failure.why}` : what, advance, failure };
 }
 
-export function waitForClone(facts: Facts, name: string): Wait {
+export function waitForClone(facts: Facts, name: string, what = 'Cloning'): Wait {
   const job = facts.status?.members.find((one) => one.name === name)?.job;
   const advance = `${job?.phase} ${job?.percent} ${replayedBy(facts, name)}`;
-  return waitForJob(facts, name, `Cloning ${name}`, advance);
+  return waitForJob(facts, name, `${what} ${name}`, advance);
 }
 
 /** Null: a backup has ended since then. @param since ISO 8601 */

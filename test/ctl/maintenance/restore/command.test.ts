@@ -81,8 +81,8 @@ describe('the plan of a restore in place', () => {
       /n2 restores backup F .* after 2020-01-01T12:00:00\+00:00 will be lost/s,
     );
     expect(output.match(/^Note: .*/gm)).toEqual(
-      ['slot feed', 'slot west', '"east"', 'subscription inflow'].map((name) =>
-        expect.stringContaining(name),
+      ['slot feed', 'slot west', '"east"', 'whether n3 is rewound', 'subscription inflow'].map(
+        (name) => expect.stringContaining(name),
       ),
     );
     expect(writes(scene)).toEqual([]);
@@ -121,6 +121,24 @@ describe('the plan of a restore in place', () => {
     expect(scene.person.output).toMatch(
       /former will be disabled.*\n.*recent is missing.*\nWarning: backup F is damaged/,
     );
+  });
+
+  it.each<[string[], string | null | undefined, string[], RegExp]>([
+    [[], null, ['n3'], /n3 will be rewound.*\nn1 will be cloned/],
+    [
+      [],
+      'it does not stream',
+      [],
+      /n1, n3 will be cloned.*n3 is not rewound, because it does not/s,
+    ],
+    [[], undefined, [], /n1, n3 will be cloned/],
+    [['--clone'], null, [], /n1, n3 will be cloned/],
+  ])('with %j and the obstacle %s, rewinds %j', async (args, whyCloned, rewinds, text) => {
+    const checks = { n1: { whyCloned: null }, n2: { whyCloned: null }, n3: { whyCloned } };
+    const scene = await sceneWith({ record: { request: PREVIEW }, checks, daemons: toPreview() });
+    await restore(scene, ...args, '--force');
+    expect(scene.person.output).toMatch(text);
+    expect(writes(scene)[0].record.request.rewinds).toEqual(rewinds);
   });
 
   it('promises no passwords, and no list of slots, that it cannot read', async () => {

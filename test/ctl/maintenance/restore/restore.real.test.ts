@@ -182,7 +182,9 @@ describe('a restore in place', { timeout: 600_000 }, () => {
     expect(await outputOf(...RESTORE, '--time', times.d, '--force')).toContain('is still open');
     await ctl(...RESTORE, '--finish', '--force');
     await until('all folders to be deleted', () => cluster.nodes.flatMap(foldersOf).length === 0);
-    await ctl(...RESTORE, '--time', times.d, '--force');
+    expect(await ctl(...RESTORE, '--time', times.d, '--force')).toContain(
+      'is not rewound, because the target is not in its own history',
+    );
     await expectMarks(cluster.nodes, ['a', 'b', 'd']);
     await expectSoundBackups();
   });

@@ -1,0 +1,133 @@
+/**
+ * A standby that the plan names begins its clone with a rewind of its abandoned data. pg_rewind works in their folder,
+ * which moves into place under the clone's marker. So nothing half rewound can start, and a crash ends in a clone.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { segmentAt } from '../backup/target.ts';
+import { messageOf } from '../base/errors.ts';
+import { exists, syncFile, syncFolder, writeAtomically } from '../base/files.ts';
+import { walCommand } from '../config/backup.ts';
+import { parseLsn } from '../core/model/lsn.ts';
+import type { ClusterView, UpstreamFacts } from '../core/model/model.ts';
+import { memberNamed, upstreamOf } from '../core/situation.ts';
+import { settingLine } from '../postgres/conf/conftext.ts';
+import { Source } from '../postgres/exec/tool-progress.ts';
+import type { Progress } from '../postgres/postgres.ts';
+import { resetArchiveStatus } from '../postgres/rewind/archive.ts';
+import { refuseUnreplayed } from '../postgres/rewind/gaps.ts';
+import { refuseWrongHints } from '../postgres/rewind/hint-bits.ts';
+import { RewindOutput, type RewindRequest } from '../postgres/rewind/pg-rewind.ts';
+import { removeSlots, rewindDurably } from '../postgres/rewind/rewind.ts';
+import type { ControlData } from '../postgres/wal/controlfile.ts';
+import { deleteIfEmpty, enable } from '../replacement/logged-files.ts';
+import { killProcessesIn } from '../replacement/processes.ts';
+import { allowsClone } from './checks.ts';
+import { withRepository } from './copy-plan.ts';
+import { controlOf, taskOf } from './copy-server.ts';
+import { dataLinks } from './folders.ts';
+import type { Journal } from './journal.ts';
+import { lastSwitch } from './member-step.ts';
+import { recordedWarnings, updateSwitch, type Work } from './record.ts';
+import { dropClone } from './replace-data.ts';
+import { WAL_SHARE, whyNotRewound } from './rewind-plan.ts';
+
+/** Tries once. @returns whether the data directory has the rewound data; otherwise it is ready for a clone */
+export async function rewindAbandoned(work: Work, progress: Progress): Promise<boolean> {
+  const { folders, journalFile, signal } = work;
+  const { name, parts, store } = work.context;
+  const journal = journalFile.entry;
+  if (journal?.rewind === undefined) return false;
+  const view = await store.read();
+  const failure = await rewind(work, journal, view, progress).catch(messageOf);
+  signal.throwIfAborted();
+  if (failure !== undefined) {
+    const warning = recordedWarnings(work, [`${name} is cloned instead of rewound: ${failure}`]);
+    await killProcessesIn(parts, folders.path(journal.aside));
+    if (journalFile.entry?.rewind === 'begun' || !(await allowsClone(work, journal.aside)))
+      await folders.discard(journal.aside);
+    const marker = await parts.markers.read();
+    if (marker !== null) await dropClone(work, marker);
+    await updateSwitch(work, lastSwitch(view), ({ rewinds = [], warnings = [] }) =>
+      rewinds.includes(name)
+        ? { rewinds: rewinds.filter((one) => one !== name), warnings: [...warnings, ...warning] }
+        : {},
+    );
+  }
+  await journalFile.write({ ...journal, rewind: undefined });
+  return failure === undefined;
+}
+
+async function rewind(
+  work: Work,
+  journal: Journal,
+  view: ClusterView,
+  progress: Progress,
+): Promise<undefined> {
+  const { folders, signal } = work;
+  const { name, parts } = work.context;
+  const [last, folder] = [lastSwitch(view), folders.path(journal.aside)];
+  const leader = view.leader && memberNamed(view, view.leader.name);
+  const [upstream, marker] = [leader && upstreamOf(leader), await parts.markers.read()];
+  if (journal.rewind === 'begun' || marker === null) throw new Error('the rewind was interrupted');
+  if (!last?.fork || !last.rewinds?.includes(name)) throw new Error('another switch has followed');
+  const source = upstream && new Source(parts, upstream, signal);
+  const primary = await source?.identifyForRewind();
+  if (!source || primary?.timeline !== last.timeline) throw new Error('the primary has changed');
+  await work.journalFile.write({ ...journal, rewind: 'begun' });
+  await folders.requireComplete(journal.aside);
+  await enable(folder, parts.log);
+  const control = await controlOf(work, folder);
+  const { state, timeline, minRecoveryEndLsn, minRecoveryEndTimeline, checkpointLsn } = control;
+  // Before version 16, pg_rewind knows only the timeline of the last checkpoint.
+  if (state !== 'shut down in recovery' || minRecoveryEndTimeline > timeline)
+    throw new Error('it did not stop as a standby with a checkpoint on its timeline');
+  const own = { timeline, lsn: Math.max(minRecoveryEndLsn, checkpointLsn) };
+  const newBytes = primary.lsn - last.fork.lsn;
+  const why = await whyNotRewound(work, folder, own, last.fork, WAL_SHARE.atSwitch, newBytes);
+  if (why !== null) throw new Error(why);
+  const [wal, conf] = [join(folder, 'pg_wal'), join(folder, 'postgresql.conf')];
+  const aside = { ...parts, places: { ...parts.places, dataDir: folder, wal, conf } };
+  await rewindFolder(work, { parts: aside, source, progress, signal }, control, primary);
+  // After a crash, the clone must clear what has already moved there.
+  const elsewhere = dataLinks(journal.layout).map(([, location]) => location);
+  await parts.markers.begin({ ...marker, elsewhere });
+  await folders.moveIntoPlace(journal.aside);
+  await deleteIfEmpty(folders.root, parts.log);
+}
+
+/** Also fetches all WAL that the start replays and cannot stream, so that a gap ends in a clone too. */
+function rewindFolder(
+  work: Work,
+  request: RewindRequest,
+  control: ControlData,
+  primary: UpstreamFacts,
+): Promise<void> {
+  const { parts, progress } = request;
+  const { dataDir, wal, conf } = parts.places;
+  const [get, size] = [['archive-get', '--no-archive-async'], control.walSegmentSize];
+  return withRepository(work, async (tool) => {
+    const options = { 'pg1-path': dataDir };
+    const command = `${walCommand(['pgbackrest', ...tool.arguments(get, options)])} %f "%p"`;
+    await writeAtomically(conf, `${settingLine('restore_command', command)}\n`, 0o600);
+    const output = new RewindOutput();
+    await rewindDurably(request, ['--restore-target-wal'], output);
+    const common = output.commonCheckpointLsn;
+    if (common === null) throw new Error('it has no WAL after the target');
+    refuseUnreplayed(control, common);
+    const label = await readFile(join(dataDir, 'backup_label'), 'utf8');
+    const redo = parseLsn(/^START WAL LOCATION: (\S+)/.exec(label)?.[1] ?? '');
+    const segmentOf = (lsn: number): string => segmentAt(primary, lsn - (lsn % size), size);
+    for (let lsn = redo - (redo % size); lsn < primary.lsn; lsn += size) {
+      const path = join(wal, segmentOf(lsn));
+      if (await exists(path)) continue;
+      progress(`fetching ${segmentOf(lsn)}`);
+      await tool.run(taskOf(work), [...get, segmentOf(lsn), path], options);
+      await syncFile(path);
+    }
+    await syncFolder(wal);
+    await refuseWrongHints(parts, common, segmentOf(common));
+    await resetArchiveStatus(parts, 'on');
+    await removeSlots(dataDir);
+  });
+}
