@@ -289,6 +289,7 @@ export class Daemon {
       access: () => this.#credentials.access.peers,
       lastFailover: () => this.#runtime.failovers().records[0],
       machines,
+      onMachines: () => this.#voters.follow(machines?.steadyEtcd),
       warn: (text) => this.#log('warning', text),
     });
   }

@@ -36,6 +36,8 @@ const FIRST_READ_MS = 10_000;
 /** What tenure-machine knows, on the machines of `init` and `join`. */
 export interface MachineSource {
   readonly facts: Pick<Facts, 'services' | 'ownEtcd' | 'rotation' | 'otherSite'>;
+  /** Names etcd's members, if every machine has reported that all of them serve. */
+  readonly steadyEtcd?: string | undefined;
   /** Never rejects. */
   refresh(): Promise<void>;
 }
@@ -53,6 +55,7 @@ export interface HealthOptions {
   /** The newest failover record. Subscribers hear of a change at once. */
   readonly lastFailover: () => unknown;
   readonly machines?: MachineSource | undefined;
+  readonly onMachines?: () => void;
   readonly warn: (text: string) => void;
 }
 
@@ -236,9 +239,9 @@ export class HealthService {
   }
 
   async #readSources(): Promise<void> {
-    const { monitor, machines } = this.#options;
+    const { monitor, machines, onMachines } = this.#options;
     await Promise.all([
-      machines?.refresh(),
+      machines?.refresh().then(onMachines),
       monitor
         .clusterStatus()
         .then((status) => this.#collections.fetch(status, monitor.peerChecks())),

@@ -57,12 +57,17 @@ export class EtcdMonitor {
     }
   }
 
-  /** Whether the members' latest hashes are equal. That takes one request each, where a full comparison takes five. */
+  /**
+   * Whether this machine's member and the next one have the same latest hash. So two machines check each member, with
+   * one request where a full comparison takes five.
+   */
   async #stillAgree(cluster: Cluster): Promise<boolean> {
     if (this.#samples.some(({ learner }) => learner)) return false;
-    const digests = this.#samples.map(({ address }) =>
-      cluster.etcd.latestDigest(cluster.etcdUrl(address)),
-    );
+    const all = this.#samples.map(({ address }) => address).sort();
+    const own = all.indexOf(cluster.machine.address);
+    const digests = all
+      .filter((_one, at) => own < 0 || at === own || at === (own + 1) % all.length)
+      .map((address) => cluster.etcd.latestDigest(cluster.etcdUrl(address)));
     return new Set(await Promise.all(digests).catch(() => [])).size === 1;
   }
 

@@ -13,7 +13,7 @@ import type { Layout } from '../layout.ts';
 import { stampOf } from '../system/file-stamp.ts';
 import { readEtcdFile, writePosition } from './data-directory.ts';
 
-/** How often the member is asked anyway, because a file system's times may be too coarse to show a write. */
+/** The member is asked once more after this time, because a file's time may be too coarse to show a second write. */
 const RECHECK_MS = scaled(60_000);
 
 type Status = EtcdStatus & EtcdProgress;
@@ -57,7 +57,7 @@ export class PositionRecorder {
       this.#onChange();
     if (previous && previous.id === status?.id) await writePosition(layout, previous);
     if (found && isSame && (status?.leaderId || !found.hasMember))
-      this.#settled = { stamp, until: now + RECHECK_MS };
+      this.#settled = { stamp, until: settled?.stamp === stamp ? Infinity : now + RECHECK_MS };
   }
 }
 

@@ -70,6 +70,12 @@ export class MachineFacts {
     };
   }
 
+  get steadyEtcd(): string | undefined {
+    const all = this.#listed.map(({ address }) => this.#answers.get(address)?.answer.overview);
+    const [steady, ...others] = new Set(all.map((overview) => overview?.steadyEtcd));
+    return others.length === 0 ? steady : undefined;
+  }
+
   /** Never rejects. */
   async refresh(): Promise<void> {
     try {

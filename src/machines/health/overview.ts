@@ -14,6 +14,8 @@ export const overviewSchema = () =>
     ),
     /** The etcd members that answered in the last comparison. */
     compared: z.array(z.object({ address: z.string(), version: z.string(), differs: z.boolean() })),
+    /** Changes with etcd's members. Present while all serve and a watch would report the loss of a voter. */
+    steadyEtcd: z.string().optional(),
     rotation: z
       .object({
         open: z.boolean(),

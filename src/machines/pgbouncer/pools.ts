@@ -82,7 +82,10 @@ export class PgBouncerPools {
   }
 
   async run(): Promise<void> {
-    for (; !this.#service.isFinished(); await nextTick()) await this.#inTurn();
+    while (!this.#service.isFinished()) {
+      await this.#inTurn();
+      await nextTick(this.#busy.size > 0 ? 1 : 2);
+    }
     this.#console.close();
     this.#primary.close();
   }

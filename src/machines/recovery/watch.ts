@@ -203,7 +203,7 @@ export class RecoveryWatch {
 
   /** Repeats `work` until `isFinished`, and logs each new failure. Never rejects. */
   async #repeat(ms: number, isFinished: () => boolean, work: () => Promise<void>): Promise<void> {
-    const pause = (): Promise<void> => (ms === TICK_MS ? nextTick() : clock.wait(ms));
+    const pause = (): Promise<void> => (ms >= TICK_MS ? nextTick(ms / TICK_MS) : clock.wait(ms));
     for (let last = ''; !isFinished(); await pause()) {
       const failure = await work().then(() => '', messageOf);
       if (failure !== '' && failure !== last) this.#log(`cannot follow a recovery: ${failure}`);

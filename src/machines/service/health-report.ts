@@ -37,7 +37,7 @@ export class HealthReport {
   readonly #disks: DiskWatch;
   readonly #proxies: ProxyLoads;
   readonly #processes = new Map<Stopped['service'], ProcessEntry | undefined>();
-  #services: { readonly at: number; readonly value: readonly RunningService[] } | null = null;
+  #services: { readonly at: number; readonly value: Promise<RunningService[]> } | null = null;
   #measured: { readonly at: number; readonly value: Promise<Measured> } | null = null;
   #measuring = false;
   #certificates: { readonly stamp: string; readonly value: MachineHealth['certificates'] } | null =
@@ -63,11 +63,13 @@ export class HealthReport {
     const certificates = await this.#readCertificates();
     const measured = await this.#measured.value;
     if (!cached || this.#services === null || at - this.#services.at > SERVICES_MS)
-      this.#services = { at, value: await runningServices(cluster) };
-    return {
-      services: this.#services.value,
-      health: { stopped, certificates, pools: this.#pools(), ...measured },
-    };
+      this.#services = { at, value: runningServices(cluster) };
+    // The daemons ask at the same moment, and share the search.
+    const services = await this.#services.value.catch((error: unknown) => {
+      this.#services = null;
+      throw error;
+    });
+    return { services, health: { stopped, certificates, pools: this.#pools(), ...measured } };
   }
 
   close(): void {

@@ -179,6 +179,7 @@ class MachineService implements Backend, Rounds {
         learner: members.some((one) => one.address === address && one.learner),
       })),
       compared: this.#monitor.compared,
+      ...(members.length > 0 && !this.#isBusy() && { steadyEtcd: JSON.stringify(members) }),
       rotation: this.#lockedOut ? ownLockout(this.#machine) : rotation,
       problems: [...this.#problems.values()],
       etcdFault: this.#etcdFault,

@@ -5,10 +5,12 @@ export const TICK_MS = 1000;
 
 let tick: Promise<void> | null = null;
 
-/** Resolves within `TICK_MS`. */
-export function nextTick(): Promise<void> {
-  tick ??= clock.wait(TICK_MS).then(() => {
-    tick = null;
-  });
-  return tick;
+/** Resolves within `count` times `TICK_MS`. */
+export async function nextTick(count = 1): Promise<void> {
+  for (let passed = 0; passed < count; passed++) {
+    tick ??= clock.wait(TICK_MS).then(() => {
+      tick = null;
+    });
+    await tick;
+  }
 }

@@ -7,6 +7,8 @@ import { resolveEtcd } from './srv.ts';
 import { hostsOf, survey } from './voters.ts';
 
 const INTERVAL_MS = 20_000;
+/** While tenure-machine watches the voters. */
+const STEADY_MS = 900_000;
 /** Longer than an election in etcd. */
 const CONFIRM_MS = 2000;
 /** A voter that only restarts must be seen to return before it becomes a finding. */
@@ -18,6 +20,9 @@ export class VoterWatch {
   readonly #options: () => EtcdOptions;
   readonly #clock: Clock;
   #answering = '';
+  #steady: string | undefined;
+  #failures = 0;
+  #wake = new AbortController();
   #connected: { readonly options: EtcdOptions; readonly admin: EtcdAdmin } | undefined;
   #voters: readonly ObservedVoter[] | undefined;
   #listed:
@@ -34,32 +39,43 @@ export class VoterWatch {
    * @param answering the members that answer. A change starts a survey, since a voter may share the machine.
    */
   voters(answering: readonly string[]): readonly ObservedVoter[] | undefined {
+    if (answering.join() !== this.#answering) this.#wake.abort();
     this.#answering = answering.join();
     return this.#voters;
   }
 
+  /** @param steady names etcd's members while tenure-machine sees all of them serve. A change starts a survey. */
+  follow(steady: string | undefined): void {
+    if (steady === this.#steady) return;
+    // The news is some seconds old, so a survey that fails now already confirms it.
+    if (steady === undefined) this.#failures ||= 1;
+    this.#steady = steady;
+    this.#wake.abort();
+  }
+
   /** Runs until the signal. Never rejects. */
   async run(signal: AbortSignal, onChange?: () => void): Promise<void> {
-    let failures = 0;
     let evenCounts = 0;
+    signal.addEventListener('abort', () => this.#wake.abort());
     // The daemon's first HA cycles go first.
     await this.#clock.wait(CONFIRM_MS, signal);
     while (!signal.aborted) {
-      const answering = this.#answering;
+      this.#wake = new AbortController();
       const found = await this.#read().catch(() => undefined);
       const sound = found?.every(({ healthy }) => healthy) === true;
-      failures = sound ? 0 : failures + 1;
-      const unconfirmed = failures === 1;
-      if (!unconfirmed && JSON.stringify(found) !== JSON.stringify(this.#voters)) {
+      this.#failures = sound ? 0 : this.#failures + 1;
+      if (this.#failures !== 1 && JSON.stringify(found) !== JSON.stringify(this.#voters)) {
         this.#voters = found;
         onChange?.();
       }
       // Voters are added one at a time, so an even number is most likely a join in progress.
       evenCounts = found !== undefined && found.length % 2 === 0 ? evenCounts + 1 : 0;
-      const soon = [failures, evenCounts].some((count) => count > 0 && count <= QUICK_SURVEYS);
-      const due = this.#clock.now() + (soon ? 0 : INTERVAL_MS);
-      do await this.#clock.wait(CONFIRM_MS, signal);
-      while (!signal.aborted && this.#clock.now() < due && answering === this.#answering);
+      const soon = [this.#failures, evenCounts].some(
+        (count) => count > 0 && count <= QUICK_SURVEYS,
+      );
+      const pauseMs = sound && this.#steady !== undefined ? STEADY_MS : INTERVAL_MS;
+      await this.#clock.wait(CONFIRM_MS, signal);
+      if (!soon) await this.#clock.wait(pauseMs - CONFIRM_MS, this.#wake.signal);
     }
     this.#connected?.admin.close();
   }

@@ -169,6 +169,10 @@ it("asks for etcd's position only after a write, and records it one call later",
   Object.assign(member, { index: 13, revision: 7 });
   clock.advance(60_000);
   expect(await after(20), 'an unnoticed write').toEqual({ index: 13, requests: 2, wakes: 0 });
+  clock.advance(60_000);
+  expect(await after(20)).toEqual({ index: 13, requests: 1, wakes: 0 });
+  clock.advance(3_600_000);
+  expect(await after(20), 'a later write would show').toEqual({ index: 13, requests: 0, wakes: 0 });
 });
 
 it.each([
