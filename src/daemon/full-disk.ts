@@ -1,5 +1,6 @@
 /** Keeps PostgreSQL running on a disk that fills up. It works beside the HA loop, which never waits for it. */
 import { stat, statfs } from 'node:fs/promises';
+import { untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { isMissing } from '../base/files.ts';
 import { WarnOnce } from '../base/warn-once.ts';
@@ -121,7 +122,8 @@ export class FullDisk {
       this.#respond(disks);
       this.#isMeasured = true;
       this.#relieve();
-      const ms = Math.min(LONGEST_MS, ...disks.map((disk) => disk.usableBytes / BYTES_PER_MS));
+      const fillMs = disks.map((disk) => disk.usableBytes / BYTES_PER_MS);
+      const ms = Math.min(untilTick(this.#parts.clock, LONGEST_MS), ...fillMs);
       await this.#parts.clock.wait(Math.max(SHORTEST_MS, ms), this.#wake.signal);
     }
     await Promise.allSettled([this.#data.close(), this.#wal.close()]);

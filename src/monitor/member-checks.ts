@@ -1,5 +1,5 @@
 /** The health checks of one member, and its latest report. */
-import { type Clock, within } from '../base/clock.ts';
+import { type Clock, untilTick, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { MemberHealth } from '../protocol/cluster-status.ts';
 import type { Report } from './report.ts';
@@ -108,10 +108,10 @@ export class MemberChecks {
       const health = this.#count(found.failure, this.#clock.now() - startedAt);
       this.#results = { ...this.#results, slow: false, ...found, health };
       const failed = found.failure !== null;
+      const onTick = INTERVAL_MS - RETRY_MS + untilTick(this.#clock, RETRY_MS);
+      const pauseMs = failed && health.healthy ? RETRY_MS : onTick;
       // The cheap check relies on the last HA cycle, so it must not clear a failure that a query found.
-      this.#cancel = this.#clock.after(failed && health.healthy ? RETRY_MS : INTERVAL_MS, () =>
-        this.#start(full && failed),
-      );
+      this.#cancel = this.#clock.after(pauseMs, () => this.#start(full && failed));
     });
     this.#running = { full, startedAt, done };
   }
