@@ -12,7 +12,7 @@ import { fill, OPERATIONS } from './operations.ts';
 import { changeTo, installPatroni } from './patroni.ts';
 import { idle, throughput } from './usage.ts';
 
-/** The work that follows a start ends within this time. */
+/** The work that follows a start ends within this time. A longer idle round gets as long a rest before it. */
 const CALM_MS = 45_000;
 
 type Rows = readonly Row<Settled>[];
@@ -27,7 +27,7 @@ async function measure(
   for (const row of rows) {
     // A spread checkpoint or an autovacuum would otherwise last into the next row.
     await psql((await settle(machines)).primary, 'VACUUM; CHECKPOINT');
-    if (row === idle) await pause(CALM_MS);
+    if (row === idle) await pause(Math.max(CALM_MS, run.options.idle * 1000));
     await run.repeat(row, subjects, async (turn) => {
       if ('script' in turn.subject) await useRules(machines, turn.subject);
       return settled(machines, turn);
