@@ -18,6 +18,7 @@ import { lostRows, timeOutage } from '../outage.ts';
 import { figure, type Row, type Target } from '../rows.ts';
 import { fill, type SizeTurn } from './data.ts';
 import { reinit } from './reinit.ts';
+import { restoreCopy } from './restore-copy.ts';
 import { secondCopy } from './second-copy.ts';
 
 interface Ready {
@@ -88,7 +89,7 @@ const restore = underWriter('restore', 'restore in place', {
 });
 
 export const target: Target<SizeTurn> = {
-  rows: [upgrade, secondCopy, restore, reinit],
+  rows: [upgrade, secondCopy, restore, restoreCopy, reinit],
   async play(run, rows) {
     const sizes = run.options.mb.map((mb) => ({ label: `${mb} MB`, mb }));
     for (const row of rows) await run.repeatInLabs(row, sizes);
