@@ -33,6 +33,8 @@ type Follows = (facts: Facts, cause: Finding, finding: Finding) => boolean;
 const lacksStandby: Follows = (_facts, _cause, { id, problem }) =>
   id === 'failover.no-takeover' && /standby(?! cluster)|nofailover/.test(problem);
 
+const lacksRemoteStream: Follows = (_facts, _cause, { id }) => id === 'failover.no-remote-stream';
+
 /** By the id of the cause. */
 const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'failover.member-down': (facts, { member }, finding) => {
@@ -59,6 +61,9 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
       hostIn(subject) === statusOf(facts, member ?? '')?.host
     );
   },
+  'sites.link-stalled': lacksRemoteStream,
+  'sites.needs-rejoin': lacksRemoteStream,
+  'sites.no-primary': lacksRemoteStream,
   'failover.no-candidate': lacksStandby,
   'failover.no-synchronous-standby': lacksStandby,
   [LOGIN_FAILED]: followsFromLogins,

@@ -146,7 +146,7 @@ export function* checkFailover(facts: Facts): Results {
   yield* checkZones(facts, status.members);
   // The check of the sites names the cause.
   for (const { name } of status.members)
-    if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`) && !isLinkFaulty(facts))
+    if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
       yield {
         id: 'failover.no-remote-stream',
         severity: 'error',
@@ -403,6 +403,3 @@ function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding
     remedy,
   };
 }
-
-const isLinkFaulty = ({ otherSite }: Facts): boolean =>
-  otherSite?.known === true && otherSite.value.why !== null;

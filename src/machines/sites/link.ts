@@ -25,6 +25,11 @@ function stretchesOf({ history, timeline }: Server, end: number): Stretch[] {
   }));
 }
 
+/** A receiver also reports that it streams in each attempt that the primary refuses for lack of WAL. */
+export function streams(standby: Server, primary: Server): boolean {
+  return standby.streamsOn === primary.timeline && standby.lsn >= primary.oldestLsn;
+}
+
 /** What the standby site's data need in order to follow the primary. `why` continues that site's name. */
 export function relationOf(standby: Server, primary: Server): Relation {
   if (standby.system !== primary.system)
@@ -32,7 +37,7 @@ export function relationOf(standby: Server, primary: Server): Relation {
       kind: 'needs-clone',
       why: `has the data from before a major upgrade or its rollback (PostgreSQL ${standby.version})`,
     };
-  if (standby.streams) return { kind: 'follows' };
+  if (streams(standby, primary)) return { kind: 'follows' };
   const ours = stretchesOf(standby, Math.max(standby.lsn, standby.history.at(-1)?.switchLsn ?? 0));
   const theirs = stretchesOf(primary, Number.POSITIVE_INFINITY);
   // A timeline's number counts only if it began at the same point, after the same timelines.
@@ -77,7 +82,7 @@ function verdictOf(own: Side, other: Side): Verdict {
     return { state: 'stalled', why: `${primary.scope} has no running primary` };
   const relation = relationOf(standby.server, primary.server);
   if (relation.kind !== 'follows') return is('needs-rejoin', relation.why);
-  return standby.server.streams
+  return streams(standby.server, primary.server)
     ? { state: 'streaming', why: null }
     : is('stalled', `does not stream from ${primary.scope}`);
 }

@@ -29,7 +29,8 @@ const serverSchema = z.object({
   lsn: z.number(),
   /** Where the WAL in its pg_wal begins. */
   oldestLsn: z.number(),
-  streams: z.boolean(),
+  /** The timeline on which its WAL receiver streams. */
+  streamsOn: z.int().nullable(),
   /** Of the last commit that a standby has replayed. */
   lastCommitAt: z.number().nullable(),
   timeline: z.int(),
@@ -133,7 +134,7 @@ const serverQuery = (timeline: number): string => `SELECT pg_is_in_recovery(),
     ELSE pg_current_wal_lsn() END - '0/0',
   (SELECT min(substr(name, 9) COLLATE "C") FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'),
   (SELECT bytes_per_wal_segment FROM pg_control_init()),
-  EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+  (SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'),
   extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000,
   pg_read_file('pg_wal/' || lpad(upper(to_hex(${timeline})), 8, '0') || '.history', 0, 1000000, true)`;
 
@@ -160,7 +161,7 @@ export async function readServer(machine: Machine, { view }: Snapshot): Promise<
     now: Math.floor(Number(now)),
     lsn: Number(lsn),
     oldestLsn: hex(0) * 2 ** 32 + hex(8) * Number(segmentBytes),
-    streams: streams === true,
+    streamsOn: streams === null ? null : Number(streams),
     lastCommitAt: commit === null ? null : Math.floor(Number(commit)),
     timeline,
     history: parseHistory(String(history ?? '')).map(({ reason: _reason, ...entry }) => entry),

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { targetOf } from '../../../src/ctl/machines/sites/move.ts';
 import { planLines, primaryToFollow } from '../../../src/ctl/machines/sites/rejoin-plan.ts';
 import { LinkJudge, relationOf } from '../../../src/machines/sites/link.ts';
-import { isSuperseded, withRole } from '../../../src/machines/sites/record.ts';
+import { isSuperseded, type Site, withRole } from '../../../src/machines/sites/record.ts';
 import type { Server, Side } from '../../../src/machines/sites/report.ts';
 import {
   digestsOf,
@@ -19,12 +19,12 @@ const PRIMARY: Server = {
   now: 100_000,
   lsn: 500,
   oldestLsn: 100,
-  streams: false,
+  streamsOn: null,
   lastCommitAt: null,
   timeline: 1,
   history: [],
 };
-const STANDBY: Server = { ...PRIMARY, name: 'dr1', inRecovery: true, streams: true };
+const STANDBY: Server = { ...PRIMARY, name: 'dr1', inRecovery: true, streamsOn: 1 };
 const side = (scope: string, leads: boolean, server: Server | null, more = {}): Side => ({
   scope,
   leads,
@@ -67,13 +67,13 @@ describe('the loss', () => {
 
   it('is unknown for a site that has diverged, although its LSN is higher', () => {
     const promoted = shop({ timeline: 12, history: [{ timeline: 1, switchLsn: 300 }] });
-    const status = new LinkJudge().judge(promoted, 'west', west({ lsn: 900, streams: false }), 0);
+    const status = new LinkJudge().judge(promoted, 'west', west({ lsn: 900, streamsOn: null }), 0);
     expect(status).toMatchObject({ state: 'needs-rejoin', lossSeconds: null });
   });
 });
 
 describe('a standby site', () => {
-  const stopped = { ...STANDBY, streams: false };
+  const stopped = { ...STANDBY, streamsOn: null };
 
   it('has its own WAL on each timeline since the fork', () => {
     const own = { ...stopped, timeline: 2, lsn: 700, history: [{ timeline: 1, switchLsn: 450 }] };
@@ -98,6 +98,10 @@ describe('a standby site', () => {
       (change) => relationOf({ ...stopped, ...change }, PRIMARY).kind,
     );
     expect(kinds).toEqual(['needs-clone', 'needs-clone', 'follows']);
+  });
+
+  it('does not stream just because its receiver tries to', () => {
+    expect(relationOf({ ...STANDBY, lsn: 99 }, PRIMARY).kind).toBe('needs-clone');
   });
 
   it('is not rejoined while it accepts writes', () => {
@@ -132,7 +136,7 @@ describe('the terms', () => {
   const standby = { other, leads: false, term: 3, otherTerm: 9000, settings: {} };
   const first = { ...standby, leads: true, term: 9000 };
 
-  const stopped = (promoted: typeof standby) => [
+  const stopped = (promoted: Site) => [
     isSuperseded(first, promoted),
     isSuperseded(promoted, first),
   ];

@@ -25,8 +25,6 @@ import { planLines, primaryToFollow } from './rejoin-plan.ts';
 const COMMITS_MS = 30 * 60_000;
 const ANSWER_MS = 10_000;
 
-class Refused extends CtlError {}
-
 export interface RejoinOptions extends ProcedureOptions {
   readonly clone?: boolean;
   readonly binDir?: string;
@@ -88,37 +86,44 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
       if (config.standby_cluster == null) throw new CtlError('this site was promoted meanwhile');
       return { ...config, standby_cluster: section };
     });
-  const failures = new JobFailures();
-  const check = async (): Promise<Awaited> => {
-    const awaited = await awaitedOf(sites, former);
-    const failure =
-      typeof awaited === 'object' && awaited && 'attempt' in awaited ? awaited : undefined;
-    if (failure === undefined || former.size > 0) return awaited;
-    const lasting = failures.note(failure, session.clock.now());
-    if (lasting === null) return failure.why;
-    const leaderStreams = (await exchange(sites)).own.server?.streams === true;
-    if (leaderStreams) throw new Refused(`${lasting}. Clone that member with tenurectl reinit`);
-    // Only a plan that said so may delete the data.
-    if (onlyWaits || relation?.kind === 'follows')
-      throw new Refused(`${lasting}. To clone the site instead, add --clone`);
-    terminal.say(`Cloning instead, because ${lasting}`);
-    await clone();
-    return 'the members are deleting their data';
-  };
-  // The wait would take an error for a reason to wait.
-  let refusal: CtlError | undefined;
-  const stop = (error: unknown): null => {
-    if (!(error instanceof Refused)) throw error;
-    refusal = error;
-    return null;
-  };
-  await waitFor(terminal, () => check().catch(stop), options.timeout);
-  if (refusal !== undefined) throw refusal;
+  // Only a plan that said so may delete the data.
+  const mayClone = !onlyWaits && relation?.kind !== 'follows';
+  await awaitStreaming(sites, former, mayClone ? clone : null, options.timeout);
   const { members } = (await cluster.read()).view;
   for (const { name, witness } of snapshot.registry.machines)
     if (!witness && !members.some((one) => one.name === name))
       terminal.say(`${name} is off. It follows when it returns.`);
   terminal.say(`${scope} is the standby site, and streams from ${status.name}.`);
+}
+
+/** @param clone is called if the leader's rewind keeps failing */
+async function awaitStreaming(
+  sites: Sites,
+  former: ReadonlySet<string | undefined>,
+  clone: (() => Promise<void>) | null,
+  timeout: number,
+): Promise<void> {
+  const { clock, terminal } = sites.session;
+  const failures = new JobFailures();
+  let refusal: string | undefined;
+  const check = async (): Promise<Awaited> => {
+    const awaited = await awaitedOf(sites, former);
+    const isFailure = typeof awaited === 'object' && awaited !== null && 'attempt' in awaited;
+    if (!isFailure || former.size > 0) return awaited;
+    const lasting = failures.note(awaited, clock.now());
+    if (lasting === null) return awaited.why;
+    const leaderStreams = (await exchange(sites)).own.server?.streamsOn != null;
+    if (leaderStreams || clone === null) {
+      const remedy = leaderStreams ? 'that member, run tenurectl reinit' : 'the site, add --clone';
+      refusal = `${lasting}. To clone ${remedy}`;
+      return null;
+    }
+    terminal.say(`Cloning instead, because ${lasting}`);
+    await clone();
+    return 'the members are deleting their data';
+  };
+  await waitFor(terminal, check, timeout);
+  if (refusal !== undefined) throw new CtlError(refusal);
 }
 
 /** For sites that no longer know each other's keys, as after a rotation while one was off. */
@@ -189,7 +194,8 @@ async function awaitedOf(sites: Sites, former: ReadonlySet<string | undefined>):
     // A delayed standby streams only once it has replayed the WAL that it has.
     const streams = live.replication_state === 'streaming' || live.tags?.nofailover === true;
     if (live.state === 'running' && streams && !former.has(live.postmaster_start_time)) continue;
-    return jobFailureOf(name, live) ?? `${name} does not stream yet: ${live.tenure?.why}`;
+    const why = live.role === 'uninitialized' ? 'its clone begins within a ttl' : live.tenure?.why;
+    return jobFailureOf(name, live) ?? `${name} does not stream yet: ${why}`;
   }
   return (await exchange(sites)).status.why;
 }
