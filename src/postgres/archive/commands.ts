@@ -1,15 +1,18 @@
 /** Runs the operator's `archive_command` and `restore_command` the way PostgreSQL runs them. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, open, realpath, rm, stat } from 'node:fs/promises';
+import { mkdir, open, readFile, realpath, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { createGunzip } from 'node:zlib';
+import { promisify } from 'node:util';
+import { createGunzip, gunzip } from 'node:zlib';
 import { exists } from '../../base/files.ts';
 import { failureOf, run } from '../exec/run.ts';
 import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
+import { sameUntilSwitch } from '../wal/switched-segment.ts';
+import { isSegment } from './wal-files.ts';
 
 export interface ArchiveSettings {
   readonly mode: string;
@@ -76,7 +79,10 @@ export async function compareWithArchive(
   const name = basename(path);
   const compare = async (copy: string): Promise<InArchive> => {
     if ((await stat(copy)).size === 0) return 'empty';
-    return (await digestOf(copy)) === (await digestOf(path)) ? 'same' : 'different';
+    const isSame =
+      (await digestOf(copy)) === (await digestOf(path)) ||
+      (isSegment(name) && sameUntilSwitch(await contentsOf(copy), await contentsOf(path)));
+    return isSame ? 'same' : 'different';
   };
   try {
     const target = localTarget(command, name);
@@ -104,6 +110,11 @@ export function localTarget(command: string, name: string): string | null {
     /^\s*(?:cp|mv|gzip|cat|rsync|sync) /.test(last) &&
     last.replace(/["']/g, '').endsWith(` ${target}`);
   return isLast ? target.replace('%f', name) : null;
+}
+
+async function contentsOf(path: string): Promise<Buffer> {
+  const bytes = await readFile(path);
+  return path.endsWith('.gz') ? await promisify(gunzip)(bytes) : bytes;
 }
 
 async function digestOf(path: string): Promise<string> {
