@@ -5,6 +5,7 @@
  */
 
 import { type ChildProcess, fork } from 'node:child_process';
+import { setImmediate } from 'node:timers/promises';
 import { execa } from 'execa';
 import { type Clock, TimeoutError } from '../../base/clock.ts';
 import { Redactor, secretsAmong } from '../../base/log/redact.ts';
@@ -175,7 +176,7 @@ export async function run(request: RunRequest): Promise<RunResult> {
   });
   const closed = new Promise<void>((resolve) => events.once('close', () => resolve()));
   const ending = await boundedEnd(request, exit, pid, killGroup);
-  if (notStarted === null) await Promise.race([closed, clock.wait(PIPE_GRACE_MS)]);
+  if (notStarted === null) await Promise.race([closed, pipeGrace(clock)]);
   // A tool that was cut short may have left children behind.
   if (ending !== 'ended') killGroup('SIGKILL');
   if (pid !== undefined) running.delete(pid);
@@ -192,6 +193,13 @@ export async function run(request: RunRequest): Promise<RunResult> {
     stderr: redactor.text(stderr.text()),
     notStarted,
   };
+}
+
+/** If this process stood still, the timer fires before the pipes are read. They are read between two immediates. */
+async function pipeGrace(clock: Clock): Promise<void> {
+  await clock.wait(PIPE_GRACE_MS);
+  await setImmediate();
+  await setImmediate();
 }
 
 /** Starts this program a second time, with a channel for messages. */
