@@ -48,8 +48,14 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     const { words, check } = fromGuide(name);
     return check(succeeded(await machine.ctl(...words, ...more)));
   };
-  const siteFindings = async (machine: TestMachine) =>
-    (await machine.doctor()).findings.filter(({ id }) => id.startsWith('sites.'));
+  /** On a busy host `doctor` may leave the check out, and an empty list would then prove nothing. */
+  const siteFindings = (machine: TestMachine) =>
+    waitFor('doctor to check the sites', POLL.timeout, async (seen) => {
+      const { findings, unchecked } = await machine.doctor();
+      seen(JSON.stringify(unchecked));
+      const isChecked = !unchecked.some(({ checks }) => checks.includes('sites'));
+      return isChecked && findings.filter(({ id }) => id.startsWith('sites.'));
+    });
   const idsAt = (machine: TestMachine) => async () =>
     (await siteFindings(machine)).map(({ id }) => id);
   /** The printed commands of the site's finding, without the program's name. */
