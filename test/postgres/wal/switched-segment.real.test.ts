@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, expect, test } from 'vitest';
 import { compareWithArchive } from '../../../src/postgres/archive/commands.ts';
+import type { Parts } from '../../../src/postgres/parts.ts';
 import { Lab, primary } from '../lab.ts';
 
 const lab = new Lab();
@@ -17,18 +18,20 @@ test('copies of a segment that differ only after its switch record are the same'
     `DO $$ BEGIN WHILE (pg_create_restore_point('p') - '0/0') % 8192 > 4096 LOOP END LOOP; END $$`,
   );
   const [row] = await lab.ask(node, 'SELECT * FROM pg_walfile_name_offset(pg_switch_wal())');
-  const [name, end] = [String(row.file_name), Number(row.file_offset)];
+  const [name, end] = [String(row?.file_name), Number(row?.file_offset)];
   const written = readFileSync(join(node.dataDir, 'pg_wal', name));
-  const filled = (byte, from, to) => Buffer.from(written).fill(byte, from, to);
+  const filled = (byte: number, from: number, to?: number) =>
+    Buffer.from(written).fill(byte, from, to);
   const recycled = filled(0xab, end + 100_000);
 
-  const compare = (local, archived, suffix = '') => {
+  const compare = (local: Buffer, archived: Buffer, suffix = '') => {
     const path = join(node.dataDir, name);
     writeFileSync(path, local);
     writeFileSync(join(node.dataDir, `archived-${name}${suffix}`), archived);
     const command = `test ! -f archived-%f${suffix} && cat %p > archived-%f${suffix}`;
-    const parts = { places: { dataDir: node.dataDir } };
-    return compareWithArchive(parts, { command }, path, join(node.dataDir, 'scratch'));
+    const parts = { places: { dataDir: node.dataDir } } as Parts;
+    const settings = { mode: 'on', command, library: '', restoreCommand: '' };
+    return compareWithArchive(parts, settings, path, join(node.dataDir, 'scratch'));
   };
   expect(await compare(recycled, written)).toBe('same');
   expect(await compare(written, recycled)).toBe('same');
