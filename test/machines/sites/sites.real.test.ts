@@ -7,6 +7,7 @@ import { parse } from 'yaml';
 import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
 import { CHECKOUT, guarantee, Lab, waitFor } from '../../support/lab/index.ts';
 import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
+import { identify, signalAll } from '../../support/lab/processes.ts';
 import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { found, PORTS, succeeded, type TestMachine, tokenIn } from '../site.ts';
@@ -19,6 +20,15 @@ const SITE_SLOT = "FROM pg_replication_slots WHERE slot_name = 'tenure_site'";
 /** One that can back up the newer PostgreSQL. */
 const PGBACKREST = process.env.TENURE_LAB_NEWER_PGBACKREST_DIR;
 const ADDRESSES = { db1: '10.0.0.11', db2: '10.0.0.12', dr1: '10.0.1.11', dr2: '10.0.1.12' };
+
+/** pg_terminate_backend ignores a WAL receiver. */
+async function stopReceiver(machine: TestMachine) {
+  const pids = await valuesOn(machine, 'SELECT pid FROM pg_stat_wal_receiver');
+  signalAll(
+    pids.flatMap((pid) => identify(Number(pid)) ?? []),
+    'SIGTERM',
+  );
+}
 
 /** The guide's command that begins with `name`, and a check of the output that stands below it. */
 function fromGuide(name: string) {
@@ -198,7 +208,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     succeeded(await db1.run('rotate', '--finish', '--force'));
     expect(passwordsOf(db1).replication).not.toBe(before.replication);
     await expect.poll(() => passwordsOf(dr1), POLL).toEqual(passwordsOf(db1));
-    await valuesOn(dr1, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver');
+    await stopReceiver(dr1);
     await writer.acknowledges(10);
     await reaches(dr1);
     await expect.poll(idsAt(dr1), POLL).toEqual([]);
@@ -336,9 +346,12 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     await primary.edit('-p', 'max_slot_wal_keep_size=16MB', '-p', 'wal_keep_size=16MB');
     await link.cut();
     // Both ends would otherwise notice the cut only after a minute.
-    await valuesOn(dr1, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver');
+    for (const machine of [dr1, dr2]) await stopReceiver(machine);
     await valuesOn(primary, `SELECT pg_terminate_backend(active_pid) ${SITE_SLOT}`);
-    const [segment] = await valuesOn(primary, 'SELECT pg_walfile_name(pg_current_wal_lsn())');
+    const [segment] = await valuesOn(
+      primary,
+      "SELECT pg_walfile_name(pg_create_restore_point('after the cut'))",
+    );
     await waitFor(
       'the removal of that WAL',
       POLL.timeout,
