@@ -15,13 +15,25 @@ export function Backups({
   const first = second?.running ? { ...backup, running: null } : backup;
   return (
     <>
-      <Repository backup={first} collectedAt={collectedAt} suffix={second ? ' in repository 1' : ''} />
+      <Repository
+        backup={first}
+        collectedAt={collectedAt}
+        suffix={second ? ' in repository 1' : ''}
+      />
       {second && <Repository backup={second} collectedAt={collectedAt} suffix=" in repository 2" />}
     </>
   );
 }
 
-function Repository({ backup, collectedAt, suffix }: { backup: BackupStatus; collectedAt: string; suffix: string }): VNode {
+function Repository({
+  backup,
+  collectedAt,
+  suffix,
+}: {
+  backup: BackupStatus;
+  collectedAt: string;
+  suffix: string;
+}): VNode {
   const { last, verified, running, backupError, verificationError } = backup;
   const faults = backup.recovery?.faults ?? [];
   const isDamaged = (name: string | undefined): boolean =>
