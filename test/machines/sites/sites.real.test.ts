@@ -357,13 +357,17 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
       POLL.timeout,
       async () => {
         await valuesOn(primary, "SELECT pg_create_restore_point('p'), pg_switch_wal()");
-        await valuesOn(primary, 'CHECKPOINT');
         const left = `SELECT name FROM pg_ls_waldir() WHERE name = '${segment}'`;
-        return (await valuesOn(primary, left)).length === 0;
+        // The site would also catch up from a standby that still has the segment.
+        const lacks = async (machine: TestMachine) => {
+          await valuesOn(machine, 'CHECKPOINT');
+          return (await valuesOn(machine, left)).length === 0;
+        };
+        return (await Promise.all([db1, db2].map(lacks))).every(Boolean);
       },
       1000,
     );
-    await valuesOn(primary, 'INSERT INTO later VALUES (-3)');
+    await valuesOn(primary, 'INSERT INTO steady VALUES (-3)');
     await primary.edit('-p', 'max_slot_wal_keep_size=1GB');
     await link.mend();
     await expect
@@ -373,7 +377,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
       'deletes its data and clones',
     );
     for (const machine of [dr1, dr2])
-      await expect.poll(() => valuesOn(machine, 'SELECT min(id) FROM later'), POLL).toEqual([-3]);
+      await expect.poll(() => valuesOn(machine, 'SELECT min(id) FROM steady'), POLL).toEqual([-3]);
   });
 
   it(
@@ -385,7 +389,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
       );
       const refused = await dr1.ctl('rejoin-site', '--force');
       expect(refused.text).toContain(`dr2 lacks PostgreSQL ${NEW}`);
-      expect(await valuesOn(dr1, 'SELECT min(id) FROM later')).toEqual([-3]);
+      expect(await valuesOn(dr1, 'SELECT min(id) FROM steady')).toEqual([-3]);
       succeeded(await dr1.ctl('rejoin-site', '--force', '--bin-dir', NEW_BIN_DIR));
       const version = "SELECT current_setting('server_version_num')::int / 10000";
       for (const machine of [dr1, dr2]) {
