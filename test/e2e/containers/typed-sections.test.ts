@@ -4,8 +4,15 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { stepsUnder } from './transcript.ts';
 
-/** These do not apply to the tutorial's cluster: they need a mounted data directory, or an external etcd. */
-const OTHER_CLUSTERS = ['If the data directory cannot be renamed', 'Replacing your own etcd'];
+/**
+ * These do not apply to the tutorial's cluster: they need a mounted data directory, an external etcd, or a second shared
+ * mount. second-repository.real.test.ts runs the last one's command.
+ */
+const OTHER_CLUSTERS = [
+  'If the data directory cannot be renamed',
+  'Replacing your own etcd',
+  'A second repository',
+];
 
 const read = (file: string) => readFileSync(join(import.meta.dirname, file), 'utf8');
 const tests = globSync('journey/*.ts', { cwd: import.meta.dirname }).map(read);

@@ -8,8 +8,8 @@ export const storageMutants: readonly Mutant[] = [
     rule: 'rewind: taken from the archive where there is one; else nothing is touched',
     test: 'test/postgres/life.real.test.ts',
     name: 'D49',
-    find: "['--restore-target-wal']",
-    replace: '[]',
+    find: "[] : ['--restore-target-wal']",
+    replace: '[] : []',
     real: true,
   },
   {
