@@ -127,7 +127,8 @@ it('takes and verifies the first backup of a new cluster', async () => {
 });
 
 it('reports the metrics that the alerts use', async () => {
-  const selectors = RULES.flatMap(({ expr }) => expr.match(/tenure_backup_\w+/g) ?? []);
+  // This cluster has one repository.
+  const selectors = RULES.flatMap(({ expr }) => expr.match(/tenure_backup_(?!second_)\w+/g) ?? []);
   const reported = async () =>
     (await n1.rest('/metrics', { deadlineMs: DEADLINE_MS })).text.match(/^tenure_backup_\w+/gm);
   await expect
