@@ -80,7 +80,11 @@ const another = (node: Node, env: Record<string, string> = {}): ReturnType<Lab['
   });
 
 const isPrimary = (node: Node): Promise<boolean> =>
-  waitFor('/primary', DEADLINE_MS, async () => (await node.rest('/primary')).status === 200);
+  waitFor('/primary', DEADLINE_MS, async (seen) => {
+    const { status, text } = await node.rest('/primary');
+    seen(`${status} ${text}`);
+    return status === 200;
+  });
 
 async function withLongLease(work: (primary: Node) => Promise<void>): Promise<void> {
   const primary = await cluster.healthy(DEADLINE_MS);

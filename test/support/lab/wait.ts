@@ -53,7 +53,14 @@ async function attempt<T>(
   seen: (found: string) => void,
 ): Promise<T | undefined | false> {
   try {
-    return await probe(seen);
+    // An earlier attempt's error must not pass for this one's result.
+    let last = 'the condition does not hold';
+    const value = await probe((found) => {
+      last = found;
+      seen(found);
+    });
+    seen(last);
+    return value;
   } catch (error) {
     if (error instanceof SafetyViolation) throw error;
     seen(error instanceof Error ? error.message : String(error));

@@ -20,6 +20,10 @@ test('waitFor is not held up by a probe that hangs, and takes a throw for an ans
     throw new Error('connection refused');
   });
   await expect(throwing).rejects.toThrow('last seen: connection refused');
+
+  let attempts = 0;
+  const atFirst = () => (attempts++ === 0 ? Promise.reject(new Error('refused')) : false);
+  await expect(waitFor('a server', 1000, atFirst)).rejects.toThrow('the condition does not hold');
 });
 
 test('reserved ports are low, distinct, free, and given again after their release', async () => {
