@@ -176,9 +176,9 @@ export class NodeStateFile implements NodeState {
     );
   }
 
-  recordLeaseMove(from: string | null, to: string): void {
+  recordLeaseMove(from: string | null, to: string): Promise<void> {
     const leaseBoot = this.#boot;
-    this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot })).catch(
+    return this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot })).catch(
       (error: unknown) => this.#warn(`could not record the lease in node.record: ${String(error)}`),
     );
   }

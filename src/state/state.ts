@@ -38,11 +38,8 @@ export interface NodeState {
   /** Records that the promotion of `postmaster` has completed and is no longer pending. */
   promoted(postmaster: NonNullable<Memory['promotionAsked']>): Promise<void>;
   recordLease(leaseId: string | null): Promise<void>;
-  /**
-   * Records both leases before the leader key moves, as the next run may find it on either. The write is
-   * not awaited, because a slow disk must not delay the renewal.
-   */
-  recordLeaseMove(from: string | null, to: string): void;
+  /** Records both leases before the leader key moves, as the next run may find it on either. Never rejects. */
+  recordLeaseMove(from: string | null, to: string): Promise<void>;
   forgetPromotions(): Promise<void>;
   /**
    * Records the member elected for the local timeline (`owner`), the latest timeline reservation (`claim`),

@@ -116,8 +116,7 @@ describe('the node state', () => {
   it('knows both leases while the leader key is moved, and one when that is done', async () => {
     const first = journal();
     await first.recordLease('7');
-    first.recordLeaseMove('7', '8');
-    await vi.waitFor(async () => expect((await journal().load()).nextLeaseId).toBe('8'));
+    await first.recordLeaseMove('7', '8');
     expect(newMemory(0, await journal().load()).formerLeaseIds).toEqual(['7', '8']);
     await first.recordLease('8');
     expect(newMemory(0, await journal().load()).formerLeaseIds).toEqual(['8']);

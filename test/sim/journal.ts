@@ -86,9 +86,9 @@ export class SimNodeState implements NodeState {
     );
   }
 
-  recordLeaseMove(from: string | null, to: string): void {
+  recordLeaseMove(from: string | null, to: string): Promise<void> {
     const leaseBoot = this.boot;
-    void this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot }));
+    return this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot }));
   }
 
   forgetPromotions(): Promise<void> {

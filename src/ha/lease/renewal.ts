@@ -29,6 +29,8 @@ import type { CampaignResult, Leadership, StatusContent, Store } from '../../sto
 
 /** Delay before a failed or incomplete renewal is repeated. */
 const RETRY_MS = 200;
+/** The longest wait for the record of a lease, before the leader key moves to it. */
+const RECORD_MS = 1000;
 
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
@@ -126,12 +128,7 @@ export class LeaseKeeper {
       throw new Error('cannot change ttl during the leader race');
     if (former === null) return this.#usePending(pending);
     this.#limitDeadlineTo(pending);
-    this.#options.onMove(former.leaseId, pending.leaseId);
-    const moved = await this.#options.store.moveLeaderKey(
-      this.#options.name,
-      pending.leaseId,
-      former,
-    );
+    const moved = await this.#move(former, pending.leaseId);
     // A concurrent renewal has already found the key on the pending lease, or has found that lease expired.
     if (this.#pending?.leaseId !== pending.leaseId) return;
     // The next renewal finds out whether the key was lost.
@@ -208,12 +205,21 @@ export class LeaseKeeper {
 
   /** Moves the leader key from this member's earlier lease to the current one. */
   async moveLeaderKey(former: FormerKey): Promise<CampaignResult> {
-    const result = await this.#withLease((leaseId) => {
-      this.#options.onMove(former.leaseId, leaseId);
-      return this.#options.store.moveLeaderKey(this.#options.name, leaseId, former);
-    });
+    const result = await this.#withLease((leaseId) => this.#move(former, leaseId));
     if (result.won) await this.#becomeLeader(result.leadership);
     return result;
+  }
+
+  /**
+   * The next run would take a key on an unrecorded lease for another daemon's, and give up the primary. The wait for
+   * the record is short, because a slow disk must not cost the primary its deadline either.
+   */
+  async #move(former: FormerKey, leaseId: string): Promise<CampaignResult> {
+    const { clock, store, name, onMove } = this.#options;
+    const limitMs = Math.min(RECORD_MS, ((this.#deadline ?? Infinity) - clock.now()) / 4);
+    const recorded = onMove(former.leaseId, leaseId);
+    await within(clock, Math.max(0, limitMs), 'node.record', recorded).catch(() => undefined);
+    return await store.moveLeaderKey(name, leaseId, former);
   }
 
   async finishBootstrap(
@@ -471,7 +477,7 @@ export interface LeaseKeeperOptions {
   readonly onMissed: () => void;
   readonly measures?: Pick<Measures, 'renewals'>;
   /** Called before the leader key moves between leases, so that a restarted daemon recognizes both as its own. */
-  readonly onMove: (from: string | null, to: string) => void;
+  readonly onMove: (from: string | null, to: string) => Promise<void>;
   /** The leadership was proven again or has ended. This stops the failsafe rounds. */
   readonly onSettled: () => void;
 }

@@ -20,7 +20,7 @@ function scene() {
     healthy: () => true,
     onMissed: () => undefined,
     onSettled: () => undefined,
-    onMove: () => undefined,
+    onMove: async () => undefined,
   });
   const pass = async (ms: number): Promise<void> => {
     for (let gone = 0; gone < ms; gone += 10) {

@@ -37,7 +37,7 @@ async function survives(
     healthy: () => true,
     onMissed: nothing,
     onSettled: nothing,
-    onMove: () => undefined,
+    onMove: async () => undefined,
   });
   const pass = async (ms: number): Promise<boolean> => {
     for (let gone = 0; gone < ms; gone += STEP_MS) {

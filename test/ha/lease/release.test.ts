@@ -42,7 +42,7 @@ beforeEach(async () => {
       missed += 1;
     },
     onSettled: () => undefined,
-    onMove: () => undefined,
+    onMove: async () => undefined,
   });
   keeper.startRenewals(TTL_MS, 1000, null);
   await pass(50);

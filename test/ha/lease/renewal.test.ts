@@ -51,7 +51,7 @@ beforeEach(async () => {
     healthy: () => true,
     onMissed: () => events.push('missed'),
     onSettled: () => events.push('settled'),
-    onMove: () => undefined,
+    onMove: async () => undefined,
   });
   keeper.startRenewals(TTL_MS, 1000, null);
   await pass(50);
@@ -401,7 +401,7 @@ describe('the lease keeper', () => {
       healthy: () => true,
       onMissed: () => undefined,
       onSettled: () => undefined,
-      onMove: () => undefined,
+      onMove: async () => undefined,
     });
     started.startRenewals(TTL_MS, 1000, clock.now() + 1000);
     expect(deadlines.at(-1)).toBe(clock.now() + 1000);

@@ -1,6 +1,6 @@
 /** Rule S1 while ttl changes: PostgreSQL never outlives the lease that the leader key may be on. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
+import { type FormerKey, LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
 import { ClusterStore } from '../../../src/store/cluster.ts';
 import { StoreRefused, StoreUnavailable } from '../../../src/store/keyvalue.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
@@ -14,6 +14,7 @@ let etcd: MemoryStore;
 let client: MemoryClient;
 let told: number[];
 let moves: unknown[][];
+let diskMs: number;
 
 async function pass(ms: number): Promise<void> {
   for (let gone = 0; gone < ms; gone += 50) {
@@ -34,7 +35,10 @@ async function begun(ttlMs: number, graceUntil: number | null): Promise<LeaseKee
     healthy: () => true,
     onMissed: () => undefined,
     onSettled: () => undefined,
-    onMove: (from, to) => moves.push([leaderKey()?.leaseId, from, to]),
+    onMove: async (from, to) => {
+      if (diskMs > 0) await clock.wait(diskMs);
+      moves.push([leaderKey()?.leaseId, from, to]);
+    },
   });
   keeper.startRenewals(ttlMs, 1000, graceUntil);
   await pass(50);
@@ -57,6 +61,7 @@ beforeEach(() => {
   client = etcd.client();
   told = [];
   moves = [];
+  diskMs = 0;
 });
 
 describe('a ttl that is lowered from 30 s to 5 s', () => {
@@ -70,9 +75,10 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
   });
 
   it('records both leases before the move, as the next run may find the key on either', async () => {
+    diskMs = 300;
     const before = keeper.facts().leaseId;
     const change = keeper.configure(5000, 1000);
-    await pass(100);
+    await pass(500);
     await change;
     expect(moves).toEqual([[before, before, keeper.facts().leaseId]]);
     expect(leaderKey()?.leaseId).toBe(keeper.facts().leaseId);
@@ -230,4 +236,30 @@ it("stops a primary in time whose key moves from a previous run's lease of 30 s 
   await expectStoppedFirst(keeper);
   expect(await taken).toBeInstanceOf(Error);
   expect(keeper.facts().holdsLeaderKey).toBe(false);
+});
+
+describe('a restarted daemon that moves the leader key to its lease', () => {
+  async function moved(graceMs: number, afterMs: number) {
+    const first = await begun(30_000, null);
+    await Promise.all([first.campaign(1, 0), pass(100)]);
+    const second = await begun(30_000, clock.now() + graceMs);
+    void second.moveLeaderKey(leaderKey() as FormerKey);
+    await pass(afterMs);
+    expect(leaderKey()?.leaseId).toBe(second.facts().leaseId);
+    return [first, second].map((keeper) => keeper.facts().leaseId);
+  }
+
+  it('records that lease first, so that it can be killed at any moment', async () => {
+    diskMs = 300;
+    const [from, to] = await moved(20_000, 500);
+    expect(moves).toEqual([[from, from, to]]);
+  });
+
+  it.each([
+    [20_000, 1200],
+    [800, 400],
+  ])('with %i ms left, is not held up beyond %i ms by a hung disk', async (graceMs, afterMs) => {
+    diskMs = 60_000;
+    await moved(graceMs, afterMs);
+  });
 });

@@ -94,9 +94,7 @@ export function describeJournal(subject: () => JournalSubject): void {
     const { life } = subject();
     const journal = await life();
     await journal.recordLease('7');
-    journal.recordLeaseMove('7', '8');
-    // What is asked for later is written later.
-    await journal.promoting(2);
+    await journal.recordLeaseMove('7', '8');
     expect((await life()).node).toMatchObject({ leaseId: '7', nextLeaseId: '8' });
     await journal.recordLease('7');
     expect((await life()).node).toMatchObject({ leaseId: '7', nextLeaseId: null });
