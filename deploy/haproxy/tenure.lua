@@ -8,6 +8,8 @@
 -- HAProxy 2.6 cannot call Lua when a check ends, so the task and the held connections poll.
 local TASK_POLL_MS = 25
 local HELD_POLL_MS = 10
+-- While one server is up, only every so many polls check that it is still the primary, because that is costly.
+local STEADY_POLLS = 8
 -- Further held connections poll slowly, so that they do not all log in at once and exceed max_connections.
 local MOST_FAST_POLLERS = 50
 local SLOW_POLL_MS = 1000
@@ -33,6 +35,7 @@ local primary = nil -- The name of the last primary. It keeps its sessions until
 local usable = false -- The primary passes its check, and gets new connections.
 local changed_at = 0 -- When `primary` or `usable` last changed
 local highest_timeline = 0
+local polls = 0
 local unreachable_at = 0 -- When a client could not connect to the primary
 local routed_at = 0 -- When a client was last sent to the primary
 local close_at = {} -- For each replaced primary, when to close its sessions
@@ -103,14 +106,17 @@ end
 local function follow_checks()
   leader = leader or core.backends.leader
   if now() < unreachable_at + CRASH_NOTICE_MS then daemon(primary):check_force_down() end
+  -- HAProxy 2.6 lacks get_srv_act.
+  local servers_up = leader.get_srv_act and leader:get_srv_act() or leader:get_stats().act
+  polls = polls + 1
+  if usable and servers_up == 1 and polls % STEADY_POLLS ~= 0 then return end
   if usable then
     local stats = daemon(primary):get_stats()
     if stats.status:match("^UP") then follow_settings(stats) else hold_clients("fails its check") end
   end
   if not usable and now() > changed_at + FORGET_TIMELINE_MS then highest_timeline = 0 end
 
-  -- Reading every server is costly, and needless while no other one is up. HAProxy 2.6 lacks get_srv_act.
-  local servers_up = leader.get_srv_act and leader:get_srv_act() or leader:get_stats().act
+  -- Reading every server is costly, and needless while no other one is up.
   if servers_up <= (usable and 1 or 0) then return end
   local name, timeline = find_primary()
   if not name then return end
