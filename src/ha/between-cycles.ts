@@ -1,5 +1,5 @@
 /** The wait of a steady synchronous primary for its next HA cycle. It polls PostgreSQL, and sends nothing to etcd. */
-import { type Clock, within } from '../base/clock.ts';
+import { type Clock, untilTick, within } from '../base/clock.ts';
 import { isAtRest, needsCycle, rememberActivity } from '../core/leader/between-cycles.ts';
 import { withActivity } from '../core/model/activity.ts';
 import type { Decision, LeaseFacts, Observation } from '../core/model/model.ts';
@@ -29,7 +29,7 @@ export async function watchPrimary(
   let observation = last;
   let triedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
-    await clock.wait(Math.min(decision.wakeInMs, dueAt - clock.now()), wake);
+    await clock.wait(Math.min(untilTick(clock, decision.wakeInMs), dueAt - clock.now()), wake);
     const since = clock.now();
     if (wake.aborted || since + ANSWER_MS >= dueAt) return;
     const activity = await within(clock, ANSWER_MS, 'PostgreSQL', postgres.activity()).catch(

@@ -40,6 +40,7 @@ export class IsolationWatch {
   /** When each synchronous standby last probed this daemon, by slot name. */
   readonly #probedAt = new Map<string, number>();
   readonly #overdueMs: number;
+  #voters: { readonly cluster: ClusterView; readonly slots: readonly string[] } | null = null;
   #isolated = false;
 
   constructor(options: IsolationWatchOptions) {
@@ -54,8 +55,15 @@ export class IsolationWatch {
 
   probedBy(standby: string): void {
     const { clock, lastRead } = this.#options;
-    if (votersOf(lastRead().cluster).some(({ name }) => slotName(name) === standby))
+    if (this.#voterSlots(lastRead().cluster).includes(standby))
       this.#probedAt.set(standby, clock.now());
+  }
+
+  /** Computed once for each read of etcd, because every probe needs them. */
+  #voterSlots(cluster: ClusterView): readonly string[] {
+    if (this.#voters?.cluster !== cluster)
+      this.#voters = { cluster, slots: votersOf(cluster).map(({ name }) => slotName(name)) };
+    return this.#voters.slots;
   }
 
   stop(): void {
@@ -84,8 +92,8 @@ export class IsolationWatch {
     const { clock, lastRead } = this.#options;
     const { cluster, at } = lastRead();
     if (this.#isolated) return at + OVERDUE_MS - clock.now();
-    const oldestFirst = votersOf(cluster)
-      .map(({ name }) => this.#probedAt.get(slotName(name)) ?? Number.NEGATIVE_INFINITY)
+    const oldestFirst = this.#voterSlots(cluster)
+      .map((slot) => this.#probedAt.get(slot) ?? Number.NEGATIVE_INFINITY)
       .sort((one, other) => one - other);
     // A takeover needs quorum + 1 standbys that do not reach this leader.
     const reachedAt = oldestFirst[cluster.sync?.quorum ?? 0] ?? clock.now();

@@ -14,6 +14,7 @@ import type { Cluster } from '../cluster.ts';
 import { ensureRole, isStandby, localSql } from '../postgres/sql.ts';
 import { statusOf } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
+import { OnChange } from '../system/on-change.ts';
 import { processesOf } from '../system/processes.ts';
 import { PGBOUNCER_ROLE, withCorrections, withLookup } from './config.ts';
 import { lookupConnection, pgbouncerConsole, pgbouncerPassword } from './connection.ts';
@@ -41,6 +42,7 @@ export class PgBouncerLogins {
   readonly #service: Service;
   readonly #console: PoolerConnection;
   readonly #primary: PoolerConnection;
+  readonly #onChange = new OnChange();
   #copies = false;
   #checkDue = true;
   #resume: (() => void) | undefined;
@@ -86,7 +88,8 @@ export class PgBouncerLogins {
       }
       await attempt('copy the roles for PgBouncer', async () => {
         if (!this.#copies) return;
-        await this.#copyRoles(await this.#primary.query(ALL_CREDENTIALS, QUERY_MS));
+        const roles = await this.#primary.query(ALL_CREDENTIALS, QUERY_MS);
+        await this.#onChange.run(roles, [layout.pgbouncerUsers], () => this.#copyRoles(roles));
         pauseMs = COPY_MS;
       });
       await clock.wait(pauseMs);
