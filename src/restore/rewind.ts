@@ -126,7 +126,7 @@ function rewindFolder(
       await syncFile(path);
     }
     await syncFolder(wal);
-    await refuseWrongHints(parts, common, segmentOf(common));
+    await refuseWrongHints(parts, common, size);
     await resetArchiveStatus(parts, 'on');
     await removeSlots(dataDir);
   });

@@ -24,6 +24,7 @@ import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './arch
 import { recoverKeepingWal } from './crash-recovery.ts';
 import { whyFilesPreventRewind } from './file-access.ts';
 import { InconsistentData, refuseShortWal, refuseUnreplayed } from './gaps.ts';
+import { type CommitLog, ownCommitLog, refuseWrongHints } from './hint-bits.ts';
 import { RewindOutput, type RewindRequest, rewindOptions, runRewind } from './pg-rewind.ts';
 import { timelineCorrection } from './timeline.ts';
 
@@ -109,6 +110,7 @@ async function rewind(
   ]);
   const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
   const correction = await timelineCorrection(parts, control, source);
+  const commitLog = await commitLogOfStandby(parts, control);
   await saveMemberFiles(parts);
   if (signal.aborted) throw new NotBegun('the rewind was cancelled');
   await parts.markers.begin(marker);
@@ -122,9 +124,26 @@ async function rewind(
   }
   if (output.commonCheckpointLsn !== null) {
     refuseUnreplayed(control, output.commonCheckpointLsn);
+    if (commitLog !== null)
+      await refuseWrongHints(
+        parts,
+        output.commonCheckpointLsn,
+        control.walSegmentSize,
+        commitLog,
+      ).catch((error: unknown) => {
+        throw new InconsistentData(messageOf(error));
+      });
     await resetArchiveStatus(parts, archiveMode);
     await source.query(PASS_PAGE_HEADER).catch(() => null);
   }
+}
+
+/** Null for a primary, whose hint bits are in the WAL. @param before pg_control before a crash recovery */
+async function commitLogOfStandby(parts: Parts, before: ControlData): Promise<CommitLog | null> {
+  const { dataDir } = parts.places;
+  if (before.state !== 'shut down in recovery' && before.state !== 'in archive recovery')
+    return null;
+  return await ownCommitLog(dataDir, await readControl(parts, dataDir, ctlTimeout(parts.options)));
 }
 
 /** Runs pg_rewind, and syncs its result. @throws PostgresError */

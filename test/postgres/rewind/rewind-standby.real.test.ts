@@ -250,3 +250,43 @@ test('of one that has crashed on a later timeline than its checkpoint', async ()
   await last.postgres.start('standby', null, 20_000, noProgress, never);
   await rejoins(ahead, last);
 });
+
+/** A deletion begins before the last common checkpoint, and only `ahead` gets its end. */
+async function endOnlyOnStandby(prefix: string, end: string, primaryStop: StopMode) {
+  const first = await primary(lab, `${prefix}1`);
+  const ahead = await standby(lab, `${prefix}2`, first);
+  const last = await standby(lab, `${prefix}3`, first);
+  await lab.ask(first, "CREATE TABLE t AS SELECT 'before' AS x; CREATE TABLE filler ()");
+  await lab.ask(first, 'CREATE TABLE hinted AS TABLE t');
+  const client = await lab.sql(first);
+  await client.query('BEGIN; DELETE FROM hinted');
+  await first.postgres.checkpoint(5000);
+  await caughtUp(last, first);
+  await stop(last, 'fast');
+  await client.query(end).finally(() => client.end());
+  await lab.ask(first, MOVES_MIN_RECOVERY_POINT);
+  await caughtUp(ahead, first);
+  await lab.ask(ahead, 'TABLE hinted');
+  await stop(first, primaryStop);
+  await stop(ahead, 'fast');
+  await last.postgres.start('standby', null, 20_000, noProgress, never);
+  return { first, ahead, last };
+}
+
+test.each(['fast', 'immediate'] as const)(
+  'of a standby whose query has seen a lost commit is not accepted (%s stop of the primary)',
+  async (mode) => {
+    const { ahead, last } = await endOnlyOnStandby(`hint${mode}`, 'COMMIT', mode);
+    const rows = rejoins(ahead, last).then(() => lab.ask(ahead, 'TABLE hinted'));
+    await expect(rows).rejects.toThrow(/hint bits.*cloned again/);
+    expect(await interrupted(ahead)).toBe('rewind');
+  },
+);
+
+test('of a demoted primary is accepted although a long transaction was rolled back', async () => {
+  const { first, last } = await endOnlyOnStandby('demoted', 'ROLLBACK', 'fast');
+  await first.postgres.start('standby', null, 20_000, noProgress, never);
+  await stop(first, 'fast');
+  await rejoins(first, last);
+  expect(await lab.ask(first, 'TABLE hinted')).toHaveLength(1);
+});
