@@ -25,14 +25,16 @@ export type LeaderFacts = Omit<PlanFacts, 'now' | 'silentMs' | 'id'>;
 export class Coordinator {
   readonly #context: AttemptContext;
   readonly #signal: AbortSignal;
+  readonly #leads: () => boolean;
   #inspectedAt = Number.NEGATIVE_INFINITY;
   #inspectedFor: string | undefined;
   #archiveOutputAt: number | undefined;
   #heard = { beat: '', at: 0 };
 
-  constructor(context: AttemptContext, signal: AbortSignal) {
+  constructor(context: AttemptContext, signal: AbortSignal, leads: () => boolean) {
     this.#context = context;
     this.#signal = signal;
+    this.#leads = leads;
   }
 
   /** Makes at most one change. @param takeTurn false while the other repository's job must end first */
@@ -82,7 +84,8 @@ export class Coordinator {
       .inspect({ clock, signal: this.#signal, progress: () => undefined, warn }, before)
       .catch((error: unknown): Inspection => ({ problem: messageOf(error) }));
     const found = { ...facts, problem: problem && shortened(problem) };
-    if (this.#signal.aborted) return;
+    // A primary that has begun to stop fails the inspection, which says nothing about the backups.
+    if (this.#signal.aborted || (problem !== null && !this.#leads())) return;
     let isOutdated = false;
     await key.update((state) => {
       const next = { ...afterUpgrade(state, upgradeId, clock.wall().getTime()), ...found };

@@ -128,7 +128,8 @@ export class BackupService {
       this.#promotionDelay.holds(clock, this.#options.snapshot()) && this.#state?.job === null;
     if (facts === null) this.#coordinator = null;
     else if (!isDelayed) {
-      this.#coordinator ??= new Coordinator(this.#options, this.#closed.signal);
+      const leads = (): boolean => this.#leaderFacts() !== null;
+      this.#coordinator ??= new Coordinator(this.#options, this.#closed.signal, leads);
       await this.#coordinator.step(this.#state, facts, () => this.#takeTurn());
     }
   }

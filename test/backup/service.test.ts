@@ -33,6 +33,7 @@ class Scene {
   /** Of etcd, as the HA loop reports it. */
   revision: number | undefined;
   finish = () => {};
+  onInspection = () => {};
 
   async begin(names = NAMES) {
     void this.store
@@ -78,14 +79,11 @@ class Scene {
       cleanUp: async () => undefined,
       verify: unexpected,
       serve: unexpected,
-      inspect: async () =>
-        this.problem
-          ? Promise.reject(this.problem)
-          : {
-              newest: this.newest,
-              newestFull: this.newest,
-              upgradeId: this.upgradeId,
-            },
+      inspect: async () => {
+        this.onInspection();
+        if (this.problem) throw this.problem;
+        return { newest: this.newest, newestFull: this.newest, upgradeId: this.upgradeId };
+      },
       backUp: ({ signal }) =>
         new Promise<BackupMark>((resolve, reject) => {
           this.events.push(`${name} starts`);
@@ -128,6 +126,19 @@ it("starts the second repository's job only after the first one's", async () => 
   scene.finish();
   await scene.pass(10);
   expect(scene.events).toEqual(['n2 starts', 'n2 ends', 'n2 starts']);
+});
+
+it('reports no problem of a primary that stops during an inspection', async () => {
+  const scene = await new Scene().begin();
+  scene.finish();
+  await scene.pass(10);
+  scene.onInspection = () => {
+    [scene.leaders, scene.problem] = [[], new Error('the database system is shutting down')];
+  };
+  scene.services.get('n1')?.reload();
+  await scene.pass(10);
+  expect(scene.leaders).toEqual([]);
+  expect(await scene.key.read()).toMatchObject({ problem: null });
 });
 
 it('stops a member that is cut off before another one takes over', async () => {
