@@ -88,6 +88,7 @@ it('names the repository that is down, and keeps the series of the first', () =>
   expect(reportText(report(firstDown))).toMatch(
     /Problem: Repository 1: No answer.*Repository 2 restores the present data.*backup list --repo 1/s,
   );
+  expect(reportText(report(firstDown))).toMatch(/^Repository 2: Last backup/m);
   const facts = { ...factsWith(), now: Date.parse(AT), status: known(firstDown) };
   expect(summarize(facts, []).restore).toMatch(/^Repository 2: A restore could bring back/);
   const text = exposition(CLUSTER_METRICS, firstDown, { scope: 's', name: 'n' });

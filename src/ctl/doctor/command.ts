@@ -67,7 +67,7 @@ export function reportText(report: DoctorReport, offered: readonly string[] = []
       '',
     ]),
     ...offered,
-    ...(backups === undefined ? [] : [backups]),
+    ...(backups?.split('\n') ?? []),
     ...passedLines(passed, partlyPassed),
     `Cluster ${cluster}: ${count(errors, 'error')}, ${count(warnings, 'warning')}, ${count(incomplete, 'incomplete check')}`,
   ]
