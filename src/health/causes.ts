@@ -62,7 +62,11 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     );
   },
   'sites.link-stalled': lacksRemoteStream,
-  'sites.needs-rejoin': lacksRemoteStream,
+  // After an upgrade, the stanza has the other site's new system identifier.
+  'sites.needs-rejoin': (facts, cause, finding) =>
+    lacksRemoteStream(facts, cause, finding) ||
+    (finding.id === 'backup.member-cannot-archive' &&
+      finding.problem.includes('another database system')),
   'sites.no-primary': lacksRemoteStream,
   'failover.no-candidate': lacksStandby,
   'failover.no-synchronous-standby': lacksStandby,

@@ -28,7 +28,7 @@ const INVENTORY = `SELECT NOT pg_is_in_recovery() AS "isPrimary", pg_tablespace_
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
   ${slots('logical')} AS "logicalSlots", ${slots('physical')} AS "physicalSlots",
   ARRAY(SELECT subname FROM pg_subscription WHERE subenabled ORDER BY 1) AS subscriptions,
-  ARRAY(SELECT application_name FROM pg_stat_replication WHERE state <> 'backup'
+  ARRAY(SELECT application_name FROM pg_stat_replication WHERE state NOT IN ('startup', 'backup')
     AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid)) AS readers`;
 
 /** Why the data directory cannot be moved aside, each with its remedy. */

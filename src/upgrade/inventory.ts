@@ -1,6 +1,7 @@
 /** Reads from the running server what a new major version has to match or provide. */
 
 import { within } from '../base/clock.ts';
+import { SITE_SLOT } from '../core/model/names.ts';
 import type { Parts } from '../postgres/parts.ts';
 import { type Requirements, readRequirements } from '../postgres/requirements/read.ts';
 import { collationsQuery, type UsedCollation } from '../postgres/sql/collations.ts';
@@ -44,11 +45,12 @@ export interface ClusterInventory {
   readonly archiverFails: boolean;
 }
 
+/** A plan has a note of its own for the other site. A walsender in `startup` may only be answering a daemon. */
 const REPLICATION = `ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1) AS "logicalSlots",
-  ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active ORDER BY 1) AS "idlePhysicalSlots",
+  ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active AND slot_name <> '${SITE_SLOT}' ORDER BY 1) AS "idlePhysicalSlots",
   ARRAY(SELECT subname FROM pg_subscription ORDER BY 1) AS subscriptions,
-  ARRAY(SELECT application_name FROM pg_stat_replication r WHERE NOT EXISTS (SELECT FROM pg_replication_slots
-    WHERE active_pid = r.pid AND slot_type = 'logical' AND NOT temporary)) AS readers`;
+  ARRAY(SELECT application_name FROM pg_stat_replication r WHERE state <> 'startup' AND NOT EXISTS (SELECT FROM pg_replication_slots
+    WHERE active_pid = r.pid AND (slot_type = 'logical' AND NOT temporary OR slot_name = '${SITE_SLOT}'))) AS readers`;
 
 const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS version,
   NOT pg_is_in_recovery() AS "isPrimary",

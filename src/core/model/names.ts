@@ -1,5 +1,8 @@
 /** Derives a member's slot name and application_name. */
 
+/** The primary site keeps this slot for the standby site. */
+export const SITE_SLOT = 'tenure_site';
+
 /** PostgreSQL allows at most 63 characters from [a-z0-9_]. The mapping is the same as Patroni's. */
 export function slotName(member: string): string {
   if (/^[a-z0-9_]{1,63}$/.test(member)) return member;

@@ -1,11 +1,10 @@
 import type { Member } from '../../core/model/model.ts';
-import { slotName } from '../../core/model/names.ts';
+import { SITE_SLOT, slotName } from '../../core/model/names.ts';
 import { isHeldBack } from '../../core/model/replay-obstacle.ts';
 import type { Snapshot } from '../cluster.ts';
 import { localAddress } from '../layout.ts';
 import { rolePasswords, rotationOfRoles, setRolePasswords } from '../postgres/role-passwords.ts';
 import { isStandby, literal, localSql } from '../postgres/sql.ts';
-import { SITE_SLOT } from '../sites/settings.ts';
 import { isListening } from '../system/own-address.ts';
 import type { FollowerContext } from './context.ts';
 

@@ -4,14 +4,13 @@ import { restoredDynamic } from '../../backup/source-settings.ts';
 import { isObject } from '../../base/objects.ts';
 import { sharedBackup, withSharedBackup } from '../../config/cluster-backup.ts';
 import type { Tree } from '../../config/merge.ts';
+import { SITE_SLOT } from '../../core/model/names.ts';
 import { SLOT_KEYS } from '../../core/model/settings.ts';
 import { type Cluster, keysOfMachine } from '../cluster.ts';
 import { hostPort } from '../layout.ts';
 import { sha256 } from '../registry.ts';
 import type { Description, Site } from './record.ts';
 
-/** The primary site keeps this slot for the standby site. */
-export const SITE_SLOT = 'tenure_site';
 /** A standby cluster with this section follows nobody, so its own commits stay readable and are not rewound. */
 export const STOPPED_SECTION = { restore_command: 'exit 1' };
 const ATTEMPTS = 10;

@@ -384,9 +384,10 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     'follows a major upgrade by one command',
     needs(NEW > OLD && Boolean(PGBACKREST), 'a newer PostgreSQL and pgBackRest'),
     async () => {
-      expect(succeeded(await db1.ctl(...UPGRADE, '--force'))).toMatch(
-        /the site west .* rejoin-site/,
-      );
+      const output = succeeded(await db1.ctl(...UPGRADE, '--force'));
+      // In the plan, and again at the end.
+      expect(output.match(/the site west .* rejoin-site/g)).toHaveLength(2);
+      expect(output).not.toContain('cannot follow');
       const refused = await dr1.ctl('rejoin-site', '--force');
       expect(refused.text).toContain(`dr2 lacks PostgreSQL ${NEW}`);
       expect(await valuesOn(dr1, 'SELECT min(id) FROM steady')).toEqual([-3]);

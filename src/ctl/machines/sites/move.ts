@@ -1,7 +1,8 @@
 /** `switchover-site` between the sites of `init --standby-of`. It finds the direction and the options itself. */
 import { pollUntil } from '../../../base/wait.ts';
+import { SITE_SLOT } from '../../../core/model/names.ts';
 import { describeSite } from '../../../machines/sites/report.ts';
-import { changeSite, followingSection, SITE_SLOT } from '../../../machines/sites/settings.ts';
+import { changeSite, followingSection } from '../../../machines/sites/settings.ts';
 import type { Exchange } from '../../../machines/sites/watch.ts';
 import { CtlError } from '../../../procedures/errors.ts';
 import type { EditTools } from '../../config-commands.ts';

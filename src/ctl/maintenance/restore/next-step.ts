@@ -1,4 +1,5 @@
 /** Decides the command's next step in a restore in place. It requests each stage, and checks the daemons' results. Pure. */
+
 import {
   commandFor,
   isConfirmed,
@@ -11,6 +12,7 @@ import {
 } from '../../../core/model/restore.ts';
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
 import type { Step } from '../../../procedures/procedure.ts';
+import { otherSiteNotes } from '../../sites/other-site.ts';
 import type { Facts } from '../upgrade/facts.ts';
 import { backupLine, waitForBackup, waitForClone, waitForJob } from '../upgrade/waits.ts';
 import type { InPlaceOptions } from './arguments.ts';
@@ -125,6 +127,7 @@ export function followSwitch(facts: Facts, { id }: Pick<RestoreSwitch, 'id'>): R
     `the cluster has the data ${point ? `of ${point.text}` : 'from before the restore'}.`,
     ...memberLines(facts, last),
     backupLine(facts),
+    ...otherSiteNotes(facts.view, 'restore').map((text) => `Note: ${text}.`),
     ...keeperLines(facts, last),
     ...warnings.map(warningLine),
   ];

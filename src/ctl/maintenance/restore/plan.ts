@@ -2,7 +2,7 @@
 import { mayLead } from '../../../core/election/candidacy.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { ADOPTION_OPEN } from '../../../core/model/in-progress.ts';
-import { nameKey, slotName } from '../../../core/model/names.ts';
+import { nameKey, SITE_SLOT, slotName } from '../../../core/model/names.ts';
 import { isHeldBack } from '../../../core/model/replay-obstacle.ts';
 import {
   commandFor,
@@ -270,7 +270,7 @@ function* remarks({ view, members }: Facts, checks: Checks): Generator<string> {
   for (const name of new Set([...knownLogicalSlots(view), ...namesIn(checks, 'logicalSlots')]))
     yield `the consumer of the logical slot ${name} must start again with a new copy of the data`;
   for (const name of namesIn(checks, 'physicalSlots'))
-    if (!memberSlots.includes(name) && !absent.includes(name))
+    if (![...memberSlots, ...absent, SITE_SLOT].includes(name))
       yield `the standby cluster or other reader on the slot ${name} must start again with a new clone`;
   for (const reader of namesIn(checks, 'readers'))
     if (!names.some((name) => nameKey(name) === nameKey(reader)))

@@ -12,6 +12,7 @@ import {
 } from '../../../core/model/upgrade.ts';
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
 import type { Step } from '../../../procedures/procedure.ts';
+import { otherSiteNotes } from '../../sites/other-site.ts';
 import type { Facts } from './facts.ts';
 import { isReversible } from './plan.ts';
 import { backupLine, waitForBackup, waitForClone, waitForJob } from './waits.ts';
@@ -181,6 +182,7 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
       : [`The statistics are incomplete; run ANALYZE in each database (${statistics}).`]),
     ...reindexingLines(upgrade),
     ...(needsBackup ? [backupLine(facts)] : []),
+    ...(goal === 'finish' ? [] : otherSiteNotes(facts.view, goal)).map((text) => `Note: ${text}.`),
     ...keeperLines(facts, goal, upgrade),
     ...(goal === 'finish' ? [] : [`When you are satisfied, run: tenurectl upgrade --finish`]),
   ];
