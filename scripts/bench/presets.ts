@@ -29,7 +29,7 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
       'no-patroni',
       'logs',
     ],
-    defaults: { mb: '450', idle: '15' },
+    defaults: { mb: '450', idle: '300' },
     oneSize: true,
   },
   setup: { load: () => import('./containers/setup.ts'), takes: ['rounds'] },

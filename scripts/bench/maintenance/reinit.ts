@@ -10,10 +10,10 @@ import { secondsOf } from '../outage.ts';
 import { figure, type Outcome, type Row } from '../rows.ts';
 import { fill, LONG_MS, longQuery, ROWS_PER_MB, type SizeTurn } from './data.ts';
 
-export const ctl = ({ configFile }: Node, ...args: string[]): Promise<string> =>
+const ctl = ({ configFile }: Node, ...args: string[]): Promise<string> =>
   run([join(CHECKOUT, 'bin/tenurectl'), '-c', configFile, ...args], { deadlineMs: LONG_MS });
 
-export async function untilCaughtUp(primary: Node, standby: Node): Promise<void> {
+async function untilCaughtUp(primary: Node, standby: Node): Promise<void> {
   const [row] = await primary.query('SELECT pg_current_wal_lsn() AS lsn');
   const sql =
     "SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND pg_last_wal_replay_lsn() >= $1";

@@ -4,7 +4,7 @@ import type { Machine } from '../../../test/e2e/containers/machines.ts';
 import { pause } from '../../../test/support/lab/index.ts';
 import { requestsBetween } from '../etcd-metrics.ts';
 import { parseMemory, parseStat, sum } from '../proc.ts';
-import { figure, isPatroni, type Row, type Subject } from '../rows.ts';
+import { figure, isPatroni, once, type Row, type Subject } from '../rows.ts';
 import { type Settled, withPgbench } from './cluster.ts';
 
 /** Covers the checks that follow the start of Tenure's daemons. */
@@ -19,7 +19,7 @@ const mainProcess = (unit: string): string => `/proc/$(sudo systemctl show -P Ma
 
 export const idle: Row<Settled> = {
   figures: {
-    idle: figure("idle: CPU on the primary's machine", '%', 8),
+    idle: figure("idle: CPU on the primary's machine", '%', { timesPatroni: 1.4 }),
     'idle-daemon': figure('… the daemon', '%'),
     'idle-postgres': figure('… PostgreSQL and the guard', '%'),
     'idle-haproxy': figure('… HAProxy', '%'),
@@ -28,8 +28,9 @@ export const idle: Row<Settled> = {
     rss: figure('RSS of the daemon and `tenure-machine`', 'MB', 130),
     'rss-service': figure('… `tenure-machine`', 'MB'),
     pss: figure('… both, with shared pages counted once (PSS)', 'MB'),
-    requests: figure('etcd requests per machine', '1/min', 40),
+    requests: figure('etcd requests per machine', '1/min', 25),
   },
+  rounds: once,
   measure: async ({ machines, primary, subject, options }) => {
     const counted = performance.now();
     const before = await Promise.all(machines.all.map(etcdMetrics));
@@ -51,15 +52,17 @@ export const idle: Row<Settled> = {
       pss: sum(memory.map(({ pss }) => pss)),
       requests: sum(requests.values()) / machineMinutes,
     };
-    return { values };
+    return { values, details: Object.fromEntries(requests) };
   },
 };
 
 export const throughput: Row<Settled> = {
   figures: {
-    throughput: figure("pgbench's transactions", '1/s'),
+    throughput: figure("pgbench's transactions", '1/s', { timesPatroni: 0.95 }),
     overhead: figure('… CPU of all daemons and etcd members meanwhile', '%'),
   },
+  // The daemons differ by less than two turns of one do.
+  rounds: (requested) => 2 * requested - 1,
   measure: async (cluster) => {
     const { machines, primary, subject } = cluster;
     // Every round then writes the same share of full pages.

@@ -33,7 +33,7 @@ describe('the command line', () => {
     ['lab', { rounds: 5, idle: 60 }],
     ['lab --rows health,sigterm', { rows: ['sigterm', 'health'] }],
     ['lab --rows return,after-etcd-election', { rows: ['death', 'power-loss-etcd-leader'] }],
-    ['tutorial --no-patroni', { rounds: 3, mb: [450], idle: 15, load: 15, 'no-patroni': true }],
+    ['tutorial --no-patroni', { rounds: 3, mb: [450], idle: 300, load: 15, 'no-patroni': true }],
     ['restore', { rows: ['restore'], rounds: 1, mb: [100, 1000] }],
     ['checks 30', { idle: 30 }],
   ])('reads %s', async (line, options) => {
