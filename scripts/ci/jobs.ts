@@ -103,7 +103,12 @@ export const SLOW_JOBS: readonly Job[] = [
   }),
   onUnstable('17-19', UPGRADE, 'test/postgres/rewind/rejoin.real.test.ts'),
   onUnstable('18-19', UPGRADE, 'test/backup/page-errors.real.test.ts'),
-  onUnstable('19', 'test/e2e/cluster/crash.real.test.ts', ...ON_NEWEST),
+  onUnstable(
+    '19',
+    'test/e2e/cluster/crash.real.test.ts',
+    'test/ctl/maintenance/restore/rewind.real.test.ts',
+    ...ON_NEWEST,
+  ),
   job(2, 'tutorial', 'containers tutorial tutorial tutorial.container', {
     files: containerTests('tutorial'),
     sources: `{docs/guide/*,src/ctl/machines/**,deploy/{debian,systemd}/*,${CONTAINERS}/journey/*}`,
