@@ -91,9 +91,10 @@ function summaryText({ unit }: Figure, { median, min, max }: Summary): string {
 }
 
 function goalText({ goal: { median, max, timesPatroni }, unit }: Figure): string {
+  const sign = unit === '1/s' ? '≥' : '≤';
   const parts = [
-    median !== undefined && `${unit === '1/s' ? '≥' : '≤'} ${median} ${unit}`.trim(),
-    timesPatroni !== undefined && `≤ ${timesPatroni} × Patroni`,
+    median !== undefined && `${sign} ${median} ${unit}`.trim(),
+    timesPatroni !== undefined && `${sign} ${timesPatroni} × Patroni`,
     max !== undefined && `at most ${max} ${unit}`,
   ];
   return parts.filter(Boolean).join(', ') || '–';
