@@ -1,9 +1,10 @@
-/** Applies retention. pgBackRest's own would also count backups that are damaged or not Tenure's. */
+/** Applies retention. pgBackRest's own would also count backups that are damaged, abandoned or not Tenure's. */
 import * as z from 'zod';
 import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
 import { parseBoolean } from '../config/schema/values.ts';
-import { ANNOTATIONS } from './catalog.ts';
+import { ANNOTATIONS, readLineage, requireCatalog } from './catalog.ts';
 import { optionOf, type PgBackRest, sectionName } from './pgbackrest.ts';
+import { isInHistory } from './restore-window.ts';
 import {
   DEFAULT_RETENTION,
   expiredSets,
@@ -50,6 +51,13 @@ async function readStored(
       isClean: error !== true && annotation?.[ANNOTATIONS.damage] === undefined,
     };
   });
+}
+
+/** The backups that cannot restore the newest timeline, such as those of a site that went on after it was replaced. */
+async function abandonedLabels(task: Task, tool: PgBackRest): Promise<string[]> {
+  const catalog = await requireCatalog(task, tool);
+  const lineage = await readLineage(task, tool, catalog);
+  return catalog.backups.filter((one) => !isInHistory(one, lineage)).map(({ label }) => label);
 }
 
 function retentionOf(section: BackupSection): Retention {
@@ -100,7 +108,11 @@ export async function expire(
 ): Promise<string[]> {
   if (!expires(section)) return [];
   task.progress('applying retention');
-  const backups = await readStored(task, tool, record);
+  const stored = await readStored(task, tool, record);
+  const abandoned = await abandonedLabels(task, tool);
+  const backups = stored.map((one) =>
+    abandoned.includes(one.label) ? { ...one, isClean: false } : one,
+  );
   const retention = retentionOf(section);
   const warning = retention.limit === undefined ? warningFor(tool, backups, record) : null;
   if (warning !== null) task.warn?.(warning);

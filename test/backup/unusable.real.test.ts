@@ -191,3 +191,18 @@ it.each(['--preview', '--force'])('ends a restore with %s as failover.restore-op
     type: (finding) => typeRemedies([finding], { scope: cluster.scope }),
   }),
 );
+
+it('lets no backup of an abandoned history displace a usable one', async () => {
+  const full = async () =>
+    /Backup (\S+F) created/.exec(await ctl('backup', 'create', '--type', 'full'))?.[1];
+  const usable = await full();
+  const ended = Date.now();
+  await waitFor('the second after the backup', DEADLINE_MS, () => Date.now() > ended + 1000);
+  const [row] = await node.query('SELECT clock_timestamp()::text AS time');
+  await write();
+  expect(await full()).toBeDefined();
+  for (const step of [['--time', row?.time], ['--finish']])
+    expect(await ctl('backup', 'restore', '--in-place', ...step, '--force')).not.toContain('Error');
+  expect(await ctl('backup', 'create', '--type', 'incr')).toContain('I created');
+  expect(globSync('2*F', { cwd: join(repository, 'backup/demo') })).toContain(usable);
+});
