@@ -137,6 +137,12 @@ export const isStandbySite = (facts: Facts): boolean =>
     ? !facts.otherSite.value.isPrimaryHere
     : statusOf(facts, leaderOf(facts) ?? '')?.role === 'standby_leader');
 
+/** A standby site may have a single machine. */
+export const lacksCandidate = (
+  facts: Facts,
+  { failoverCandidate, members }: ClusterStatus,
+): boolean => failoverCandidate === null && !(isStandbySite(facts) && members.length === 1);
+
 export const leaderOf = ({ leader }: Facts): string | null => (leader.known ? leader.value : null);
 
 export function statusOf({ status }: Facts, name: string): MemberStatus | undefined {

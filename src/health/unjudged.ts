@@ -4,7 +4,14 @@ import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { explains } from './causes.ts';
 import { kindOf } from './checks/index.ts';
 import { hidesObstacles } from './checks/takeover.ts';
-import { diagnosticsOf, type Facts, type Finding, leaderOf, statusOf } from './facts.ts';
+import {
+  diagnosticsOf,
+  type Facts,
+  type Finding,
+  lacksCandidate,
+  leaderOf,
+  statusOf,
+} from './facts.ts';
 import { streamsFromLeader } from './slow-members.ts';
 
 /** @param found the present findings */
@@ -30,7 +37,7 @@ function inCluster(facts: Facts, status: ClusterStatus, { id, member, subject }:
   const leader = statusOf(facts, leaderOf(facts) ?? '');
   const diagnostics = diagnosticsOf(facts, leader?.name ?? '');
   if (id === 'failover.no-takeover') return hidesObstacles(status);
-  if (id === 'failover.no-candidate') return status.failoverCandidate === null;
+  if (id === 'failover.no-candidate') return lacksCandidate(facts, status);
   if (id === 'failover.no-primary') return leader?.server === null && !streamsFromLeader(status);
   if (id === 'failover.several-primaries') return status.members.some(({ slow }) => slow);
   if (id === 'backup.not-configured' && diagnostics?.archive.known === false) return true;

@@ -4,6 +4,7 @@ import { reportText } from '../../src/ctl/doctor/command.ts';
 import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import { findingKey } from '../../src/health/identity.ts';
 import { Tracker } from '../../src/health/tracker.ts';
+import type { OtherSite } from '../../src/protocol/other-site.ts';
 import { NO_REPORT_YET } from '../../src/protocol/problem-texts.ts';
 import { type Changes, endpoint, factsWith, known, login, UNKNOWN } from '../ctl/doctor/facts.ts';
 import { Daemon, START } from './daemon.ts';
@@ -66,6 +67,18 @@ it.each<[string, Changes]>([
   const daemon = new Daemon();
   expect(daemon.sees(55, changes)).toEqual([]);
   expect(daemon.sees(10, changes)).toContain('failover.no-candidate');
+});
+
+it('no longer misses a candidate on the only machine of a site that has become the standby site', () => {
+  const { status } = factsWith();
+  const members = status.known ? status.value.members.slice(0, 1) : [];
+  const alone = (isPrimaryHere: boolean): Changes => ({
+    status: { failoverCandidate: null, members },
+    facts: { otherSite: known({ isPrimaryHere, why: null } as OtherSite) },
+  });
+  const daemon = new Daemon();
+  expect(daemon.sees(70, alone(true))).toContain('failover.no-candidate');
+  expect(daemon.sees(5, alone(false))).not.toContain('failover.no-candidate');
 });
 
 it('does not count one late answer during a restart', () => {

@@ -9,7 +9,7 @@ import { COMMITS_WAIT, NO_REMOTE_STREAM, NO_REPORT_YET } from '../../protocol/pr
 import {
   type Facts,
   type Finding,
-  isStandbySite,
+  lacksCandidate,
   leaderOf,
   mayBePrimary,
   need,
@@ -175,9 +175,7 @@ export function* checkFailover(facts: Facts): Results {
     };
   } else if (!status.etcd.reachable)
     yield { member: null, reason: 'failover candidates are unknown without etcd' };
-  // A standby site may have a single machine.
-  else if (isStandbySite(facts) && status.members.length === 1) return;
-  else if (status.failoverCandidate === null && !status.members.some(isUnreported))
+  else if (lacksCandidate(facts, status) && !status.members.some(isUnreported))
     yield noCandidate(facts, status);
 }
 
