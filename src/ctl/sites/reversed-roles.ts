@@ -1,6 +1,9 @@
 /** Predicts whether the target can serve as the primary site, with the source replicating from it. Pure. */
+
 import { isObject } from '../../base/objects.ts';
+import { restoreLine } from '../../core/model/restore.ts';
 import { SLOT_KEYS, synchronousModeOf } from '../../core/model/settings.ts';
+import { isOpen } from '../../core/model/upgrade.ts';
 import { upstreamOf } from '../../core/situation.ts';
 import { STANDBY_LIMITS } from '../../health/checks/settings.ts';
 import { settingOf } from '../../health/facts.ts';
@@ -108,4 +111,15 @@ export function* hbaConcerns(
     yield fatal(
       `${file} rejects ${login} (use --skip-hba-check if the source connects from another address)`,
     );
+}
+
+export function rollbackConcerns({ view }: Site): Concern[] {
+  if (!isOpen(view.upgrade) && restoreLine(view.restore) === null) return [];
+  const what = isOpen(view.upgrade) ? 'a major upgrade' : 'a restore in place';
+  return [
+    {
+      fatal: false,
+      text: `${what} is open at the source, which cannot roll it back as a standby cluster`,
+    },
+  ];
 }

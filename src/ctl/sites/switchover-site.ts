@@ -11,7 +11,7 @@ import { type RemoteOptions, sectionOf } from './cluster-role.ts';
 import { logicalSlotConcerns } from './logical-slots.ts';
 import { areRelated, nextStep, type SiteStep } from './next-step.ts';
 import { memberConcerns, observeSites, type Sessions, slotsOnPrimary } from './observe.ts';
-import { configConcerns, hostListOf } from './reversed-roles.ts';
+import { configConcerns, hostListOf, rollbackConcerns } from './reversed-roles.ts';
 import { configOf, isStandby, type Site, type Sites } from './site.ts';
 
 export interface SiteOptions extends RemoteOptions {
@@ -104,6 +104,7 @@ export class SiteSwitchover {
     const slots = await slotsOnPrimary(this.#sessions.source, sites.source);
     const concerns = [
       ...logicalSlotConcerns(sites, slots, abandonLogicalSlots),
+      ...rollbackConcerns(sites.source),
       ...configConcerns(sites.target, primarySlotName),
       ...(await memberConcerns(this.#sessions, sites, !skipHbaCheck)),
     ];

@@ -397,6 +397,9 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
         expect(await valuesOn(machine, version)).toEqual([NEW]);
         await reaches(machine);
       }
+      await expect
+        .poll(async () => (await dr1.ctl('switchover-site', '--dry-run')).text, POLL)
+        .toContain('Warning: a major upgrade is open at the source');
     },
   );
 

@@ -381,6 +381,9 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
   const problems = [
     // A paused primary is not fenced when it loses the leader key.
     ...(isPaused(view) ? ['the cluster is paused'] : []),
+    ...(asksForStandbyCluster(configOf(facts).standby_cluster)
+      ? ['this is a standby cluster; make it the primary site again first']
+      : []),
     // A drained leader could not take the leader key again after a restart.
     ...(isDrained(view, source) ? [`${source} is drained; run tenurectl undrain --now first`] : []),
     ...memberProblems(checks),

@@ -162,6 +162,12 @@ describe('after the switch', () => {
     expect(writes(scene)).toEqual([]);
   });
 
+  it('refuses a rollback once the cluster has become a standby cluster', async () => {
+    const scene = await switched({}, { n3: { kept: '15' } });
+    await scene.change('config', { standby_cluster: { host: 'west' } });
+    expect(await upgrade(scene, '--rollback', '--dry-run')).toMatch(/^this is a standby cluster/);
+  });
+
   it('names the replication that a rollback breaks', async () => {
     const replication = {
       logicalSlots: ['feed'],
