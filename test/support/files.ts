@@ -58,7 +58,8 @@ export const COMMON_FILES: readonly string[] = [
 /** Each of these keeps two cores busy, as clusters of whole machines do, so they run one at a time. */
 export const SERIAL_FILES: readonly string[] = REAL_FILES.filter(
   (file) =>
-    file.startsWith('test/ctl/maintenance/restore/') || mentions(file, /\b(siteIn|inNamespaces)\(/),
+    /^test\/(ctl\/maintenance\/restore|machines\/sites)\//.test(file) ||
+    mentions(file, /\b(siteIn|inNamespaces)\(/),
 );
 
 /** How many of the other real-server files run at once. Three keep two cores busy, and more only slow each of them. */
