@@ -206,8 +206,8 @@ describe('docker-compose.yml', () => {
     expect(await cluster.logs('pgbouncer')).toContain('process up');
 
     const guide = readFileSync(join(CHECKOUT, 'docs/guide/containers.md'), 'utf8');
-    const [command = ''] = /tenurectl edit-config .*/.exec(guide) ?? [];
-    await cluster.exec('node1', 'sh', '-c', command);
+    const [command = ''] = /tenurectl edit-config [^`]*/.exec(guide) ?? [];
+    expect(await cluster.exec('node1', 'sh', '-c', command)).toMatchObject({ code: 0 });
     await expect
       .poll(config, { timeout: 30_000 })
       .toMatchObject({ synchronous_mode: 'quorum', tenure: { takeover_after: '1s' } });
