@@ -11,8 +11,13 @@ export const LONG_MS = 1_800_000;
 export const longQuery = ({ postgresPort }: Node, sql: string) =>
   query({ port: postgresPort, statementMs: LONG_MS }, sql);
 
+/** Prints each id with a note of 256 characters, which repeats 32 random hexadecimal digits. */
+const NOTES = `awk '{ s = ""; for (i = 0; i < 4; i++) s = s sprintf("%08x", rand() * 2^31); print $1, s s s s s s s s }'`;
+
+/** The rows are loaded frozen, because a vacuum would write the whole table to the WAL again. */
 export const filling = (mb: number): string =>
-  `CREATE TABLE filled AS SELECT g AS id, repeat(md5(g::text), 8) AS note FROM generate_series(1, ${mb * ROWS_PER_MB}) g;
+  `CREATE TABLE filled (id int, note text);
+   COPY filled FROM PROGRAM $$seq ${mb * ROWS_PER_MB} | ${NOTES}$$ (FREEZE, DELIMITER ' ');
    ALTER TABLE filled ADD PRIMARY KEY (id)`;
 
 export async function fill(primary: Node, mb: number): Promise<void> {

@@ -22,7 +22,7 @@ export async function filledMachines({
   await found([db1, db2, db3], '--postgres-version', `${OLD}`, ...options);
   await sqlOn(db1, filling(subject.mb));
   // An autovacuum, the first backup and the WAL of the table would otherwise be measured too.
-  await sqlOn(db1, 'VACUUM (FREEZE, ANALYZE) filled');
+  await sqlOn(db1, 'VACUUM ANALYZE filled');
   await waitFor('a backup', LONG_MS, () => ctlOn(db1, 'backup', 'create'), 1000);
   return [db1, db2, db3];
 }
