@@ -31,6 +31,7 @@ case $1 in
     export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
     export TENURE_LAB_PATH="${TENURE_LAB_NEWER_PGBACKREST_DIR:-$(sh scripts/env/newer-pgbackrest.sh)}"
     ;;
+  restore | reinit) sh scripts/env/system-packages.sh pgbackrest >&2 ;;
   checks)
     baseline=$(mktemp -d)
     trap 'rm -rf "$baseline"' EXIT
