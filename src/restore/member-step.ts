@@ -26,6 +26,8 @@ export interface MemberFacts extends CommonFacts {
   readonly folders: readonly string[];
   /** The folder that the clone is to rewind. */
   readonly rewinding?: string | undefined;
+  /** False once this member has waited long enough for the others' rewinds, which may hang. */
+  readonly defersToRewinds?: boolean;
 }
 
 export type MemberStep =
@@ -121,8 +123,20 @@ function servesNewData({ leader, members }: ClusterView, last: RestoreSwitch): b
   return last.served && primary?.state === 'running' && (primary.timeline ?? 0) >= last.timeline;
 }
 
-function mayClone({ name, view }: MemberFacts, last: RestoreSwitch | undefined): boolean {
+/** The member whose rewind precedes this member's clone. It is the second copy sooner if it has the primary to itself. */
+export function awaitedRewind({ name, view, defersToRewinds }: MemberFacts): string | undefined {
+  const { served, timeline = 0, rewinds = [] } = lastSwitch(view) ?? {};
+  if (!defersToRewinds || !served || rewinds.includes(name)) return undefined;
+  return view.members.find(
+    (one) =>
+      rewinds.includes(one.name) && (one.state !== 'running' || (one.timeline ?? 0) < timeline),
+  )?.name;
+}
+
+function mayClone(facts: MemberFacts, last: RestoreSwitch | undefined): boolean {
+  const { name, view } = facts;
   if (last === undefined) return true;
+  if (awaitedRewind(facts) !== undefined) return false;
   const offersAbandoned = view.members.some(
     ({ tags, state, timeline }) =>
       tags.clonefrom && state === 'running' && (timeline ?? 0) < last.timeline,

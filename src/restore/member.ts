@@ -15,6 +15,7 @@ import type { Context } from './context.ts';
 import { Folders } from './folders.ts';
 import { journalSchema } from './journal.ts';
 import {
+  awaitedRewind,
   incomingFolder,
   lastSwitch,
   type MemberFacts,
@@ -26,11 +27,15 @@ import { replaceData, stopForReplacement } from './replace-data.ts';
 import { rewindAbandoned } from './rewind.ts';
 import { STEPS } from './steps.ts';
 
+/** From the daemon's start, which follows every switch. */
+const REWINDS_FIRST_MS = 60_000;
+
 export class RestoreMember {
   readonly #context: Context;
   /** Its signal ends with the daemon. */
   readonly #daemon: Work;
   readonly #driver: Driver<MemberStep>;
+  readonly #defersUntil: number;
   /** Listed after each step, so that an HA cycle needs no disk. */
   #names: readonly string[] = [];
   /** The request for which the running step was started. */
@@ -41,6 +46,7 @@ export class RestoreMember {
   private constructor(daemon: Work) {
     this.#context = daemon.context;
     this.#daemon = daemon;
+    this.#defersUntil = daemon.context.parts.clock.now() + REWINDS_FIRST_MS;
     const failures = new WarnOnce((text) =>
       daemon.context.parts.log('error', text, { event: 'restore.failed' }),
     );
@@ -69,7 +75,7 @@ export class RestoreMember {
     const { closed } = this.#context;
     const facts = this.#facts(cluster.value, postgres);
     const [step, request] = [memberStep(facts), facts.view.restore?.request];
-    this.#restrictClone(facts.view);
+    this.#restrictClone(facts);
     for (const [running, { stop }] of this.#driver.running)
       if (running !== step || this.#requestId !== request?.id) stop.abort();
     // No HA decision is made until this has succeeded.
@@ -102,6 +108,7 @@ export class RestoreMember {
       ...this.#driver.facts(view, postgres),
       step: entry?.step ?? null,
       rewinding: entry?.rewind && entry.aside,
+      defersToRewinds: this.#context.parts.clock.now() < this.#defersUntil,
       data: dataOf(postgres),
       holdsLeaderKey: this.#context.holdsLeaderKey(),
       folders: this.#names,
@@ -109,12 +116,15 @@ export class RestoreMember {
   }
 
   /** The repository's newest backup may be of the abandoned history, so the clone is made from a server. */
-  #restrictClone(view: ClusterView | undefined): void {
+  #restrictClone(facts: MemberFacts | undefined): void {
     const { name, holdClone, requireBasebackup } = this.#context;
-    const open = openSwitch(view?.restore);
+    const [restore, rewound] = [facts?.view.restore, facts && awaitedRewind(facts)];
+    const open = openSwitch(restore);
     const remedy = open ? `; ${ifSourceIsLost(open)}` : '';
-    const why =
-      whyWaiting(view?.restore, name) ?? `waiting for the primary of a restore in place${remedy}`;
+    const awaited = rewound
+      ? `the rewind of ${rewound}`
+      : `the primary of a restore in place${remedy}`;
+    const why = whyWaiting(restore, name) ?? `waiting for ${awaited}`;
     holdClone(this.#daemon.journalFile.entry?.step === 'waiting' ? why : null);
     requireBasebackup(this.#daemon.journalFile.entry !== null || open !== undefined);
   }

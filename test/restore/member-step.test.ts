@@ -18,6 +18,7 @@ interface Scene extends Partial<Omit<MemberFacts, 'view' | 'name'>>, Omit<Situat
 const on = (timeline: number) => ({ system: SYSTEM, timeline });
 const KEPT = 'before-timeline-12';
 const EMPTY = { data: null, runs: null, step: 'waiting', folders: [KEPT] } as const;
+const REWINDING = { ...EMPTY, last: { rewinds: ['n3'] }, defersToRewinds: true } as const;
 const PAUSED = { config: { pause: true } };
 
 /** n1 leads before a switch, and n2 after it. */
@@ -114,6 +115,16 @@ describe("a member's step in a restore in place", () => {
       'n3',
       { ...EMPTY, last: {}, keys: { n1: { timeline: 1, tags: { clonefrom: true } } } },
       null,
+    ],
+    ['a clone waits for a rewind', 'n1', REWINDING, null],
+    ['not for long', 'n1', { ...REWINDING, defersToRewinds: false }, 'allow-clone'],
+    ['not for an absent member', 'n1', { ...REWINDING, members: ['n1', 'n2'] }, 'allow-clone'],
+    ['not once it runs', 'n1', { ...REWINDING, keys: { n3: { timeline: 12 } } }, 'allow-clone'],
+    [
+      'rewinds do not wait for each other',
+      'n1',
+      { ...REWINDING, last: { rewinds: ['n1', 'n3'] } },
+      'allow-clone',
     ],
     ['a keeper without room waits', 'n1', { ...EMPTY, last: { waiting: ['n1'] } }, null],
     [

@@ -155,9 +155,13 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
   const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
   if (why !== null) return wait(`Waiting for the primary: ${why}`);
   const standbys = standbysOf(facts, last);
-  for (const { name, live } of standbys.filter(({ error }) => error === null))
-    if (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline)
-      return waitForClone(facts, name, last.rewinds?.includes(name) ? 'Rewinding' : 'Cloning');
+  const pending = standbys.filter(
+    ({ name, live, error }) =>
+      error === null && (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline),
+  );
+  const rewound = pending.find(({ name }) => last.rewinds?.includes(name));
+  if (rewound !== undefined) return waitForClone(facts, rewound.name, 'Rewinding');
+  if (pending[0] !== undefined) return waitForClone(facts, pending[0].name);
   // Either the unresponsive standby's daemon is restarting, or its member key will expire.
   const unresponsive = standbys.find(({ error }) => error !== null);
   if (unresponsive !== undefined) return wait(`Waiting for the daemon of ${unresponsive.name}`);
