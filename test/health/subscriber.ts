@@ -17,6 +17,8 @@ function verdictOn(node: Node) {
     const resilience = report.summary?.resilience ?? '';
     seen(resilience);
     const findings = report.findings.filter(({ id }) => id === 'settings.subscription-loses-rows');
+    // The status of a new cluster may not show its synchronous standbys yet.
+    if (resilience.includes('no standby is synchronous')) return false;
     return /^The cluster would survive.* lose /.test(resilience) && { findings, resilience };
   });
 }
