@@ -4,14 +4,13 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 import {
   ISOLATED_FILES,
   NOT_UNIT,
+  PAIRED_FILES,
   QUICK_FILES,
   SERIAL_FILES,
   WORKERS,
 } from './test/support/files.ts';
-import { OutsideErrors } from './test/support/outside-errors.ts';
-import { Retries } from './test/support/retries.ts';
-import { Skips } from './test/support/skips.ts';
-import { LongestFirst, Times } from './test/support/times.ts';
+import { Results } from './test/support/results.ts';
+import { LongestFirst } from './test/support/times.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -67,7 +66,15 @@ const integration: Project = {
   ...realServers,
   name: 'integration',
   include: filesOf('real'),
-  exclude: [...SERIAL_FILES],
+  exclude: [...PAIRED_FILES, ...SERIAL_FILES],
+};
+
+const paired: Project = {
+  ...realServers,
+  name: 'integration-paired',
+  include: quick ? [] : [...PAIRED_FILES],
+  maxWorkers: 2,
+  sequence: { groupOrder: 2 },
 };
 
 const serial: Project = {
@@ -75,7 +82,7 @@ const serial: Project = {
   name: 'integration-serial',
   include: quick ? [] : [...SERIAL_FILES],
   maxWorkers: 1,
-  sequence: { groupOrder: 2 },
+  sequence: { groupOrder: 3 },
 };
 
 /** Needs the packages that `npm run test:install` and `test:upgrade` prepare. */
@@ -122,21 +129,14 @@ export default defineConfig({
     silent: 'passed-only',
     sequence: { sequencer: LongestFirst },
     fsModuleCache: false, // its folder would be in the checkout, which the unprivileged user cannot write
-    reporters: report
-      ? [
-          'default',
-          'json',
-          new OutsideErrors(`${report}.errors`),
-          new Retries(`${report}.harmless`),
-          new Skips(`${report}.skips`),
-          new Times(`${report}.times`),
-        ]
-      : ['default'],
+    reporters: report ? ['default', 'json', new Results(`${report}.results`)] : ['default'],
     slowTestThreshold: 60_000,
     ...(report ? { outputFile: { json: report }, includeTaskLocation: true } : {}),
-    projects: [unit, isolated, simulation, integration, serial, ...prepared].map((test) => ({
-      extends: true,
-      test,
-    })),
+    projects: [unit, isolated, simulation, integration, paired, serial, ...prepared].map(
+      (test) => ({
+        extends: true,
+        test,
+      }),
+    ),
   },
 });

@@ -28,7 +28,7 @@ case $1 in
     exec sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node $main "$@"
     ;;
   upgrade)
-    export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
+    export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/conda-postgres.sh 17)}"
     export TENURE_LAB_PATH="${TENURE_LAB_NEWER_PGBACKREST_DIR:-$(sh scripts/env/newer-pgbackrest.sh)}"
     ;;
   restore | reinit) sh scripts/env/system-packages.sh pgbackrest >&2 ;;

@@ -52,6 +52,7 @@ prepare_machines() {
   machine_image trixie
   image_on machine "$1" "test/e2e/release/$1.Dockerfile"
   use_network apart
+  report_programs "${TENURE_TEST_REPORT:-}"
 }
 
 status=0

@@ -1,157 +1,132 @@
-/** Every job of .ci/run. A new real-server file becomes a job without being listed. */
-import { dirname, matchesGlob } from 'node:path';
-import {
-  COMMON_FILES,
-  find,
-  QUICK_FILES,
-  REAL_FILES,
-  SERIAL_FILES,
-  UNIT_FILES,
-  WORKERS,
-} from '../../test/support/files.ts';
+/** Every job of the ledger. A new real-server file becomes a job without being listed. */
+import { mutants } from '../../test/mutants/tests/catalogue.ts';
+import { atOnceOf, find, REAL_FILES, UNIT_FILES } from '../../test/support/files.ts';
 
 export interface Job {
   readonly name: string;
-  readonly half: 1 | 2;
-  /** A function of .ci/parts.sh. It gets the name of a report, and then `args`. */
-  readonly by: 'suite' | 'check' | 'files' | 'unstable' | 'containers';
-  readonly args: readonly string[];
-  /** The test files that it runs. */
+  /** For the shell, in the root of the checkout. */
+  readonly command: string;
+  /** The test files that it must run. */
   readonly files: readonly string[];
-  /** How many such jobs run at once. */
-  readonly workers?: number;
-  /** A glob of the files whose change selects the job, besides its tests. */
-  readonly sources?: string;
-  /** A glob of all that its result depends on. It runs only if these files have changed since it last passed. */
-  readonly inputs?: string;
+  /** Globs of what else it reads or runs. keys.ts follows their imports. */
+  readonly inputs?: readonly string[];
+  /** How many jobs may run while it does, itself included. */
+  readonly atOnce: number;
+  /** Docker starts its processes, outside of the job's control group. */
+  readonly inContainers?: boolean;
 }
 
-function job(half: Job['half'], name: string, command: string, more: Partial<Job> = {}): Job {
-  const [by, ...args] = command.split(' ') as [Job['by'], ...string[]];
-  return { name, half, by, args, files: [], ...more };
+const PAGES = ['*.md', 'docs/**'];
+export const FILES = 'TENURE_TEST_PART=files sh scripts/env/test.sh';
+
+function job(name: string, command: string, more: Partial<Job> = {}): Job {
+  return { name, command, files: [], atOnce: 1, ...more };
 }
 
-/** `test/` mirrors `src/`. */
-const fileJob = (half: Job['half'], file: string, more: Partial<Job> = {}): Job =>
-  job(half, file, `files ${file}`, {
-    files: [file],
-    sources: `${dirname(file).replace(/^test/, 'src')}/*`,
-    ...more,
-  });
+const fileJob = (file: string, name = file, command = FILES): Job =>
+  job(name, `${command} ${file}`, { files: [file], atOnce: atOnceOf(file) });
 
-/** They run for every commit. */
-export const COMMON_JOBS: readonly Job[] = [
-  job(1, 'quick', 'suite npm test', { files: [...UNIT_FILES, ...QUICK_FILES] }),
-  job(1, 'rest', `files ${COMMON_FILES.join(' ')}`, { files: COMMON_FILES }),
-];
-
-const HA_LOOP = 'src/{core,ha,fence,peers}/**';
-const CONTAINERS = 'test/e2e/containers';
-const containerTests = (glob: string): string[] => find(`${CONTAINERS}/${glob}.container.test.ts`);
+const real = (names: string): string[] =>
+  names.split(/\s+/).map((name) => `test/${name}.real.test.ts`);
 
 /** The code that reads formats which differ between the major versions. */
 const FORMATS =
-  'test/postgres/{life,wal/controlbytes,process/conflict,conf/held-values}.real.test.ts';
-/** These run only on the newest programs. */
-const ON_NEWEST = [
-  'test/machines/full-disk.real.test.ts',
-  'test/e2e/cluster/failover-slots.real.test.ts',
-];
+  'postgres/life postgres/wal/controlbytes postgres/process/conflict postgres/conf/held-values';
+/** Set-up with `init` and `join`, an upgrade and a switchover. */
+const SET_UP = 'machines/setup/postgres-version';
 
-/** Debian unstable's programs, with PostgreSQL `MAJOR` or an upgrade `FROM-MAJOR`. */
-function onUnstable(versions: string, ...more: readonly string[]): Job {
-  const files = [...find(FORMATS), ...more];
-  return job(2, `unstable-${versions}`, `unstable ${versions} ${files.join(' ')}`, {
-    files: files.filter((file) => ON_NEWEST.includes(file)),
-    sources: '{src/base/program-versions.ts,src/postgres/wal/*,scripts/env/*unstable*}',
+/** Files that run on other versions instead of the installed one. `A-B` starts on PostgreSQL A, and B is the newer one. */
+const MOVED: Readonly<Record<string, string>> = {
+  'postgres-13': `machines/setup/lifecycle postgres/rewind/rejoin backup/backup upgrade/logical-slots
+    importer/logical/rollback ctl/maintenance/upgrade/upgrade`,
+  'postgres-14': `machines/setup/options postgres/rewind/rewind-standby backup/total-loss
+    e2e/cluster/logical-slots ctl/maintenance/upgrade/layout`,
+  'postgres-16': `machines/setup/backups backup/verify e2e/cluster/slot-consumers
+    ctl/maintenance/upgrade-backups`,
+  'unstable-19': 'machines/full-disk e2e/cluster/failover-slots',
+};
+/** Files that run on other versions besides. */
+const REPEATED: Readonly<Record<string, string>> = {
+  'postgres-13': `${FORMATS} e2e/cluster/crash`,
+  'postgres-14': `${FORMATS} e2e/cluster/crash importer/logical/rollback`,
+  'postgres-16': `${FORMATS} e2e/cluster/crash`,
+  'postgres-14-16': 'machines/reversible-import',
+  'unstable-17-19': `${FORMATS} ${SET_UP} postgres/rewind/rejoin`,
+  'unstable-18-19': `${FORMATS} ${SET_UP} backup/page-errors`,
+  'unstable-19': `${FORMATS} e2e/cluster/crash ctl/maintenance/restore/rewind`,
+  'postgres-17-18': 'ctl/maintenance/upgrade/contents',
+};
+
+function onVersions([versions, names]: readonly [string, string]): Job[] {
+  const command = `sh scripts/env/test-${versions.replace('-', '.sh ')}`;
+  return real(names).map((file) => fileJob(file, `${versions}:${file}`, command));
+}
+
+function containers(name: string, args: string, glob: string, chosen?: string): Job {
+  const files = find(`test/e2e/containers/${glob}.container.test.ts`);
+  const filter = chosen === undefined ? '' : ` -t '^(${chosen}) '`;
+  const command = `sh scripts/env/containers.sh ${args} ${files.join(' ')}${filter}`;
+  return job(name, command, { files, inContainers: true });
+}
+
+const chaos = (name: string, options: string, inContainers = false): Job =>
+  job(name, `sh scripts/env/in-memory.sh npm run ${options}`, {
+    inputs: ['scripts/chaos/**'],
+    inContainers,
   });
-}
 
-const UPGRADE = 'test/machines/setup/postgres-version.real.test.ts';
-const FIRST_PART = 'tutorial tutorial.container -t ^getting-started';
+const ROOT_ONLY = 'test/config/command-line.test.ts';
+const moved = Object.values(MOVED).flatMap(real);
 
-export const SLOW_JOBS: readonly Job[] = [
-  ...REAL_FILES.filter(
-    (file) => ![...QUICK_FILES, ...COMMON_FILES, ...ON_NEWEST].includes(file),
-  ).map((file) => fileJob(1, file, SERIAL_FILES.includes(file) ? {} : { workers: WORKERS })),
-  fileJob(1, 'test/model/takeover.sim.test.ts', { inputs: 'test/model/*' }),
-  fileJob(1, 'test/sim/tests/mutants.sim.test.ts', {
-    inputs: `{${HA_LOOP},scripts/sim/*,test/mutants/simulator/*,test/sim/**}`,
+export const JOBS: readonly Job[] = [
+  job('unit', `${FILES} --project 'unit*'`, { files: UNIT_FILES, inputs: [...PAGES, '.ci/run'] }),
+  fileJob(ROOT_ONLY, 'unit-as-root', 'npm run test:unit --'),
+  ...find('test/**/*.sim.test.ts').map((file) => fileJob(file)),
+  ...REAL_FILES.filter((file) => !moved.includes(file)).map((file) => fileJob(file)),
+  ...[...Object.entries(MOVED), ...Object.entries(REPEATED)].flatMap(onVersions),
+  job('mutants', 'npm run guards', {
+    inputs: ['scripts/mutants/*', ...mutants.map(({ test }) => test)],
   }),
-  job(2, 'mutants', 'check npm run --silent guards', { sources: `{${HA_LOOP},test/mutants/**}` }),
-  job(2, 'takeovers', 'check in_memory npm run --silent takeovers -- --count 6', {
-    sources: `{${HA_LOOP},scripts/{chaos,lib}/**}`,
-  }),
+  chaos('takeovers', 'takeovers -- --count 6'),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
+    chaos(`chaos-${mode}`, `chaos -- --mode ${mode} --seed 20 --minutes 0.5`),
+  ),
+  chaos('chaos-machines', 'chaos -- --machines --seed 1 --minutes 3', true),
+  job('site', 'npm run docs:site', { inputs: PAGES, atOnce: 3 }),
+  job('install', 'npm run test:install', {
+    files: find('test/e2e/install/*.test.ts'),
+    inputs: PAGES,
+  }),
+  job('upgrade', 'npm run test:upgrade -- --no-machines', {
+    files: find('test/e2e/upgrade/*.test.ts'),
+  }),
+  containers('upgrade-d07aee3a', '--debian 12 --from d07aee3a tutorial', 'tutorial.release'),
+  ...['9ce8cb05', 'a3019844', 'db05fb03'].map((commit) =>
+    containers(`upgrade-${commit}`, `--from ${commit} tutorial`, 'tutorial.release'),
+  ),
+  ...Object.entries({
+    start: 'getting-started|backups',
+    monitoring: 'monitoring',
+    operations: 'operations|sudo|troubleshooting',
+    restore: 'restore|recover',
+    leaving: 'total-loss|leaving',
+  }).map(([name, parts]) => containers(`tutorial-${name}`, 'tutorial', 'tutorial', parts)),
+  containers('tutorial-12', '--debian 12 tutorial', 'tutorial', 'getting-started'),
+  containers('tutorial-unstable', '--debian unstable-19 tutorial', 'tutorial', 'getting-started'),
+  containers('applications', 'applications', 'applications'),
+  containers('hosts', 'hosts', 'hosts'),
+  containers('images', '--no-tutorial tests', '!(tutorial*|hosts|adoption|applications)'),
+  containers('adoption-12', '--debian 12 adoption', 'adoption'),
+  job('kubernetes', 'npm run test:kubernetes', {
+    files: find('test/**/*.kubernetes.test.ts'),
+    inContainers: true,
+  }),
+  // `npm run release` builds the last commit, so the work tree must not differ from it.
+  ...['files', 'rpm', 'arm64'].map((part) =>
     job(
-      2,
-      `chaos-${mode}`,
-      `check in_memory npm run --silent chaos -- --mode ${mode} --seed 20 --minutes 0.5`,
-      {
-        sources: `{${HA_LOOP},scripts/{chaos,lib}/**}`,
-      },
+      `release-${part}`,
+      `git diff --exit-code --stat HEAD ':!.ci' && npm run release && npm run test:release -- ${part}`,
+      { files: [`test/e2e/release/${part}.release.test.ts`], inContainers: true },
     ),
-  ),
-  job(2, 'site', 'check npm run --silent docs:site', { sources: '{docs,scripts/site}/**' }),
-  job(2, 'install', 'suite npm run --silent test:install', {
-    files: find('test/e2e/install/*.install.test.ts'),
-    sources: '{src/client/*,deploy/{client,debian}/*,scripts/build/*,package*.json}',
-  }),
-  job(2, 'upgrade', 'suite npm run --silent test:upgrade -- --no-machines', {
-    files: find('test/e2e/upgrade/*.install.test.ts'),
-    sources: 'src/{store,state,protocol}/**',
-  }),
-  onUnstable('17-19', UPGRADE, 'test/postgres/rewind/rejoin.real.test.ts'),
-  onUnstable('18-19', UPGRADE, 'test/backup/page-errors.real.test.ts'),
-  onUnstable(
-    '19',
-    'test/e2e/cluster/crash.real.test.ts',
-    'test/ctl/maintenance/restore/rewind.real.test.ts',
-    ...ON_NEWEST,
-  ),
-  job(2, 'tutorial', 'containers tutorial tutorial tutorial.container', {
-    files: containerTests('tutorial'),
-    sources: `{docs/guide/*,src/ctl/machines/**,deploy/{debian,systemd}/*,${CONTAINERS}/journey/*}`,
-  }),
-  job(2, 'tutorial-12', `containers tutorial --debian 12 ${FIRST_PART}`),
-  job(2, 'tutorial-unstable', `containers tutorial --debian unstable-19 ${FIRST_PART}`),
-  job(2, 'release', 'containers tutorial --debian 12 tutorial tutorial.release', {
-    files: containerTests('tutorial.release'),
-    sources: '{deploy/{debian,systemd}/*,src/ctl/machines/migrate-config/*}',
-  }),
-  job(2, 'applications', 'containers applications applications', {
-    files: containerTests('applications'),
-    sources: `{src/ctl/machines/connection/*,src/machines/pgbouncer/*,${CONTAINERS}/applications*}`,
-  }),
-  job(2, 'hosts', 'containers hosts hosts', {
-    files: containerTests('hosts*'),
-    sources: '{docs/guide/docker-hosts.md,src/ctl/machines/setup/container/*,deploy/containers/**}',
-  }),
-  job(2, 'images', 'containers tests --no-tutorial tests', {
-    files: containerTests('*').filter(
-      (file) => !/\/(tutorial|hosts|adoption|applications)/.test(file),
-    ),
-    sources: '{Dockerfile,docker-compose*.yml,deploy/containers/**}',
-  }),
-  ...['13', '12'].map((debian) =>
-    job(2, `adoption-${debian}`, `containers adoption --debian ${debian} adoption`, {
-      files: containerTests('adoption*'),
-      sources:
-        '{docs/guide/migrating-from-patroni.md,src/{machines/adoption,ctl/machines/adopt}/*}',
-    }),
-  ),
-  job(
-    2,
-    'chaos-machines',
-    'check with_docker npm run --silent chaos -- --machines --seed 1 --minutes 3',
-    {
-      sources: 'scripts/chaos/machines/*',
-    },
   ),
 ];
-
-export function isSelectedBy({ files, sources }: Job, changed: readonly string[]): boolean {
-  return changed.some(
-    (file) => files.includes(file) || (sources !== undefined && matchesGlob(file, sources)),
-  );
-}

@@ -16,8 +16,8 @@
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
 #   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one
-# Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FOLDER/NAME the reason is in
-# FOLDER/NAME.unavailable and results are in FOLDER/NAME.TASK. Installs what is missing from Debian
+# Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FILE the reason is in
+# FILE.unavailable. Installs what is missing from Debian
 # (docker.io, debootstrap, docker-compose). Images and packages stay in a cache: see cache.sh and images.sh.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -169,7 +169,7 @@ beside_containers() {
     TENURE_TEST_MACHINE="$images/$machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
     TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni" TENURE_TEST_IMAGE_FILE="$image_file" \
     TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
-    TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.$task$try}" \
+    TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="$report" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-
 }
 run_vitest() { beside_containers vitest run --configLoader native --project containers "$@"; }
@@ -183,29 +183,21 @@ run_files() {
 run_postgres() {
   docker run --rm --name "$container" --init --network none --user root --shm-size 256m --tmpfs /tmp:exec --entrypoint sh \
     -v "$PWD:/checkout:ro" ${report:+-v "$(dirname "$report"):/report"} \
-    ${report:+-e TENURE_TEST_REPORT="/report/$(basename "$report").$postgres$try"} -e CI=1 "$images/$lab" \
+    ${report:+-e TENURE_TEST_REPORT="/report/$(basename "$report")"} -e CI=1 "$images/$lab" \
     /checkout/scripts/env/unprivileged.sh vitest run --configLoader native --project 'integration*' "$@"
 }
-# With a report, files whose failures are known to be harmless run once more (test/support/retries.ts).
 run() {
-  try=
   case $task in
-    run) beside_containers node "$@"; return ;;
-    tests) runner=run_tests ;;
-    postgres*) runner=run_postgres ;;
-    *) runner=run_files ;;
+    run) beside_containers node "$@" ;;
+    tests) run_tests "$@" ;;
+    postgres*) run_postgres "$@" ;;
+    *) run_files "$@" ;;
   esac
-  "$runner" "$@" && return 0
-  [ -n "$report" ] || return 1
-  again=$(node .ci/results.mjs again "$report.$task")
-  [ -n "$again" ] || return 1
-  say "$task, once more:" $again
-  try=.again
-  "$runner" $again
 }
 
 for task in $tasks; do "prepare_${task%%[0-9]*}"; done
 use_network apart
+report_programs "$report"
 # Benchmarks and fault runs take the machine as it is.
 [ -z "$own" ] || [ "$tasks" = run ] || engine_favor
 status=0

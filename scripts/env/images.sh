@@ -6,6 +6,7 @@
 . scripts/env/stand-ins.sh
 engine_work=$cache
 engine_network=
+used_images=
 # The legacy builder, which is the one that Debian 12 has: what it builds, BuildKit does too.
 export DOCKER_BUILDKIT=0 COMPOSE_DOCKER_CLI_BUILD=0 DOCKER_CLI_HINTS=false
 
@@ -51,6 +52,7 @@ cached_image() {
   uses=$cache_entries/images${own:+-own}/$1
   shift 3
   image_key=$(key_of "$image_text" "$image_files")
+  used_images="$used_images $image_name"
   mkdir -p "$uses"
   touch "$uses/$image_key"
   docker tag "$image_name:$image_key" "$image_name" 2> /dev/null && return 0
@@ -66,6 +68,15 @@ cached_image() {
   done
   # The layers of builds that failed or were killed.
   [ -z "$own" ] || docker image prune -f --filter until=24h > /dev/null
+}
+
+# report_programs REPORT: tells the ledger the versions of the programs in the images of this run.
+report_programs() {
+  [ -n "$1" ] || return 0
+  docker version -f 'Docker {{.Server.Version}}' >> "$1.programs"
+  for used in $(printf '%s\n' $used_images | sort -u); do
+    docker run --rm -i --network none --entrypoint sh "$used" < scripts/env/versions.sh >> "$1.programs"
+  done
 }
 
 # docker_build ARGS... -t TAG

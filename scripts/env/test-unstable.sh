@@ -8,7 +8,7 @@ from=${1%-*} major=${1#*-}
 shift
 usr=$(sh scripts/env/unstable-programs.sh "$major")
 if [ "$from" = 17 ]; then
-  old=$(sh scripts/env/newer-postgres.sh)
+  old=$(sh scripts/env/conda-postgres.sh 17)
   [ -n "$old" ] || exit 1
 else
   old=$(sh scripts/env/unstable-programs.sh "$from")/lib/postgresql/$from/bin

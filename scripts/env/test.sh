@@ -1,7 +1,7 @@
 #!/bin/sh
 # npm test: types, lint, build, unit tests, fixed simulator seeds and the main paths on real servers.
 # Arguments go to vitest, and select among all tests. Every step runs, even after one has failed.
-# TENURE_TEST_REPORT=FILE: vitest's results as JSON in FILE, those of the other steps in FILE.checks.
+# TENURE_TEST_REPORT=FILE: vitest's results as JSON in FILE, and those of every step in FILE.results (test/support/results.ts).
 # TENURE_TEST_PART=files: only vitest, for the given files.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -17,8 +17,8 @@ else
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
-  export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
-  export TENURE_LAB_NEWEST_BIN_DIR="${TENURE_LAB_NEWEST_BIN_DIR:-$(sh scripts/env/newer-postgres.sh --newest)}"
+  export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/conda-postgres.sh 17)}"
+  export TENURE_LAB_NEWEST_BIN_DIR="${TENURE_LAB_NEWEST_BIN_DIR:-$(sh scripts/env/conda-postgres.sh 18)}"
   export TENURE_LAB_NEWER_PGBACKREST_DIR="${TENURE_LAB_NEWER_PGBACKREST_DIR:-$(sh scripts/env/newer-pgbackrest.sh)}"
   export TENURE_LAB_NEWER_PGBOUNCER_DIR="${TENURE_LAB_NEWER_PGBOUNCER_DIR:-$(sh scripts/env/newer-pgbouncer.sh)}"
   export TENURE_LAB_OTHER_HAPROXY_DIRS="${TENURE_LAB_OTHER_HAPROXY_DIRS:-$(sh scripts/env/other-haproxies.sh)}"
@@ -32,8 +32,8 @@ check() {
   name=$1
   shift
   echo "== $name"
-  if "$@"; then result=passed; else result=failed; status=1; fi
-  [ -z "$report" ] || echo "$name $result" >> "$report.checks"
+  if "$@"; then passed=1 failure=; else passed=0 failure="{\"test\":\"$name\",\"message\":\"\"}" status=1; fi
+  [ -z "$report" ] || echo "{\"file\":\"$name\",\"passed\":$passed,\"failures\":[$failure],\"skips\":[]}" >> "$report.results"
 }
 if [ "${TENURE_TEST_PART:-}" != files ]; then
   check type-check npm run --silent typecheck

@@ -9,6 +9,7 @@ root=$PWD
 checkout=$root
 first=${TENURE_LAB_PATH:+$TENURE_LAB_PATH:}
 [ $# -gt 0 ] || { echo "usage: unprivileged.sh CMD..." >&2; exit 2; }
+[ -z "${TENURE_TEST_REPORT:-}" ] || PATH=$first$PATH sh scripts/env/versions.sh >> "$TENURE_TEST_REPORT.programs"
 if [ "$(id -u)" != 0 ]; then
   PATH=$first$root/node_modules/.bin:$PATH:/usr/sbin:/sbin exec "$@"
 fi

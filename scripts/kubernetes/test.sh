@@ -52,6 +52,8 @@ package_image "$release"/dist/packages/tenure-[0-9]*.tgz "$work/earlier" earlier
 cached_image pause "$bases" '' build_pause
 docker tag tenure-test/pause localhost/pause:1
 docker save -o "$work/images.tar" $image:first $image:second $image:earlier localhost/pause:1
+report_programs "${TENURE_TEST_REPORT:-}"
+[ -z "${TENURE_TEST_REPORT:-}" ] || "$tools/kubelet" --version >> "$TENURE_TEST_REPORT.programs"
 close_images
 
 say "starting the cluster"

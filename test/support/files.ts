@@ -1,8 +1,9 @@
-/** Which test files run together. vitest.config.ts and the jobs of CI (scripts/ci/jobs.ts) both go by these lists. */
+/** Which test files run together. vitest.config.ts, .ci/run and the ledger's jobs (scripts/ci/jobs.ts) go by these lists. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export const ROOT = join(import.meta.dirname, '../..');
+export const LEDGER = join(ROOT, '.ci/ledger.json');
 
 export const find = (pattern: string): string[] =>
   globSync(pattern, { cwd: ROOT, exclude: ['**/node_modules'] }).sort();
@@ -42,7 +43,7 @@ export const QUICK_FILES: readonly string[] = [
 ];
 
 /** These check elections, fencing, `init` and `join`, so CI runs them for every commit too. */
-export const COMMON_FILES: readonly string[] = [
+export const GATE_FILES: readonly string[] = [
   'test/sim/tests/further-seeds.sim.test.ts',
   'test/core/sync/zones.sim.test.ts',
   'test/e2e/cluster/candidates.real.test.ts',
@@ -55,12 +56,25 @@ export const COMMON_FILES: readonly string[] = [
   'test/machines/power-loss.real.test.ts',
 ];
 
-/** Each of these keeps two cores busy, as clusters of whole machines do, so they run one at a time. */
-export const SERIAL_FILES: readonly string[] = REAL_FILES.filter(
+/** Clusters of whole machines, and restores in place. */
+const HEAVY_FILES: readonly string[] = REAL_FILES.filter(
   (file) =>
     /^test\/(ctl\/maintenance\/restore|machines\/sites)\//.test(file) ||
     mentions(file, /\b(siteIn|inNamespaces)\(/),
 );
 
+/** Heavy files that run two at a time. Add one after three clean runs beside another, unless it asserts a time. */
+export const PAIRED_FILES: readonly string[] = [];
+
+export const SERIAL_FILES: readonly string[] = HEAVY_FILES.filter(
+  (file) => !PAIRED_FILES.includes(file),
+);
+
 /** How many of the other real-server files run at once. Three keep two cores busy, and more only slow each of them. */
 export const WORKERS = 3;
+
+/** How many files may run while this one does, itself included. */
+export function atOnceOf(file: string): number {
+  if (SERIAL_FILES.includes(file)) return 1;
+  return PAIRED_FILES.includes(file) ? 2 : WORKERS;
+}

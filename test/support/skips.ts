@@ -1,48 +1,36 @@
-/** Finds the tests that did not run in the files that did, for the summary of CI. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { parseAst, type Reporter, type TestCase, type TestModule } from 'vitest/node';
+/** Finds the tests that did not run in a file that did. */
+import { readFileSync } from 'node:fs';
+import { parseAst, type TestCase, type TestModule } from 'vitest/node';
 
 export interface Skip {
-  readonly file: string;
-  readonly test: string;
-  /** Null fails the run. */
-  readonly reason: string | null;
+  /** The test's position in its file, such as `2_0`. Its name may differ between jobs, since some contain a version. */
+  readonly at: string;
+  readonly reason: string;
 }
 
-export class Skips implements Reporter {
-  readonly #file: string;
-
-  /** @param file gets a list of `Skip` as JSON, for .ci/results.mjs */
-  constructor(file: string) {
-    this.#file = file;
+/** @returns the skips that have a declared reason, and the names of the others */
+export function skipsIn(file: TestModule): { declared: Skip[]; undeclared: string[] } {
+  const declared: Skip[] = [];
+  const undeclared = undefinedIn(file);
+  for (const test of file.children.allTests()) {
+    if (!['skipped', 'pending'].includes(test.result().state)) continue;
+    const reason = reasonFor(test);
+    if (reason === undefined) undeclared.push(test.fullName);
+    else declared.push({ at: test.id.slice(file.id.length + 1), reason });
   }
-
-  onTestRunEnd(files: readonly TestModule[]): void {
-    const skips = files.flatMap((file) => [...skippedIn(file), ...undefinedIn(file)]);
-    writeFileSync(this.#file, JSON.stringify(skips));
-  }
-}
-
-function skippedIn(file: TestModule): Skip[] {
-  return [...file.children.allTests()]
-    .filter((test) => ['skipped', 'pending'].includes(test.result().state))
-    .map((test) => ({
-      file: file.relativeModuleId,
-      test: test.fullName,
-      reason: reasonFor(test) ?? (file.ok() ? null : 'the file has failed'),
-    }));
+  return { declared, undeclared };
 }
 
 function reasonFor(test: TestCase): string | undefined {
   const result = test.result();
   const chosen = test.project.globalConfig.testNamePattern;
-  if (chosen && !chosen.test(test.fullName.replaceAll(' > ', ' ')))
-    return `only ${chosen} was chosen`;
-  return (result.state === 'skipped' && result.note) || test.meta().skipReason || undefined;
+  if (chosen && !chosen.test(test.fullName.replaceAll(' > ', ' '))) return 'not chosen';
+  const reason = (result.state === 'skipped' && result.note) || test.meta().skipReason;
+  return reason ? `${test.name} (${reason})` : undefined;
 }
 
 /** Calls of `it` and `describe` that defined nothing, because of a condition, an empty table or an empty loop. */
-function undefinedIn(file: TestModule): Skip[] {
+function undefinedIn(file: TestModule): string[] {
   if (file.errors().length > 0) return [];
   const defined = [...file.children.allSuites(), ...file.children.allTests()].map(
     ({ location }) => location?.line ?? 0,
@@ -50,11 +38,7 @@ function undefinedIn(file: TestModule): Skip[] {
   const lines = definitionsIn(readFileSync(file.moduleId, 'utf8'))
     .filter(({ first, last }) => !defined.some((line) => line >= first && line <= last))
     .map(({ first }) => first);
-  return [...new Set(lines)].map((first) => ({
-    file: file.relativeModuleId,
-    test: `line ${first}, which defined no test`,
-    reason: null,
-  }));
+  return [...new Set(lines)].map((first) => `line ${first}, which defined no test`);
 }
 
 interface Syntax {
