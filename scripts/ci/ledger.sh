@@ -5,6 +5,6 @@ cd "$(dirname "$0")/../.."
 sh scripts/env/setup.sh
 case " $* " in
   *' --check '* | *' --help '*) ;;
-  *) TENURE_TEST_PART=files sh scripts/env/test.sh --version > /dev/null && sh scripts/build/build.sh || exit ;;
+  *) TENURE_TEST_PART=files sh scripts/env/test.sh --help > /dev/null && sh scripts/build/build.sh || exit ;;
 esac
 exec node_modules/.bin/node scripts/ci/main.ts "$@"
