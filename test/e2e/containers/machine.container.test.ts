@@ -127,6 +127,22 @@ it('imports a database', async () => {
   expect(await exec("psql -h /run/postgresql -p 5442 notes -Atc 'TABLE notes'")).toBe('8');
 });
 
+it('notifies a webhook', async () => {
+  const receiver = `http.createServer((request, response) => request
+    .on('data', (data) => fs.appendFileSync('/tmp/received', data))
+    .on('end', () => response.end())).listen(9000, '127.0.0.1')`;
+  const url = 'http://127.0.0.1:9000/';
+  // The receiver ends with the container.
+  await docker('exec', '-d', name, 'node', '-e', receiver);
+  await vi.waitFor(() => exec(`curl -sS ${url}`), POLL);
+  expect(await exec(`echo ${url} | tenurectl secret set notify-webhook`)).toContain(
+    'with: tenurectl notify test',
+  );
+  expect(await exec('tenurectl notify test')).toContain('Each receiver accepted the test');
+  expect(await exec('cat /tmp/received')).toContain('"event":"test"');
+  await exec('tenurectl secret remove notify-webhook');
+});
+
 it.each([
   ['tenure-haproxy', 'HAProxy does not serve on port 5010'],
   ['tenure-pgbouncer', 'PgBouncer does not serve on port 6442'],
