@@ -1,8 +1,9 @@
 /**
- * Interrupts an adoption where the recovery depends on the state of systemd, etcd, Patroni or PostgreSQL.
+ * Kills an adoption at every step, and then continues it or goes back. Also cuts the primary's power in the switch.
  * test/machines/adoption/next-step.test.ts has the choice of the next step in every phase.
  */
 import { expect, it } from 'vitest';
+import type { Action } from '../../../src/ctl/machines/adopt/next-step.ts';
 import { guarantee } from '../../support/lab/index.ts';
 import { type AdoptionScene, PATIENTLY } from './adoption-checks.ts';
 import { asRoot, eventually, killAtEachStep, psql } from './cluster-checks.ts';
@@ -10,13 +11,29 @@ import type { Machine } from './machines.ts';
 
 const ROLLBACK = 'adopt --rollback --force';
 
-/** Kills the command when it prints a line that contains `step`. */
-async function killAt(machine: Machine, args: string, step: string): Promise<void> {
-  await machine.run(
+/** What the last join prints for each action. A new action is a type error until it is listed. */
+const SWITCH_STEPS: Record<Action['do'], string | null> = {
+  pauseFormer: 'Pausing',
+  switch: 'Replacing',
+  resumeNew: 'Turning automatic failover on',
+  // Only a failed adoption or a rollback takes the others.
+  abort: null,
+  cancel: null,
+  switchover: null,
+  pauseNew: null,
+  return: null,
+  startPrimary: null,
+  resumeFormer: null,
+};
+
+/** Kills the command when it prints a line that contains `step`. @returns its output */
+async function killAt(machine: Machine, args: string, step: string): Promise<string> {
+  const output = await machine.run(
     asRoot(`exec 3< <(exec tenurectl ${args} 2>&1); pid=$!
       while read -r line <&3; do echo "$line"; [[ $line != *"${step}"* ]] || { kill -9 $pid; exit; }; done; exit 1`),
   );
   await eventually(machine, 'pgrep -cf "_[_]root-worker" || true', /^0$/);
+  return output;
 }
 
 /** @returns the arguments of the `join` that the command prints */
@@ -29,24 +46,79 @@ async function goBack(scene: AdoptionScene, machines = scene.members): Promise<v
   await scene.expectFormerInCharge();
 }
 
-export function testInterruptions(scene: AdoptionScene): void {
+/** Patroni reports its members' states with a delay. */
+function awaitNoObstacle(scene: AdoptionScene): Promise<void> {
+  return eventually(scene.db(1), 'sudo tenurectl init --adopt --dry-run', /Obstacles: none/);
+}
+
+/** @returns the arguments with which db3 joins as the last member */
+async function joinFirstTwo(scene: AdoptionScene): Promise<string> {
+  await awaitNoObstacle(scene);
+  const join = await joinFrom(scene.db(1), 'init --adopt');
+  await scene.db(2).run(`sudo tenurectl ${join}`);
+  return join;
+}
+
+/**
+ * Kills a command at each of its numbered steps, and goes back each time. The command says how many steps it has.
+ * @param begin sets up the machines in `joined`, and returns the command's arguments
+ */
+async function goBackFromEachStep(
+  scene: AdoptionScene,
+  machine: Machine,
+  joined: Machine[],
+  begin: () => Promise<string>,
+): Promise<void> {
+  const before = await scene.servers();
+  let steps = 1;
+  for (let step = 1; step <= steps; step++) {
+    const printed = await killAt(machine, await begin(), `[${step}/`);
+    steps = Number(/^\[1\/(\d+)\]/m.exec(printed)?.[1]);
+    for (const one of joined) await one.run(`sudo tenurectl ${ROLLBACK}`);
+    const { code, output } = await machine.type(`sudo tenurectl ${ROLLBACK}`);
+    // The first step records the adoption, so there may be nothing to roll back.
+    if (step > 1 || !output.includes('no adoption is open'))
+      expect(code, `${printed}\n${output}`).toBe(0);
+    await scene.expectFormerInCharge();
+    expect(await scene.servers(), printed).toEqual(before);
+  }
+  expect(steps).toBeGreaterThanOrEqual(5);
+}
+
+export function testKilledInit(scene: AdoptionScene): void {
+  it('goes back from an init that was killed at each step', () =>
+    goBackFromEachStep(scene, scene.db(2), [], async () => {
+      await awaitNoObstacle(scene);
+      return 'init --adopt';
+    }));
+}
+
+export function testKilledJoin(scene: AdoptionScene): void {
+  it('goes back from a last join that was killed at each step', { timeout: 900_000 }, () =>
+    goBackFromEachStep(scene, scene.db(3), [scene.db(1), scene.db(2)], () => joinFirstTwo(scene)),
+  );
+}
+
+export function testKilledSwitch(scene: AdoptionScene): void {
+  const actions = Object.values(SWITCH_STEPS).filter((line) => line !== null);
+
+  // During that wait, the machines change their daemons without the command.
+  it.each([...actions, 'Waiting for the daemon'])(
+    'goes back from a switch that was killed at "%s"',
+    async (step) => {
+      const before = await scene.servers();
+      await killAt(scene.db(3), await joinFirstTwo(scene), step);
+      await goBack(scene);
+      expect(await scene.servers()).toEqual(before);
+    },
+  );
+}
+
+export function testContinuedCommands(scene: AdoptionScene): void {
   const db = (number: number): Machine => scene.db(number);
 
-  // init and join have the same five steps, so each step is interrupted in one of them.
-  it('goes back from an init or join that was killed at each step', async () => {
-    const before = await scene.servers();
-    for (const step of ['[2/5]', '[4/5]']) {
-      await killAt(db(2), 'init --adopt', step);
-      await goBack(scene, [db(2)]);
-    }
-    const join = await joinFrom(db(1), 'init --adopt');
-    await killAt(db(2), join, '[3/5]');
-    await killAt(db(3), join, '[5/5]');
-    await goBack(scene);
-    expect(await scene.servers()).toEqual(before);
-  });
-
-  it('continues each command after a kill at each step, and goes back from the switch', async () => {
+  it('continues init, join and the rollback after a kill at each step', async () => {
+    await awaitNoObstacle(scene);
     const before = await scene.servers();
     expect(await killAtEachStep(db(1), 'init --adopt')).toBeGreaterThanOrEqual(5);
     const join = await joinFrom(db(1), 'join-token create --uses 2');
@@ -54,11 +126,11 @@ export function testInterruptions(scene: AdoptionScene): void {
     expect((await db(2).type('sudo tenurectl doctor')).output).toContain(
       'the former daemon manages',
     );
-    for (const step of ['Prepare', 'Join cluster', 'Write the', 'Start', 'Wait for etcd'])
-      await killAt(db(3), join, `] ${step}`);
-    for (const step of ['Pausing', 'Replacing', 'Waiting for the daemon'])
-      await killAt(db(3), join, step);
-    expect(await killAtEachStep(db(1), ROLLBACK)).toBeGreaterThanOrEqual(5);
+    expect(await killAtEachStep(db(3), join)).toBeGreaterThanOrEqual(8);
+    for (const one of scene.members)
+      await expect.poll(() => scene.status(one), PATIENTLY).toHaveProperty('tenure');
+    await scene.expectAllRows();
+    expect(await killAtEachStep(db(1), ROLLBACK)).toBeGreaterThanOrEqual(6);
     await goBack(scene, [db(2), db(3)]);
     expect(await scene.servers()).toEqual(before);
   });

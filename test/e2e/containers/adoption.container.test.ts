@@ -1,11 +1,18 @@
 /**
  * Types "Migrating from Patroni" under a writer. A row is one cluster, and varies the versions, the store, the files and
  * the replication mode together. The rows of the machines' Debian release run; each test builds on the previous one.
+ * A row runs alone with `-t '^NAME'`, so no name may be the beginning of another.
  */
 import { execa } from 'execa';
 import { describe } from 'vitest';
 import { AdoptionScene } from './adoption-checks.ts';
-import { testInterruptions, testLostPrimaries } from './adoption-faults.ts';
+import {
+  testContinuedCommands,
+  testKilledInit,
+  testKilledJoin,
+  testKilledSwitch,
+  testLostPrimaries,
+} from './adoption-faults.ts';
 import { testTheAdoption, testTheRefusal, testTheWholeProduct } from './adoption-guide.ts';
 import {
   testAutobaseLeftovers,
@@ -24,6 +31,14 @@ interface Row {
   readonly parts: readonly ((scene: AdoptionScene) => void)[];
 }
 
+const FOR_FAULTS: Kind = {
+  files: 'autobase',
+  store: 'etcd3',
+  withoutArchive: true,
+  // Each adoption and each rollback waits for Patroni's loop several times.
+  dynamic: { synchronous_mode: true, loop_wait: 3 },
+};
+
 const ROWS: readonly Row[] = [
   {
     name: 'Autobase with the guide',
@@ -32,16 +47,28 @@ const ROWS: readonly Row[] = [
     parts: [testTheRefusal, testTheAdoption, testAutobaseLeftovers, testTheWholeProduct],
   },
   {
-    name: 'Autobase with faults and rollbacks',
+    name: 'Autobase with lost primaries',
     debian: 13,
-    kind: {
-      files: 'autobase',
-      store: 'etcd3',
-      withoutArchive: true,
-      // Each adoption and each rollback waits for Patroni's loop several times.
-      dynamic: { synchronous_mode: true, loop_wait: 3 },
-    },
-    parts: [testLostPrimaries, testChangesBeforeRollback, testSharedEtcd, testInterruptions],
+    kind: FOR_FAULTS,
+    parts: [testLostPrimaries, testChangesBeforeRollback],
+  },
+  {
+    name: 'Autobase with a killed join',
+    debian: 13,
+    kind: FOR_FAULTS,
+    parts: [testKilledJoin],
+  },
+  {
+    name: 'Autobase with a killed switch',
+    debian: 13,
+    kind: FOR_FAULTS,
+    parts: [testKilledSwitch],
+  },
+  {
+    name: 'Autobase with a killed init',
+    debian: 13,
+    kind: FOR_FAULTS,
+    parts: [testKilledInit, testContinuedCommands, testSharedEtcd],
   },
   {
     name: 'Tenure by hand',
@@ -65,7 +92,9 @@ const inImage = ['run', '--rm', '--network=none', told('TENURE_TEST_PATRONI')];
 const { stdout: release } = await execa('docker', [...inImage, 'cat', '/etc/debian_version']);
 const debian = release.startsWith('12.') ? 12 : 13;
 
-describe.each(ROWS.filter((row) => row.debian === debian))('$name', ({ kind, parts }) => {
-  const scene = new AdoptionScene('198.18.20.', kind);
-  for (const part of parts) part(scene);
-});
+// describe.each would put the name in quotes.
+for (const { name, kind, parts } of ROWS.filter((row) => row.debian === debian))
+  describe(name, () => {
+    const scene = new AdoptionScene('198.18.20.', kind);
+    for (const part of parts) part(scene);
+  });
