@@ -116,7 +116,15 @@ export const JOBS: readonly Job[] = [
   containers('applications', 'applications', 'applications'),
   containers('hosts', 'hosts', 'hosts'),
   containers('images', '--no-tutorial tests', '!(tutorial*|hosts|adoption|applications)'),
-  containers('adoption-12', '--debian 12 adoption', 'adoption'),
+  ...Object.entries({
+    guide: 'Autobase with the guide',
+    'lost-primaries': 'Autobase with lost primaries',
+    'killed-init': 'Autobase with a killed init',
+    'killed-join': 'Autobase with a killed join',
+    'killed-switch': 'Autobase with a killed switch',
+    'by-hand': 'Tenure by hand',
+  }).map(([name, row]) => containers(`adoption-${name}`, 'adoption', 'adoption', row)),
+  containers('adoption-postgres-14', '--debian 12-14 adoption', 'adoption', 'Patroni 3'),
   job('kubernetes', 'npm run test:kubernetes', {
     files: find('test/**/*.kubernetes.test.ts'),
     inContainers: true,

@@ -12,7 +12,7 @@
 #                or patroni (systemd machines, with the .deb), hosts or compose.
 #   --no-tutorial  the task tests without the tutorial, its image and the .deb
 #   --debian N   the release on the systemd machines: 13 (default) or 12; or unstable-MAJOR, Debian unstable with that
-#                PostgreSQL, which may come from experimental
+#                PostgreSQL, which may come from experimental. For adoption also 12-MAJOR, with conda-forge's PostgreSQL.
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
 #   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one
@@ -52,13 +52,15 @@ while [ $# -gt 0 ]; do
   shift
 done
 case $tasks in '' | *postgres*postgres*) usage ;; esac
-machine_postgres=
+machine_postgres= conda_postgres=
 case $debian_release in
   12) machine_suite=bookworm ;;
   13) machine_suite=trixie ;;
+  12-[1-9][0-9]) machine_suite=bookworm conda_postgres=${debian_release#12-} ;;
   unstable-[1-9][0-9]) machine_suite=sid machine_postgres=${debian_release#unstable-} ;;
-  *) echo "--debian: found \"$debian_release\"; allowed: 12, 13, unstable-MAJOR" >&2; exit 2 ;;
+  *) echo "--debian: found \"$debian_release\"; allowed: 12, 13, 12-MAJOR, unstable-MAJOR" >&2; exit 2 ;;
 esac
+[ -z "$conda_postgres" ] || [ "$tasks" = ' adoption' ] || { echo "--debian $debian_release is only for the task adoption" >&2; exit 2; }
 report=${TENURE_TEST_REPORT:-}
 unset TENURE_TEST_REPORT
 
@@ -127,7 +129,14 @@ prepare_machine() {
 prepare_benchmark() { prepare_machine; machine=benchmark; image_on machine benchmark scripts/bench/tutorial/machine.Dockerfile; }
 prepare_chaos() { prepare_machine; machine=chaos; image_on machine chaos scripts/chaos/machines/machine.Dockerfile; }
 prepare_patroni() { prepare_machine; image_on machine patroni $here/patroni.Dockerfile; }
-prepare_adoption() { prepare_patroni; }
+prepare_adoption() {
+  prepare_patroni
+  [ -n "$conda_postgres" ] || return 0
+  bin=$(sh scripts/env/conda-postgres.sh "$conda_postgres")
+  cached_image patroni-conda "$(image_id tenure-test/patroni) $("$bin/postgres" -V)" $here/conda-postgres.Dockerfile \
+    docker_build --build-arg BASE=tenure-test/patroni --build-arg MAJOR="$conda_postgres" --build-arg PREFIX="${bin%/bin}" \
+    -f $here/conda-postgres.Dockerfile "${bin%/bin}" -t
+}
 prepare_applications() {
   prepare_machine
   base_images
@@ -167,7 +176,7 @@ beside_containers() {
   env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
     TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$images/trixie" TENURE_TEST_COMPOSE="$compose" \
     TENURE_TEST_MACHINE="$images/$machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
-    TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni" TENURE_TEST_IMAGE_FILE="$image_file" \
+    TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni${conda_postgres:+-conda}" TENURE_TEST_IMAGE_FILE="$image_file" \
     TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="$report" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-

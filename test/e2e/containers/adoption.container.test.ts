@@ -5,6 +5,7 @@
  */
 import { execa } from 'execa';
 import { describe } from 'vitest';
+import { needs } from '../../support/needs.ts';
 import { AdoptionScene } from './adoption-checks.ts';
 import {
   testContinuedCommands,
@@ -90,11 +91,11 @@ const ROWS: readonly Row[] = [
 
 const inImage = ['run', '--rm', '--network=none', told('TENURE_TEST_PATRONI')];
 const { stdout: release } = await execa('docker', [...inImage, 'cat', '/etc/debian_version']);
-const debian = release.startsWith('12.') ? 12 : 13;
+const found = release.startsWith('12.') ? 12 : 13;
 
 // describe.each would put the name in quotes.
-for (const { name, kind, parts } of ROWS.filter((row) => row.debian === debian))
-  describe(name, () => {
+for (const { name, debian, kind, parts } of ROWS)
+  describe(name, needs(debian === found, `Debian ${debian}`), () => {
     const scene = new AdoptionScene('198.18.20.', kind);
     for (const part of parts) part(scene);
   });

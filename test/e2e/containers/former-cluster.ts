@@ -99,7 +99,7 @@ export class FormerCluster {
   async start(): Promise<void> {
     await this.machines.boot(3);
     await this.machines.bootNew('db9');
-    this.version = await this.db(1).run('ls /usr/lib/postgresql');
+    this.version = await this.db(1).run('ls /usr/lib/postgresql/*/bin/postgres | cut -d / -f 5');
     if (this.isAutobase) await autobase.createCertificates(this.db(9), this.machines.subnet);
     await Promise.all([this.#startStore(), this.#startBalancers()]);
     await this.db(9).run(`sudo pg_createcluster ${this.version} main --start &&

@@ -1,0 +1,10 @@
+# A machine whose only PostgreSQL server is one that no Debian release has. The context is its prefix from conda-forge.
+# Debian's newer psql stays, and so do its pg_createcluster and its units.
+ARG BASE
+FROM ${BASE}
+ARG MAJOR
+ARG PREFIX
+RUN DEBIAN_FRONTEND=noninteractive apt-get remove -y "postgresql-$(ls /usr/lib/postgresql)" \
+ && mkdir -p "$(dirname "$PREFIX")" \
+ && ln -s "/usr/lib/postgresql/$MAJOR" "$PREFIX"
+COPY . /usr/lib/postgresql/$MAJOR
