@@ -152,7 +152,10 @@ describe('what only some members have', () => {
     await expect
       .poll(() => cluster.etcd.get(`/service/shop/members/${lacking}`), EVENTUALLY)
       .toMatchObject({ value: expect.stringContaining('the library hstore-2') });
-    expect((await ctl('why')).stdout).toContain(`${lacking} lacks software that the data need`);
+    // The leader reads that key in its next cycle.
+    await expect
+      .poll(async () => (await ctl('why')).stdout, EVENTUALLY)
+      .toContain(`${lacking} lacks software that the data need`);
 
     const problem = /the library hstore-2 of the extension hstore \(in postgres\) is not installed/;
     const { stdout: report } = await ctl('doctor');
