@@ -59,11 +59,17 @@ export class Folders {
 
   /** The folder's links that lead to its own directories. No other link is ever followed. */
   async links(name: string): Promise<[link: string, aside: string][]> {
+    return (await this.#allLinks(name)).filter(([, target]) =>
+      target.endsWith(`${SUFFIX}/${name}`),
+    );
+  }
+
+  async #allLinks(name: string): Promise<[link: string, target: string][]> {
     const tablespaces = await filesIn(join(this.path(name), 'pg_tblspc'));
     const found: [string, string][] = [];
     for (const link of ['pg_wal', ...tablespaces.map((oid) => join('pg_tblspc', oid))]) {
       const target = await readlink(join(this.path(name), link)).catch(() => '');
-      if (target.endsWith(`${SUFFIX}/${name}`)) found.push([link, target]);
+      if (target !== '') found.push([link, target]);
     }
     return found;
   }
@@ -94,10 +100,12 @@ export class Folders {
   /** The rename fails unless the data directory is empty, so nothing is overwritten. */
   async moveIntoPlace(name: string): Promise<void> {
     const folder = this.path(name);
-    for (const [link, aside] of await this.links(name)) {
+    for (const [link, aside] of await this.links(name))
       await this.#moveLinked(folder, link, aside, locationOf(aside));
-      for (const path of [aside, dirname(aside)]) await deleteIfEmpty(path, this.#log);
-    }
+    // An interrupted attempt may have changed a link, and left its empty directories.
+    for (const [, location] of await this.#allLinks(name))
+      for (const root of [`${location}${SUFFIX}`, join(location, SUFFIX)])
+        for (const path of [join(root, name), root]) await deleteIfEmpty(path, this.#log);
     await enable(folder, this.#log);
     await this.#rename(folder, this.dataDir);
   }

@@ -19,6 +19,8 @@ export const journalSchema = z.object({
   rewind: z.enum(['due', 'begun']).optional(),
   /** On the source: the folder with the new data, their timeline, and the time of the switch. */
   incoming: z.object({ name: z.string(), timeline: z.int(), at: z.string() }).optional(),
+  /** The new data need no more changes, and a part of them may have left their folder. */
+  movingIn: z.literal(true).optional(),
 });
 
 export type Journal = z.infer<typeof journalSchema>;

@@ -93,24 +93,34 @@ export async function replaceData(work: Work, journal: Journal): Promise<void> {
     });
   }
   if (incoming === undefined) return;
-  const folder = folders.path(incoming.name);
-  if (await exists(folder)) {
-    await clearServer(work, folder);
-    await dropLogicalSlots(folder, parts.log);
-    await carryOverSettings(work, folders.path(aside), folder);
-    await editHistory(folder, incoming.timeline, (entries) =>
-      entries.map((entry) =>
-        entry === entries.at(-1)
-          ? { ...entry, reason: withSwitchTime(entry.reason, incoming.at) }
-          : entry,
-      ),
-    );
+  if (await exists(folders.path(incoming.name))) {
+    if (!journal.movingIn) {
+      await adaptIncoming(work, aside, incoming);
+      await work.journalFile.write({ ...journal, step: 'installing', movingIn: true });
+    }
     await folders.moveIntoPlace(incoming.name);
   }
   await parts.markers.setIncarnation(newIncarnation());
   await forgetStandbys(parts.places.conf, settings());
   await discardMemberFiles(parts, parts.log);
   await work.journalFile.write(null);
+}
+
+/** Needs the folder's cluster complete, so it cannot be repeated once a linked pg_wal has begun to move. */
+async function adaptIncoming(
+  work: Work,
+  aside: string,
+  { name, timeline, at }: NonNullable<Journal['incoming']>,
+): Promise<void> {
+  const folder = work.folders.path(name);
+  await clearServer(work, folder);
+  await dropLogicalSlots(folder, work.context.parts.log);
+  await carryOverSettings(work, work.folders.path(aside), folder);
+  await editHistory(folder, timeline, (entries) =>
+    entries.map((entry) =>
+      entry === entries.at(-1) ? { ...entry, reason: withSwitchTime(entry.reason, at) } : entry,
+    ),
+  );
 }
 
 /** A backup has another member's files, as they were then. */

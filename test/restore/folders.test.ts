@@ -85,6 +85,8 @@ describe('the folders of a restore in place', () => {
         expect(readlinkSync(join(folders.dataDir, link))).toBe(location);
       expect(readdirSync(join(folders.dataDir, 'global'))).toEqual(['pg_control']);
       expect(readdirSync(join(folders.path('old'), 'global'))).toEqual(['pg_control.old']);
+      for (const aside of [join(layout.pg_wal, '.restore'), `${layout['pg_tblspc/7']}.restore`])
+        expect(readdirSync(aside)).toEqual(['old']);
     } while (crash.afterRenames <= 0);
     expect(renames).toBe(15);
     crash.afterRenames = Number.POSITIVE_INFINITY;
