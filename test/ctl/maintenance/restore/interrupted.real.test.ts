@@ -2,22 +2,22 @@
  * A restore in place whose command and machines die, on two members with a tablespace and a linked pg_wal. Each test
  * continues where the previous one ended.
  */
-import { mkdirSync, readdirSync, readlinkSync } from 'node:fs';
-import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { RestoreRecord } from '../../../../src/core/model/restore.ts';
-import { binDir, type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
+import { type Cluster, guarantee, Lab, type Node } from '../../../support/lab/index.ts';
 import { Ctl, DEADLINE_MS, until, watchPrimaries } from '../site.ts';
-import { amcheck, succeeds } from '../upgrade/site.ts';
+import { succeeds } from '../upgrade/site.ts';
 import {
   backUp,
+  expectLinks,
   expectMarks,
+  expectNoLeftovers,
   foldersOf,
   mark,
   primaryOf,
   RESTORE,
   recordOf,
-  startWithBackups,
+  startWithLinks,
 } from './site.ts';
 
 describe('an interrupted restore in place', { timeout: 600_000 }, () => {
@@ -29,8 +29,6 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
   let watching = true;
   let together: string[] = [];
 
-  const wal = (node: Node) => join(node.folder, 'wal');
-  const space = (node: Node) => join(node.folder, 'space');
   const ctl = (...args: string[]) => succeeds(lab, n1, ...RESTORE, ...args, '--force');
 
   /** Runs the command, and kills it together with all processes of the node. */
@@ -45,36 +43,10 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
     await Promise.all([node.killEverything(), command.process.end('SIGKILL', DEADLINE_MS)]);
   }
 
-  async function expectLayout(nodes: readonly Node[]): Promise<void> {
-    for (const node of nodes) {
-      expect(readlinkSync(join(node.dataDir, 'pg_wal'))).toBe(wal(node));
-      const sql =
-        "SELECT pg_tablespace_location(oid) AS path FROM pg_tablespace WHERE spcname = 'far'";
-      expect(await node.query(sql)).toEqual([{ path: space(node) }]);
-    }
-    await amcheck(await primaryOf(cluster));
-  }
-
   beforeAll(async () => {
     lab = Lab.open();
-    const first = join(lab.path('n1'), 'space');
-    mkdirSync(first);
-    const script = `${join(binDir(), 'psql')} -c "CREATE TABLESPACE far LOCATION '${first}'"`;
-    const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5 };
-    const options = { nodes: 2, haproxy: false, pgbouncer: false, dcs };
-    cluster = await startWithBackups(lab, options, (node) => {
-      const initdb = ['data-checksums', { 'wal-segsize': 1 }, { waldir: wal(node) }];
-      const mapped = [{ waldir: wal(node) }, { 'tablespace-mapping': `${first}=${space(node)}` }];
-      const isFirst = node.name === 'n1';
-      node.configure({
-        bootstrap: isFirst ? { initdb, post_bootstrap: script } : undefined,
-        postgresql: { basebackup: [{ checkpoint: 'fast' }, ...(isFirst ? [] : mapped)] },
-        tenure: { backup: { create_replicas: isFirst } },
-      });
-    });
+    cluster = await startWithLinks(lab, { nodes: 2 });
     [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
-    await n1.query('ALTER TABLE marks SET TABLESPACE far');
-    await backUp(lab, n1);
     target = ['--time', await mark(cluster, 'a')];
     await mark(cluster, 'b');
     void watchPrimaries(cluster.nodes, () => watching).then((names) => {
@@ -118,7 +90,7 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
     await n1.start();
     await ctl('--rollback');
     await expectMarks([n1], ['a', 'b', 'c']);
-    await expectLayout([n1]);
+    await expectLinks(cluster, [n1]);
   });
 
   it('clones a member that returns after the finish', async () => {
@@ -126,12 +98,7 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
     await n2.start();
     await cluster.healthy(DEADLINE_MS);
     await expectMarks(cluster.nodes, ['a', 'b', 'c']);
-    const leftovers = ({ folder }: Node) =>
-      readdirSync(folder).filter((name) => name.endsWith('.restore'));
-    await until('no leftovers', (seen) => {
-      seen(cluster.nodes.flatMap(leftovers).join());
-      return cluster.nodes.flatMap(leftovers).length === 0;
-    });
+    await expectNoLeftovers(cluster);
   });
 
   it('completes in strict mode if the primary dies at the switch, and the source after it', async () => {
@@ -150,7 +117,7 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
     await cluster.healthy(DEADLINE_MS);
     await ctl(...target);
     await expectMarks(cluster.nodes, ['a']);
-    await expectLayout(cluster.nodes);
+    await expectLinks(cluster, cluster.nodes);
     await ctl('--finish');
   });
 
@@ -168,6 +135,6 @@ describe('an interrupted restore in place', { timeout: 600_000 }, () => {
     await expectMarks([n2], ['a', 'd']);
     await ctl('--rollback');
     await expectMarks([n2], ['a', 'd', 'e']);
-    await expectLayout([n2]);
+    await expectLinks(cluster, [n2]);
   });
 });

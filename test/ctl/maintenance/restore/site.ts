@@ -1,10 +1,11 @@
 /** A cluster with a backup and a table of marks, and the checks that follow every restore in place. */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { RestoreRecord } from '../../../../src/core/model/restore.ts';
 import type { ClusterStatus } from '../../../../src/protocol/cluster-status.ts';
 import {
+  binDir,
   type Cluster,
   type ClusterOptions,
   guarantee,
@@ -12,7 +13,7 @@ import {
   type Node,
 } from '../../../support/lab/index.ts';
 import { DEADLINE_MS, until } from '../site.ts';
-import { startUpgradable, succeeds } from '../upgrade/site.ts';
+import { amcheck, startUpgradable, succeeds } from '../upgrade/site.ts';
 
 export const RESTORE = ['backup', 'restore', '--in-place'];
 
@@ -35,6 +36,42 @@ export async function startWithBackups(
   await primary.query('CREATE EXTENSION amcheck; CREATE TABLE marks (name text PRIMARY KEY)');
   await until('the backup service', async () => (await statusOf(primary)).backup);
   return cluster;
+}
+
+const wal = (node: Node) => join(node.folder, 'wal');
+const space = (node: Node) => join(node.folder, 'space');
+
+/** Each member has a linked pg_wal, and the marks in a tablespace. n1 is the primary, and has made a backup. */
+export async function startWithLinks(lab: Lab, options: ClusterOptions): Promise<Cluster> {
+  const first = join(lab.path('n1'), 'space');
+  mkdirSync(first);
+  const script = `${join(binDir(), 'psql')} -c "CREATE TABLESPACE far LOCATION '${first}'"`;
+  const dcs = { ttl: 15, loop_wait: 2, retry_timeout: 5 };
+  const all = { haproxy: false, pgbouncer: false, dcs, ...options };
+  const cluster = await startWithBackups(lab, all, (node) => {
+    const initdb = ['data-checksums', { 'wal-segsize': 1 }, { waldir: wal(node) }];
+    const mapped = [{ waldir: wal(node) }, { 'tablespace-mapping': `${first}=${space(node)}` }];
+    const isFirst = node.name === 'n1';
+    node.configure({
+      bootstrap: isFirst ? { initdb, post_bootstrap: script } : undefined,
+      postgresql: { basebackup: [{ checkpoint: 'fast' }, ...(isFirst ? [] : mapped)] },
+      tenure: { backup: { create_replicas: isFirst } },
+    });
+  });
+  await cluster.node('n1').query('ALTER TABLE marks SET TABLESPACE far');
+  await backUp(lab, cluster.node('n1'));
+  return cluster;
+}
+
+/** The members have their own directories from {@link startWithLinks}, and the primary's data are sound. */
+export async function expectLinks(cluster: Cluster, nodes: readonly Node[]): Promise<void> {
+  for (const node of nodes) {
+    expect(readlinkSync(join(node.dataDir, 'pg_wal'))).toBe(wal(node));
+    const sql =
+      "SELECT pg_tablespace_location(oid) AS path FROM pg_tablespace WHERE spcname = 'far'";
+    expect(await node.query(sql)).toEqual([{ path: space(node) }]);
+  }
+  await amcheck(await primaryOf(cluster));
 }
 
 export const primaryOf = (cluster: Cluster): Promise<Node> =>
@@ -74,4 +111,14 @@ export async function recordOf({ etcd, scope }: Cluster): Promise<RestoreRecord>
 export function foldersOf({ dataDir }: Node): string[] {
   const root = `${dataDir}.restore`;
   return existsSync(root) ? readdirSync(root).filter((name) => !name.startsWith('.')) : [];
+}
+
+export async function expectNoLeftovers({ nodes }: Cluster): Promise<void> {
+  await until('no leftovers', (seen) => {
+    const found = nodes.flatMap(({ folder }) =>
+      readdirSync(folder).filter((name) => name.endsWith('.restore')),
+    );
+    seen(found.join());
+    return found.length === 0;
+  });
 }
