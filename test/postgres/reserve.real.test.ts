@@ -43,8 +43,10 @@ it(
     expect(await adjust(true)).toEqual([64, 0]);
     expect(await adjust()).toEqual([0, 64]);
     for (const file of [first, second]) rmSync(file);
-    expect(await adjust(false, undefined, 0)).toEqual([0, 512]);
-    expect(await adjust()).toEqual([128, 384]);
+    const third = await disks.fill(disk, 250);
+    expect(await adjust(false, undefined, 0), 'told not to grow').toEqual([0, 250]);
+    rmSync(third);
+    expect(await adjust(false, undefined, 0), 'with room to spare').toEqual([128, 384]);
     expect(await adjust(false, 0)).toEqual([-1, 512]);
   },
 );
