@@ -64,7 +64,7 @@ const LOGIN = /invalid auth token|auth store is old|user name is empty/i;
 const NO_LOGIN = /authentication is not enabled/i;
 /** The request was never sent, or etcd rejected it before processing it. */
 const NOT_PROCESSED =
-  /no connection established|ECONNREFUSED|too many requests|not a primary lessor/i;
+  /no connection established|closed before call started|ECONNREFUSED|too many requests|not a primary lessor/i;
 
 /** Another member can serve the request. UNAVAILABLE up to etcd 3.5, FAILED_PRECONDITION from 3.6 on. */
 const NOT_THIS_MEMBER = /rpc not supported for learner|not capable/i;

@@ -22,6 +22,7 @@ describe('what an error means', () => {
       false,
     ],
     ['no connection', grpc(14, 'No connection established. Last error: x'), 'elsewhere', false],
+    ['a closed channel', grpc(14, 'Channel closed before call started'), 'elsewhere', false],
     ['refused', grpc(14, 'connect ECONNREFUSED 127.0.0.1:1'), 'elsewhere', false],
     ['too many requests', grpc(8, 'etcdserver: too many requests'), 'elsewhere', false],
     ['connection dropped', grpc(14, 'Connection dropped'), 'elsewhere', true],
