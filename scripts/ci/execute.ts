@@ -20,8 +20,12 @@ const CGROUPS = ['/sys/fs/cgroup/unified', '/sys/fs/cgroup'].find((path) =>
   existsSync(`${path}/cpu.stat`),
 );
 
-/** Enters the job's cgroup, and ends the job's processes when the runner dies, even by SIGKILL. */
+/**
+ * Enters the job's cgroup, and stops the job when the runner dies, even by SIGKILL. The job writes its log itself,
+ * because a pipe to the dead runner would kill it before it has stopped its servers.
+ */
 const WRAPPER = `[ -z "$1" ] || echo 0 > "$1/cgroup.procs"
+[ -z "$2" ] || exec > "$2"
 trap 'trap - TERM; kill 0' TERM
 bash -c "$0" 2>&1 & wait $!`;
 
@@ -47,12 +51,11 @@ export async function execute(job: Job, log?: string): Promise<Outcome> {
   const report = join(folder, 'report');
   const cgroup = newCgroup(job);
   const [began, cpuBefore] = [performance.now(), cpuSecondsOf(cgroup)];
-  const wrapped = ['--pdeathsig', 'TERM', 'bash', '-c', WRAPPER, job.command, cgroup];
+  const wrapped = ['--pdeathsig', 'TERM', 'bash', '-c', WRAPPER, job.command, cgroup, log ?? ''];
   const { exitCode } = await execa('setpriv', wrapped, {
     cwd: ROOT,
     env: { TENURE_TEST_REPORT: report, TENURE_MUTANT_SHARE: undefined },
-    stdio: ['ignore', log === undefined ? 'inherit' : { file: log }, 'inherit'],
-    buffer: false,
+    stdio: ['ignore', 'inherit', 'inherit'],
     detached: true,
     reject: false,
   });

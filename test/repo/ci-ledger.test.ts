@@ -33,15 +33,18 @@ const entries = () => JSON.parse(scratch.read('.ci/ledger.json'));
 const ledger = (...args: string[]) =>
   execa(process.execPath, [scratch.path('scripts/ci/main.ts'), ...args], { reject: false });
 
-it('keeps what had ended when it is killed, ends the running job, and continues there', async () => {
+it('keeps what had ended when it is killed, lets the running job clean up, and continues there', async () => {
   define({ first: {}, second: {} });
-  does('second', 'sleep 600 & echo $! > out/pid.new; mv out/pid.new out/pid; wait');
+  const cleansUp = "trap 'until [ -e out/killed ]; do sleep 0.05; done; echo stopping; touch out/clean; exit' TERM";
+  does('second', `${cleansUp}; sleep 600 & echo $! > out/pid.new; mv out/pid.new out/pid; wait`);
   const run = ledger();
   await expect.poll(() => existsSync(scratch.path('out/pid')), PATIENTLY).toBe(true);
   run.kill('SIGKILL');
   await run;
+  scratch.write('out/killed', '');
   const sleeper = `/proc/${scratch.read('out/pid').trim()}/cwd`;
   await expect.poll(() => existsSync(sleeper), PATIENTLY).toBe(false);
+  await expect.poll(() => existsSync(scratch.path('out/clean')), PATIENTLY).toBe(true);
   expect(await ledger('--check')).toMatchObject({
     exitCode: 1,
     stdout: 'second: has never run\n1 of 2 jobs have a pass',
