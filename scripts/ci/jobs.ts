@@ -29,9 +29,9 @@ const fileJob = (file: string, name = file, command = FILES): Job =>
 const real = (names: string): string[] =>
   names.split(/\s+/).map((name) => `test/${name}.real.test.ts`);
 
-/** The code that reads formats which differ between the major versions. */
-const FORMATS =
-  'postgres/life postgres/wal/controlbytes postgres/process/conflict postgres/conf/held-values';
+/** The code that reads formats and catalogs which differ between the major versions. */
+const FORMATS = `postgres/life postgres/wal/controlbytes postgres/process/conflict
+  postgres/conf/held-values health/queries`;
 /** Set-up with `init` and `join`, an upgrade and a switchover. */
 const SET_UP = 'machines/setup/postgres-version';
 

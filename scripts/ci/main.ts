@@ -44,7 +44,7 @@ const keys = new Map(JOBS.map((job) => [job, keyOf(job)]));
 
 /** @returns whether the job has passed */
 async function runAndRecord(job: Job): Promise<boolean> {
-  const log = `.ci/logs/${job.name.replaceAll('/', '-')}.log`;
+  const log = `.ci/logs/${job.name.replaceAll(/[/:]/g, '-')}.log`;
   const key = keysIn(ROOT)(job);
   const outcome = await execute(job, join(ROOT, log));
   const ledger = readLedger(LEDGER);

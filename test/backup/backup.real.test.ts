@@ -310,6 +310,12 @@ it('archives until the restart when the section is removed', async () => {
   copy.configure({ tenure: { backup: undefined } });
   copy.daemon?.signal('SIGHUP');
   const setting = async (name: string) => (await copy.query(`SHOW ${name}`))[0]?.[name];
-  await until('the reload', async () => (await setting('restore_command')) === '');
+  // PostgreSQL 13 changes restore_command only at a restart.
+  const inFile = "SELECT FROM pg_file_settings WHERE name = 'archive_mode' AND setting = 'on'";
+  await until('the reload', async () =>
+    Number(await setting('server_version_num')) < 140_000
+      ? (await copy.query(inFile)).length === 0
+      : (await setting('restore_command')) === '',
+  );
   expect(await setting('archive_command')).toContain('archive-push');
 });

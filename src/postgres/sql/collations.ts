@@ -31,11 +31,11 @@ const DEFAULT_OID = 100;
 const FIRST_UNPINNED_OID = 12_000;
 const FIRST_USER_OID = 16_384;
 
-/** Types that compare text inside, for which an index records no collation. */
-const TYPES = `containers (inside, outside) AS MATERIALIZED (
+/** Types that compare text inside, for which an index records no collation. Multiranges exist from PostgreSQL 14 on. */
+const types = (version: number): string => `containers (inside, outside) AS MATERIALIZED (
     SELECT greatest(typelem, typbasetype), oid FROM pg_type
     UNION SELECT rngsubtype, rngtypid FROM pg_range
-    UNION SELECT rngtypid, rngmultitypid FROM pg_range
+    ${version < 14 ? '' : 'UNION SELECT rngtypid, rngmultitypid FROM pg_range'}
     UNION SELECT atttypid, reltype FROM pg_attribute JOIN pg_class c ON c.oid = attrelid WHERE attnum > 0 AND reltype <> 0
   ), types (type, id) AS (
     SELECT 'jsonb'::regtype::oid, ${DEFAULT_OID}::oid
@@ -88,7 +88,7 @@ const FILTERS = {
  * The session's search_path must be pg_catalog, so that names are qualified.
  */
 export function collationsQuery(version: number, which: keyof typeof FILTERS): string {
-  return `WITH RECURSIVE ${TYPES}, ${INDEXES}, ${CONDITIONS}, ${candidates(version, which === 'also unversioned')}, used AS MATERIALIZED (
+  return `WITH RECURSIVE ${types(version)}, ${INDEXES}, ${CONDITIONS}, ${candidates(version, which === 'also unversioned')}, used AS MATERIALIZED (
     SELECT k.*, name IS NOT NULL AND id < ${FIRST_USER_OID} AS "isPredefined",
       coalesce('ALTER COLLATION ' || name || ' REFRESH VERSION',
         format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())) AS refresh,

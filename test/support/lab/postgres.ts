@@ -276,6 +276,7 @@ async function initialise(dataDir: string): Promise<void> {
     hot_standby: 'on',
     wal_keep_size: '128MB',
     wal_retrieve_retry_interval: '500ms',
+    password_encryption: 'scram-sha-256', // the default from PostgreSQL 14 on
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`);
   await appendFile(join(dataDir, 'postgresql.conf'), lines.join(''));
