@@ -103,6 +103,10 @@ async function endOn(search: WalSearch, timeline: number, start: number): Promis
   const known = start === search.control.minRecoveryEndLsn;
   if (until === start && (known || (await isNewCopy(search.places))))
     return { timeline, lsn: start };
+  // A standby that stopped at the end of a segment may have the next one preallocated, which pg_waldump rejects.
+  const isAtBoundary = known && start % search.control.walSegmentSize === 0;
+  if (isAtBoundary && !(await isWritten(search, timeline, start, 'any')))
+    return { timeline, lsn: start };
   // Without an end, pg_waldump waits 5 s for a segment after the last one to appear.
   const end = `--end=${formatLsn(until)}`;
   const ask = (from: number, options: readonly string[]): Promise<RunResult> =>
