@@ -16,6 +16,12 @@ export function withSwitchTime(reason: string, at: string): string {
   return `${reason.replace(SWITCH, '')}; switched in place at ${at}`;
 }
 
+/** When the cluster last switched in place, epoch ms. 0: never. */
+export function lastSwitchAt(history: Lineage['history']): number {
+  const reason = history.findLast((entry) => SWITCH.test(entry.reason))?.reason ?? '';
+  return Date.parse(SWITCH.exec(reason)?.[1] ?? '') || 0;
+}
+
 export interface History {
   /** Its archive ends where this history ends. */
   readonly database: Database;
@@ -40,7 +46,7 @@ export async function* historiesOf(
   for (;;) {
     const lineage = await readLineage(task, tool, database);
     const index = lineage.history.findLastIndex(({ reason }) => SWITCH.test(reason));
-    const since = Date.parse(SWITCH.exec(lineage.history[index]?.reason ?? '')?.[1] ?? '') || 0;
+    const since = lastSwitchAt(lineage.history);
     yield { database, lineage, since, until };
     if (since === 0 || newest.archive === null) return;
     const { id } = newest.archive;

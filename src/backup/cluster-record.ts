@@ -66,6 +66,8 @@ export async function recordCluster(
   tool: PgBackRest,
   backup: Backup,
 ): Promise<void> {
+  // The other site's backup keeps that site's record, which also tells retention whose backup it is.
+  if ((newestRecord([backup])?.scope ?? config.scope) !== config.scope) return;
   const { authentication: users, pg_hba, pg_hba_primary, pg_ident, database } = config.postgresql;
   const connect: Connect = (name, work) =>
     withLocalSession(

@@ -1,10 +1,14 @@
 /** Applies retention. pgBackRest's own would also count backups that are damaged, abandoned or not Tenure's. */
 import * as z from 'zod';
+import { shellLine } from '../config/backup.ts';
+import type { Config } from '../config/config.ts';
 import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
 import { parseBoolean } from '../config/schema/values.ts';
-import { ANNOTATIONS, readLineage, requireCatalog } from './catalog.ts';
-import { optionOf, type PgBackRest, sectionName } from './pgbackrest.ts';
-import { isInHistory } from './restore-window.ts';
+import { listSegments } from './archive-listing.ts';
+import { ANNOTATIONS, type Backup, readArchivedHistory, requireCatalog } from './catalog.ts';
+import { otherHistory } from './other-history.ts';
+import { optionOf, type PgBackRest, sectionName, sectionOf } from './pgbackrest.ts';
+import { isInHistory, segmentSizeOf } from './restore-window.ts';
 import {
   DEFAULT_RETENTION,
   expiredSets,
@@ -53,11 +57,33 @@ async function readStored(
   });
 }
 
-/** The backups that cannot restore the newest timeline, such as those of a site that went on after it was replaced. */
-async function abandonedLabels(task: Task, tool: PgBackRest): Promise<string[]> {
+/** This cluster has just taken the newest backup, so that one tells its history. The archive's may be another's. */
+async function readHistories(task: Task, tool: PgBackRest, scope: string) {
   const catalog = await requireCatalog(task, tool);
-  const lineage = await readLineage(task, tool, catalog);
-  return catalog.backups.filter((one) => !isInHistory(one, lineage)).map(({ label }) => label);
+  const { backups, archive, earlier } = catalog;
+  const newest = backups.at(-1);
+  if (newest === undefined || archive === null)
+    throw new Error(`stanza ${tool.stanza} lacks the new backup or its WAL`);
+  const { timeline } = newest;
+  const own = { timeline, history: await readArchivedHistory(task, tool, catalog, timeline) };
+  const whyHeld = otherHistory({
+    scope,
+    own,
+    backups: [...earlier, catalog].flatMap((one) => one.backups),
+    segments: await listSegments(task, tool, archive.id),
+    segmentSize: segmentSizeOf([newest]),
+    now: task.clock.wall().getTime(),
+  });
+  const abandoned = backups.filter((one) => !isInHistory(one, own)).map(({ label }) => label);
+  return { backups, abandoned, whyHeld };
+}
+
+/** pgBackRest removes every WAL file whose name sorts before the oldest backup's, also one that a later backup needs. */
+function isOldestFirstInArchive(backups: readonly Backup[], expired: readonly string[]): boolean {
+  const starts = backups
+    .filter(({ label }) => !expired.some((set) => label.startsWith(set)))
+    .map(({ firstSegment }) => firstSegment);
+  return starts.every((name) => name >= (starts[0] ?? ''));
 }
 
 function retentionOf(section: BackupSection): Retention {
@@ -103,19 +129,26 @@ export async function retentionWarning(
 export async function expire(
   task: Task,
   tool: PgBackRest,
-  section: BackupSection,
+  config: Config,
   record: StanzaRecord | undefined,
 ): Promise<string[]> {
+  const section = sectionOf(config);
   if (!expires(section)) return [];
   task.progress('applying retention');
   const stored = await readStored(task, tool, record);
-  const abandoned = await abandonedLabels(task, tool);
+  const { backups: current, abandoned, whyHeld } = await readHistories(task, tool, config.scope);
   const backups = stored.map((one) =>
     abandoned.includes(one.label) ? { ...one, isClean: false } : one,
   );
   const retention = retentionOf(section);
   const warning = retention.limit === undefined ? warningFor(tool, backups, record) : null;
   if (warning !== null) task.warn?.(warning);
+  const sets = expiredSets(backups, retention, task.clock.wall().getTime());
+  if (whyHeld !== null) {
+    if (sets[0] !== undefined) task.warn?.(heldText(tool, whyHeld, sets[0]));
+    return [];
+  }
+  const keepsWal = !isOldestFirstInArchive(current, sets);
   const options = {
     'repo1-retention-full-type': 'count',
     'repo1-retention-full': KEEP_ALL,
@@ -124,14 +157,20 @@ export async function expire(
       'repo1-retention-diff': KEEP_ALL,
       'repo1-retention-archive': KEEP_ALL,
     }),
+    ...(keepsWal && { 'repo1-retention-archive': KEEP_ALL }),
   };
-  const sets = expiredSets(backups, retention, task.clock.wall().getTime());
   for (const set of sets) await tool.run(task, ['expire'], { ...options, set });
   // A limit equal to what is left removes only the WAL from before the oldest backup.
   const left = backups.filter(isFull).length - sets.length;
   const limit = warning === null && isReached(backups, retention, sets) ? left : KEEP_ALL;
   await tool.run(task, ['expire'], { ...options, 'repo1-retention-full': limit });
   return sets;
+}
+
+function heldText(tool: PgBackRest, why: string, set: string): string {
+  const options = { set, 'repo1-retention-full': KEEP_ALL, 'repo1-retention-archive': KEEP_ALL };
+  const command = shellLine(['pgbackrest', ...tool.arguments(['expire'], options)]);
+  return `nothing expires, because ${why}. To give up backup ${set} anyway, run as postgres: ${command}`;
 }
 
 /** As in pgBackRest, a count that has not been reached yet leaves all WAL in place. */

@@ -195,12 +195,10 @@ export class LocalWork implements Work {
     if (restoreLine(this.#restore()) !== null)
       return this.#log('info', 'retention is suspended until the restore in place is finished');
     // The backup exists by now, so another member need not take one.
-    const expired = await expire(task, tool, sectionOf(this.#config()), stanza).catch(
-      (error: unknown) => {
-        task.warn?.(`cannot apply retention: ${messageOf(error)}`);
-        return [];
-      },
-    );
+    const expired = await expire(task, tool, this.#config(), stanza).catch((error: unknown) => {
+      task.warn?.(`cannot apply retention: ${messageOf(error)}`);
+      return [];
+    });
     for (const label of expired)
       this.#log('info', `expired backup ${label} and the backups that depend on it`);
   }

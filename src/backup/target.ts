@@ -94,7 +94,10 @@ export function chooseBackup(
   return chosen;
 }
 
-export function archiveEnd({ lastSegment }: Lineage, segmentSize: number): number {
+export function archiveEnd(
+  { lastSegment }: Pick<Lineage, 'lastSegment'>,
+  segmentSize: number,
+): number {
   const part = (from: number): number => Number.parseInt(lastSegment.slice(from, from + 8), 16);
   return part(8) * 2 ** 32 + (part(16) + 1) * segmentSize;
 }
