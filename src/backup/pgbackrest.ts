@@ -34,6 +34,12 @@ const STALL_MS = 35 * 60_000;
 /** Half of the processors, because a server may be running beside the restore. */
 const RESTORE_PROCESSES = Math.min(8, Math.max(2, Math.floor(availableParallelism() / 2)));
 
+/**
+ * Stores one file at once. With the operator's archive-push-queue-max, pgBackRest would look for archive_status beside
+ * the file, and above that limit it would drop the file and report success.
+ */
+export const PUSH_NOW = ['archive-push', '--no-archive-async', '--reset-archive-push-queue-max'];
+
 export type Options = Readonly<Record<string, string | number>>;
 type Extras = Pick<
   RunRequest,

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { historyName } from '../postgres/wal/history.ts';
 import { type Catalog, readArchivedHistory } from './catalog.ts';
-import type { PgBackRest } from './pgbackrest.ts';
+import { type PgBackRest, PUSH_NOW } from './pgbackrest.ts';
 import type { Task } from './task.ts';
 
 /**
@@ -23,10 +23,9 @@ export async function ensureHistory(
   const read = (): Promise<unknown> => readArchivedHistory(task, tool, catalog, backup.timeline);
   if ((await read().catch(() => null)) !== null) return;
   try {
-    await tool.run(task, ['archive-push', '--no-archive-async', join(dataDir, 'pg_wal', name)], {
+    await tool.run(task, [...PUSH_NOW, join(dataDir, 'pg_wal', name)], {
       'pg1-path': dataDir,
     });
-    // Above archive-push-queue-max, pgBackRest drops the file and reports success.
     await read();
   } catch (error) {
     throw new Error(

@@ -9,7 +9,7 @@ import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { directoryOf } from './archive-listing.ts';
 import { INFO, requireCatalog, timelineOf } from './catalog.ts';
-import type { PgBackRest } from './pgbackrest.ts';
+import { type PgBackRest, PUSH_NOW } from './pgbackrest.ts';
 import type { Archiver } from './primary-archiver.ts';
 import type { Gap } from './restore-window.ts';
 import type { Task } from './task.ts';
@@ -52,7 +52,7 @@ export async function copyMissingWal(task: Task, request: CopyRequest): Promise<
       // archive-get compares no checksum, and archive-push would give a damaged file a new one.
       if (sha1 !== undefined && sha1 !== (await sha1Of(path)))
         throw new Error(`WAL file ${name} is damaged there`);
-      await to.run(task, ['archive-push', '--no-archive-async', path], options, INFO);
+      await to.run(task, [...PUSH_NOW, path], options, INFO);
     } finally {
       await rm(path, { force: true });
     }

@@ -1,6 +1,7 @@
 /** `tenurectl backup`. `list` and `restore` read the repository themselves, so they work when the cluster is gone. */
 import { resolve } from 'node:path';
 import { withTool } from '../../backup/access-check.ts';
+import { otherRepositoryWarning } from '../../backup/other-repository.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import { restoreCluster } from '../../backup/restore.ts';
 import { stateSchema, TURNED_OFF } from '../../backup/state.ts';
@@ -11,7 +12,7 @@ import { RealClock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import { asPostgresExample } from '../../base/system-commands.ts';
-import { repositoriesOf } from '../../config/backup.ts';
+import { repoOf, repositoriesOf } from '../../config/backup.ts';
 import { type ClientOptions, loadClient } from '../../config/client.ts';
 import {
   cachedDynamic,
@@ -162,7 +163,7 @@ export class Commands implements BackupCommands {
         `cannot restore as root; run this as the user of the daemon (${asPostgresExample('tenurectl')})`,
       );
     const config = await this.#memberConfig(from);
-    await withRepository(config, options.repo === '2' ? 2 : 1, async (tool) => {
+    await withRepository(config, options.repo === '2' ? 2 : 1, async (tool, used) => {
       const [etcd, keys] = this.#etcd(config.scope);
       // tenure-machine writes these again after `tenurectl remove`.
       const ofMachines = [machinesKey(keys), removedKey(keys), secretsKey(keys)];
@@ -171,6 +172,12 @@ export class Commands implements BackupCommands {
         throw new Error(
           `cluster ${config.scope} already exists in etcd; take it back in time with tenurectl backup restore --in-place, or restore with the configuration file of a new cluster`,
         );
+      for (const other of repositoriesOf(config).filter((one) => repoOf(one) !== tool.repo)) {
+        const source = { config: used, tool: tool.withStanza(from) };
+        const choice = `--repo ${repoOf(other)}`;
+        const warning = await otherRepositoryWarning(this.#task, source, other, choice);
+        if (warning !== null) this.#terminal.warn(`Warning: ${warning}.`);
+      }
       const tablespaces = resolve(tablespaceDir || `${config.postgresql.data_dir}.tablespaces`);
       const register = (value: string, dynamic: object): Promise<unknown> =>
         etcd.transact(

@@ -63,12 +63,15 @@ export async function inspectArchive(archive: Archive, own: Position): Promise<A
     listing = (await archive.list?.()) ?? null;
     const { missing, ...replay } = await replayOf(archive, own, found, listing);
     if (listing === null) return { ...replay, timeline: timeline(), listing };
-    const { elsewhere, lacks, restore } = listing;
+    const { elsewhere, lacks, restore, secondError } = listing;
     const isFurther = elsewhere !== null || (restore?.segment ?? '') >= missing;
     const outdated = lacks && `lacks the cluster's backup ${lacks}, and may be an outdated copy`;
+    const unread = secondError
+      ? `has a second repository that cannot be read (${secondError})`
+      : null;
     return {
       ...replay,
-      problem: elsewhere ?? replay.problem ?? outdated,
+      problem: elsewhere ?? replay.problem ?? outdated ?? unread,
       hasMore: elsewhere !== null || replay.hasMore,
       timeline: timeline(),
       listing: { ...listing, restore: isFurther ? restore : null },

@@ -1,10 +1,13 @@
 /** What the catalog of `tenure.backup` knows. `restore_command` cannot tell the end of an archive from a gap in it. */
 import { withIoTimeout, withTool } from '../../../backup/access-check.ts';
-import { type Database, readLineage } from '../../../backup/catalog.ts';
+import { type Catalog, type Database, readLineage } from '../../../backup/catalog.ts';
+import { withOtherRepository } from '../../../backup/other-repository.ts';
 import type { PgBackRest } from '../../../backup/pgbackrest.ts';
 import type { BackupMark } from '../../../backup/state.ts';
 import { isoSeconds, surveyArchive } from '../../../backup/survey.ts';
 import { segmentAt } from '../../../backup/target.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { repositoriesOf } from '../../../config/backup.ts';
 import type { Config } from '../../../config/config.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import { shell } from '../../../health/remedies.ts';
@@ -26,6 +29,8 @@ export interface Listing {
   readonly elsewhere: string | null;
   /** A backup that the cluster has taken, and that is later than all in the repository. */
   readonly lacks: string | null;
+  /** Why the second repository cannot be read. Absent: it can, or there is none. */
+  readonly secondError?: string | undefined;
   /** The end of the newest restore window. */
   readonly restore: {
     readonly end: string;
@@ -52,7 +57,10 @@ export function readListing(request: ListingRequest): Promise<Listing> {
     if (!own?.catalog) throw new Error(own?.error ?? `${place} has no stanza ${tool.stanza}`);
     const { catalog } = own;
     const isOwn = (one: Database): boolean => one.systemIdentifier === Number(system);
-    const ends = [...catalog.earlier, catalog]
+    const second = await readSecond(config, tool.stanza);
+    // restore_command reads both repositories.
+    const ends = [catalog, ...(second.catalog ? [second.catalog] : [])]
+      .flatMap((one) => [...one.earlier, one])
       .filter(isOwn)
       .flatMap(({ archive, backups }) =>
         [archive, ...backups].map((one) => one?.lastSegment ?? ''),
@@ -74,9 +82,21 @@ export function readListing(request: ListingRequest): Promise<Listing> {
       lastSegment: ends.sort().at(-1) ?? '',
       elsewhere: elsewhere.join(', and ') || null,
       lacks: newest !== null && newest.at > lastBackupAt(own) ? newest.label : null,
+      secondError: second.error,
       restore: await restoreOf(request, tool.withStanza(latest.name), latest),
     };
   });
+}
+
+async function readSecond(
+  config: Config,
+  stanza: string,
+): Promise<{ readonly catalog?: Catalog; readonly error?: string }> {
+  const [, second] = repositoriesOf(config);
+  if (second === undefined) return {};
+  return await withOtherRepository(QUIET, second, stanza, async (catalog) => ({ catalog })).catch(
+    (error: unknown) => ({ error: messageOf(error) }),
+  );
 }
 
 async function restoreOf(

@@ -93,22 +93,33 @@ export function repositoryConfig(section: Tree, secretsDir?: string): Config {
   return loadTree({ name: 'the options', tree, layers: [], warnings: [] }, {}).config;
 }
 
-/** @param workDir for a long copy: holds the temporary files, so that the next run removes those of a killed one */
-export async function withRepository<T>(
+/** Keeps the secrets in a temporary folder while `work` runs. */
+export async function withSecrets<T>(
   { section, secrets }: Repository,
-  work: (tool: PgBackRest, config: Config) => Promise<T>,
-  workDir?: string,
+  work: (config: Config, folder: string) => Promise<T>,
+  parent: string = tmpdir(),
 ): Promise<T> {
-  const folder = await mkdtemp(join(workDir ?? tmpdir(), 'tenure-'));
+  const folder = await mkdtemp(join(parent, 'tenure-'));
   try {
     for (const [name, value] of secrets)
       await writeFile(join(folder, name), value, { mode: 0o600 });
-    const config = repositoryConfig(section, folder);
-    const limited = workDir === undefined ? withIoTimeout(config, IO_TIMEOUT) : config;
-    return await work(await PgBackRest.open(limited, join(folder, '.pgbackrest')), config);
+    return await work(repositoryConfig(section, folder), folder);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+/** @param workDir for a long copy: holds the temporary files, so that the next run removes those of a killed one */
+export function withRepository<T>(
+  repository: Repository,
+  work: (tool: PgBackRest, config: Config) => Promise<T>,
+  workDir?: string,
+): Promise<T> {
+  const open = async (config: Config, folder: string): Promise<T> => {
+    const limited = workDir === undefined ? withIoTimeout(config, IO_TIMEOUT) : config;
+    return await work(await PgBackRest.open(limited, join(folder, '.pgbackrest')), config);
+  };
+  return withSecrets(repository, open, workDir);
 }
 
 export interface Stanza {

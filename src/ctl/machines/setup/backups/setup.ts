@@ -76,6 +76,8 @@ export async function readBackupSetup(host: Host, options: InitOptions): Promise
       stanza: same?.stanza ?? stanza,
       label: options.backup,
       target,
+      repo: options.repo === '2' ? 2 : 1,
+      allSecrets: new Map(given),
     });
     return new BackupSetup(host, options, { secrets, journal, source });
   } catch (cause) {

@@ -1,6 +1,9 @@
 /** Chooses what `init --restore-from` restores, and says what will be missing. It only reads the repository. */
+import { normalize } from 'node:path';
 import { type Backup, type Database, isClean } from '../../../../backup/catalog.ts';
 import { type ClusterRecord, newestRecord } from '../../../../backup/cluster-record.ts';
+import { otherRepositoryWarning } from '../../../../backup/other-repository.ts';
+import type { PgBackRest } from '../../../../backup/pgbackrest.ts';
 import { chooseRecovery } from '../../../../backup/recover.ts';
 import {
   type Coverage,
@@ -10,7 +13,11 @@ import {
 } from '../../../../backup/restore-window.ts';
 import { isoSeconds, surveyArchive } from '../../../../backup/survey.ts';
 import { afterArchive, endsBefore, type Target, targetText } from '../../../../backup/target.ts';
+import { repositoriesOf } from '../../../../config/backup.ts';
+import type { Config } from '../../../../config/config.ts';
+import { backupSchema, type Repo } from '../../../../config/schema/backup.ts';
 import { formatLsn } from '../../../../core/model/lsn.ts';
+import { shell } from '../../../../health/remedies.ts';
 import type { Terminal } from '../../../../procedures/terminal.ts';
 import { printRows } from '../../../formats.ts';
 import {
@@ -21,6 +28,7 @@ import {
   readStanzas,
   type Stanza,
   withRepository,
+  withSecrets,
 } from './repository.ts';
 
 /** Between the clocks of the lost primary and of the storage. */
@@ -44,18 +52,26 @@ interface Wanted {
   readonly stanza: string | undefined;
   readonly label: string | undefined;
   readonly target: Target;
+  /** Which of the lost cluster's repositories this is, according to the operator. */
+  readonly repo: Repo;
+  /** Those of both repositories, under their own names. */
+  readonly allSecrets: Repository['secrets'];
 }
 
 export function readSource(
   terminal: Terminal,
   repository: Repository,
-  { stanza: name, label, target }: Wanted,
+  wanted: Wanted,
 ): Promise<Source> {
+  const { stanza: name, label, target } = wanted;
   return withRepository(repository, async (any, config) => {
     const stanzas = await readStanzas(any, name);
     const stanza = chooseStanza(terminal, String(repository.section.repository), stanzas, name);
     if (stanza.catalog === null) throw new Error(stanza.error);
     const tool = any.withStanza(stanza.name);
+    // At once, because the other repository may also have a target that this one refuses.
+    const warning = await compareRepositories({ config, tool }, repository, stanza, wanted);
+    if (warning !== null) terminal.warn(`Warning: ${warning}.`);
     const { database, lineage, backup } = await chooseRecovery(QUIET, tool, stanza.catalog, {
       target,
       label,
@@ -81,6 +97,28 @@ export function readSource(
       end: reachedEnd(await surveyArchive(QUIET, config, tool, database), backup, target),
       record: recordFor(database, backup),
     };
+  });
+}
+
+/** The backups record where the cluster had its other repository. Null: it had none, or that has nothing more. */
+async function compareRepositories(
+  used: { readonly config: Config; readonly tool: PgBackRest },
+  { section: given }: Repository,
+  { backups }: Stanza,
+  { repo, allSecrets: secrets }: Wanted,
+): Promise<string | null> {
+  const section = newestRecord(backups)?.backup;
+  const { repository: first, second } = backupSchema.safeParse(section).data ?? {};
+  if (section === undefined || first === undefined || second === undefined) return null;
+  // An unencrypted directory needs no --repo 2.
+  const isSecond =
+    repo === 2 || normalize(`${given.repository}/`) === normalize(`${second.repository}/`);
+  const choice = isSecond
+    ? shell('--restore-from', first)
+    : shell('--restore-from', second.repository, '--repo', '2');
+  return await withSecrets({ section, secrets }, async (both) => {
+    const other = repositoriesOf(both)[isSecond ? 0 : 1];
+    return other ? await otherRepositoryWarning(QUIET, used, other, choice) : null;
   });
 }
 
