@@ -8,8 +8,6 @@ export const LOG_FOLDER = '/var/local/tenure/logs';
 export const VOLUME = '/var/lib/postgresql';
 /** /etc/tenure and /var/lib/tenure are links into this directory. The name of no cluster has a dot. */
 export const MACHINE_FOLDER = `${VOLUME}/tenure.d`;
-/** Says why this volume's host seems to belong to a cluster already. `init` refuses while it exists. */
-export const FORMER_CLUSTER_FILE = `${VOLUME}/former-cluster`;
 
 export function isContainerMachine(): boolean {
   return existsSync(SERVICE_FOLDER);

@@ -77,6 +77,13 @@ export function newDataFolder({ root, databases }: Layout): string {
   return existsSync(redHat) && !existsSync(databases) ? redHat : databases;
 }
 
+/**
+ * Says why this host seems to belong to a cluster already, and makes `init` refuse. It is among the data, because postgres
+ * can write nowhere else before the setup. deploy/containers/machine.sh writes it too.
+ */
+export const formerClusterFile = (layout: Layout): string =>
+  join(newDataFolder(layout), 'former-cluster');
+
 /** Exists on a member that was adopted from another daemon, also after `--finish`. */
 export const adoptionFolder = ({ etc }: Layout): string => join(etc, 'adoption');
 

@@ -36,6 +36,7 @@ export interface InitOptions extends SetupOptions, InitBackupOptions, JoinToken 
   readonly dnsName?: string;
   readonly adopt?: boolean;
   readonly reindex?: boolean;
+  readonly newCluster?: boolean;
   readonly dsn?: string;
   readonly etcd?: string;
   readonly etcdCacert?: string;
@@ -348,6 +349,7 @@ function addInit(program: Command, run: Run): void {
         "take over the running server or Patroni cluster, or a stopped postgres container's volume",
       ).conflicts('stopPostgresql'),
     )
+    .option('--new-cluster', 'go on although this address seems to belong to an existing cluster')
     .option('--dsn <dsn>', "with --adopt: its socket, as 'host=DIRECTORY port=PORT'")
     .option(
       '--reindex',

@@ -1,7 +1,7 @@
 /** What takes the place of systemd and root in a container. deploy/containers/machine.sh reads these files at each start. */
 import { join } from 'node:path';
-import { FORMER_CLUSTER_FILE, MACHINE_FOLDER, SERVICE_FOLDER } from '../../base/container.ts';
-import { makePrivateFolder, removeIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
+import { MACHINE_FOLDER, SERVICE_FOLDER } from '../../base/container.ts';
+import { makePrivateFolder, syncFolder, writeAtomically } from '../../base/files.ts';
 import type { Machine } from '../settings.ts';
 import { output } from './programs.ts';
 import { servicesOf } from './services.ts';
@@ -21,5 +21,4 @@ export async function enableServices(machine: Machine): Promise<void> {
 /** From now on, the container ignores the `init` or `join` in its command line. */
 export async function recordSetup({ name, scope }: Machine): Promise<void> {
   await writeAtomically(join(MACHINE_FOLDER, 'set-up'), `${name} of cluster ${scope}\n`, 0o600);
-  await removeIfThere(FORMER_CLUSTER_FILE);
 }

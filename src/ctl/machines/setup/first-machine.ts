@@ -23,6 +23,7 @@ import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, inspectExternalEtcd } from './external-etcd.ts';
 import { secretsStep } from './first-secrets.ts';
+import { formerClusterProblems } from './former-cluster.ts';
 import { type Host, refuseOtherOptions, stopDebianSteps } from './install.ts';
 import { findPostgres, majorVersionIn, wantedVersion } from './postgres-version.ts';
 
@@ -225,6 +226,7 @@ async function checkHost(
     ...inTheWay,
     ...ports.problems,
     ...(host.container ? await containerProblems(machine, options) : []),
+    ...(await formerClusterProblems(machine, options)),
     ...(await fileProblems(machine, host, false, backups.owns(machine))),
     ...(external ? (await inspectExternalEtcd(external, scope)).problems : []),
   ]);

@@ -3,7 +3,7 @@
 import { chmod, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isContainerMachine } from '../../../base/container.ts';
-import { exists, writeAtomically } from '../../../base/files.ts';
+import { exists, removeIfThere, writeAtomically } from '../../../base/files.ts';
 import { sudo, withPrivileges } from '../../../base/system-commands.ts';
 import { type Account, become, isRoot } from '../../../base/users/account.ts';
 import { keepFiles } from '../../../base/users/kept-files.ts';
@@ -13,7 +13,12 @@ import { withInheritance } from '../../../machines/daemon/inheritance.ts';
 import { etcdConfig } from '../../../machines/etcd/config.ts';
 import { haproxyClientsText } from '../../../machines/haproxy/clients.ts';
 import { haproxyConfig, haproxyScript } from '../../../machines/haproxy/config.ts';
-import { type Layout, layoutFrom, newDataFolder } from '../../../machines/layout.ts';
+import {
+  formerClusterFile,
+  type Layout,
+  layoutFrom,
+  newDataFolder,
+} from '../../../machines/layout.ts';
 import { firstMethod, pgbouncerHbaText } from '../../../machines/pgbouncer/clients.ts';
 import { PGBOUNCER_ROLE } from '../../../machines/pgbouncer/config.ts';
 import { newPgBouncerConfig } from '../../../machines/pgbouncer/new-config.ts';
@@ -186,6 +191,7 @@ export function writeFilesStep(host: Host, planned: Machine, adopted?: Adopted):
         await ensureServerCertificate(machine);
       for (const [path, render] of files)
         if (!(await exists(path))) await writeAtomically(path, await render(machine), 0o600);
+      await removeIfThere(formerClusterFile(host.layout));
     },
   };
 }

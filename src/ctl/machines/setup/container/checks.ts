@@ -2,23 +2,16 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
-import { connect, createServer, isIPv6 } from 'node:net';
+import { connect, isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
-import { clock } from '../../../../base/clock.ts';
-import { FORMER_CLUSTER_FILE, notOnVolume, VOLUME } from '../../../../base/container.ts';
-import { exists, readIfThere, writeAtomically } from '../../../../base/files.ts';
-import { listenAddress } from '../../../../machines/layout.ts';
+import { notOnVolume, VOLUME } from '../../../../base/container.ts';
 import type { Machine, Settings } from '../../../../machines/settings.ts';
 import { nearestExisting } from '../../../../machines/system/folders.ts';
 import { isOwnAddress } from '../../../../machines/system/network.ts';
 import type { InitOptions, SetupOptions } from '../../arguments.ts';
 import { identityFrom } from '../../option-values.ts';
+import { CONNECT_MS, whileListening } from '../listening.ts';
 import { otherDataProblems } from './volume.ts';
-
-const CONNECT_MS = 3000;
-/** etcd dials a missing peer every 100 ms. The kernel repeats an unanswered attempt after a second. */
-const PEERS_MS = 2000;
-const TLS_HANDSHAKE = 0x16;
 
 type Identity = ReturnType<typeof identityFrom> & Pick<Settings, 'published'>;
 
@@ -40,25 +33,6 @@ export async function containerIdentity(
 /** The container's own address can change at each start, and other hosts do not reach it. */
 export function requireAddress(): never {
   throw new Error('in a container, --address must name the address of the host');
-}
-
-/** Listens while `work` runs. Null: the port is in use, which another check reports. */
-async function whileListening<T>(
-  machine: Machine,
-  port: number,
-  work: (received: ReadonlyMap<string, Buffer>) => Promise<T>,
-): Promise<T | null> {
-  const received = new Map<string, Buffer>();
-  const server = createServer((socket) => {
-    socket.on('error', () => undefined).setTimeout(CONNECT_MS, () => socket.destroy());
-    socket.once('data', (data: Buffer) => {
-      received.set(socket.remoteAddress ?? '', data);
-      socket.destroy();
-    });
-  });
-  const listening = once(server.listen(port, listenAddress(machine)), 'listening');
-  if ((await listening.catch(() => null)) === null) return null;
-  return await work(received).finally(() => server.close());
 }
 
 function leadsHere(machine: Machine, port: number): Promise<boolean | null> {
@@ -97,38 +71,6 @@ export async function publishingProblems(machine: Machine): Promise<string[]> {
   ];
 }
 
-/** Why this host seems to have an etcd member, or null. */
-async function callingPeers(machine: Machine): Promise<string | null> {
-  if (!machine.cluster.own_etcd) return null;
-  const peers = await whileListening(machine, machine.ports.etcdPeer, async (received) => {
-    await clock.wait(PEERS_MS);
-    return [...received].flatMap(([peer, data]) => (data[0] === TLS_HANDSHAKE ? peer : []));
-  });
-  if (!peers?.length) return null;
-  return `the etcd on ${peers.sort().join(', ')} has a member at ${machine.address}`;
-}
-
-/**
- * A container keeps its command. After the loss of its volume, `init` would run again, and serve an empty database at an
- * address that the applications know. Docker repeats a refused command until the peers stop calling, so the refusal is stored.
- */
-async function formerClusterProblems(machine: Machine, dryRun = false): Promise<string[]> {
-  if (!machine.first) return [];
-  const stored = await readIfThere(FORMER_CLUSTER_FILE);
-  const cause = stored?.trim() ?? (await callingPeers(machine));
-  if (cause === null) return [];
-  // After leave, the operator types the command, and nothing repeats it.
-  const stores = stored === null && !dryRun && !(await exists(machine.layout.left));
-  if (stores) await writeAtomically(FORMER_CLUSTER_FILE, `${cause}\n`, 0o600);
-  const override =
-    stores || stored !== null
-      ? `. To found a new cluster instead, delete ${FORMER_CLUSTER_FILE}`
-      : '';
-  return [
-    `${cause}, so this host belongs to a running cluster; mount its volume, or run tenurectl member remove there and start a container with join here${override}`,
-  ];
-}
-
 /** @param paths those that are not absolute, such as an S3 bucket, are skipped */
 export function volumeProblems(paths: readonly (string | undefined)[]): string[] {
   return paths.flatMap((path) =>
@@ -140,12 +82,11 @@ export function volumeProblems(paths: readonly (string | undefined)[]): string[]
 
 export async function containerProblems(
   machine: Machine,
-  { backupRepository, dryRun }: Pick<InitOptions, 'backupRepository' | 'dryRun'> = {},
+  { backupRepository }: Pick<InitOptions, 'backupRepository'> = {},
 ): Promise<string[]> {
   return [
     ...volumeProblems([VOLUME, machine.data_dir, backupRepository]),
     ...(await otherDataProblems(machine)),
     ...(await publishingProblems(machine)),
-    ...(await formerClusterProblems(machine, dryRun)),
   ];
 }
