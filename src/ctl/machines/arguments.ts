@@ -73,6 +73,7 @@ export type RotateOptions = ProcedureFlags & {
 export type RecoverOptions = ProcedureFlags & {
   readonly address?: readonly string[];
   readonly ignoreArchive?: boolean;
+  readonly ignoreOtherSite?: boolean;
 };
 export type AdoptOptions = ProcedureOptions & {
   readonly finish?: boolean;
@@ -192,6 +193,7 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   )
     .option('--address <name=ip,...>', 'the new addresses of the machines that have one', collect)
     .option('--ignore-archive', 'continue although the WAL archive cannot be read or replayed')
+    .option('--ignore-other-site', 'continue although the other site may have later commits')
     .action(run('recover'));
   local(program, 'serve-machine', 'run the service tenure-machine').action(run('serve'));
   program

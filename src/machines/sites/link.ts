@@ -25,6 +25,10 @@ function stretchesOf({ history, timeline }: Server, end: number): Stretch[] {
   }));
 }
 
+/** The part of a timeline that is in the server's history. */
+export const stretchOn = (server: Server, timeline: number): Stretch | undefined =>
+  stretchesOf(server, server.lsn).find((one) => one.timeline === timeline);
+
 /** A receiver also reports that it streams in each attempt that the primary refuses for lack of WAL. */
 export function streams(standby: Server, primary: Server): boolean {
   return standby.streamsOn === primary.timeline && standby.lsn >= primary.oldestLsn;

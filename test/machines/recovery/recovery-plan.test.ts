@@ -4,6 +4,7 @@ import { type Archive, inspectArchive } from '../../../src/ctl/machines/recover/
 import { movesFrom } from '../../../src/ctl/machines/recover/command.ts';
 import type { Listing } from '../../../src/ctl/machines/recover/listing.ts';
 import { newKeys } from '../../../src/ctl/machines/recover/new-keys.ts';
+import { siteVerdict } from '../../../src/ctl/machines/recover/other-site.ts';
 import {
   recoveryProblems,
   situationOf,
@@ -13,12 +14,15 @@ import {
   archiveRefusal,
   type Plan,
   planText,
+  siteRefusal,
 } from '../../../src/ctl/machines/recover/plan-text.ts';
 import type { Answer } from '../../../src/ctl/machines/recover/survey.ts';
 import { replaceAddresses } from '../../../src/machines/recovery/addresses.ts';
 import { registryOf, viewOf } from '../../../src/machines/recovery/kept-keys.ts';
 import type { SurvivorReport } from '../../../src/machines/recovery/report.ts';
 import { sha256 } from '../../../src/machines/registry.ts';
+import type { Site } from '../../../src/machines/sites/record.ts';
+import type { Side } from '../../../src/machines/sites/report.ts';
 import { segmentName } from '../../../src/postgres/wal/wal-math.ts';
 
 const SYSTEM = '7000000000000000001';
@@ -160,6 +164,52 @@ it('says what old keys can hide', () => {
     /Revoked ones are then valid again.*settings on db3 name no archive.*If backups were turned on/s,
   );
   expect(planText(planOf(db(3), db(2), db(1)))).not.toMatch(/Revoked|If backups/);
+});
+
+describe('the other site', () => {
+  const site = { other: { scope: 'west' }, leads: true, term: 5 } as Site;
+  const west = (server: object | null, more = {}) =>
+    ({
+      leads: false,
+      term: 0,
+      following: true,
+      server: server && { ...DATA, history: [], lastCommitAt: null, ...server },
+      ...more,
+    }) as Side;
+  const planWith = (other: Side | string, ...answers: Answer[]): Plan => ({
+    ...planOf(db(3), ...answers),
+    otherSite: siteVerdict({ site, other }, DATA, null),
+  });
+  const forkedAt = (switchLsn: number) =>
+    west({ timeline: 12, lsn: 5000, history: [{ timeline: 1, switchLsn }] }, { following: false });
+
+  it.each<[string, Side | string, RegExp]>([
+    ['the same WAL', west({}), /^$/],
+    ['later WAL', west({ lsn: 1008 }), /later WAL.*promote-cluster.*--ignore-other-site/],
+    ['a later timeline', west({ timeline: 2, lsn: 900 }), /later WAL/],
+    ['only WAL of its own', forkedAt(900), /^$/],
+    ['later WAL before its own', forkedAt(1008), /later WAL, to 0\/3F0 on timeline 1/],
+    ['no leader', west(null), /no running leader.*--ignore-other-site/],
+    ['another system', west({ system: OTHER }), /major upgrade/],
+    ['no answer', 'refused', /does not answer \(refused\).*--ignore-other-site/],
+  ])('is judged if it has %s', (_name, other, refusal) => {
+    expect(siteRefusal(planWith(other)) ?? '').toMatch(refusal);
+  });
+
+  it('is no obstacle if the archive has its WAL, or if no database machine is lost', () => {
+    const replayEnd = { timeline: 1, lsn: 2000 };
+    const { kind } = siteVerdict({ site, other: west({ lsn: 2000 }) }, DATA, replayEnd);
+    expect(kind).toBe('nothing-more');
+    expect(siteRefusal(planWith('refused', db(1), db(2)))).toBeNull();
+  });
+
+  it('keeps this one from accepting writes once it has been promoted', () => {
+    const keys = newKeys(planWith(west(null, { leads: true, term: 6 })), {
+      text: '',
+      signature: '',
+    });
+    expect(JSON.parse(keys['/service/shop/config'] ?? '')).toHaveProperty('standby_cluster');
+  });
 });
 
 describe('the new etcd', () => {
@@ -307,7 +357,7 @@ describe('the archive', () => {
       { ...archive(segments, null), list: async () => listing },
       { timeline: 1, lsn: 3 * SIZE + 200 },
     );
-    const plan = planOf(db(3), ...(changes.lacks ? [] : [db(1), db(2)]));
+    const plan = planOf(db(3), ...(changes.lacks || changes.secondError ? [] : [db(1), db(2)]));
     return { ...plan, archive: found, verdict: verdictOf(plan, found) };
   }
 
@@ -337,6 +387,7 @@ describe('the archive', () => {
       { elsewhere: 'is upgraded' },
       /is upgraded.*run RESTORE/,
     ],
+    ['a second repository that is down', ['1:3'], { secondError: 'down' }, /second repository/],
     ['lost a backup that the keys name', ['1:3'], { lacks: 'F' }, /outdated copy/],
   ])('is judged by a catalog that has %s', async (_name, segments, listing, refusal) => {
     expect(archiveRefusal(await planWith(segments, listing)) ?? '').toMatch(refusal);

@@ -25,6 +25,8 @@ export interface ArchiveFacts {
   readonly histories: Readonly<Record<string, string>>;
   /** The last commit that the survivor lacks and can replay. */
   readonly commit: Commit | null;
+  /** Where the WAL that the survivor can replay ends. It may be before the end of its own. Null: it replays none. */
+  readonly end: Position | null;
   /** Its `restore` is null unless that reaches WAL which the survivor cannot. Null: the archive was not listed. */
   readonly listing: Listing | null;
 }
@@ -44,7 +46,8 @@ interface Route {
 }
 
 /** What a replay would achieve. `missing` is the first file that it would not read. */
-interface Replay extends Pick<ArchiveFacts, 'problem' | 'hasMore' | 'histories' | 'commit'> {
+interface Replay
+  extends Pick<ArchiveFacts, 'problem' | 'hasMore' | 'histories' | 'commit' | 'end'> {
   readonly missing: string;
 }
 
@@ -78,7 +81,15 @@ export async function inspectArchive(archive: Archive, own: Position): Promise<A
     };
   } catch (error) {
     const problem = `cannot be read (${messageOf(error)})`;
-    return { problem, hasMore: false, timeline: timeline(), histories: {}, commit: null, listing };
+    return {
+      problem,
+      hasMore: false,
+      timeline: timeline(),
+      histories: {},
+      commit: null,
+      end: null,
+      listing,
+    };
   }
 }
 
@@ -98,6 +109,7 @@ async function replayOf(
       hasMore: true,
       histories: {},
       commit: null,
+      end: null,
       missing: segmentName(newest, fork?.switchLsn ?? 0, size),
     };
   const needed = [...found].filter(([timeline]) => timeline <= newest);
@@ -106,7 +118,7 @@ async function replayOf(
   );
   const { commit, end } = await follow(archive, own.lsn, route);
   const missing = segmentAt(route, end, size);
-  const reached = { histories, commit, missing };
+  const reached = { histories, commit, missing, end: { timeline: newest, lsn: end } };
   const later = listing?.lastSegment ?? (await probeAfter(archive, route, end));
   if (later >= missing) {
     const why = later === missing ? 'which its catalog lists' : `but goes on to ${later}`;

@@ -33,9 +33,10 @@ import { hostFrom, startServices } from '../setup/install.ts';
 import { inspectArchive } from './archive.ts';
 import { openArchive } from './archive-access.ts';
 import { newKeys, noticeOf } from './new-keys.ts';
+import { askSite, isReplaced, siteVerdict } from './other-site.ts';
 import { holdOwnMachine, lockMachine } from './own-machine.ts';
 import { recoveryProblems, type Situation, type Survivor, situationOf, verdictOf } from './plan.ts';
-import { archiveRefusal, type Plan, planText } from './plan-text.ts';
+import { archiveRefusal, type Plan, planText, siteRefusal } from './plan-text.ts';
 import { type RecoveryRecord, recordSchema } from './record.ts';
 import { type RecoveryHost, recoverySteps } from './steps.ts';
 import { type Answer, askAddress, askSurvivor, survey } from './survey.ts';
@@ -140,16 +141,18 @@ async function confirmedPlan(
     refuseProblems(terminal, problems);
     return situation;
   };
-  const plan = await planFor(context, await observe(), options);
+  const plan = await planFor(context, machine, await observe(), options);
   terminal.say(planText(plan));
   if (options.dryRun || options.force) return plan;
   await confirmName({ terminal, scope }, `Recover cluster ${scope} on ${name}?`);
   refuseChange(plan, await observe());
+  await refuseSiteChange(machine, plan);
   return plan;
 }
 
 async function planFor(
   { layout, terminal }: RecoveryHost,
+  machine: Machine,
   situation: Situation,
   options: RecoverOptions,
 ): Promise<Plan> {
@@ -171,20 +174,25 @@ async function planFor(
     terminal.say(`      waiting: reading ${file} from the archive`);
   };
   const backupState = keys?.values[keysOf(NAMESPACE, scope).backup];
-  const opened = await openArchive({ wal, config, dynamic, backupState, onFetch: show });
+  const answer = settings.standbyCluster ? null : await askSite(machine, situation);
+  const replaced = answer !== null && isReplaced(answer);
+  const request = { wal, config, dynamic, backupState, onFetch: show };
+  const opened = replaced ? null : await openArchive(request);
   const archive = opened && (await inspectArchive(opened, data));
   const plan = {
     ...situation,
     data,
     archive,
     verdict: verdictOf(situation, archive),
-    settings,
+    otherSite: answer ? siteVerdict(answer, data, archive?.end ?? null) : undefined,
+    settings: replaced ? { ...settings, standbyCluster: true } : settings,
     commit: archive?.commit ?? (await lastLocalCommit(wal, data)),
   };
   const problems = [
     staysOutOfRace(settings.tags) &&
       `${name} cannot be promoted; remove its tag nofailover or failover_priority from ${layout.tenure}`,
     !options.ignoreArchive && archiveRefusal(plan),
+    !options.ignoreOtherSite && siteRefusal(plan),
   ];
   refuseProblems(
     terminal,
@@ -215,6 +223,14 @@ function refuseChange(plan: Plan, now: Situation): void {
     JSON.stringify([survivors.map(({ name }) => name), keys?.values]);
   if (state(plan) !== state(now))
     throw new Error('the cluster has changed since the plan; run this command again');
+}
+
+/** The other site may have returned, or been promoted, while the question was open. */
+async function refuseSiteChange(machine: Machine, plan: Plan): Promise<void> {
+  const { otherSite: before, data, archive } = plan;
+  const answer = before && (await askSite(machine, plan));
+  if (answer && siteVerdict(answer, data, archive?.end ?? null).kind !== before.kind)
+    throw new Error(`the site ${before.name} has changed since the plan; run this command again`);
 }
 
 /** In the order of the names, so that the second of two commands fails at the first machine. Undone after a failure. */

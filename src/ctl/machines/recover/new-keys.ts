@@ -15,6 +15,7 @@ import {
   withMachine,
   withoutMachine,
 } from '../../../machines/registry.ts';
+import { STOPPED_SECTION } from '../../../machines/sites/settings.ts';
 import { encodeFailover, encodeStatus } from '../../../store/codec/codecs.ts';
 import { drainedKey } from '../../../store/codec/drained-keys.ts';
 import { keysOf } from '../../../store/codec/keys.ts';
@@ -58,7 +59,10 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
     ...(endsProcedure(plan) ? [keys.procedure] : []),
   ];
   const kept = Object.entries(plan.keys?.values ?? {}).filter(([key]) => !dropped.includes(key));
-  const { pause: _pause, ...config } = view.config.kind === 'valid' ? view.config.values : {};
+  const { pause: _pause, ...settings } = view.config.kind === 'valid' ? view.config.values : {};
+  // The other site has taken over, so this one must not accept a write.
+  const isReplaced = plan.otherSite?.kind === 'replaced';
+  const config = { ...settings, ...(isReplaced && { standby_cluster: STOPPED_SECTION }) };
   const registry = newRegistry(plan, notice);
   return {
     ...Object.fromEntries(kept),

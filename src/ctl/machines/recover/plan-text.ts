@@ -7,6 +7,7 @@ import type { Data } from '../../../machines/recovery/report.ts';
 import { COMMANDS, unfinished } from '../../../machines/rotation/record.ts';
 import { type ArchiveFacts, PROBED_SEGMENTS } from './archive.ts';
 import { endsProcedure, endsRestore, endsUpgrade, newUpgrade } from './open-changes.ts';
+import type { SiteVerdict } from './other-site.ts';
 import { hasAbandonedData, namesOf, positionText, type Situation, type Verdict } from './plan.ts';
 
 export interface Plan extends Situation {
@@ -16,6 +17,8 @@ export interface Plan extends Situation {
   /** The last commit that the recovered cluster will have. Null: none is recent. */
   readonly commit: Commit | null;
   readonly verdict: Verdict;
+  /** Absent: there is no other site, or this is the standby site. */
+  readonly otherSite?: SiteVerdict | undefined;
   readonly settings: Pick<
     Settings,
     'paused' | 'synchronousModeStrict' | 'standbyCluster' | 'logicalSlots'
@@ -24,13 +27,14 @@ export interface Plan extends Situation {
 
 export function planText(plan: Plan): string {
   const { scope, own, survivors, lost } = plan;
+  const leader = plan.settings.standbyCluster ? 'the standby leader' : 'the primary';
   const machines = [
     ...survivors.map(({ name, address, former, data, witness }) => {
       const where = address === former ? address : `${former}, now ${address}`;
       if (witness) return `${name} (${where}): stays a witness`;
       const has =
         typeof data === 'string' ? `no usable data (${data})` : `WAL to ${positionText(data)}`;
-      return `${name} (${where}): ${has}; becomes ${name === own.name ? 'the primary' : 'a standby'}`;
+      return `${name} (${where}): ${has}; becomes ${name === own.name ? leader : 'a standby'}`;
     }),
     ...lost.map(
       ({ name, address }) => `${name} (${address}): no answer; is removed from the cluster`,
@@ -55,6 +59,7 @@ function losses(plan: Plan): string[] {
   const { own, verdict, archive, keys } = plan;
   const { holdsAll, why } = verdict;
   const end = endText(plan);
+  const site = siteAtRisk(plan);
   const restore = archive?.listing?.restore;
   const commits = {
     yes: [`No commit. ${own.name} is known to hold every acknowledged commit: ${why}.`],
@@ -70,6 +75,11 @@ function losses(plan: Plan): string[] {
   return [
     ...commits,
     ...(archive?.problem ? [`The archive ${archive.problem}.`] : []),
+    ...(site
+      ? [
+          `Any later commit at the site ${site.name}, which ${site.why}. It discards them when it follows the recovered cluster.`,
+        ]
+      : []),
     ...(restore ? [`The later commits that a restore would keep: it reaches ${restore.end}.`] : []),
     ...(holdsAll === 'yes'
       ? []
@@ -100,7 +110,9 @@ function kept(plan: Plan): string[] {
 }
 
 /** Says what was read, because the settings that name the archive may be old. */
-function nothingLater({ archive, keys }: Plan): string {
+function nothingLater({ archive, keys, otherSite }: Plan): string {
+  if (otherSite?.kind === 'replaced')
+    return `The archive is now that of ${otherSite.name}, and is not replayed.`;
   if (archive === null) return `The settings on ${keys?.holder} name no archive.`;
   if (archive.listing === null) return 'restore_command finds no later commit.';
   const { title, lastSegment } = archive.listing;
@@ -119,6 +131,31 @@ export function archiveRefusal(plan: Plan): string | null {
       ? 'No backup in it restores them. Put back what is missing, if you have it'
       : 'Mount or repair it, or restore it on a new machine with tenurectl init --restore-from';
   return `the archive ${archive.problem}, so it may have commits that ${own.name} cannot replay. ${better}. To give up every commit after ${endText(plan)} instead, add --ignore-archive`;
+}
+
+/** The other site, if it may have commits that the recovered cluster will lack. */
+function siteAtRisk({ otherSite, verdict }: Plan): SiteVerdict | null {
+  const mayHaveMore = otherSite?.kind === 'has-more' || otherSite?.kind === 'unknown';
+  return mayHaveMore && verdict.holdsAll !== 'yes' ? otherSite : null;
+}
+
+/** Why the other site keeps the plan from being carried out without `--ignore-other-site`, and the ways on. */
+export function siteRefusal(plan: Plan): string | null {
+  const site = siteAtRisk(plan);
+  if (site === null) return null;
+  const better =
+    site.kind === 'has-more'
+      ? 'To keep them, run tenurectl promote-cluster there, and then this command again'
+      : 'Bring it back, and run this command again';
+  return `the site ${site.name} ${site.why}, so it may have commits that ${plan.own.name} lacks, and would discard them after a recovery. ${better}. To give up every commit after ${endText(plan)} instead, add --ignore-other-site`;
+}
+
+function siteNotes({ otherSite: site, scope }: Plan): string[] {
+  if (site?.kind === 'nothing-more') return [`The site ${site.name} ${site.why}.`];
+  if (site?.kind !== 'replaced') return [];
+  return [
+    `The site ${site.name} ${site.why}. ${scope} comes back as a standby site that accepts no writes, and keeps its data until you run tenurectl rejoin-site.`,
+  ];
 }
 
 export function mayHaveConsumersAhead({ view, settings, verdict }: Plan): boolean {
@@ -140,9 +177,11 @@ function notes(plan: Plan): string[] {
   const mayBeOld = verdict.holdsAll !== 'yes' && !archive?.problem;
   const isAlone = survivors.every((one) => one.witness || one.name === own.name);
   return [
+    ...siteNotes(plan),
     settings.paused && 'The pause ends.',
     drained?.some(({ name }) => name === own.name) && `The drain of ${own.name} ends.`,
     isAlone &&
+      !settings.standbyCluster &&
       (settings.synchronousModeStrict
         ? 'synchronous_mode_strict is on, so commits wait until a standby has joined.'
         : `Until a standby has joined, new commits are only on ${own.name}.`),
