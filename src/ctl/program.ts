@@ -374,6 +374,7 @@ function addClusterRoles(program: Command, commands: Commands): void {
       ),
   )
     .option('--clone', 'delete the data and clone them in any case')
+    .option('--ignore-absent', 'continue although a member that may have more commits is off')
     .option('--bin-dir <directory>', 'after a major upgrade: the programs, if not in a usual place')
     .addOption(
       new Option(

@@ -31,6 +31,27 @@ export function sharedSettings(config: Tree, scope: string): Tree {
   return withSharedBackup(restoredDynamic(config, {}).dynamic, backup && { stanza, ...backup });
 }
 
+/**
+ * Gives a standby site that leaves the link a stanza of its own. The name has the time, because the stanza of an
+ * earlier split would hold other WAL under the same names.
+ * @param seen the other site's settings
+ * @returns null if the site takes no backups, or has its own stanza already
+ */
+export function withOwnStanza(
+  config: Tree,
+  scope: string,
+  seen: Site['settings'],
+  now: Date,
+): { readonly config: Tree; readonly stanza: string } | null {
+  const backup = sharedBackup(config);
+  const path = JSON.stringify(['tenure', 'backup', 'stanza']);
+  const own = digestsOf(sharedSettings(config, scope))[path];
+  if (backup === undefined || own !== (seen[path] ?? own)) return null;
+  const time = now.toISOString().slice(0, 19).replace(/[-:]/g, '').replace('T', '-');
+  const stanza = `${scope.replace(/[^\w-]/g, '_')}-${time}`;
+  return { config: withSharedBackup(config, { ...backup, stanza }), stanza };
+}
+
 /** By path, as JSON, because a name may contain dots. */
 function leavesOf(tree: Tree, at: readonly string[] = []): [string, unknown][] {
   return Object.entries(tree).flatMap(([key, value]): [string, unknown][] =>

@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import type { Tree } from '../../../src/config/merge.ts';
 import { targetOf } from '../../../src/ctl/machines/sites/move.ts';
-import { planLines, primaryToFollow } from '../../../src/ctl/machines/sites/rejoin-plan.ts';
+import {
+  furtherWal,
+  planLines,
+  primaryToFollow,
+} from '../../../src/ctl/machines/sites/rejoin-plan.ts';
 import { LinkJudge, relationOf } from '../../../src/machines/sites/link.ts';
 import { isSuperseded, type Site, withRole } from '../../../src/machines/sites/record.ts';
 import type { Server, Side } from '../../../src/machines/sites/report.ts';
@@ -8,6 +13,7 @@ import {
   digestsOf,
   sharedSettings,
   withChanges,
+  withOwnStanza,
   withSiteSlot,
 } from '../../../src/machines/sites/settings.ts';
 
@@ -124,10 +130,44 @@ describe('a standby site', () => {
       other: 'b',
       relation,
       commits,
+      members: [],
       clones: false,
       dump: 'dump',
     });
     expect(lines.join()).toMatch(/could not be read.*discarded.*dump/s);
+  });
+});
+
+describe('a member of a site that rejoins', () => {
+  const on = (timeline: number, switchLsn: number, lsn: number): Server => ({
+    ...PRIMARY,
+    timeline,
+    lsn,
+    history: [{ timeline: 1, switchLsn }],
+  });
+  const promoted = on(12, 300, 900);
+
+  it.each<[string, Server | null, Server, [number, number], [number, number] | null]>([
+    ['what the primary site has', { ...STANDBY, lsn: 200 }, promoted, [1, 300], null],
+    ['WAL after the fork', { ...STANDBY, lsn: 200 }, promoted, [1, 400], [300, 400]],
+    ['as much as its leader', STANDBY, promoted, [1, 500], null],
+    ['more than its diverged leader', STANDBY, promoted, [1, 600], [500, 600]],
+    ['no leader to compare with', null, promoted, [1, 400], [300, 400]],
+    ['a timeline that nobody knows', STANDBY, promoted, [2, 600], [0, 600]],
+    ['streamed on', promoted, promoted, [12, 950], null],
+    ['a timeline whose number both sites took', on(12, 200, 400), promoted, [12, 500], [400, 500]],
+  ])('is judged if it has %s', (_name, leader, primary, [timeline, lsn], range) => {
+    expect(furtherWal({ system: '1', timeline, lsn }, leader, primary)).toEqual(
+      range && { timeline, from: range[0], to: range[1] },
+    );
+  });
+
+  it('must have answered before the plan says that nothing is lost', () => {
+    const usual = { scope: 'a', other: 'b', commits: null, clones: false, dump: 'dump' };
+    const plan = { ...usual, relation: { kind: 'follows' } } as const;
+    const members = [{ name: 'db1', kind: 'unknown', why: 'off' }] as const;
+    expect(planLines({ ...plan, members: [] }).join()).toContain('loses nothing');
+    expect(planLines({ ...plan, members }).join()).toMatch(/^db1 could not be asked(?!.*nothing)/);
   });
 });
 
@@ -183,6 +223,16 @@ describe('the settings', () => {
       ttl: 30,
       tenure: { backup: { repository: '/backups', stanza: 'shop' } },
     });
+  });
+
+  it('give a site that is split off a stanza of its own, once', () => {
+    const config = { tenure: { backup: { repository: '/backups', stanza: 'shop' } } };
+    const split = (before: Tree) =>
+      withOwnStanza(before, 'west', digestsOf(config), new Date('2026-03-01T14:05:09Z'));
+    const backup = { repository: '/backups', stanza: 'west-20260301-140509' };
+    expect(split(config)).toEqual({ config: { tenure: { backup } }, stanza: backup.stanza });
+    expect(split({ tenure: { backup } })).toBeNull();
+    expect(split({})).toBeNull();
   });
 
   it('follow changes and removals, and keep what was set here', () => {

@@ -7,7 +7,6 @@ import { type Cluster, keysOfMachine, type Snapshot } from '../../../machines/cl
 import { requestPeer } from '../../../machines/protocol.ts';
 import { siteAdmissionSchema } from '../../../machines/sites/admission.ts';
 import { relationOf } from '../../../machines/sites/link.ts';
-import { commitsSchema } from '../../../machines/sites/local-data.ts';
 import { leadsBy } from '../../../machines/sites/record.ts';
 import { describeSite, type Server } from '../../../machines/sites/report.ts';
 import { changeConfig, changeSite, followingSection } from '../../../machines/sites/settings.ts';
@@ -20,13 +19,14 @@ import { confirmName } from '../../../procedures/runner.ts';
 import { type Awaited, refuseProblems, waitFor } from '../../../procedures/step-list.ts';
 import { askContact, findContact } from '../setup/contact.ts';
 import { exchange, type Sites } from './access.ts';
-import { planLines, primaryToFollow } from './rejoin-plan.ts';
+import { askCommits, askMembers } from './rejoin-members.ts';
+import { absenceRefusals, type MemberWal, planLines, primaryToFollow } from './rejoin-plan.ts';
 
-const COMMITS_MS = 30 * 60_000;
 const ANSWER_MS = 10_000;
 
 export interface RejoinOptions extends ProcedureOptions {
   readonly clone?: boolean;
+  readonly ignoreAbsent?: boolean;
   readonly binDir?: string;
   readonly with?: string;
   readonly token?: string;
@@ -54,22 +54,27 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const clones = options.clone === true || isOtherSystem || relation?.kind === 'needs-clone';
   // An interrupted run has started the work, or none is needed.
   const onlyWaits = own.following && !clones && relation?.kind !== 'diverged';
+  const members = onlyWaits
+    ? []
+    : await askMembers(machine, snapshot.registry, own.server, primary);
   if (!onlyWaits) {
     const commits =
-      relation?.kind === 'diverged'
-        ? await requestPeer(machine, own.speaker, '/site/commits', relation.own, COMMITS_MS)
-            .then((answer) => commitsSchema.parse(answer))
-            .catch(() => null)
-        : null;
+      relation?.kind === 'diverged' ? await askCommits(machine, own.speaker, relation.own) : null;
     const server = ['-h', machine.layout.sockets, '-p', String(machine.ports.postgres)];
     const dump = `${shell(...asUser(machine.cluster.roles.superuser), 'pg_dumpall', ...server)} > ${scope}.sql`;
-    for (const line of planLines({ scope, other: status.name, relation, commits, clones, dump }))
-      terminal.say(line);
-    refuseProblems(terminal, clones ? await missingVersions(cluster, snapshot, source) : []);
+    const situation = { scope, other: status.name, relation, commits, members, clones, dump };
+    for (const line of planLines(situation)) terminal.say(line);
+    refuseProblems(terminal, [
+      // At a site that follows already, a returning member is rewound whatever this command does.
+      ...(own.following || options.ignoreAbsent ? [] : absenceRefusals(members)),
+      ...(clones ? await missingVersions(cluster, snapshot, source) : []),
+    ]);
   }
   if (options.dryRun) return terminal.say('This was a dry run; nothing was changed.');
-  if (!onlyWaits && !options.force)
+  if (!onlyWaits && !options.force) {
     await confirmName(session, `Let ${scope} follow ${status.name}?`);
+    await refuseUnplannedLoss(sites, members);
+  }
   const section = followingSection(site.other, machine.ports.postgres);
   const former = new Set<string | undefined>();
   const clone = async (): Promise<void> => {
@@ -89,11 +94,24 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   // Only a plan that said so may delete the data.
   const mayClone = !onlyWaits && relation?.kind !== 'follows';
   await awaitStreaming(sites, former, mayClone ? clone : null, options.timeout);
-  const { members } = (await cluster.read()).view;
+  const { members: running } = (await cluster.read()).view;
   for (const { name, witness } of snapshot.registry.machines)
-    if (!witness && !members.some((one) => one.name === name))
+    if (!witness && !running.some((one) => one.name === name))
       terminal.say(`${name} is off. It follows when it returns.`);
   terminal.say(`${scope} is the standby site, and streams from ${status.name}.`);
+}
+
+/** The question may have been open for long. Meanwhile a member may have returned, or the other site may have been lost. */
+async function refuseUnplannedLoss(sites: Sites, planned: readonly MemberWal[]): Promise<void> {
+  const { cluster } = sites;
+  const found = await exchange(sites);
+  const primary = primaryToFollow(found);
+  const { registry } = await cluster.read();
+  const changed = (await askMembers(cluster.machine, registry, found.own.server, primary)).find(
+    ({ name, kind }) => !planned.some((one) => one.name === name && one.kind === kind),
+  );
+  if (changed !== undefined)
+    throw new CtlError(`${changed.name} has changed since the plan; run the command again`);
 }
 
 /** @param clone is called if the leader's rewind keeps failing */

@@ -3,15 +3,19 @@
 import { within } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { loadClientFile } from '../../../config/client.ts';
+import { sharedBackup } from '../../../config/cluster-backup.ts';
 import { synchronousModeOf } from '../../../core/model/settings.ts';
 import { megabytes } from '../../../health/facts.ts';
+import type { Cluster } from '../../../machines/cluster.ts';
 import { httpsUrl } from '../../../machines/layout.ts';
 import { isStandby, remoteSql } from '../../../machines/postgres/sql.ts';
-import { nextTerm } from '../../../machines/sites/record.ts';
+import { daemonConfig } from '../../../machines/recovery/local-server.ts';
+import { leadsBy, nextTerm } from '../../../machines/sites/record.ts';
 import {
   changeConfig,
   changeSite,
   STOPPED_SECTION,
+  withOwnStanza,
   withSiteSlot,
 } from '../../../machines/sites/settings.ts';
 import type { Exchange } from '../../../machines/sites/watch.ts';
@@ -116,18 +120,45 @@ export async function demoteSite({ session }: Sites, force: boolean): Promise<vo
   await changeRole(session, STOPPED_SECTION, force, { lines });
 }
 
+/** The stanza stays with the primary site. A promoted copy would archive a later timeline there, which restores follow. */
+async function leaveSharedStanza(
+  { terminal, scope, clock }: Session,
+  cluster: Cluster,
+): Promise<void> {
+  if (leadsBy((await cluster.read()).view)) return;
+  let stanza: string | undefined;
+  await changeConfig(cluster, (config, site) => {
+    const split = withOwnStanza(config, scope, site?.settings ?? {}, clock.wall());
+    stanza = split?.stanza;
+    return split?.config ?? config;
+  });
+  if (stanza !== undefined) terminal.say(`${scope} now has the stanza ${stanza}.`);
+  const { layout, witness } = cluster.machine;
+  if (!witness && daemonConfig(layout).typedBackup?.stanza !== undefined)
+    terminal.warn(
+      `Warning: tenure.backup.stanza in ${layout.tenure} may name the other site's stanza. Remove it on each machine before a promotion.`,
+    );
+}
+
 export async function removeSite(session: Session, force: boolean): Promise<void> {
   const { terminal, scope } = session;
   const removed = await onMachine(session, async (cluster) => {
-    const { site } = (await cluster.read()).registry;
+    const { registry, view } = await cluster.read();
+    const { site } = registry;
     if (site) {
       const { scope: name } = site.other;
       terminal.say(
         `${scope} forgets ${name}, and keeps no WAL for it. If both are primary sites, neither stops any more.`,
       );
+      if (isStandbySite(view) && sharedBackup(configOf(view)) !== undefined)
+        terminal.say(
+          `${name} keeps the backups. Once ${scope} is promoted, it starts without any, in a stanza of its own.`,
+        );
       if (!force && !(await terminal.confirm(`Remove the site ${name}?`)))
         throw new CtlError('Aborted. Nothing was changed.');
-      await cluster.update(({ registry }) => ({ ...registry, site: null }));
+      // First, so that an interrupted command leaves no unlinked site with the shared stanza.
+      await leaveSharedStanza(session, cluster);
+      await cluster.update((now) => ({ ...now.registry, site: null }));
     }
     return (await changeConfig(cluster, (config) => withSiteSlot(config, false))) || Boolean(site);
   });
