@@ -36,6 +36,7 @@ export interface InitOptions extends SetupOptions, InitBackupOptions, JoinToken 
   readonly dnsName?: string;
   readonly adopt?: boolean;
   readonly reindex?: boolean;
+  readonly newCluster?: boolean;
   readonly dsn?: string;
   readonly etcd?: string;
   readonly etcdCacert?: string;
@@ -72,6 +73,7 @@ export type RotateOptions = ProcedureFlags & {
 export type RecoverOptions = ProcedureFlags & {
   readonly address?: readonly string[];
   readonly ignoreArchive?: boolean;
+  readonly ignoreOtherSite?: boolean;
 };
 export type AdoptOptions = ProcedureOptions & {
   readonly finish?: boolean;
@@ -191,6 +193,7 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   )
     .option('--address <name=ip,...>', 'the new addresses of the machines that have one', collect)
     .option('--ignore-archive', 'continue although the WAL archive cannot be read or replayed')
+    .option('--ignore-other-site', 'continue although the other site may have later commits')
     .action(run('recover'));
   local(program, 'serve-machine', 'run the service tenure-machine').action(run('serve'));
   program
@@ -348,6 +351,7 @@ function addInit(program: Command, run: Run): void {
         "take over the running server or Patroni cluster, or a stopped postgres container's volume",
       ).conflicts('stopPostgresql'),
     )
+    .option('--new-cluster', 'go on although this address seems to belong to an existing cluster')
     .option('--dsn <dsn>', "with --adopt: its socket, as 'host=DIRECTORY port=PORT'")
     .option(
       '--reindex',
