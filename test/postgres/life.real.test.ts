@@ -154,7 +154,11 @@ test('a standby that starts again leaves no error in the log of its primary', as
   const folder = join(a.dataDir, 'log');
   const log = readdirSync(folder).map((name) => readFileSync(join(folder, name), 'utf8'));
   expect(log.join('')).toContain('ready to accept connections');
-  expect(log.join('')).not.toContain('ERROR');
+  // Before PostgreSQL 15, a replication connection cannot ask whether a slot exists.
+  const [{ server_version_num: version } = {}] = await lab.ask(a, 'SHOW server_version_num');
+  expect(log.join('').match(/ERROR.*/g) ?? []).toEqual(
+    Number(version) < 150_000 ? ['ERROR:  replication slot "again" already exists'] : [],
+  );
 });
 
 test('a restarted standby reports the WAL it holds, even before replaying it (S5)', async () => {
