@@ -4,11 +4,15 @@ import { ownCandidacy } from '../election/race.ts';
 import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import { hasMoreToReplay } from '../memory/replay.ts';
 import { isInconclusive } from '../model/known.ts';
-import type { Decision, Job, Known, Upstream } from '../model/model.ts';
+import type { Decision, Job, Known, Observation, Upstream } from '../model/model.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
-import { ineffectiveRewind, restartOnWrongTimeline } from '../replica/following.ts';
+import {
+  ineffectiveRewind,
+  restartOnWrongTimeline,
+  WRONG_TIMELINE_MS,
+} from '../replica/following.ts';
 import type { Rejoin } from '../replica/rewind-or-clone.ts';
 import {
   decision,
@@ -140,6 +144,9 @@ function diverged(situation: Situation): Decision | null {
       level: 'error',
     };
   }
+  // A restart begins the wait for the bypass anew, and brings no WAL that the leader lacks. So the bypass is tried first.
+  if (bypassSource(situation) !== null && idleMs(observation) < BYPASS_MS + WRONG_TIMELINE_MS)
+    return null;
   const behindLeader = (situation.otherLeader?.timeline ?? 0) > (situation.sql?.timeline ?? 0);
   const lost =
     remote && (ours || behindLeader)
@@ -148,21 +155,26 @@ function diverged(situation: Situation): Decision | null {
   return lost && { ...lost, rule: 'standby.diverged' };
 }
 
+/** How long this standby has neither streamed nor replayed. */
+function idleMs({ now, memory }: Observation): number {
+  return now - Math.max(memory.notStreamingSince ?? now, memory.replay?.movedAt ?? 0);
+}
+
+/** The remote server from which a replica that is behind its leader could catch up. */
+function bypassSource({ observation, otherLeader, sql }: Situation): Upstream | null {
+  if (sql === null || (walPosition(sql) ?? 0) >= (otherLeader?.position ?? 0)) return null;
+  return remoteSource(observation);
+}
+
 /** A standby leader that was cloned or rewound lacks older WAL, which the remote primary may still have. */
 function bypassLeader(situation: Situation): Decision | null {
   const { observation, otherLeader, sql } = situation;
-  const { now, memory, upstream, postgres } = observation;
-  if (
-    otherLeader === null ||
-    sql === null ||
-    !runsAsStandby(situation) ||
-    observation.settings.paused
-  )
+  const { now, memory, upstream, postgres, settings } = observation;
+  if (otherLeader === null || sql === null || !runsAsStandby(situation) || settings.paused)
     return null;
-  const source = remoteSource(observation);
-  if (source === null || (walPosition(sql) ?? 0) >= (otherLeader.position ?? 0)) return null;
-  const idleMs = now - Math.max(memory.notStreamingSince ?? now, memory.replay?.movedAt ?? 0);
-  const stuck = idleMs >= BYPASS_MS && !hasMoreToReplay(memory.replay, now, sql);
+  const source = bypassSource(situation);
+  if (source === null) return null;
+  const stuck = idleMs(observation) >= BYPASS_MS && !hasMoreToReplay(memory.replay, now, sql);
   const available =
     observation.remote !== undefined && upstream.known && upstream.value.hasWal !== false;
   if (!streamsFrom(postgres, source) && !(stuck && available)) return null;

@@ -89,6 +89,17 @@ const leaderAhead = keys({
   members: [given.member('n1', { role: 'standby_leader', position: 9000 })],
 });
 const NONE = 'no remote server';
+/** A replica on timeline 1 that gets nothing from its leader on timeline 2, while r9 answers. */
+const leftBehind = (forMs: number, position = 9000): Observation =>
+  replica(
+    cutOff,
+    keys({ members: [given.member('n1', { role: 'standby_leader', timeline: 2, position })] }),
+    answers(R9, leftAt(6000)),
+    knows({
+      notStreamingSince: given.NOW - forMs,
+      leaderAnswers: { name: 'r9', at: given.NOW, forMs },
+    }),
+  );
 
 const follows = (name: string, remote: 'leader' | 'replica' = 'leader'): ExpectedStep => ({
   do: 'follow',
@@ -393,6 +404,34 @@ export const cases: readonly Case[] = [
     rule: 'follow.steady',
     steps: [{ do: 'follow', upstream: { name: 'n1' } }],
     because: 'one stream between the sites is enough',
+  },
+  {
+    given: 'a replica that has not reached the timeline of its leader for 25 s',
+    observation: leftBehind(25_000),
+    rule: 'follow.steady',
+    steps: [{ do: 'follow', upstream: { name: 'n1' } }],
+    because: 'a restart would begin the wait for the bypass anew',
+  },
+  {
+    given: 'the same for 30 s',
+    observation: leftBehind(30_000),
+    rule: 'standby.bypass',
+    steps: [follows('r9', 'replica')],
+    because: 'a leader that was cloned lacks the older WAL',
+  },
+  {
+    given: 'the same for 50 s',
+    observation: leftBehind(50_000),
+    rule: 'standby.diverged',
+    steps: [stops('fast')],
+    because: 'the bypass has not helped, so its recovery may target another timeline',
+  },
+  {
+    given: 'the same for 25 s, with as much WAL as its leader',
+    observation: leftBehind(25_000, 5000),
+    rule: 'standby.diverged',
+    steps: [stops('fast')],
+    because: 'no bypass will come',
   },
   {
     given: '/sync on the timeline of the demotion',

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { simulate } from '../batch.ts';
+import { scheduleOf, simulate } from '../batch.ts';
 import type { FaultKind } from '../fault-kinds.ts';
 import { generate, type Modes } from '../schedule.ts';
 
@@ -33,5 +33,18 @@ it.each<[string, readonly FaultKind[], Partial<Modes>]>([
     expect(Object.keys(rules)).toEqual(
       expect.arrayContaining(['standby.bootstrap', 'standby.demoted', 'lead.promote']),
     );
+  },
+);
+
+it.each(['70104-45', '70104-180', '70104-337'])(
+  'a replica that missed a remote failover, and whose leader lacks that WAL, catches up: %s',
+  { timeout: 120_000 },
+  async (seed) => {
+    const batch = { seed: '70104', nodes: [3, 7], kinds: [], mostViolations: 1 } as const;
+    const { violations, rules } = await simulate(
+      scheduleOf({ ...batch, modes: { standbyCluster: true } }, seed),
+    );
+    expect(violations).toEqual([]);
+    expect(rules).toHaveProperty(['standby.bypass']);
   },
 );
