@@ -124,6 +124,7 @@ interface Published {
 
 interface LeaseSource {
   facts(): LeaseFacts;
+  readonly releasing?: boolean;
 }
 
 interface FailsafeFacts {
@@ -377,6 +378,8 @@ export class Status implements StatusSource {
   snapshot(): Snapshot {
     const { postgres } = this;
     const lease = this.#lease.facts();
+    // Unlike a primary, a standby leader goes on running while it releases the key.
+    const stepsDown = this.#settings.standbyCluster && this.#lease.releasing === true;
     const now = this.#clock.now();
     const sql = postgres?.sql.known === true ? postgres.sql.value : null;
     const member = this.#member(postgres);
@@ -399,7 +402,7 @@ export class Status implements StatusSource {
       state: memberState(member),
       role: memberRole(member),
       paused: this.#settings.paused,
-      leaderDeadline: lease.holdsLeaderKey ? lease.deadline : null,
+      leaderDeadline: lease.holdsLeaderKey && !stepsDown ? lease.deadline : null,
       deposed: this.#isDeposed(lease),
       unreachableSince: this.#takeover?.unreachable?.detectedAt,
       mayTakeWrites: this.#mayTakeWrites(postgres, now),

@@ -56,6 +56,7 @@ export class LeaseKeeper {
   #ttlChanges: Promise<void> = Promise.resolve();
   #failing = false;
   #campaigning = false;
+  #releasing = false;
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
@@ -78,6 +79,11 @@ export class LeaseKeeper {
   /** This member has sent a request for the leader key, and the campaign has not finished yet. */
   get campaigning(): boolean {
     return this.#campaigning;
+  }
+
+  /** This member has asked etcd to release the leader key, and has no reply yet. Another one may hold it already. */
+  get releasing(): boolean {
+    return this.#releasing;
   }
 
   get ttlMs(): number {
@@ -247,12 +253,16 @@ export class LeaseKeeper {
       await this.#resolveRelease(this.#leadership);
     const leadership = this.#leadership;
     if (leadership === null) return false;
+    this.#releasing = true;
     const released = await this.#options.store
       .resign(leadership, marker, status)
       .catch((error: unknown) => {
         if (mayHaveHappened(error) && this.#leadership === leadership)
           this.#markReleaseUnconfirmed(leadership);
         throw error;
+      })
+      .finally(() => {
+        this.#releasing = false;
       });
     this.#options.onSettled();
     if (this.#leadership !== leadership) return released;
