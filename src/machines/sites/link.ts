@@ -106,9 +106,10 @@ export class LinkJudge {
       ? verdictOf(own, report)
       : { state: 'unreachable', why: `${name} does not answer (${other})` };
     const [primary, standby] = own.leads ? [own, report] : [report, own];
+    // A standby site without a running leader may no longer have what it had received, as during its clone.
     const isLinked =
       ['streaming', 'stalled', 'unreachable'].includes(verdict.state) &&
-      standby?.following !== false;
+      (standby === null || (standby.following && standby.server !== null));
     if (!isLinked || own.leads !== this.#leads) this.#forget();
     this.#leads = own.leads;
     if (isLinked) this.#note(primary?.server ?? null, standby?.server ?? null);

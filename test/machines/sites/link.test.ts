@@ -65,6 +65,15 @@ describe('the loss', () => {
     });
   });
 
+  it('is unknown while the standby site has no running leader, as during its clone', () => {
+    const judge = new LinkJudge();
+    judge.judge(shop(), 'west', west(), 100_000);
+    const unknown = { lossSeconds: null, completeUntil: null, lagBytes: null };
+    const cloning = side('west', false, null);
+    expect(judge.judge(shop({ now: 103_000 }), 'west', cloning, 103_000)).toMatchObject(unknown);
+    expect(judge.judge(shop({ now: 104_000 }), 'west', 'no answer', 0)).toMatchObject(unknown);
+  });
+
   it('is unknown for a site that has diverged, although its LSN is higher', () => {
     const promoted = shop({ timeline: 12, history: [{ timeline: 1, switchLsn: 300 }] });
     const status = new LinkJudge().judge(promoted, 'west', west({ lsn: 900, streamsOn: null }), 0);
