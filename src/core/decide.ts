@@ -31,6 +31,7 @@ import { clusterDemotionRules } from './standby-cluster/demotion.ts';
 import { followWithoutEtcd, standbyLeaderRules } from './standby-cluster/leader.ts';
 import { unknownConfig, withPendingSync } from './standby-cluster/promotion.ts';
 import { catchUp } from './standby-cluster/rejoin.ts';
+import { awaitSiteCopy } from './standby-cluster/site-copy.ts';
 import { openGateSteps } from './sync/client-gate.ts';
 import { syncDuringCheckpoint, synchronousRules, withAwaited } from './sync/synchronous.ts';
 import { stopDeposed } from './takeover/deposed.ts';
@@ -55,6 +56,7 @@ const rules: readonly Rule[] = [
   ...unhealthyLeaderRules,
   ...takeoverRules,
   ...restartAndReinitRules,
+  awaitSiteCopy,
   ...only(inStandbyCluster, [catchUp]),
   ...runningJobRules,
   diskStalled,

@@ -373,7 +373,13 @@ function addClusterRoles(program: Command, commands: Commands): void {
         'make this site stream from the primary site, by a rewind or a clone if need be',
       ),
   )
-    .option('--clone', 'delete the data and clone them in any case')
+    .option('--clone', 'replace the data by a clone in any case')
+    .addOption(
+      new Option(
+        '--delete-first',
+        "clone, and delete each member's data first, even the site's last copy",
+      ).implies({ clone: true }),
+    )
     .option('--bin-dir <directory>', 'after a major upgrade: the programs, if not in a usual place')
     .addOption(
       new Option(

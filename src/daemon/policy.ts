@@ -56,6 +56,7 @@ export class Policy implements PolicySource {
   #consumerSlots: readonly string[] = [];
   #restriction: Restriction | null = null;
   #maintenance = NO_MAINTENANCE;
+  #stopHold: string | undefined;
   #cloneHold: { readonly wanted: string | null; readonly needsWal?: boolean; applied: boolean } = {
     wanted: null,
     applied: true,
@@ -194,6 +195,13 @@ export class Policy implements PolicySource {
     if (why !== this.#cloneHold.wanted) this.#cloneHold = { wanted: why, needsWal, applied: false };
   }
 
+  /** Takes effect at once, because the next decision must not start PostgreSQL. Null allows that again. */
+  holdStopped(why: string | null): void {
+    const stopHold = why ?? undefined;
+    if (stopHold !== this.#settings.stopHold) this.#settings = { ...this.#settings, stopHold };
+    this.#stopHold = stopHold;
+  }
+
   /** Applies a new read of etcd. Returns whether the effective configuration has changed. */
   see(cluster: ClusterView): boolean {
     // A member key without a lease was written by hand, and does not indicate a Patroni member.
@@ -270,6 +278,8 @@ export class Policy implements PolicySource {
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     const settings = underMaintenance(effective.settings, this.#config.name, this.#maintenance);
     this.#settings = withCloneHold(settings, this.#cloneHold.wanted, this.#cloneHold.needsWal);
+    if (this.#stopHold !== undefined)
+      this.#settings = { ...this.#settings, stopHold: this.#stopHold };
     const { hosts } = this.#config.postgresql.listen;
     this.#server = this.#restriction
       ? { ...effective.server, admittedNetworks: admittedNetworks(this.#restriction, hosts) }

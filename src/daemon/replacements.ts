@@ -15,6 +15,7 @@ import type { NodeState } from '../state/state.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import type { Context as UpgradeContext } from '../upgrade/context.ts';
 import type { Policy } from './policy.ts';
+import type { SiteCopier } from './site-copy.ts';
 
 const PEER_STATUS_MS = 2000;
 const PEER_LIVENESS_MS = 5000;
@@ -129,6 +130,36 @@ function restoreContext(options: Options, closed: AbortSignal): RestoreContext {
   };
 }
 
+function siteCopyOnDemand(options: Options, closed: AbortSignal) {
+  const { config, store, policy, runtime } = options;
+  const journalPath = (): string => join(config().tenure.state_dir, 'site-copy.json');
+  const load = async (): Promise<SiteCopier> => {
+    const context = {
+      ...memberContext(options, closed, "the site's clone"),
+      store,
+      hasJob: () => runtime().hasJob,
+      holdStopped: (why: string | null) => policy.holdStopped(why),
+    };
+    return await (await import('./site-copy.ts')).SiteCopier.load(context, journalPath());
+  };
+  let copier: SiteCopier | undefined;
+  let lastRead: { readonly id: string | undefined; readonly at: number } | undefined;
+  let givenAfter: number | null = null;
+  return {
+    async start(): Promise<void> {
+      if (await exists(journalPath())) copier = await load();
+    },
+    async see({ cluster, postgres, since }: PartialObservation): Promise<ExclusiveWork | null> {
+      if (!cluster.known) return null;
+      const id = cluster.value.otherSite?.copy?.id;
+      if (lastRead !== undefined && lastRead.id !== id) givenAfter = lastRead.at;
+      lastRead = { id, at: since };
+      if (id !== undefined) copier ??= await load();
+      return (await copier?.see(cluster.value, postgres, givenAfter)) ?? null;
+    },
+  };
+}
+
 export type Replacements = ReturnType<typeof newReplacements>;
 
 export function newReplacements(options: Options) {
@@ -141,25 +172,14 @@ export function newReplacements(options: Options) {
     const { RestoreMember } = await import('../restore/member.ts');
     return await RestoreMember.load(restoreContext(options, closing.signal), journalPath);
   });
-  let copier: (MemberContext & Pick<Options, 'store'>) | undefined;
-  const seeSiteCopy = async ({
-    cluster,
-    postgres,
-  }: PartialObservation): Promise<ExclusiveWork | null> => {
-    if (!cluster.known || !(copier ?? cluster.value.otherSite?.copy)) return null;
-    copier ??= {
-      ...memberContext(options, closing.signal, "the site's clone"),
-      store: options.store,
-    };
-    return await (await import('./site-copy.ts')).siteCopyWork(copier, cluster.value, postgres);
-  };
+  const siteCopy = siteCopyOnDemand(options, closing.signal);
   return {
     upgrade,
     restore,
     /** @throws Error a journal is damaged */
-    start: () => Promise.all([upgrade.start(), restore.start()]),
+    start: () => Promise.all([upgrade.start(), restore.start(), siteCopy.start()]),
     see: async (seen: PartialObservation) =>
-      (await upgrade.see(seen)) ?? (await restore.see(seen)) ?? seeSiteCopy(seen),
+      (await upgrade.see(seen)) ?? (await restore.see(seen)) ?? siteCopy.see(seen),
     /** Undoes a running conversion, and stops a restore or preview, which the next daemon starts again. */
     close: () => closing.abort(),
   };

@@ -1,87 +1,330 @@
-/** A member's part when `tenurectl rejoin-site` clones a whole standby site: it deletes its data, once. */
+/** A member's part when `tenurectl rejoin-site` clones a whole standby site. It carries out site-copy-step.ts. */
 
 import { join } from 'node:path';
+import * as z from 'zod';
+import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
-import { readIfThere, writeAtomically } from '../base/files.ts';
+import { readIfThere, removeIfThere, writeAtomically } from '../base/files.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import type { ClusterView, SiteCopy } from '../core/model/cluster.ts';
-import type { PostgresFacts } from '../core/model/model.ts';
-import { asksForStandbyCluster } from '../core/model/settings.ts';
+import type { PostgresFacts, Upstream } from '../core/model/model.ts';
+import { upstreamOf } from '../core/situation.ts';
+import { remoteServersOf } from '../core/standby-cluster/remote.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
-import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
 import { timeoutsOf } from '../postgres/parts.ts';
-import { readLayout } from '../postgres/provision/layout.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
-import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { sizeOf } from '../postgres/reserve/room.ts';
 import type { MemberContext } from '../replacement/context.ts';
-import { expectClone, forgetFormerData } from '../replacement/member-state.ts';
+import { Driver } from '../replacement/driver.ts';
+import { type JournalFile, openJournal } from '../replacement/journal.ts';
+import { forgetFormerData } from '../replacement/member-state.ts';
 import type { ClusterStore } from '../store/cluster.ts';
-import { discardAll, moveAside } from '../upgrade/directories.ts';
-import { findBinDir, presentBinDir, usualBinDirs } from '../upgrade/programs.ts';
+import { discardAll } from '../upgrade/directories.ts';
+import { findBinDir, usualBinDirs } from '../upgrade/programs.ts';
+import {
+  discardKept,
+  giveUpData,
+  keepsData,
+  presentData,
+  putBack,
+  useVersion,
+  whyNotKept,
+} from './site-copy-data.ts';
+import {
+  awaitsFirstCopy,
+  hasFormerStatus,
+  isAnyCloning,
+  isPromoted,
+  type Replace,
+  type SiteCopyStep,
+  siteCopyStep,
+} from './site-copy-step.ts';
 
-const RETRY_MS = 5000;
+/** An order expires this long after it was given, or after the last clone at the site. */
+export const ORDER_MS = 60 * 60_000;
+const ANSWER_MS = 10_000;
 
-type Context = MemberContext & { readonly store: Pick<ClusterStore, 'read' | 'dropLeaderKey'> };
+/** The order outlives its entry in etcd, which a promotion removes. `former` describes the data that were given up. */
+const journalSchema = z.object({
+  order: z.object({
+    id: z.string(),
+    system: z.string(),
+    version: z.int(),
+    binDir: z.string().exactOptional(),
+    members: z.array(z.string()).readonly(),
+  }),
+  former: z.object({ system: z.string(), version: z.int() }).nullable(),
+});
+type Journal = z.infer<typeof journalSchema>;
 
-/** Has the id of the last copy for which this member has deleted its data. */
-const doneFile = ({ parts }: Context): string => join(parts.places.stateDir, 'site-copy');
-
-export async function siteCopyWork(
-  context: Context,
-  { otherSite, config, leader, members }: ClusterView,
-  { dataDirectory }: PostgresFacts,
-): Promise<ExclusiveWork | null> {
-  const { name, parts } = context;
-  const isStandby = config.kind === 'valid' && asksForStandbyCluster(config.values.standby_cluster);
-  const copy = isStandby && otherSite?.copy?.members.includes(name) ? otherSite.copy : undefined;
-  // One clone crosses the link between the sites, and the others come from that member.
-  const mayClone = (one: string): boolean =>
-    members.some((member) => member.name === one && !member.tags.nofailover);
-  const first = copy?.members.find(mayClone) ?? name;
-  const waits = leader === null && first !== name && dataDirectory.kind !== 'cluster';
-  context.holdClone(waits ? `waiting for the clone of ${first}` : null);
-  if (copy === undefined || (await readIfThere(doneFile(context))) === copy.id) return null;
-  return () =>
-    deleteData(context, copy).then(
-      () => true,
-      async (error: unknown) => {
-        parts.log('error', `cannot prepare the clone of the primary site: ${messageOf(error)}`);
-        await parts.clock.wait(RETRY_MS, context.closed);
-        return false;
-      },
-    );
+export interface Context extends MemberContext {
+  readonly store: Pick<ClusterStore, 'read' | 'replaceInitialize' | 'dropStatus'>;
+  readonly hasJob: () => boolean;
+  /** Keeps PostgreSQL stopped and the leader key released. Null ends that. */
+  readonly holdStopped: (why: string | null) => void;
 }
 
-/** Can be repeated after a crash. */
-async function deleteData(context: Context, copy: SiteCopy): Promise<void> {
-  const { id, version, system } = copy;
-  const { name, parts, postgres, store, nodeState } = context;
-  const { log, markers, places } = parts;
-  const binDir = await findBinDir(parts, version, [
-    ...(copy.binDir ? [copy.binDir] : []),
-    ...usualBinDirs(parts, version),
-  ]);
-  await context.endJob();
-  await postgres.stop('immediate', { becomeStandby: false, timeoutMs: timeoutsOf(parts).stallMs });
-  await context.observe();
-  const { leader } = await store.read();
-  if (leader?.name === name && leader.leaseId !== null)
-    await store.dropLeaderKey({ leaseId: leader.leaseId, modRevision: leader.modRevision });
-  const dataDir = await realDataDir(places);
-  const present = Number((await readIfThere(join(dataDir, 'PG_VERSION'))) ?? version);
-  const former = (await readControlHeader(dataDir).catch(() => null))?.systemIdentifier;
-  if (former !== system) {
-    const before = readVersions(places.stateDir);
-    await writeVersions(places.stateDir, {
-      current: version,
-      binDirs: { [present]: presentBinDir(parts, present), ...before?.binDirs, [version]: binDir },
-      formerSystems: [...new Set([...(before?.formerSystems ?? []), ...(former ? [former] : [])])],
+/** Has the id of the last order that this member has obeyed, or has seen expire. */
+const doneFile = ({ parts }: Context): string => join(parts.places.stateDir, 'site-copy');
+
+export class SiteCopier {
+  readonly #context: Context;
+  readonly #journal: JournalFile<Journal>;
+  readonly #driver: Driver<SiteCopyStep['do']>;
+  readonly #lastSeen = new Map<string, number>();
+  #doneId: string | null;
+  /** What this daemon knows about the present order. */
+  #known: { id: string; expiresAt: number; bytes?: number } | null = null;
+  #obstacle: string | null = null;
+  /** The checks for this order have passed, and have found the programs of its version. */
+  #prepared: { readonly id: string; readonly binDir: string } | null = null;
+
+  private constructor(context: Context, journal: JournalFile<Journal>, doneId: string | null) {
+    this.#context = context;
+    this.#journal = journal;
+    this.#doneId = doneId;
+    const failures = new WarnOnce((text) => context.parts.log('error', text));
+    this.#driver = new Driver(context, (step, why) => {
+      this.#obstacle = why;
+      // The hold reports what keeps the data from being replaced.
+      if (step !== 'replace') failures.warn(`a step of the site's clone failed (${step}): ${why}`);
     });
   }
-  log('warning', 'deleting the data directory, as tenurectl rejoin-site has asked');
-  await expectClone(parts, { ...(await markers.read())?.layout, ...(await readLayout(parts)) });
-  await discardAll(dataDir, null, log);
-  await moveAside(dataDir, present, log);
-  await discardAll(dataDir, null, log);
-  await forgetFormerData(nodeState);
-  await writeAtomically(doneFile(context), id, 0o600);
+
+  /** @throws Error the journal is damaged */
+  static async load(context: Context, journalPath: string): Promise<SiteCopier> {
+    const journal = await openJournal(journalPath, journalSchema, 'docs/design/state-files.md');
+    return new SiteCopier(context, journal, await readIfThere(doneFile(context)));
+  }
+
+  /**
+   * In each HA cycle, before the decision.
+   * @param givenAfter when this daemon last read etcd without the order; null: it was there from the start
+   */
+  async see(
+    view: ClusterView,
+    postgres: PostgresFacts,
+    givenAfter: number | null,
+  ): Promise<ExclusiveWork | null> {
+    const order = this.#orderIn(view);
+    if (order === null) return this.#hold(null);
+    // The disk may hang, and the kept data may be half deleted.
+    if (postgres.dataDirectory.kind === 'unreadable' || this.#driver.running.has('finish'))
+      return null;
+    await this.#note(order, view, givenAfter);
+    const step = await this.#decide(order, view, postgres);
+    // After a failure, the next cycle tries again.
+    if (this.#isInForce(order, view) && hasFormerStatus(view))
+      await this.#context.store.dropStatus().catch(() => undefined);
+    const binDir = this.#prepared?.id === order.id ? this.#prepared.binDir : null;
+    this.#prepared = null;
+    if (step.do === 'replace') {
+      this.#hold(this.#obstacle ?? 'asking the servers that have the new data');
+      // The hold first stops PostgreSQL, and lets a rewind end.
+      if (postgres.postmaster.kind !== 'none' || this.#context.hasJob()) return null;
+      if (binDir !== null) return this.#exclusively(step, order, postgres, binDir);
+      if (!this.#driver.running.has('replace'))
+        this.#driver.start('replace', async () => {
+          this.#prepared = { id: order.id, binDir: await this.#prepare(order, view, step) };
+        });
+      return null;
+    }
+    this.#obstacle = null;
+    this.#hold('why' in step ? step.why : null);
+    if (step.do === 'finish') this.#driver.start('finish', () => this.#finish(order));
+    return step.do === 'undo' || step.do === 'adopt'
+      ? this.#exclusively(step, order, postgres)
+      : null;
+  }
+
+  #hold(why: string | null): null {
+    this.#context.holdStopped(why && `rejoin-site has not replaced this member's data yet: ${why}`);
+    return null;
+  }
+
+  #orderIn({ otherSite }: ClusterView): SiteCopy | null {
+    const { copy } = otherSite ?? {};
+    const { order = null } = this.#journal.entry ?? {};
+    const isOpen = copy?.id !== this.#doneId || copy.id === order?.id;
+    return copy?.members.includes(this.#context.name) && isOpen ? copy : order;
+  }
+
+  /**
+   * The order has no date, and clocks differ. A daemon that has not seen it arrive therefore takes it for expired,
+   * unless the site is still waiting for its first new copy.
+   */
+  async #note(order: SiteCopy, view: ClusterView, givenAfter: number | null): Promise<void> {
+    const { parts } = this.#context;
+    const now = parts.clock.now();
+    const { entry } = this.#journal;
+    if (entry?.order.id !== order.id)
+      await this.#journal.write({ order, former: entry?.former ?? null });
+    if (this.#known?.id !== order.id) {
+      const data = await presentData(parts);
+      const since = awaitsFirstCopy(this.#context.name, view, data === null) ? now : givenAfter;
+      this.#known = { id: order.id, expiresAt: since === null ? now : since + ORDER_MS };
+    }
+    if (now < this.#known.expiresAt && isAnyCloning(view)) this.#known.expiresAt = now + ORDER_MS;
+    for (const { name } of view.members)
+      if (order.members.includes(name)) this.#lastSeen.set(name, now);
+  }
+
+  #isInForce({ id }: SiteCopy, { otherSite }: ClusterView): boolean {
+    const now = this.#context.parts.clock.now();
+    return otherSite?.copy?.id === id && now < (this.#known?.expiresAt ?? now);
+  }
+
+  async #decide(
+    order: SiteCopy,
+    view: ClusterView,
+    postgres: PostgresFacts,
+  ): Promise<SiteCopyStep> {
+    const { name, parts, settings } = this.#context;
+    const now = parts.clock.now();
+    const data = await presentData(parts);
+    const isAbsent = (one: string): boolean => !view.members.some((member) => member.name === one);
+    return siteCopyStep({
+      name,
+      view,
+      order,
+      isExpired: !this.#isInForce(order, view),
+      hasSwitched: this.#doneId === order.id,
+      system: data === null ? null : data?.system,
+      isHalfRewound: postgres.interrupted === 'rewind',
+      formerSystem: this.#journal.entry?.former?.system ?? null,
+      keeps: await keepsData(parts),
+      streams: this.#driver.facts(view, postgres).runs === 'standby',
+      justLeft: [...this.#lastSeen].flatMap(([one, at]) =>
+        isAbsent(one) && now - at < settings().ttlMs ? one : [],
+      ),
+    });
+  }
+
+  /** The slow checks, beside the HA loop. @returns the programs' directory @throws Error why the data must stay for now */
+  async #prepare(order: SiteCopy, view: ClusterView, step: Replace): Promise<string> {
+    const { parts } = this.#context;
+    await this.#askSources(order, view, step);
+    await this.#mayKeep(order, step);
+    const named = order.binDir ? [order.binDir] : [];
+    const candidates = [...named, ...usualBinDirs(parts, order.version)];
+    return await findBinDir(parts, order.version, candidates);
+  }
+
+  /** Whether the data are moved aside. @throws Error they can be neither kept nor deleted */
+  async #mayKeep(order: SiteCopy, { hasOtherCopy }: Replace): Promise<boolean> {
+    const { parts } = this.#context;
+    const known = this.#known;
+    const data = await presentData(parts);
+    if (order.deleteFirst || data === null || (data === undefined && (await keepsData(parts))))
+      return false;
+    const bytes = known?.bytes ?? (await sizeOf(await realDataDir(parts.places)));
+    if (known !== null) known.bytes = bytes;
+    const obstacle = await whyNotKept(parts, bytes);
+    if (obstacle === null || hasOtherCopy) return obstacle === null;
+    throw new Error(
+      `no other running member has a copy, and this one cannot be kept, because ${obstacle}. To leave the site without a copy until the clone has finished, run tenurectl rejoin-site --delete-first`,
+    );
+  }
+
+  /** @throws Error the primary site's primary, or the leader that has its copy, does not answer now */
+  async #askSources(order: SiteCopy, view: ClusterView, { leader }: Replace): Promise<void> {
+    const { parts, settings } = this.#context;
+    const answers = async (server: Upstream, asPrimary: boolean): Promise<void> => {
+      const asked = parts.upstreams.ask(server, ANSWER_MS);
+      const { systemIdentifier, inRecovery } = await within(
+        parts.clock,
+        ANSWER_MS,
+        server.name,
+        asked,
+      );
+      if (systemIdentifier !== order.system) throw new Error(`${server.name} has other data`);
+      if (asPrimary && inRecovery) throw new Error(`${server.name} is a standby`);
+    };
+    const local = leader && upstreamOf(leader);
+    if (leader !== null && local === null)
+      throw new Error(`${leader.name} has not published a usable conn_url`);
+    if (local !== null) await answers(local, isPromoted(view));
+    if (isPromoted(view) || (local !== null && (await presentData(parts)) === null)) return;
+    const servers = remoteServersOf(settings()) ?? [];
+    await Promise.any(servers.map((server) => answers(server, true))).catch(
+      ({ errors }: AggregateError) => {
+        const why = errors.map(messageOf).join('; ') || 'standby_cluster has no host';
+        throw new Error(
+          `the primary site has no primary that answers (${why}). If it is lost, run tenurectl promote-cluster, which gives up what this site lacks`,
+        );
+      },
+    );
+  }
+
+  /** Decides again from a new read, when no job can change the data directory any more. */
+  #exclusively(
+    { do: kind }: SiteCopyStep,
+    order: SiteCopy,
+    postgres: PostgresFacts,
+    binDir = '',
+  ): ExclusiveWork {
+    const { parts, store, endJob } = this.#context;
+    const act = async (): Promise<boolean> => {
+      await endJob();
+      const view = await store.read();
+      const step = await this.#decide(order, view, postgres);
+      if (step.do !== kind) return false;
+      if (step.do === 'adopt') return await this.#adopt(view, step.why);
+      // Processes may have outlived their postmaster.
+      const timeoutMs = timeoutsOf(parts).stallMs;
+      await this.#context.postgres.stop('immediate', { becomeStandby: false, timeoutMs });
+      if (step.do === 'replace') await this.#replace(order, view, step, binDir);
+      else await this.#undo(order);
+      return true;
+    };
+    return async () => {
+      const acted = act();
+      return (await this.#driver.succeeds(kind, acted.then())) && (await acted);
+    };
+  }
+
+  async #replace(order: SiteCopy, view: ClusterView, step: Replace, binDir: string): Promise<void> {
+    const { parts, nodeState } = this.#context;
+    const keep = await this.#mayKeep(order, step);
+    await this.#askSources(order, view, step);
+    const former = (await presentData(parts)) ?? this.#journal.entry?.former ?? null;
+    await this.#journal.write({ order, former });
+    await giveUpData(parts, order, keep);
+    await useVersion(parts, order, binDir, former);
+    await forgetFormerData(nodeState);
+    await this.#markDone(order);
+  }
+
+  async #undo(order: SiteCopy): Promise<void> {
+    await removeIfThere(doneFile(this.#context));
+    this.#doneId = null;
+    await putBack(this.#context.parts, this.#journal.entry?.former ?? null);
+    await this.#journal.write({ order, former: null });
+  }
+
+  /** Lets `/initialize` name this member's data again, so that it can be elected. The daemon need not start again. */
+  async #adopt({ initialize }: ClusterView, why: string): Promise<false> {
+    const { parts, store } = this.#context;
+    const data = await presentData(parts);
+    if (!data || initialize.kind !== 'initialized') return false;
+    if (await store.replaceInitialize(initialize.modRevision, data.system))
+      parts.log('warning', `going on with the data of system identifier ${data.system}: ${why}`);
+    return false;
+  }
+
+  async #finish(order: SiteCopy): Promise<void> {
+    const { parts } = this.#context;
+    const { former = null } = this.#journal.entry ?? {};
+    await discardKept(parts);
+    // An upgrade of the former system can no longer be rolled back.
+    if (former !== null && former.system !== (await presentData(parts))?.system)
+      await discardAll(await realDataDir(parts.places), null, parts.log);
+    await this.#markDone(order);
+    await this.#journal.write(null);
+  }
+
+  async #markDone({ id }: SiteCopy): Promise<void> {
+    await writeAtomically(doneFile(this.#context), id, 0o600);
+    this.#doneId = id;
+  }
 }

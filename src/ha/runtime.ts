@@ -263,6 +263,10 @@ export class Runtime {
     });
   }
 
+  get hasJob(): boolean {
+    return this.#jobs.running;
+  }
+
   /** Cancels the running job, if it can be cancelled, and resolves when it has ended. */
   endJob(): Promise<void> {
     this.#jobs.cancel();

@@ -333,6 +333,28 @@ export class ClusterStore implements Store {
     );
   }
 
+  /** @returns false if the key has changed, or the cluster has a leader */
+  async replaceInitialize(modRevision: number, systemIdentifier: string): Promise<boolean> {
+    const { initialize, leader } = this.#calls.keys;
+    const answer = await this.#calls.transact(
+      [
+        { key: initialize, modRevision },
+        { key: leader, createRevision: 0 },
+      ],
+      [{ put: initialize, value: systemIdentifier }],
+      [],
+      this.#calls.budget(),
+    );
+    return answer.succeeded;
+  }
+
+  /** Does nothing while the cluster has a leader. */
+  async dropStatus(): Promise<void> {
+    const { status, leader } = this.#calls.keys;
+    const vacant = { key: leader, createRevision: 0 };
+    await this.#calls.transact([vacant], [{ delete: status }], [], this.#calls.budget());
+  }
+
   async releaseInitialize(name: string, modRevision: number, value?: string): Promise<boolean> {
     const { initialize, bootstrap } = this.#calls.keys;
     const ending = value === undefined ? { delete: initialize } : { put: initialize, value };

@@ -339,12 +339,14 @@ export function isPaused({ config }: ClusterView): boolean {
   return ['true', 'on', 'yes', '1'].includes(String(pause).toLowerCase());
 }
 
-/** These members of a standby site delete their data once, and clone the primary site. */
+/** These members of a standby site replace their data once, in this order, by a clone of the primary site. */
 export interface SiteCopy {
   readonly id: string;
   /** The system identifier and the major version of the primary site. */
   readonly system: string;
   readonly version: number;
   readonly binDir?: string;
+  /** Each member deletes its data before its clone, even if the site has no other copy. */
+  readonly deleteFirst?: true;
   readonly members: readonly string[];
 }

@@ -150,6 +150,10 @@ export const RULES_BY_SUBJECT = {
       level: 'info',
       text: 'A replica that gets no WAL from the standby leader catches up from the remote primary.',
     },
+    'standby.hold': {
+      level: 'warning',
+      text: 'A member stays stopped, with its data, until its turn in the clone that `rejoin-site` has ordered.',
+    },
     'standby.raise': {
       level: 'warning',
       text: 'The standby leader is restarted because a parameter is lower than on the remote primary.',

@@ -85,6 +85,8 @@ export interface Settings {
   readonly paused: boolean;
   /** Why an empty data directory must not be filled yet, during a major upgrade or a restore in place. */
   readonly cloneHold?: string;
+  /** Why PostgreSQL must stay stopped and its data unchanged, while a whole standby site is cloned. */
+  readonly stopHold?: string | undefined;
   /** A leader that cannot reach etcd continues while all members agree. */
   readonly failsafeMode: boolean;
   /** The timeout for one round of requests to the members in failsafe mode. */

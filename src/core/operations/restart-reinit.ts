@@ -210,7 +210,7 @@ function reinitialize(situation: Situation): Decision | null {
       'this member holds the leader key; switch over first',
     );
   // The clone would clear the WAL directory and the tablespaces of the data that are kept for a rollback.
-  const { cloneHold } = observation.settings;
+  const cloneHold = observation.settings.cloneHold ?? observation.settings.stopHold;
   if (cloneHold !== undefined) return refuse(`${cloneHold}, can not reinitialize`, cloneHold);
   const busy = runningJob(observation);
   if (busy !== null && !request.force)

@@ -66,11 +66,14 @@ export async function changeRole(
   const { verb, noun } = change;
   const view = await store.read();
   const [leader] = membersOf(view, 'leader');
-  if (leader === undefined) throw new CtlError(`Cluster has no leader, ${noun} is not possible`);
+  // While rejoin-site clones a site, it has no leader, and its members start with their former data once it is promoted.
+  const isCloned = change === PROMOTE && view.otherSite?.copy !== undefined;
+  const asked = leader ?? (isCloned ? view.members[0] : undefined);
+  if (asked === undefined) throw new CtlError(`Cluster has no leader, ${noun} is not possible`);
   // The opposite change may be configured but not carried out yet.
-  if (leader.role === change.role && isStandby(view) === change.standby)
+  if (leader?.role === change.role && isStandby(view) === change.standby)
     throw new CtlError('Cluster is already in the required state');
-  if (isPaused(view) && leader.role !== change.role)
+  if (isPaused(view) && leader?.role !== change.role)
     throw new CtlError(`Cluster is paused, ${noun} is not possible; run tenurectl resume first`);
   terminal.say('Current cluster topology');
   printMembers(session, view);
@@ -85,13 +88,13 @@ export async function changeRole(
   await plan.beforeChange?.();
   const failed = `Failed to ${verb} ${scope} cluster`;
   const { status, text } = await members
-    .send(leader, 'PATCH', 'config', ANSWER_MS, { standby_cluster: section })
+    .send(asked, 'PATCH', 'config', ANSWER_MS, { standby_cluster: section })
     .catch((error: unknown) => {
       throw new CtlError(`${failed}: ${messageOf(error)}`);
     });
   if (status !== 200)
     throw new CtlError(`${failed}: /config PATCH status code=${status}, (${text})`);
-  printMembers(session, await untilChanged(session, change, leader.name));
+  printMembers(session, await untilChanged(session, change, asked.name));
 }
 
 async function untilChanged(

@@ -26,7 +26,9 @@ export async function openWal(config: Config): Promise<WalSearch> {
   const places = placesOf(options);
   const version = await readIfThere(join(places.dataDir, 'PG_VERSION'));
   if (version === null) {
-    const aside = [`${places.dataDir}.restore`, `${places.dataDir}.upgrade`].find(existsSync);
+    const aside = ['restore', 'upgrade', 'rejoin-site']
+      .map((name) => `${places.dataDir}.${name}`)
+      .find(existsSync);
     const hint = aside === undefined ? '' : `; ${aside} may have earlier data`;
     throw new Error(`${places.dataDir} holds no database${hint}`);
   }

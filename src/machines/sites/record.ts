@@ -32,13 +32,14 @@ export const siteSchema = z.looseObject({
   followed: z.string().optional(),
   /** A digest of each of the other site's settings, by which a change there is recognized. */
   settings: z.record(z.string(), z.string()),
-  /** These members of the standby site delete their data once, and clone the primary site. */
+  /** These members of the standby site replace their data once, by a clone of the primary site. */
   copy: z
     .object({
       id: z.string(),
       system: z.string(),
       version: z.int(),
       binDir: z.string().optional(),
+      deleteFirst: z.boolean().optional(),
       members: z.array(z.string()),
     })
     .optional(),

@@ -61,7 +61,7 @@ export function decodeMachines(
 function decodeSite(site: unknown): Pick<ClusterView, 'otherSite'> {
   const [scope, copy] = [valueAt(site, ['other', 'scope']), valueAt(site, ['copy'])];
   if (typeof scope !== 'string') return {};
-  const { id, system, version, members, binDir } = isObject(copy)
+  const { id, system, version, members, binDir, deleteFirst } = isObject(copy)
     ? copy
     : ({} as Record<string, unknown>);
   const isCopy =
@@ -69,8 +69,11 @@ function decodeSite(site: unknown): Pick<ClusterView, 'otherSite'> {
     typeof system === 'string' &&
     typeof version === 'number' &&
     Array.isArray(members);
-  const named = typeof binDir === 'string' && { binDir };
+  const options = {
+    ...(typeof binDir === 'string' && { binDir }),
+    ...(deleteFirst === true && { deleteFirst: true as const }),
+  };
   return {
-    otherSite: { scope, ...(isCopy && { copy: { id, system, version, members, ...named } }) },
+    otherSite: { scope, ...(isCopy && { copy: { id, system, version, members, ...options } }) },
   };
 }

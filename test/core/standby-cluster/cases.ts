@@ -88,6 +88,11 @@ const demotion = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: null, m
 const leaderAhead = keys({
   members: [given.member('n1', { role: 'standby_leader', position: 9000 })],
 });
+const held = (change: Partial<Settings> = {}): Change =>
+  set({ stopHold: 'not its turn', ...change });
+const runsJob = (kind: 'start' | 'rewind'): Change => ({
+  job: { ...given.ended(kind, true), outcome: null },
+});
 const NONE = 'no remote server';
 /** A replica on timeline 1 that gets nothing from its leader on timeline 2, while r9 answers. */
 const leftBehind = (forMs: number, position = 9000): Observation =>
@@ -432,6 +437,52 @@ export const cases: readonly Case[] = [
     rule: 'standby.diverged',
     steps: [stops('fast')],
     because: 'no bypass will come',
+  },
+  {
+    given: "a running leader that awaits its site's clone",
+    observation: leader(held()),
+    rule: 'standby.hold',
+    steps: [stops('immediate')],
+    because: 'no clone may copy its data',
+  },
+  {
+    given: 'the same leader, stopped',
+    observation: leader(held(), stopped),
+    rule: 'standby.hold',
+    steps: ['resign'],
+    because: 'the member with the new data is to lead',
+  },
+  {
+    given: 'the same leader in a pause',
+    observation: leader(held({ paused: true })),
+    rule: 'standby.hold',
+    steps: [],
+    because: 'a pause stops no server',
+  },
+  {
+    given: "data of another system that await the site's clone",
+    observation: racing(
+      held(),
+      stopped,
+      vacant({ initialize: { kind: 'initialized', systemIdentifier: '7', modRevision: 2 } }),
+    ),
+    rule: 'standby.hold',
+    steps: [],
+    because: 'the daemon must not exit',
+  },
+  {
+    given: "a start before the site's clone",
+    observation: replica(held(), runsJob('start')),
+    rule: 'standby.hold',
+    steps: ['cancelJob'],
+    because: 'it may wait for WAL for ever',
+  },
+  {
+    given: "a rewind before the site's clone",
+    observation: replica(held(), stopped, runsJob('rewind')),
+    rule: 'busy.wait',
+    steps: [],
+    because: 'half a rewind is no copy',
   },
   {
     given: '/sync on the timeline of the demotion',

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { dynamicFaults } from '../../../src/config/dynamic-validation.ts';
-import { demoteCluster } from '../../../src/ctl/sites/cluster-role.ts';
+import { demoteCluster, promoteCluster } from '../../../src/ctl/sites/cluster-role.ts';
 import { type SiteOptions, SiteSwitchover } from '../../../src/ctl/sites/switchover-site.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 import { diagnostics, known, setting } from '../doctor/facts.ts';
@@ -133,6 +133,22 @@ describe('demote-cluster and promote-cluster', () => {
     expect(a.requests).toEqual([
       'a1 PATCH config {"standby_cluster":{"port":5,"restore_command":"cp"}}',
     ]);
+  });
+
+  it('promotes a site without a leader only while rejoin-site clones it', async () => {
+    const [a] = await twoSites('start');
+    await a.change('config', { standby_cluster: { host: 'b' } });
+    const view = { ...(await a.session.store.read()), leader: null };
+    const promote = (more = {}) => {
+      const read = async () => ({ ...view, ...more });
+      const store = Object.create(a.session.store, { read: { value: read } });
+      return promoteCluster({ ...a.session, store }, true);
+    };
+    await expect(promote()).rejects.toThrow('Cluster has no leader');
+    a.reply = () => ({ status: 400, text: 'no' });
+    const copy = { id: 'a', system: '7', version: 17, members: ['a1'] };
+    await expect(promote({ otherSite: { scope: 'b', copy } })).rejects.toThrow('code=400');
+    expect(a.requests).toEqual(['a1 PATCH config {"standby_cluster":null}']);
   });
 
   it("gives up with the leader's reason", async () => {

@@ -27,6 +27,7 @@ const ANSWER_MS = 10_000;
 
 export interface RejoinOptions extends ProcedureOptions {
   readonly clone?: boolean;
+  readonly deleteFirst?: boolean;
   readonly binDir?: string;
   readonly with?: string;
   readonly token?: string;
@@ -78,7 +79,7 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
       throw new CtlError(`${status.name} has changed its data meanwhile; run the command again`);
     for (const [, live] of await statesOf(sites))
       if (typeof live !== 'string') former.add(live.postmaster_start_time);
-    await requestCopy(cluster, source);
+    await requestCopy(cluster, source, options.deleteFirst);
   };
   if (clones) await clone();
   if (!own.following)
@@ -156,7 +157,7 @@ async function missingVersions(
 }
 
 /** The keys about the former data go in the same transaction. */
-async function requestCopy(cluster: Cluster, source: Source): Promise<void> {
+async function requestCopy(cluster: Cluster, source: Source, deleteFirst?: boolean): Promise<void> {
   const keys = keysOfMachine(cluster.machine);
   const id = randomUUID();
   const outdated = [keys.status, keys.sync, keys.history, keys.handover, keys.floor, keys.demotion];
@@ -164,8 +165,12 @@ async function requestCopy(cluster: Cluster, source: Source): Promise<void> {
     ({ registry, view }) => {
       const { site, machines } = registry;
       if (!site || leadsBy(view) !== false) throw new CtlError('this site was promoted meanwhile');
-      const members = machines.flatMap(({ name, witness }) => (witness ? [] : name));
-      return { ...registry, site: { ...site, copy: { id, ...source, members } } };
+      // The leader has the most WAL, so its data go last.
+      const rank = (name: string): number => Number(name === view.leader?.name);
+      const members = machines
+        .flatMap(({ name, witness }) => (witness ? [] : name))
+        .sort((a, b) => rank(a) - rank(b));
+      return { ...registry, site: { ...site, copy: { id, ...source, deleteFirst, members } } };
     },
     () => ({
       ...Object.fromEntries(outdated.map((key) => [key, null])),
