@@ -88,7 +88,23 @@ const demotion = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: null, m
 const leaderAhead = keys({
   members: [given.member('n1', { role: 'standby_leader', position: 9000 })],
 });
+const held = (change: Partial<Settings> = {}): Change =>
+  set({ stopHold: 'not its turn', ...change });
+const runsJob = (kind: 'start' | 'rewind'): Change => ({
+  job: { ...given.ended(kind, true), outcome: null },
+});
 const NONE = 'no remote server';
+/** A replica on timeline 1 that gets nothing from its leader on timeline 2, while r9 answers. */
+const leftBehind = (forMs: number, position = 9000): Observation =>
+  replica(
+    cutOff,
+    keys({ members: [given.member('n1', { role: 'standby_leader', timeline: 2, position })] }),
+    answers(R9, leftAt(6000)),
+    knows({
+      notStreamingSince: given.NOW - forMs,
+      leaderAnswers: { name: 'r9', at: given.NOW, forMs },
+    }),
+  );
 
 const follows = (name: string, remote: 'leader' | 'replica' = 'leader'): ExpectedStep => ({
   do: 'follow',
@@ -393,6 +409,80 @@ export const cases: readonly Case[] = [
     rule: 'follow.steady',
     steps: [{ do: 'follow', upstream: { name: 'n1' } }],
     because: 'one stream between the sites is enough',
+  },
+  {
+    given: 'a replica that has not reached the timeline of its leader for 25 s',
+    observation: leftBehind(25_000),
+    rule: 'follow.steady',
+    steps: [{ do: 'follow', upstream: { name: 'n1' } }],
+    because: 'a restart would begin the wait for the bypass anew',
+  },
+  {
+    given: 'the same for 30 s',
+    observation: leftBehind(30_000),
+    rule: 'standby.bypass',
+    steps: [follows('r9', 'replica')],
+    because: 'a leader that was cloned lacks the older WAL',
+  },
+  {
+    given: 'the same for 50 s',
+    observation: leftBehind(50_000),
+    rule: 'standby.diverged',
+    steps: [stops('fast')],
+    because: 'the bypass has not helped, so its recovery may target another timeline',
+  },
+  {
+    given: 'the same for 25 s, with as much WAL as its leader',
+    observation: leftBehind(25_000, 5000),
+    rule: 'standby.diverged',
+    steps: [stops('fast')],
+    because: 'no bypass will come',
+  },
+  {
+    given: "a running leader that awaits its site's clone",
+    observation: leader(held()),
+    rule: 'standby.hold',
+    steps: [stops('immediate')],
+    because: 'no clone may copy its data',
+  },
+  {
+    given: 'the same leader, stopped',
+    observation: leader(held(), stopped),
+    rule: 'standby.hold',
+    steps: ['resign'],
+    because: 'the member with the new data is to lead',
+  },
+  {
+    given: 'the same leader in a pause',
+    observation: leader(held({ paused: true })),
+    rule: 'standby.hold',
+    steps: [],
+    because: 'a pause stops no server',
+  },
+  {
+    given: "data of another system that await the site's clone",
+    observation: racing(
+      held(),
+      stopped,
+      vacant({ initialize: { kind: 'initialized', systemIdentifier: '7', modRevision: 2 } }),
+    ),
+    rule: 'standby.hold',
+    steps: [],
+    because: 'the daemon must not exit',
+  },
+  {
+    given: "a start before the site's clone",
+    observation: replica(held(), runsJob('start')),
+    rule: 'standby.hold',
+    steps: ['cancelJob'],
+    because: 'it may wait for WAL for ever',
+  },
+  {
+    given: "a rewind before the site's clone",
+    observation: replica(held(), stopped, runsJob('rewind')),
+    rule: 'busy.wait',
+    steps: [],
+    because: 'half a rewind is no copy',
   },
   {
     given: '/sync on the timeline of the demotion',

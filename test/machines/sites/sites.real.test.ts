@@ -374,7 +374,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
       .poll(async () => (await siteFindings(dr2))[0]?.problem, POLL)
       .toContain('west is too far behind');
     expect(succeeded(await dr2.ctl('rejoin-site', '--force'))).toContain(
-      'deletes its data and clones',
+      'is cloned from',
     );
     for (const machine of [dr1, dr2])
       await expect.poll(() => valuesOn(machine, 'SELECT min(id) FROM steady'), POLL).toEqual([-3]);

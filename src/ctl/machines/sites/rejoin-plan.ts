@@ -57,6 +57,7 @@ export interface Situation {
   readonly commits: Commits | null;
   readonly members: readonly MemberWal[];
   readonly clones: boolean;
+  readonly deleteFirst?: boolean | undefined;
   /** The command that dumps this site's data. */
   readonly dump: string;
 }
@@ -69,7 +70,9 @@ export function planLines(situation: Situation): string[] {
       : relation.kind === 'follows'
         ? []
         : [`${scope} ${relation.why}.`, ...commitLines(situation)];
-  const cloning = `deletes its data and clones them from ${other}. Until one has finished, this site has no copy`;
+  const cloning = situation.deleteFirst
+    ? `deletes its data and clones them from ${other}. Until one has finished, this site may have no copy`
+    : `is cloned from ${other}, one at a time. This site keeps a copy of its present data until a new one streams`;
   const outcome =
     members.length === 0 ? ', and loses nothing' : '. A member with WAL of its own is rewound';
   const action = clones

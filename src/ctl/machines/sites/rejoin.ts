@@ -27,6 +27,7 @@ const ANSWER_MS = 10_000;
 export interface RejoinOptions extends ProcedureOptions {
   readonly clone?: boolean;
   readonly ignoreAbsent?: boolean;
+  readonly deleteFirst?: boolean;
   readonly binDir?: string;
   readonly with?: string;
   readonly token?: string;
@@ -63,7 +64,8 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
     const server = ['-h', machine.layout.sockets, '-p', String(machine.ports.postgres)];
     const dump = `${shell(...asUser(machine.cluster.roles.superuser), 'pg_dumpall', ...server)} > ${scope}.sql`;
     const situation = { scope, other: status.name, relation, commits, members, clones, dump };
-    for (const line of planLines(situation)) terminal.say(line);
+    for (const line of planLines({ ...situation, deleteFirst: options.deleteFirst }))
+      terminal.say(line);
     refuseProblems(terminal, [
       // At a site that follows already, a returning member is rewound whatever this command does.
       ...(own.following || options.ignoreAbsent ? [] : absenceRefusals(members)),
@@ -83,7 +85,7 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
       throw new CtlError(`${status.name} has changed its data meanwhile; run the command again`);
     for (const [, live] of await statesOf(sites))
       if (typeof live !== 'string') former.add(live.postmaster_start_time);
-    await requestCopy(cluster, source);
+    await requestCopy(cluster, source, options.deleteFirst);
   };
   if (clones) await clone();
   if (!own.following)
@@ -95,9 +97,10 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const mayClone = !onlyWaits && relation?.kind !== 'follows';
   await awaitStreaming(sites, former, mayClone ? clone : null, options.timeout);
   const { members: running } = (await cluster.read()).view;
+  const afterClone = former.size > 0 ? ' If its old data prevent that, run tenurectl reinit.' : '';
   for (const { name, witness } of snapshot.registry.machines)
     if (!witness && !running.some((one) => one.name === name))
-      terminal.say(`${name} is off. It follows when it returns.`);
+      terminal.say(`${name} is off. It follows when it returns.${afterClone}`);
   terminal.say(`${scope} is the standby site, and streams from ${status.name}.`);
 }
 
@@ -174,7 +177,7 @@ async function missingVersions(
 }
 
 /** The keys about the former data go in the same transaction. */
-async function requestCopy(cluster: Cluster, source: Source): Promise<void> {
+async function requestCopy(cluster: Cluster, source: Source, deleteFirst?: boolean): Promise<void> {
   const keys = keysOfMachine(cluster.machine);
   const id = randomUUID();
   const outdated = [keys.status, keys.sync, keys.history, keys.handover, keys.floor, keys.demotion];
@@ -182,8 +185,12 @@ async function requestCopy(cluster: Cluster, source: Source): Promise<void> {
     ({ registry, view }) => {
       const { site, machines } = registry;
       if (!site || leadsBy(view) !== false) throw new CtlError('this site was promoted meanwhile');
-      const members = machines.flatMap(({ name, witness }) => (witness ? [] : name));
-      return { ...registry, site: { ...site, copy: { id, ...source, members } } };
+      // The leader has the most WAL, so its data go last.
+      const rank = (name: string): number => Number(name === view.leader?.name);
+      const members = machines
+        .flatMap(({ name, witness }) => (witness ? [] : name))
+        .sort((a, b) => rank(a) - rank(b));
+      return { ...registry, site: { ...site, copy: { id, ...source, deleteFirst, members } } };
     },
     () => ({
       ...Object.fromEntries(outdated.map((key) => [key, null])),
