@@ -4,6 +4,7 @@ import type { Connection, Endpoint } from './connection.ts';
 import { ForeignContents } from './contents.ts';
 import { dropPlaceholders } from './handover.ts';
 import { Job, type Operator } from './job.ts';
+import { setSubscriptions } from './logical/own-subscriptions.ts';
 import { dropSlot, dropSubscription } from './logical/replication.ts';
 import {
   admitting,
@@ -129,8 +130,10 @@ async function cleanSource(
     const reverse = reverseOf(name);
     const record = await readRecord(beside, source.database, reverse);
     await unsubscribeSource(inside, reverse, record);
-    if (record !== null)
+    if (record !== null) {
+      await setSubscriptions(inside, record.subscriptions ?? [], 'enabled');
       await alterDatabase(beside, source.database, [...admitting(record), `RESET ${RECORD}`]);
+    }
   }
   // A standby rejects even DROP PUBLICATION IF EXISTS.
   if (await inside.exists('SELECT FROM pg_publication WHERE pubname = $1', [name]))

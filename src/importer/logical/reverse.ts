@@ -17,8 +17,10 @@ import {
   type Target,
 } from '../target.ts';
 import { firingTriggers, setTriggers, type Trigger } from '../triggers.ts';
+import { runningSubscriptions, setSubscriptions, subscriptionNames } from './own-subscriptions.ts';
 import { dropSlot, dropSubscription, Replication } from './replication.ts';
 import { unreplicatedState } from './unreplicated.ts';
+import { guardTables, removeGuard } from './write-guard.ts';
 
 /** A setting of the source database from the cut-over on: how it was before, and what a rollback has to know. */
 export interface ReverseRecord {
@@ -27,6 +29,8 @@ export interface ReverseRecord {
   readonly readOnly: string | null;
   /** Disabled, because the rows that they wrote in the target are replicated too. */
   readonly triggers: readonly Trigger[];
+  /** The OIDs of the source's own subscriptions, which are disabled. Earlier releases left them running. */
+  readonly subscriptions?: readonly string[];
   /** The `contentKey` of each relation that the import left out. */
   readonly excluded: readonly string[];
   /** The target's `unreplicatedState` at the cut-over. */
@@ -155,25 +159,33 @@ export class Reverse {
     this.#cutoverLsn = await flushedLsn(copy);
   }
 
-  /** An apply worker obeys ALLOW_CONNECTIONS, so other settings must keep the clients from writing to the source. */
+  /** An apply worker obeys ALLOW_CONNECTIONS, so other means must keep everything else from writing to the source. */
   async restrictSource(copy: Connection, excluded: readonly string[]): Promise<void> {
     const source = this.#source;
     const { database } = source.endpoint;
     const limit = 'SELECT datconnlimit FROM pg_database WHERE datname = current_database()';
     const state = [...(await unreplicatedState(copy))];
+    const subscriptions = await runningSubscriptions(source, this.name);
     const record: ReverseRecord = {
       name: this.name,
       connectionLimit: Number(await source.value(limit)),
       readOnly: await databaseSetting(source, database, READ_ONLY),
       triggers: await firingTriggers(source),
+      subscriptions,
       excluded: excluded.map(contentKey),
       baseline: Object.fromEntries(state.map(([kind, sum]) => [kind, String(sum)])),
     };
     await source.query('BEGIN');
     await setTriggers(source, record.triggers, 'disabled');
+    await setSubscriptions(source, subscriptions, 'disabled');
+    await guardTables(source, this.name, excluded);
     const changes = ['CONNECTION LIMIT 0', `SET ${READ_ONLY} = on`, storing(record)];
     await alterDatabase(source, database, changes);
     await source.query('COMMIT');
+    this.#job.warnOf(
+      'these subscriptions of the source are disabled, and their publishers retain WAL until you subscribe in the cluster or drop their slots',
+      await subscriptionNames(source, subscriptions, 'disabled'),
+    );
   }
 
   /** Waits until the subscription has resumed after the cut-over. */
@@ -221,6 +233,7 @@ export async function unsubscribeSource(
 ): Promise<void> {
   if (await source.exists('SELECT FROM pg_subscription WHERE subname = $1', [name]))
     await dropSubscription(source, name);
+  await removeGuard(source, name);
   await setTriggers(source, record?.triggers ?? [], 'enabled');
 }
 

@@ -12,6 +12,8 @@ import type { ImportRequest } from '../request.ts';
 import { beginSnapshot, listTables, quotedColumn, type Table, TEXT_FORMATS } from '../tables.ts';
 import { alterDatabase, Target } from '../target.ts';
 import { catchUp, type Phases, runPhases } from './cutover.ts';
+import { findLeftovers } from './leftovers.ts';
+import { subscriptionNames } from './own-subscriptions.ts';
 import { Replication } from './replication.ts';
 import {
   admitting,
@@ -26,6 +28,7 @@ import {
 } from './reverse.ts';
 import { allowConnections, closeDatabase, connectBeside, isClosed } from './source-access.ts';
 import { copySequences, requireUnchanged, unreplicatedState } from './unreplicated.ts';
+import { unguardedTables } from './write-guard.ts';
 
 interface Sides {
   readonly source: Connection;
@@ -33,6 +36,14 @@ interface Sides {
   readonly copy: Connection;
   readonly target: Target;
   readonly record: ReverseRecord;
+}
+
+interface RollbackPlan {
+  readonly phases: Phases;
+  readonly tables: readonly Table[];
+  readonly comparesFirst: boolean;
+  /** The tables that the cluster lacks, and that are therefore not compared. */
+  readonly sourceOnly: readonly string[];
 }
 
 const RESTRICTED = 'SELECT FROM pg_database WHERE datname = $1 AND datconnlimit = 0';
@@ -111,15 +122,17 @@ export async function rollBack(
   } finally {
     if (!job.signal.aborted) await forget();
   }
-  job.say(`All rows are identical. Database "${target.database}" stays closed in the cluster.`);
+  const except =
+    plan.sourceOnly.length > 0
+      ? `, except that only the source has ${plan.sourceOnly.join(', ')}`
+      : '';
+  job.say(
+    `All rows are identical${except}. Database "${target.database}" stays closed in the cluster.`,
+  );
 }
 
 /** Does everything that needs no outage. The phases leave `copy` in a snapshot of the closed target. */
-async function prepare(
-  job: Job,
-  { dryRun }: ImportRequest,
-  sides: Sides,
-): Promise<{ phases: Phases; tables: Table[]; comparesFirst: boolean }> {
+async function prepare(job: Job, { dryRun }: ImportRequest, sides: Sides): Promise<RollbackPlan> {
   const { source, copy, target, record } = sides;
   const { name } = record;
   // Read before the list of tables, so that a table created in between counts as a change.
@@ -150,6 +163,9 @@ async function prepare(
     await new Reverse(job, source, target, name).reconnect(replication);
   await replication.watch();
   await catchUp(job, replication, target);
+  // Only now can the operator drop a table in the source, because the subscription has no changes left for it.
+  const sourceOnly = await requireSameParts(job, sides);
+  await warnOfSubscriptions(job, source, record);
   const comparesFirst = changed.includes('columns') || (await job.operator.slot(name)).forked;
   if (comparesFirst)
     job.warn(
@@ -179,7 +195,33 @@ async function prepare(
     'waiting for the replicas': () => target.replicated(),
     'taking a snapshot': () => beginSnapshot(copy, tables),
   };
-  return { phases, tables, comparesFirst };
+  return { phases, tables, comparesFirst, sourceOnly };
+}
+
+/** Refuses if a table would show the rows of other partitions than in the cluster. @returns the tables that only the source has */
+async function requireSameParts(
+  job: Job,
+  { source, copy, record }: Sides,
+): Promise<readonly string[]> {
+  const { misplaced, sourceOnly } = await findLeftovers(source, copy, record.excluded);
+  if (misplaced.length > 0)
+    throw new Error(
+      `a rollback would bring rows back or hide them: ${misplaced.join('; ')}. Drop, detach or attach these tables in the source as in the cluster, after SET default_transaction_read_only = off`,
+    );
+  job.warnOf('only the source has these tables, and a rollback keeps their rows', sourceOnly);
+  return sourceOnly;
+}
+
+/** The cluster may have subscribed in their place, and the source then has those changes already. */
+async function warnOfSubscriptions(
+  job: Job,
+  source: Connection,
+  record: ReverseRecord,
+): Promise<void> {
+  job.warnOf(
+    'these subscriptions of the source stay disabled; unless the cluster has received their changes through another slot, run ALTER SUBSCRIPTION ... ENABLE after the rollback',
+    await subscriptionNames(source, record.subscriptions ?? [], 'disabled'),
+  );
 }
 
 /** Refuses if the target has data for which the source has no place. */
@@ -226,6 +268,9 @@ export async function finish(job: Job, from: Endpoint | null, target: Target): P
     throw new Error('a rollback was interrupted; complete it with --rollback');
   if (from && beside && isOpen && record === null) throw new Error(notFollowing(from, target));
   if (!isOpen && record === null) return job.say(`Database "${database}" has no way back`);
+  // An interrupted run may have closed the source already.
+  if (from && beside && record !== null && !(await isClosed(beside, from.database)))
+    await warnOfOwnRows(job, from, record);
   await job.operator.approved('finish', 'give up the way back');
   if (await isClosed(admin, database))
     job.warn(
@@ -237,11 +282,30 @@ export async function finish(job: Job, from: Endpoint | null, target: Target): P
   job.say('The cluster no longer keeps WAL for the source');
   if (!from || !beside || record === null)
     return job.say("If the source returns, repeat the command with the source's URL");
+  await beside.query(allowConnections(from.database, true));
   const source = await job.connect(from);
+  // The source is closed before it loses its triggers, so that no client can write in between.
+  await beside.query(allowConnections(from.database, false));
   await unsubscribeSource(source, name, record);
-  const changes = ['ALLOW_CONNECTIONS false', ...admitting(record), `RESET ${RECORD}`];
-  await alterDatabase(beside, from.database, changes);
+  await alterDatabase(beside, from.database, [...admitting(record), `RESET ${RECORD}`]);
   job.say(`The source is closed. To reopen it: ${allowConnections(from.database, true)}`);
+}
+
+/** Names the tables in which a client could have committed rows that never reached the cluster. */
+async function warnOfOwnRows(job: Job, from: Endpoint, record: ReverseRecord): Promise<void> {
+  const source = await job.connect(from);
+  const filled: string[] = [];
+  for (const table of await unguardedTables(source, record.name))
+    if (
+      !record.excluded.includes(contentKey(table)) &&
+      (await source.exists(`TABLE ONLY ${table}`))
+    )
+      filled.push(table);
+  source.close();
+  job.warnOf(
+    'the cluster lacks any rows that a superuser or a subscription has written to these tables of the source since the cut-over, which nothing prevented',
+    filled,
+  );
 }
 
 /** @returns the name of the reverse subscription */

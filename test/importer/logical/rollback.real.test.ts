@@ -13,6 +13,13 @@ const WAIT_MS = 90_000;
 const PATIENT = { connectMs: WAIT_MS, statementMs: WAIT_MS };
 const HOST = '127.0.0.1';
 const SMALL = "CREATE TABLE t (id serial PRIMARY KEY, v text); INSERT INTO t (v) VALUES ('a')";
+const PARTITIONED = `CREATE TABLE events (day int) PARTITION BY LIST (day);
+  CREATE TABLE events_1 PARTITION OF events FOR VALUES IN (1); ALTER TABLE events_1 REPLICA IDENTITY FULL;
+  CREATE TABLE events_2 PARTITION OF events FOR VALUES IN (2); ALTER TABLE events_2 REPLICA IDENTITY FULL;
+  INSERT INTO events VALUES (1), (2)`;
+const OWN_OBJECTS = `SELECT tgname FROM pg_trigger WHERE tgname ~ 'tenure'
+  UNION SELECT nspname FROM pg_namespace WHERE nspname ~ 'tenure'`;
+const OWN_SUBSCRIPTION = "SELECT subenabled FROM pg_subscription WHERE subname = 'own'";
 
 let lab: Lab;
 let source: PostgresServer;
@@ -23,10 +30,14 @@ const onSource = (database: string, sql: string, user = 'postgres') =>
 const onTarget = (database: string, sql: string) =>
   query({ ...PATIENT, port: target.port, database }, sql);
 
-/** As a superuser who overrides the source's read-only default. */
-async function forceOnSource(database: string, sql: string) {
+/** As a superuser whose driver overrides the source's read-only default. */
+async function writeOnSource(database: string, sql: string) {
   await onSource(database, `BEGIN READ WRITE; ${sql}; COMMIT`);
 }
+
+/** As a superuser who turns the triggers off too. */
+const forceOnSource = (database: string, sql: string) =>
+  writeOnSource(database, `SET LOCAL session_replication_role = replica; ${sql}`);
 
 interface Options extends Partial<ImportRequest> {
   readonly slot?: Partial<ClusterSlot>;
@@ -67,6 +78,19 @@ async function importing(database: string, options: Options): Promise<string> {
 async function create(database: string, sql = SMALL) {
   await onSource('postgres', `CREATE DATABASE ${database}`);
   await onSource(database, sql);
+}
+
+/** Gives a database of the source a subscription of its own. @returns how to drop it */
+async function subscribe(database: string): Promise<() => Promise<unknown>> {
+  await target.query('CREATE PUBLICATION own');
+  await onSource(
+    database,
+    `CREATE SUBSCRIPTION own CONNECTION 'host=${HOST} port=${target.port} user=postgres dbname=postgres' PUBLICATION own`,
+  );
+  return async () => {
+    await onSource(database, 'DROP SUBSCRIPTION own');
+    await target.query('DROP PUBLICATION own');
+  };
 }
 
 async function cutOver(database: string, options: Options = {}) {
@@ -160,7 +184,7 @@ it('refuses to lose a new table, column or large object, until the source has it
   expect(await rollBack('migrated')).toMatch(
     /would lose .*"later" \(.*"t" \(.*column "w".*"later_id_seq" \(.*, large objects\. Make the same/,
   );
-  await forceOnSource('migrated', migration);
+  await writeOnSource('migrated', migration);
   const late = await rollBack('migrated', {
     atPrompt: () => onTarget('migrated', 'CREATE VIEW late AS SELECT 1'),
   });
@@ -206,8 +230,89 @@ it('completes a rollback that was interrupted after it had opened the source', a
   await expectNothingLeft();
 });
 
+it('refuses rows from a superuser who begins with READ WRITE, until the rollback', async () => {
+  await create('guarded', `${SMALL}; ${PARTITIONED}`);
+  await cutOver('guarded');
+  const writes = [
+    "INSERT INTO t VALUES (9, 'forgotten')",
+    "UPDATE t SET v = 'forgotten'",
+    'DELETE FROM events',
+    'INSERT INTO events_2 VALUES (2)',
+    'TRUNCATE events_1',
+  ];
+  for (const sql of writes)
+    await expect(writeOnSource('guarded', sql), sql).rejects.toThrow('has moved to a cluster');
+  await onTarget('guarded', 'TRUNCATE events_1; INSERT INTO events VALUES (1)');
+  const reader = await source.connect({ ...PATIENT, database: 'guarded' });
+  await reader.query('BEGIN; TABLE t');
+  expect(await rollBack('guarded')).toContain('All rows are identical');
+  await reader.end();
+  for (const sql of writes) await onSource('guarded', sql);
+  expect(await onSource('guarded', OWN_OBJECTS)).toEqual([]);
+});
+
+it('keeps a migration tool from recording its version on both sides', async () => {
+  await create('versioned', `${SMALL}; CREATE TABLE versions (version int PRIMARY KEY)`);
+  await cutOver('versioned');
+  const [change, version] = ['ALTER TABLE t ADD w int', 'INSERT INTO versions VALUES (2)'];
+  await expect(writeOnSource('versioned', `${change}; ${version}`)).rejects.toThrow(
+    'has moved to a cluster',
+  );
+  await writeOnSource('versioned', change);
+  await onTarget('versioned', `${change}; ${version}`);
+  expect(await rollBack('versioned')).toContain('All rows are identical');
+  expect(await onSource('versioned', 'TABLE versions')).toEqual([{ version: 2 }]);
+});
+
+it('names the tables that may have rows of their own before it gives up the way back', async () => {
+  await create('abandoned');
+  await cutOver('abandoned');
+  await writeOnSource('abandoned', 'CREATE TABLE later AS SELECT 1; CREATE TABLE empty ()');
+  const client = await source.connect({ ...PATIENT, database: 'abandoned' });
+  const output = await importing('abandoned', {
+    finish: true,
+    atPrompt: () => Promise.reject(new Error('declined')),
+  });
+  expect(output).toMatch(/the cluster lacks any rows.*: "public"."later"\n.*declined$/s);
+  expect(await importing('abandoned', { finish: true })).toContain('The source is closed');
+  await expect(client.query('BEGIN READ WRITE; DELETE FROM t; COMMIT')).rejects.toThrow();
+  await client.end();
+  await source.query('ALTER DATABASE abandoned ALLOW_CONNECTIONS true');
+  expect(await onSource('abandoned', OWN_OBJECTS)).toEqual([]);
+});
+
+it('does not bring back the rows of a dropped or detached partition, and names a dropped table', async () => {
+  await create('pruned', `${SMALL}; ${PARTITIONED}`);
+  await cutOver('pruned');
+  await onTarget('pruned', 'INSERT INTO events VALUES (1)');
+  const detach = 'ALTER TABLE events DETACH PARTITION events_2';
+  await onTarget('pruned', `DROP TABLE events_1, t; ${detach}`);
+  expect(await rollBack('pruned')).toMatch(
+    /Error: .*only in the source, "public"."events_1" is a part of "public"."events".*"events_2"/,
+  );
+  await writeOnSource('pruned', `DROP TABLE events_1; ${detach}`);
+  expect(await rollBack('pruned')).toMatch(
+    /only the source has these tables.*"t".*All rows are identical, except that only the source has "public"."t"/s,
+  );
+  expect(await onSource('pruned', 'TABLE events')).toEqual([]);
+});
+
+it("stops the source's own subscriptions at the cut-over, and says so", async () => {
+  await create('subscriber');
+  const unsubscribe = await subscribe('subscriber');
+  const output = await importing('subscriber', { reversible: true });
+  expect(await onSource('subscriber', OWN_SUBSCRIPTION)).toEqual([{ subenabled: false }]);
+  expect(output).toMatch(/subscriptions of the source are disabled.*: own\n/);
+  expect(await rollBack('subscriber')).toMatch(
+    /subscriptions of the source stay disabled.*: own\n/,
+  );
+  expect(await onSource('subscriber', OWN_SUBSCRIPTION)).toEqual([{ subenabled: false }]);
+  await unsubscribe();
+});
+
 it('gives the source back unchanged if the cut-over fails in its last steps', async () => {
   await create('undone');
+  const unsubscribe = await subscribe('undone');
   const blocker = await target.connect(PATIENT);
   const atPrompt = () => blocker.query('BEGIN; ALTER DATABASE undone CONNECTION LIMIT 0');
   const running = importing('undone', { reversible: true, atPrompt });
@@ -218,6 +323,9 @@ it('gives the source back unchanged if the cut-over fails in its last steps', as
   const output = await running;
   expect(output).toMatch(/was undone and can be run again$/);
   await onSource('undone', 'DELETE FROM t');
+  expect(await onSource('undone', OWN_SUBSCRIPTION)).toEqual([{ subenabled: true }]);
+  expect(await onSource('undone', OWN_OBJECTS)).toEqual([]);
+  await unsubscribe();
   await expectNothingLeft();
 });
 
