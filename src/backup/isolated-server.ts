@@ -1,6 +1,6 @@
 /**
- * Runs PostgreSQL on a restored directory without any of the source's configuration: no TCP port,
- * no archiving, no replication connection, no subscription workers and no preloaded libraries.
+ * Runs a private server on a restored directory, without any of the source's configuration. It therefore has no
+ * replication connection and no preloaded libraries.
  */
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,9 @@ import { join } from 'node:path';
 import { readIfThere, writeAtomically } from '../base/files.ts';
 import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
+import { privateSettings, withoutWorkerLimit } from '../postgres/conf/private-settings.ts';
 import { failureOf, type RunResult } from '../postgres/exec/run.ts';
+import { dataVersion } from '../postgres/sql/connect.ts';
 import { DEFAULT_LOGIN_MS, Session } from '../postgres/sql/session.ts';
 import { runChild, type Task } from './task.ts';
 
@@ -19,12 +21,8 @@ const SILENCE_MS = 3_600_000;
 const SESSION_OPTIONS =
   '-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off -c jit=off -c role=none -c session_replication_role=replica';
 
-const ISOLATION = {
-  listen_addresses: '',
-  archive_mode: 'off',
-  autovacuum: 'off',
+const SERVER_SETTINGS = {
   hot_standby: 'off',
-  max_logical_replication_workers: '0',
   huge_pages: 'off',
   // PostgreSQL 13 would store MD5 hashes, which a rule with scram-sha-256 rejects.
   password_encryption: 'scram-sha-256',
@@ -62,7 +60,8 @@ export async function withIsolatedServer(
   try {
     const settings = {
       ...request.settings,
-      ...ISOLATION,
+      ...SERVER_SETTINGS,
+      ...(await isolationOf(request)),
       port: String(request.port),
       unix_socket_directories: folder,
       hba_file: join(folder, 'pg_hba.conf'),
@@ -88,6 +87,15 @@ export async function withIsolatedServer(
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+/** A hot standby needs the primary's `max_worker_processes`. Without a preloaded library, it has no worker to start. */
+async function isolationOf({
+  dataDir,
+  overrides,
+}: ServerRequest): Promise<Readonly<Record<string, string>>> {
+  const settings = privateSettings(await dataVersion({ dataDir }));
+  return overrides?.hot_standby === 'on' ? withoutWorkerLimit(settings) : settings;
 }
 
 async function serve(

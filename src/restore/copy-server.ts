@@ -15,7 +15,7 @@ import type { Work } from './record.ts';
  * The new timeline's WAL is marked for the archiver and kept, but nothing is archived before the switch. pg_rewind would
  * copy recycled segments.
  */
-export const KEEP_WAL = { archive_mode: 'on', archive_command: '', wal_recycle: 'off' };
+export const KEEP_WAL = { archive_mode: 'on', wal_recycle: 'off' };
 
 export function taskOf({ context: { parts }, signal }: Work): Task {
   const warn = (text: string): void => parts.log('warning', text);

@@ -2,14 +2,10 @@
  * The new programs may use another ICU or C library, which may sort text differently. The catalogs of the new cluster
  * keep the old versions until the indexes are rebuilt, so that any later primary can see what is left to do.
  */
-import { open, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import type { UsedCollation } from '../postgres/sql/collations.ts';
-import { deleteFile } from '../replacement/logged-files.ts';
-import { workFolder } from './directories.ts';
 import { readCollations } from './inventory.ts';
 import type { Conversion } from './pg-upgrade.ts';
-import { runIn, toolsIn } from './programs.ts';
+import { runSingleUser } from './single-user.ts';
 
 export interface CollationChange extends UsedCollation {
   readonly database: string;
@@ -44,7 +40,7 @@ async function providedVersion(
   const row = { oid: 1, collname: 'tenure', collprovider: provider };
   const locales = { collcollate: locale, colliculocale: locale, colllocale: locale };
   const fields = `${textOf(JSON.stringify({ ...row, ...locales }))}::json`;
-  const output = await runSingleUser(conversion, 'template1', [
+  const output = await runInNewCluster(conversion, 'template1', [
     'BEGIN',
     `INSERT INTO pg_collation SELECT r.* FROM pg_collation c, json_populate_record(c, ${fields}) r WHERE c.collname = 'C'`,
     "SELECT coalesce(pg_collation_actual_version(1), '') AS provided",
@@ -66,33 +62,15 @@ export async function carryOverCollationVersions(
       ({ name, recorded }) =>
         `UPDATE pg_collation SET collversion = ${textOf(recorded)} WHERE oid = to_regcollation(${textOf(name ?? '')})`,
     );
-    await runSingleUser(conversion, database, statements);
+    await runInNewCluster(conversion, database, statements);
   }
 }
 
-async function runSingleUser(
+function runInNewCluster(
   conversion: Conversion,
   database: string,
   statements: readonly string[],
 ): Promise<string> {
-  const { parts, dataDir, folder, version, newBinDir } = conversion;
-  const script = join(workFolder(dataDir), 'statements.sql');
-  const settings = [
-    '--shared_preload_libraries=',
-    '--exit_on_error=on',
-    '--search_path=pg_catalog',
-  ];
-  await writeFile(script, `${statements.join('\n')}\n`);
-  const input = await open(script);
-  try {
-    await deleteFile(script, parts.log);
-    const { stdout } = await runIn(conversion, workFolder(dataDir), {
-      file: toolsIn(parts, newBinDir).find('postgres', version),
-      args: ['--single', '-D', folder, ...settings, '--', database],
-      stdin: input.fd,
-    });
-    return stdout;
-  } finally {
-    await input.close();
-  }
+  const { folder, version, newBinDir: binDir } = conversion;
+  return runSingleUser(conversion, { folder, version, binDir, database }, statements);
 }

@@ -14,7 +14,7 @@ import { readLayout } from '../postgres/provision/layout.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
 import type { ControlData } from '../postgres/wal/controlfile.ts';
-import { deleteFile, renamePath } from '../replacement/logged-files.ts';
+import { deleteFile, disabledControl, renamePath } from '../replacement/logged-files.ts';
 import { moveSlotsAside, restoreSlots } from '../replacement/logical-slots.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
 import {
@@ -44,6 +44,7 @@ import {
 import { type ClusterInventory, readCluster } from './inventory.ts';
 import type { Journal } from './journal.ts';
 import { leaveLinkFiles } from './link-files.ts';
+import { readNextTransactionId, requireNoTransactionSince } from './old-transactions.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
 import { findBinDir, presentBinDir, UPGRADE_TOOLS, usualBinDirs, type Work } from './programs.ts';
 import { CARRIES_SLOTS } from './slot-checks.ts';
@@ -145,7 +146,9 @@ export async function convertData(
     await moveSlotsAside(old, slotsFolder(dataDir), parts.log);
   const stopped = { folder: old, control, atMs: (await stat(controlPath(old))).mtimeMs };
   await continueTimeline(conversion, control.timeline);
+  const nextTransactionId = await readNextTransactionId(conversion, controlPath(old));
   await convert(conversion, old);
+  await requireNoTransactionSince(conversion, disabledControl(old), nextTransactionId);
   await carryOverCollationVersions(conversion, collations);
   await carryOverHistory(conversion, old, control.timeline);
   if (links?.length) await leaveLinkFiles(conversion, stopped);

@@ -68,7 +68,7 @@ const CLUSTER = `SELECT current_setting('server_version_num')::int / 10000 AS ve
       LEFT JOIN pg_roles r ON r.oid = s.setrole LEFT JOIN pg_database d ON d.oid = s.setdatabase) AS settings,
   (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings
     WHERE name IN ('shared_preload_libraries', 'dynamic_library_path', 'max_locks_per_transaction',
-        'max_connections', 'max_worker_processes', 'wal_level', 'max_replication_slots')
+        'max_connections', 'wal_level', 'max_replication_slots')
       OR name LIKE '%.%' AND source = 'configuration file') AS "restoreSettings",
   ARRAY(SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE oid >= 16384) AS tablespaces,
   ${REPLICATION},

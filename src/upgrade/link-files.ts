@@ -153,7 +153,7 @@ async function listFiles(
       const files = (group.includes(`${relation}_init`) ? [`${relation}_init`] : group).map(
         (name): [string, Stats] => [name, statSync(join(root, folder, name))],
       );
-      // pg_upgrade runs the old server, in which an extension may write. No standby has received that.
+      // pg_upgrade runs the old server, which may change a page without a transaction. No standby has received that.
       const isLinked = ([name, { nlink, ino, mtimeMs }]: [string, Stats]): boolean =>
         old !== null &&
         nlink > 1 &&

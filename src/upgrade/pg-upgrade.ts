@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { fileMode } from '../base/files.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
+import { privateArguments, privateSettings } from '../postgres/conf/private-settings.ts';
 import type { RunResult } from '../postgres/exec/run.ts';
 import { ctlTimeout, readControl } from '../postgres/parts.ts';
 import { withSyncfs } from '../postgres/provision/syncfs.ts';
@@ -33,12 +34,8 @@ const MAX_EXPLANATION = 1500;
 const LOG_ERROR = /\b(?:ERROR|FATAL|error):|^pg_restore: from TOC entry/;
 const UNREAD_SLOT = /^The slot "(\w+)" has not consumed the WAL/;
 
-/**
- * These override ALTER SYSTEM. With an empty archive_command the server keeps its WAL, which a standby or pg_rewind
- * needs if the upgrade is undone.
- */
-const OLD_SERVER =
-  '-c archive_command= -c synchronous_standby_names= -c ssl=off -c logging_collector=off -c wal_keep_size=1GB -c huge_pages=off';
+/** A standby or pg_rewind needs the old server's WAL if the upgrade is undone. Arguments override ALTER SYSTEM. */
+const OLD_SERVER = ['--wal_keep_size=1GB', '--ssl=off', '--huge_pages=off'];
 
 /** initdb's options for a cluster that pg_upgrade accepts in place of the present one. */
 export function initdbOptions(
@@ -76,7 +73,7 @@ export function restoreSettings(
   return { ...old, max_locks_per_transaction: String(2 * Number(old.max_locks_per_transaction)) };
 }
 
-/** The cluster listens only on pg_upgrade's private socket until it gets the member's configuration files. */
+/** The cluster's servers are private until it gets the member's configuration files. */
 export async function createCluster(conversion: Conversion): Promise<string> {
   const { parts, dataDir, folder, inventory, version, newBinDir } = conversion;
   const control = await readControl(parts, dataDir, ctlTimeout(parts.options));
@@ -92,7 +89,7 @@ export async function createCluster(conversion: Conversion): Promise<string> {
   const settings = Object.entries({
     ...restoreSettings(inventory, from, version),
     ...(plugins !== null && { output_plugin_libraries: plugins }),
-    listen_addresses: '',
+    ...privateSettings(version),
   });
   await appendFile(join(folder, 'postgresql.conf'), settingLines(settings));
   return (
@@ -162,8 +159,8 @@ export async function convert(conversion: Conversion, old: string): Promise<void
       ['ident_file', '/dev/null'],
     ]),
   );
-  const archiveLibrary = conversion.inventory.version >= 15 ? ' -c archive_library=' : '';
-  const args = [`--old-datadir=${settings}`, `--old-options=${OLD_SERVER}${archiveLibrary}`];
+  const options = [...OLD_SERVER, ...privateArguments(conversion.inventory.version)];
+  const args = [`--old-datadir=${settings}`, `--old-options=${options.join(' ')}`];
   const { version, newBinDir } = conversion;
   const target = { ...conversion, parts: { ...parts, tools: toolsIn(parts, newBinDir) } };
   // pg_upgrade has --no-sync from version 15 on.

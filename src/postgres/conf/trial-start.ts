@@ -17,6 +17,7 @@ import { isRecoverySetting, isSettingName, readSetting, settingLine } from './co
 import { withFilePlaces } from './files.ts';
 import { readWithIncludes } from './included.ts';
 import { findRejectedSettings } from './invalid-settings.ts';
+import { privateSettings, withoutWorkerLimit } from './private-settings.ts';
 import { memoryProblem, readMemory } from './shared-memory.ts';
 
 const RUN_MS = 10_000;
@@ -90,6 +91,9 @@ class Trial {
     const failures = [...(await this.#memoryFailures(common)), ...(await this.#folderFailures())];
     const started = await this.#run([], {
       ...common,
+      // Libraries such as pg_cron check their parameters against max_worker_processes. The trial has no data, and exits
+      // before a worker that connects to a database could start.
+      ...withoutWorkerLimit(privateSettings(await dataVersion(places))),
       ...LITTLE_MEMORY,
       max_connections: String(Math.min(Number(controlled.max_connections), MOST_CONNECTIONS)),
       shared_preload_libraries: this.#libraries(),

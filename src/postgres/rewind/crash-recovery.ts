@@ -1,11 +1,13 @@
 /** The crash recovery that pg_rewind needs before it can read a data directory. */
 import { processArguments, signalProcess } from '../../base/proc.ts';
 import { removeSignals, writeStandbySignal } from '../conf/files.ts';
+import { privateArguments } from '../conf/private-settings.ts';
 import { commandEnvironment, runOrThrow } from '../exec/run.ts';
 import { localToolLimits } from '../exec/tool-progress.ts';
 import { ctlTimeout, type Parts, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { waitUntilGone } from '../process/wait-for-exit.ts';
+import { dataVersion } from '../sql/connect.ts';
 
 /**
  * Recovery ends with a checkpoint, which would recycle the WAL that pg_rewind reads next. Unlike a failing
@@ -17,6 +19,7 @@ const KEEP_ALL_WAL = ['wal_keep_size=2097151MB', 'archive_mode=off'];
 export async function recoverKeepingWal(parts: Parts, signal: AbortSignal): Promise<void> {
   const { places, clock } = parts;
   const settings = [`config_file=${places.conf}`, ...KEEP_ALL_WAL].flatMap((one) => ['-c', one]);
+  settings.push(...privateArguments(await dataVersion(places)));
   await removeSignals(places);
   await runOrThrow({
     file: await toolFor(parts, 'postgres'),

@@ -96,7 +96,7 @@ export async function initLocalSession(client: Client, places: Places): Promise<
 }
 
 /** Major version of a data directory. @throws PostgresError there is none */
-export async function dataVersion(places: Places): Promise<number> {
+export async function dataVersion(places: Pick<Places, 'dataDir'>): Promise<number> {
   const text = await readFile(`${places.dataDir}/PG_VERSION`, 'utf8').catch(() => '');
   const version = Number.parseInt(text, 10);
   if (!Number.isInteger(version)) {

@@ -71,6 +71,15 @@ test('names each invalid parameter', async () => {
   expect([...rejected.keys()].sort()).toEqual(Object.keys(invalid).sort());
 });
 
+test('accepts a parameter that a library checks against max_worker_processes', async () => {
+  const parameters = {
+    shared_preload_libraries: 'pg_cron',
+    'cron.use_background_workers': 'on',
+    'cron.max_running_jobs': '5',
+  };
+  expect(await trial({ parameters })).toEqual({ rejected: new Map(), failures: [] });
+});
+
 test('names the invalid lines of pg_hba and pg_ident', async () => {
   expect(
     (await trial({ pgHba: ['local all all peer', 'host all all all scram'] })).failures,

@@ -8,7 +8,9 @@ import { exists, readIfThere } from '../../../../base/files.ts';
 import { DEFAULT_PORTS } from '../../../../machines/layout.ts';
 import { type Sql, socketSql } from '../../../../machines/postgres/sql.ts';
 import { output } from '../../../../machines/system/programs.ts';
+import { privateArguments, privateSettings } from '../../../../postgres/conf/private-settings.ts';
 import { runOrThrow } from '../../../../postgres/exec/run.ts';
+import { dataVersion } from '../../../../postgres/sql/connect.ts';
 
 const DAY_SECONDS = 86_400;
 const FIRST_USER_OID = 16_384;
@@ -18,14 +20,7 @@ const COPIED = /^(PG_VERSION$|(global|base|pg_tblspc|pg_xact|pg_multixact|pg_sub
 const EMPTY_FOLDERS =
   'wal/archive_status wal/summaries commit_ts dynshmem logical/mappings logical/snapshots notify replslot serial snapshots stat stat_tmp twophase';
 
-/** Nothing may use an index before it has been rebuilt, and no role's or database's setting may get in the way. */
-const SETTINGS = {
-  listen_addresses: '',
-  port: String(DEFAULT_PORTS.postgres),
-  autovacuum: 'off',
-  max_worker_processes: '0',
-  logging_collector: 'off',
-};
+/** No role's or database's setting may get in the way. */
 const SESSION = [
   'search_path=pg_catalog',
   'statement_timeout=0',
@@ -74,7 +69,8 @@ export function withPrivateServer<T>(server: Server, work: (sql: Sql) => Promise
     await writeFile(hba, 'local all all trust\n');
     const settings = {
       ...server.settings,
-      ...SETTINGS,
+      ...privateSettings(await dataVersion(server)),
+      port: String(DEFAULT_PORTS.postgres),
       hba_file: hba,
       unix_socket_directories: folder,
     };
@@ -114,9 +110,10 @@ async function copyingMissed<T>(source: string, copy: string, work: () => Promis
 
 /** Only single-user mode needs no role's name. */
 async function bootstrapSuperuser(binDir: string, dataDir: string): Promise<string> {
+  const settings = ['--exit_on_error=on', ...privateArguments(await dataVersion({ dataDir }))];
   const { stdout } = await runOrThrow({
     file: join(binDir, 'postgres'),
-    args: ['--single', '-D', dataDir, '-c', 'exit_on_error=on', 'postgres'],
+    args: ['--single', '-D', dataDir, ...settings, 'postgres'],
     input: 'SELECT session_user AS name\n',
     clock,
     cwd: '/',
