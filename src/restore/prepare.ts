@@ -30,7 +30,8 @@ export async function prepareRestored(work: Work, request: RestoreRequest): Prom
   const verifiers = await presentVerifiers(work);
   await requireIntactCopy(work, request);
   await withCopyServer(work, { folder: work.folders.path(RESTORED) }, async (connect) => {
-    await disableSubscriptions(work, connect);
+    for (const text of await disableSubscriptions(work, connect))
+      work.context.parts.log('warning', text);
     await setPasswords(work, connect, verifiers);
   });
   await updateRequest(work, request, { phase: 'prepared' });
@@ -54,11 +55,10 @@ export async function prepareKept(
   try {
     if (timeline < last.timeline) await promote(work, folder, timeline, last);
     await withCopyServer(work, { folder }, async (connect) => {
+      const disabled = await disableSubscriptions(work, connect);
       await setPasswords(work, connect, verifiers);
-      warnings = recordedWarnings(
-        work,
-        await describePrepared(connect, databaseOf(work.context.parts.options)),
-      );
+      const prepared = await describePrepared(connect, databaseOf(work.context.parts.options));
+      warnings = recordedWarnings(work, [...prepared, ...disabled]);
     });
     ({ timeline } = await controlOf(work, folder));
   } finally {
@@ -87,14 +87,24 @@ async function promote(
   );
 }
 
-/** A publisher does not resend what it has sent since the target, so a subscription would silently skip that. */
-async function disableSubscriptions({ context: { parts } }: Work, connect: Connect): Promise<void> {
+/**
+ * A publisher does not resend what it has sent to the data that are given up, so a subscription would silently skip that.
+ * @returns a warning for each
+ */
+async function disableSubscriptions(
+  { context: { parts } }: Work,
+  connect: Connect,
+): Promise<string[]> {
   const query = (database: string, sql: string) =>
     connect(database, (session) => session.query(sql, QUERY_MS));
+  const warnings: string[] = [];
   for (const { datname, name } of await query(databaseOf(parts.options), SUBSCRIPTIONS)) {
     await query(String(datname), `ALTER SUBSCRIPTION ${name} DISABLE`);
-    parts.log('warning', `disabled the subscription ${name} in the restored database ${datname}`);
+    warnings.push(
+      `the subscription ${name} in the database ${datname} is disabled, because its publisher does not resend changes`,
+    );
   }
+  return warnings;
 }
 
 /** Ends the WAL segment too, because restores follow the newest timeline that has a segment in the archive. */
