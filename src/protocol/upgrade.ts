@@ -47,6 +47,8 @@ export const upgradeCheckSchema = () =>
     problems: z.array(z.string()),
     /** The system identifier of the kept data of that version. */
     kept: z.string().nullable(),
+    /** This daemon keeps subscriptions from running during pg_upgrade and after a rollback. Absent: an earlier release. */
+    stopsSubscriptions: z.boolean().optional(),
     /** For a rollback. Absent: PostgreSQL does not answer, or the daemon is older. */
     replication: replication().optional(),
     /** Null: not collected, for a rollback or after a problem. */

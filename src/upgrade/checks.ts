@@ -53,7 +53,8 @@ export async function checkMember(
   request: CheckRequest,
 ): Promise<UpgradeCheck> {
   try {
-    return await (request.rollback ? checkRollback : checkUpgrade)(context, request);
+    const check = await (request.rollback ? checkRollback : checkUpgrade)(context, request);
+    return { ...check, stopsSubscriptions: true };
   } catch (error) {
     return { problems: [messageOf(error)], kept: null, server: null };
   }

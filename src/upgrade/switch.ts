@@ -17,6 +17,7 @@ import { saveFilesForClone } from './carry-over.ts';
 import type { Context } from './context.ts';
 import { moveAside, moveIntoPlace, takeOverWalDirectory, versionFolder } from './directories.ts';
 import type { Journal } from './journal.ts';
+import { disableKeptSubscriptions } from './kept-subscriptions.ts';
 import { finishReplay, removeLinkFiles } from './link.ts';
 import { findBinDir, presentBinDir, usualBinDirs, type Work } from './programs.ts';
 
@@ -67,7 +68,7 @@ export async function stopForSwitch(
 }
 
 /** Can be repeated after a crash. */
-export async function switchData(context: Context, journal: Journal): Promise<void> {
+export async function switchData(context: Context & Work, journal: Journal): Promise<void> {
   const { parts, nodeState } = context;
   const { dataDir, former, target, isSource, layout } = journal;
   const { stateDir } = parts.places;
@@ -92,16 +93,20 @@ export async function switchData(context: Context, journal: Journal): Promise<vo
 }
 
 async function install(
-  { parts, settings }: Context,
+  context: Context & Work,
   { dataDir, former, target, layout, converted }: Journal,
 ): Promise<void> {
+  const { parts, settings } = context;
   const [from, to] = [
     versionFolder(dataDir, former.version),
     versionFolder(dataDir, target.version),
   ];
   if (converted && layout.pg_wal !== undefined)
     await takeOverWalDirectory(from, to, layout.pg_wal, parts.log);
-  if (target.version < former.version) await dropLogicalSlots(to, parts.log);
+  if (target.version < former.version) {
+    await dropLogicalSlots(to, parts.log);
+    await disableKeptSubscriptions(context, to, target);
+  }
   await moveIntoPlace(dataDir, target.version, converted ? 'primary' : 'standby', parts.log);
   await parts.markers.setIncarnation(newIncarnation());
   if (converted) await forgetStandbys(parts.places.conf, settings());

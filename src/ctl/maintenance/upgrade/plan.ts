@@ -127,6 +127,7 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     ...clusterProblems(facts),
     ...memberProblems(checks),
     ...replication.problems,
+    ...endangeredSubscriptions(checks.get(leader?.name ?? '')),
     ...(isStrict(facts) && obstacle !== null && rest.length === 0
       ? [
           `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the old data, because ${obstacle}`,
@@ -171,6 +172,13 @@ const obstacleToLinking = (server: Server | null, who: string): string | null =>
   server?.obstacleToLinking === undefined
     ? `${who} runs an older Tenure`
     : server.obstacleToLinking;
+
+/** pg_upgrade itself starts no subscription in a server of PostgreSQL 17 or later. */
+function* endangeredSubscriptions(primary: UpgradeCheck | undefined): Generator<string> {
+  if (!primary?.server || primary.stopsSubscriptions || primary.server.version >= 17) return;
+  for (const name of primary.server.subscriptions)
+    yield `the primary runs an older Tenure, which lets the subscription ${name} damage its tables during pg_upgrade; update Tenure there first`;
+}
 
 const lostSlot = (name: string): string =>
   `the logical slot ${name} cannot be kept, so you have to create it again and resynchronize its consumer`;
@@ -441,18 +449,21 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
         ]),
     ...(upgrade.rollback
       ? []
-      : [...rollbackRemarks(facts, checks)].map((text) => `Note: ${text}.`)),
+      : [...rollbackRemarks(facts, checks, source)].map((text) => `Note: ${text}.`)),
   ];
   return { record, lines, problems: [] };
 }
 
-function* rollbackRemarks(facts: Facts, checks: Checks): Generator<string> {
+function* rollbackRemarks(facts: Facts, checks: Checks, source: string): Generator<string> {
   const { view } = facts;
   const reports = [...checks.values()].flatMap(({ replication }) => replication ?? []);
   for (const name of new Set([...knownLogicalSlots(view), ...namesIn(reports, 'logicalSlots')]))
     yield lostSlot(name);
+  const disables = checks.get(source)?.stopsSubscriptions === true;
   for (const name of namesIn(reports, 'subscriptions'))
-    yield `the subscription ${name} will lack what it has received since the upgrade`;
+    yield disables
+      ? `the subscription ${name} will be disabled, because its publisher does not resend what it has sent since the upgrade`
+      : `the subscription ${name} will resume without what it has received since the upgrade, because ${source} runs an older Tenure; update Tenure there first to have it disabled`;
   yield* lostReaders(facts, reports, 'rollback');
   if (checks.get(view.leader?.name ?? '')?.replication === undefined)
     yield 'no primary has listed its slots, subscriptions and replication clients; all of them lose their positions';

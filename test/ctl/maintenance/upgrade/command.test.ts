@@ -18,6 +18,8 @@ const SERVER = {
   poolers: true,
 };
 
+const CHECK = { problems: [], kept: null, server: SERVER, stopsSubscriptions: true };
+
 async function sceneWith(
   checks: Record<string, object | number> = {},
   versions: Record<string, number> = {},
@@ -28,7 +30,7 @@ async function sceneWith(
     if (request.endsWith('upgrade/check'))
       return typeof check === 'number'
         ? { status: check }
-        : { text: JSON.stringify({ problems: [], kept: null, server: SERVER, ...check }) };
+        : { text: JSON.stringify({ ...CHECK, ...check }) };
     const role =
       name === 'n1' ? { role: 'primary' } : { role: 'replica', replication_state: 'streaming' };
     const xlog = { location: 1, replayed_location: 1 };
@@ -119,6 +121,16 @@ describe('the plan of an upgrade', () => {
     expect(scene.person.output).toMatch(/slot feed cannot be kept.*\n.*orders continues/);
   });
 
+  it('refuses a subscription whose tables an earlier release on the primary would damage', async () => {
+    const args = ['--to', '18', '--dry-run', '--abandon-logical-slots'];
+    const onVersion = async (version: number) => {
+      const server = { ...SERVER, version, subscriptions: ['orders'] };
+      return upgrade(await sceneWith({ n1: { server, stopsSubscriptions: undefined } }), ...args);
+    };
+    expect(await onVersion(16)).toMatch(/^the primary runs an older Tenure.*subscription orders/);
+    expect(await onVersion(17)).toBe('ok');
+  });
+
   it('names every obstacle of the cluster', async () => {
     const scene = await sceneWith({ n1: { server: { ...SERVER, subscriptions: ['orders'] } } });
     await scene.change('config', { pause: true });
@@ -177,8 +189,16 @@ describe('after the switch', () => {
     const scene = await switched({}, { n1: { replication }, n3: { kept: '15' } });
     expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
     expect(scene.person.output).toMatch(
-      /logical slot feed.*\n.*subscription orders.*\n.*client "site"/,
+      /logical slot feed.*\n.*subscription orders will be disabled.*\n.*client "site"/,
     );
+  });
+
+  it('does not promise that an earlier release on the keeper disables a subscription', async () => {
+    const replication = { logicalSlots: [], subscriptions: ['orders'], readers: [] };
+    const n3 = { kept: '15', stopsSubscriptions: undefined };
+    const scene = await switched({}, { n1: { replication }, n3 });
+    expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
+    expect(scene.person.output).toMatch(/orders will resume without .* n3 runs an older Tenure/);
   });
 
   it('says that a rollback promotes a standby that is never elected', async () => {
