@@ -5,11 +5,12 @@
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { entriesOf, readIfThere, writeAtomically } from '../../base/files.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { run } from '../exec/run.ts';
 import { localToolLimits } from '../exec/tool-progress.ts';
 import { type Parts, toolFor } from '../parts.ts';
-import type { ControlData } from '../wal/controlfile.ts';
+import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
 import { segmentName, shutdownCheckpointEnd } from '../wal/wal-math.ts';
 
 /** Only full pages reset the hint bits of what was changed during the checkpoint. */
@@ -24,6 +25,26 @@ const MOST_SAVED_FILES = 16;
 /** Files of pg_xact by name. */
 export type CommitLog = ReadonlyMap<string, Buffer>;
 
+const isStandby = ({ state }: ControlData): boolean =>
+  state === 'shut down in recovery' || state === 'in archive recovery';
+
+const noteFile = ({ places }: Parts): string => join(places.stateDir, 'recovered-standby');
+
+/** Crash recovery makes a standby's pg_control look like a primary's, and the rewind may have to be repeated after it. */
+export async function noteRecoveredStandby(parts: Parts, before: ControlData): Promise<void> {
+  if (isStandby(before))
+    await writeAtomically(noteFile(parts), String(recoveryTimeline(before)), 0o600);
+}
+
+/** The timeline that this server wrote as the primary, with its hint bits in the WAL. Null: it ended as a standby. */
+export async function timelineAsPrimary(
+  parts: Parts,
+  control: ControlData,
+): Promise<number | null> {
+  const isRecovered = Number(await readIfThere(noteFile(parts))) === control.timeline;
+  return isStandby(control) || isRecovered ? null : control.timeline;
+}
+
 /**
  * Before pg_rewind: the newest part of pg_xact, which shows the transactions that this server has not seen commit. It is
  * empty if WAL was replayed after the last checkpoint, because a standby does not write pg_xact at every shutdown.
@@ -32,7 +53,7 @@ export async function ownCommitLog(dataDir: string, control: ControlData): Promi
   const files = new Map<string, Buffer>();
   if (control.minRecoveryEndLsn > shutdownCheckpointEnd(control)) return files;
   const folder = join(dataDir, 'pg_xact');
-  for (const name of (await readdir(folder)).sort().slice(-MOST_SAVED_FILES))
+  for (const name of (await entriesOf(folder)).sort().slice(-MOST_SAVED_FILES))
     files.set(name, await readFile(join(folder, name)));
   return files;
 }

@@ -14,7 +14,8 @@ import { toolLogin } from '../sql/conninfo.ts';
 
 /** With default_transaction_read_only, `target_session_attrs` would take a primary for a standby. */
 const SESSION_SETTINGS = '-c statement_timeout=0 -c default_transaction_read_only=off';
-const COMMON_CHECKPOINT = /rewinding from last common checkpoint at ([0-9A-F]+\/[0-9A-F]+)/;
+const COMMON_CHECKPOINT =
+  /rewinding from last common checkpoint at ([0-9A-F]+\/[0-9A-F]+)(?: on timeline (\d+))?/;
 const COPIED = /^\s*\d+\/\d+ kB \((\d+)%\) copied/;
 
 /** In order, each with the `--progress` message that starts it. */
@@ -29,13 +30,15 @@ const STAGES = [
 export class RewindOutput {
   stage: (typeof STAGES)[number][0] | null = null;
   commonCheckpointLsn: number | null = null;
+  commonCheckpointTimeline: number | null = null;
   percent: number | undefined;
 
   read(line: string): void {
     const percent = COPIED.exec(line)?.[1];
     if (percent !== undefined) this.percent = Number(percent);
-    const lsn = COMMON_CHECKPOINT.exec(line)?.[1];
+    const [, lsn, timeline] = COMMON_CHECKPOINT.exec(line) ?? [];
     if (lsn !== undefined) this.commonCheckpointLsn = parseLsn(lsn);
+    if (timeline !== undefined) this.commonCheckpointTimeline = Number(timeline);
     this.stage = STAGES.find(([, message]) => line.includes(message))?.[0] ?? this.stage;
   }
 

@@ -24,7 +24,12 @@ import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './arch
 import { recoverKeepingWal } from './crash-recovery.ts';
 import { whyFilesPreventRewind } from './file-access.ts';
 import { InconsistentData, refuseShortWal, refuseUnreplayed } from './gaps.ts';
-import { type CommitLog, ownCommitLog, refuseWrongHints } from './hint-bits.ts';
+import {
+  noteRecoveredStandby,
+  ownCommitLog,
+  refuseWrongHints,
+  timelineAsPrimary,
+} from './hint-bits.ts';
 import { RewindOutput, type RewindRequest, rewindOptions, runRewind } from './pg-rewind.ts';
 import { timelineCorrection } from './timeline.ts';
 
@@ -110,7 +115,9 @@ async function rewind(
   ]);
   const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
   const correction = await timelineCorrection(parts, control, source);
-  const commitLog = await commitLogOfStandby(parts, control);
+  const recovered = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
+  const commitLog = await ownCommitLog(parts.places.dataDir, recovered);
+  const ownTimeline = await timelineAsPrimary(parts, recovered);
   await saveMemberFiles(parts);
   if (signal.aborted) throw new NotBegun('the rewind was cancelled');
   await parts.markers.begin(marker);
@@ -124,7 +131,8 @@ async function rewind(
   }
   if (output.commonCheckpointLsn !== null) {
     refuseUnreplayed(control, output.commonCheckpointLsn);
-    if (commitLog !== null)
+    // A server that was promoted after the common checkpoint has run queries as a standby since.
+    if (ownTimeline === null || ownTimeline !== output.commonCheckpointTimeline)
       await refuseWrongHints(
         parts,
         output.commonCheckpointLsn,
@@ -136,14 +144,6 @@ async function rewind(
     await resetArchiveStatus(parts, archiveMode);
     await source.query(PASS_PAGE_HEADER).catch(() => null);
   }
-}
-
-/** Null for a primary, whose hint bits are in the WAL. @param before pg_control before a crash recovery */
-async function commitLogOfStandby(parts: Parts, before: ControlData): Promise<CommitLog | null> {
-  const { dataDir } = parts.places;
-  if (before.state !== 'shut down in recovery' && before.state !== 'in archive recovery')
-    return null;
-  return await ownCommitLog(dataDir, await readControl(parts, dataDir, ctlTimeout(parts.options)));
 }
 
 /** Runs pg_rewind, and syncs its result. @throws PostgresError */
@@ -206,6 +206,7 @@ async function prepare(request: RewindRequest, marker: WorkMarker): Promise<Cont
     if (error instanceof NotBegun) throw error;
   }
   await markers.begin({ ...marker, recovering: true });
+  await noteRecoveredStandby(parts, control);
   progress('crash recovery');
   await recoverKeepingWal(parts, signal).catch((error: unknown) => {
     throw signal.aborted ? error : new RewindFailed(`crash recovery: ${messageOf(error)}`);

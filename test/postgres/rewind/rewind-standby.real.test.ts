@@ -252,7 +252,12 @@ test('of one that has crashed on a later timeline than its checkpoint', async ()
 });
 
 /** A deletion begins before the last common checkpoint, and only `ahead` gets its end. */
-async function endOnlyOnStandby(prefix: string, end: string, primaryStop: StopMode) {
+async function endOnlyOnStandby(
+  prefix: string,
+  end: string,
+  primaryStop: StopMode,
+  stopAhead = (ahead: Node) => stop(ahead, 'fast'),
+) {
   const first = await primary(lab, `${prefix}1`);
   const ahead = await standby(lab, `${prefix}2`, first);
   const last = await standby(lab, `${prefix}3`, first);
@@ -268,7 +273,7 @@ async function endOnlyOnStandby(prefix: string, end: string, primaryStop: StopMo
   await caughtUp(ahead, first);
   await lab.ask(ahead, 'TABLE hinted');
   await stop(first, primaryStop);
-  await stop(ahead, 'fast');
+  await stopAhead(ahead);
   await last.postgres.start('standby', null, 20_000, noProgress, never);
   return { first, ahead, last };
 }
@@ -282,6 +287,42 @@ test.each(['fast', 'immediate'] as const)(
     expect(await interrupted(ahead)).toBe('rewind');
   },
 );
+
+test('of a standby that has seen a lost commit, and was promoted since, is not accepted', async () => {
+  const { ahead, last } = await endOnlyOnStandby('since', 'COMMIT', 'immediate', async (node) => {
+    await node.postgres.promote(2, 10_000, granted);
+    await stop(node, 'fast');
+  });
+  const rows = rejoins(ahead, last).then(() => lab.ask(ahead, 'TABLE hinted'));
+  await expect(rows).rejects.toThrow(/hint bits.*cloned again/);
+  expect(await interrupted(ahead)).toBe('rewind');
+});
+
+test('of a standby that has seen a lost commit, and was recovered by a failed rewind since, is not accepted', async () => {
+  const { ahead, last } = await endOnlyOnStandby('again', 'COMMIT', 'immediate', async (node) => {
+    await lab.ask(node, 'CHECKPOINT');
+    await stop(node, 'immediate');
+  });
+  await last.postgres.promote(2, 10_000, granted);
+  await last.postgres.checkpoint(5000);
+  const cancel = new AbortController();
+  const untilRewind = (phase: string) => void (phase === 'pg_rewind' && cancel.abort());
+  await expect(ahead.postgres.rewind(last.upstream, untilRewind, cancel.signal)).rejects.toThrow(
+    NotBegun,
+  );
+  expect(await controlOf(ahead)).toMatchObject({ value: { state: 'shut down' } });
+  const rows = ahead.postgres
+    .rewind(last.upstream, noProgress)
+    .then(() => follow(ahead, last))
+    .then(() => lab.ask(ahead, 'TABLE hinted'));
+  await expect(rows).rejects.toThrow(/hint bits.*cloned again/);
+});
+
+test('of a primary is accepted although it alone has committed a long transaction', async () => {
+  const { first, last } = await endOnlyOnStandby('long', 'COMMIT', 'immediate');
+  await rejoins(first, last);
+  expect(await lab.ask(first, 'TABLE hinted')).toHaveLength(1);
+});
 
 test('of a demoted primary is accepted although a long transaction was rolled back', async () => {
   const { first, last } = await endOnlyOnStandby('demoted', 'ROLLBACK', 'fast');
