@@ -1,29 +1,15 @@
 /** Judges the link between the sites from a report of each. Pure. */
+import { forkOf, type Stretch, stretchesAfter } from '../../postgres/wal/fork.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
 import type { Server, Side } from './report.ts';
 
 /** A standby site that streams, and lacks older commits than this, counts as stalled. */
 const BEHIND_SECONDS = 60;
 
-/** WAL on one timeline. */
-export interface Stretch {
-  readonly timeline: number;
-  readonly from: number;
-  readonly to: number;
-}
-
 export type Relation =
   | { readonly kind: 'follows' }
   | { readonly kind: 'needs-clone'; readonly why: string }
   | { readonly kind: 'diverged'; readonly why: string; readonly own: readonly Stretch[] };
-
-function stretchesOf({ history, timeline }: Server, end: number): Stretch[] {
-  return [...history, { timeline, switchLsn: end }].map((entry, index) => ({
-    timeline: entry.timeline,
-    from: history[index - 1]?.switchLsn ?? 0,
-    to: entry.switchLsn,
-  }));
-}
 
 /** A receiver also reports that it streams in each attempt that the primary refuses for lack of WAL. */
 export function streams(standby: Server, primary: Server): boolean {
@@ -38,18 +24,7 @@ export function relationOf(standby: Server, primary: Server): Relation {
       why: `has the data from before a major upgrade or its rollback (PostgreSQL ${standby.version})`,
     };
   if (streams(standby, primary)) return { kind: 'follows' };
-  const ours = stretchesOf(standby, Math.max(standby.lsn, standby.history.at(-1)?.switchLsn ?? 0));
-  const theirs = stretchesOf(primary, Number.POSITIVE_INFINITY);
-  // A timeline's number counts only if it began at the same point, after the same timelines.
-  const differs = ours.findIndex(
-    ({ timeline, from }, index) =>
-      theirs[index]?.timeline !== timeline || theirs[index].from !== from,
-  );
-  const last = (differs < 0 ? ours.length : differs) - 1;
-  const fork = Math.min(ours[last]?.to ?? 0, theirs[last]?.to ?? 0);
-  const own = ours.flatMap((one) =>
-    one.to > fork ? { ...one, from: Math.max(one.from, fork) } : [],
-  );
+  const own = stretchesAfter(standby, standby.lsn, forkOf(standby, standby.lsn, primary));
   if (own.length > 0) return { kind: 'diverged', why: 'has WAL that the primary site lacks', own };
   return standby.lsn < primary.oldestLsn
     ? {

@@ -2,16 +2,14 @@
 import { dirname } from 'node:path';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
-import { formatLsn } from '../../core/model/lsn.ts';
-import { run } from '../../postgres/exec/run.ts';
 import { packagedBinDirs, parseVersion, Tools } from '../../postgres/exec/tools.ts';
+import { readCommits } from '../../postgres/wal/commits.ts';
 import type { Layout } from '../layout.ts';
 import { daemonConfig } from '../recovery/local-server.ts';
 import { openWal } from '../recovery/local-wal.ts';
 import { output } from '../system/programs.ts';
 
 const STALL_MS = 20_000;
-const COMMIT = /tx: +(\d+),.*? desc: COMMIT(?:_PREPARED (\d+):)? (\S+ \S+ UTC)/;
 
 export const stretchesSchema = z.array(
   z.object({ timeline: z.int(), from: z.number(), to: z.number() }),
@@ -35,31 +33,15 @@ export async function commitsIn(
 ): Promise<Commits> {
   const { waldump, places } = await openWal(daemonConfig(layout));
   const found: Commits = { count: 0, times: [], ids: [], complete: true };
-  for (const { timeline, from, to } of stretches) {
-    let rest = '';
-    const onOutput = (chunk: Buffer): void => {
-      const lines = (rest + chunk.toString('latin1')).split('\n');
-      rest = lines.pop() ?? '';
-      for (const [, xid, prepared, time = ''] of lines.flatMap((one) => [COMMIT.exec(one) ?? []])) {
-        if (xid === undefined) continue;
-        const ids = [...found.ids, Number(prepared ?? xid)];
-        found.count += 1;
-        found.times = [found.times[0] ?? time, time];
-        found.ids = [Math.min(...ids), Math.max(...ids)];
-      }
-    };
-    const range = ['-t', String(timeline), '-s', formatLsn(from), '-e', formatLsn(to)];
-    const args = ['--rmgr=Transaction', '-p', places.wal, ...range];
-    const env = { TZ: 'UTC' };
-    const { exitCode } = await run({
-      file: waldump,
-      args,
-      env,
-      clock,
-      stallMs: STALL_MS,
-      onOutput,
+  for (const stretch of stretches) {
+    const search = { waldump, folder: places.wal, ...stretch, clock, stallMs: STALL_MS };
+    const isRead = await readCommits(search, ({ xid, time }) => {
+      const ids = [...found.ids, xid];
+      found.count += 1;
+      found.times = [found.times[0] ?? time, time];
+      found.ids = [Math.min(...ids), Math.max(...ids)];
     });
-    found.complete &&= exitCode === 0;
+    found.complete &&= isRead;
   }
   return found;
 }
