@@ -27,7 +27,7 @@ import { type Connect, type ServerRequest, withIsolatedServer } from './isolated
 import type { PgBackRest } from './pgbackrest.ts';
 import { chooseBackup, replayBounds, type Target, targetSettings, targetText } from './target.ts';
 import { runChild, type Task } from './task.ts';
-import { type NewTablespace, scanWal } from './wal-scan.ts';
+import { type LocalWal, type NewTablespace, scanWal } from './wal-scan.ts';
 
 export const QUERY_MS = 10 * 60_000;
 
@@ -92,7 +92,7 @@ export async function chooseRecovery(
   return { database, lineage, backup, isEarlier };
 }
 
-async function findPrograms(
+export async function findPrograms(
   task: Task,
   config: Config,
   version: number,
@@ -150,6 +150,7 @@ export interface Replay {
   /** The dynamic configuration to recover with; default: bootstrap.dcs. */
   readonly dynamic?: Tree;
   readonly overrides?: ServerRequest['overrides'];
+  readonly local?: LocalWal;
   /** The source's superuser may have another name than that of the configuration. */
   readonly createsSuperuser?: boolean;
   /** Throws unless recovery may write to this location. */
@@ -159,17 +160,15 @@ export interface Replay {
 }
 
 /** @returns when the last replayed transaction ended, as PostgreSQL logs it. Null: there was none after the backup. */
-export async function replay(
-  task: Task,
-  plan: RecoveryPlan,
-  { dataDir, folder, dynamic, overrides, createsSuperuser = false, allowTablespace, work }: Replay,
-): Promise<string | null> {
+export async function replay(task: Task, plan: RecoveryPlan, how: Replay): Promise<string | null> {
+  const { dataDir, folder, dynamic, overrides, local, createsSuperuser = false } = how;
   const { config, tool, backup, lineage, program } = plan;
   const control = parseControlData(
     (await runChild(task, { file: program('pg_controldata'), args: [dataDir] })).stdout,
   );
   const { target, segments, tablespaces } = await scanWal(task, {
     ...replayBounds(plan.target, lineage, control.walSegmentSize),
+    ...(local && { local, endLsn: local.endLsn }),
     isClosed: plan.isEarlier,
     tool,
     dataDir,
@@ -184,16 +183,12 @@ export async function replay(
     task.warn?.(
       `the archive of this PostgreSQL version has no transaction after ${targetText(plan.target)}, so all of it is replayed`,
     );
-  for (const tablespace of tablespaces) await allowTablespace(tablespace);
+  for (const tablespace of tablespaces) await how.allowTablespace(tablespace);
   const list = join(folder, 'wal-files');
   await writeFile(
     list,
     [...segments, ...(lineage.timeline > 1 ? [historyFile(lineage)] : [])].join('\n'),
   );
-  const get = walCommand([
-    'pgbackrest',
-    ...tool.arguments(['archive-get', '--no-archive-async'], { 'pg1-path': dataDir }),
-  ]);
   const { listen, authentication } = config.postgresql;
   const { parameters } = effectiveSettings(config, dynamic ?? null, {
     allMembersRunTenure: true,
@@ -207,8 +202,7 @@ export async function replay(
     ...targetSettings(target),
     recovery_target_timeline: String(lineage.timeline),
     recovery_target_action: 'promote',
-    // An exit code above 125 fails the recovery. A lower one would end it early, without an error.
-    restore_command: `grep -qxF %f ${walCommand([list])} || exit 1; ${get} %f "%p" || exit 200`,
+    restore_command: restoreCommand(tool, list, how),
   };
   let replayed = 0;
   let lastTransaction: string | null = null;
@@ -236,9 +230,23 @@ export async function replay(
       throw new Error(
         `recovery stopped in WAL file ${segments[replayed - 1]}, before ${targetText(plan.target)}`,
       );
-    await work(connect);
+    await how.work(connect);
   }).catch((error: unknown) => {
     throw new Error(tool.mask(messageOf(error)));
   });
   return lastTransaction;
+}
+
+/**
+ * An exit code above 125 fails the recovery. A lower one would end it early, without an error.
+ * @param list the file with the names that recovery may read
+ */
+function restoreCommand(tool: PgBackRest, list: string, { dataDir, local }: Replay): string {
+  const get = walCommand([
+    'pgbackrest',
+    ...tool.arguments(['archive-get', '--no-archive-async'], { 'pg1-path': dataDir }),
+  ]);
+  const own = local && `${walCommand([local.folder])}/%f`;
+  const copy = own ? `test -f ${own} && cp ${own} "%p" || ` : '';
+  return `grep -qxF %f ${walCommand([list])} || exit 1; ${copy}${get} %f "%p" || exit 200`;
 }

@@ -3,8 +3,9 @@
  * PostgreSQL takes a gap or a damaged record for the end of the archive, and it replays CREATE
  * TABLESPACE into the original directory, which a live server on this host may be using.
  */
-import { mkdir, rm } from 'node:fs/promises';
+import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { exists } from '../base/files.ts';
 import { formatLsn, parseLsn } from '../core/model/lsn.ts';
 import { parseInstant } from '../core/model/schedule.ts';
 import { failureOf } from '../postgres/exec/run.ts';
@@ -16,6 +17,15 @@ import { runChild, type Task } from './task.ts';
 
 /** What pg_waldump says when a record continues beyond the two segments. */
 const INCOMPLETE = /could not find a valid record after|missing contrecord/;
+
+/** WAL files that take the place of the archive's. */
+export interface LocalWal {
+  readonly folder: string;
+  /** Where the recovery ends, instead of at the end of the archive. */
+  readonly endLsn: number;
+  /** Called for overlapping ranges, while `folder` has their files under the names of timeline 1. */
+  readonly onChecked: (folder: string, from: number, to: number) => Promise<void>;
+}
 
 export interface ScanRequest {
   readonly tool: PgBackRest;
@@ -32,6 +42,7 @@ export interface ScanRequest {
   readonly target: Target;
   /** The archive is closed, and ended after a target time. No later commit is then needed. */
   readonly isClosed: boolean;
+  readonly local?: LocalWal | undefined;
 }
 
 export interface NewTablespace {
@@ -66,13 +77,15 @@ export async function scanWal(task: Task, request: ScanRequest): Promise<Scan> {
     );
     segments.push(await fetchSegment(task, request, start));
     const from = Math.max(startLsn, start - size);
-    const { records, error } = await dump(task, request, from, start + size, '--rmgr=Tablespace');
-    const found = await findTarget(task, request, from, start + size);
+    const to = Math.min(end, start + size);
+    const { records, error } = await dump(task, request, from, to, '--rmgr=Tablespace');
+    const found = await findTarget(task, request, from, to);
     for (const created of newTablespaces(records, found.stopLsn))
       tablespaces.set(created.lsn, created);
     if (found.stopLsn !== undefined)
       return { target, segments, tablespaces: [...tablespaces.values()] };
     if (error !== null) throw new Error(`WAL file ${segments.at(-1)} cannot be replayed: ${error}`);
+    await request.local?.onChecked(folder, from, to);
     lastCommit = found.lastCommit ?? lastCommit;
     await rm(localPath(request, start - size), { force: true });
   }
@@ -92,9 +105,15 @@ function localPath({ folder, segmentSize }: ScanRequest, start: number): string 
 
 async function fetchSegment(task: Task, request: ScanRequest, start: number): Promise<string> {
   const name = segmentAt(request.lineage, start, request.segmentSize);
+  const own = request.local && join(request.local.folder, name);
+  if (own !== undefined && (await exists(own))) {
+    await copyFile(own, localPath(request, start));
+    return name;
+  }
   const words = ['archive-get', '--no-archive-async', name, localPath(request, start)];
   await request.tool.run(task, words, { 'pg1-path': request.dataDir }).catch((error: unknown) => {
     if (!(error instanceof PgBackRestError) || error.exitCode !== 1) throw error;
+    if (request.local) throw new Error(`neither the archive nor the kept WAL has file ${name}`);
     throw new Error(
       start < request.consistentLsn
         ? `the archive lacks WAL file ${name}, without which this backup cannot be restored`

@@ -1,6 +1,7 @@
-/** `why`: each daemon's latest decision, the cluster's problems, and who would win a failover. */
+/** `why`: each daemon's latest decision, the cluster's problems, discarded commits, and who would win a failover. */
 
 import { within } from '../base/clock.ts';
+import { discardedText } from '../base/discarded-commits.ts';
 import type { RuleId } from '../core/model/rules.ts';
 import { inProgress } from '../core/operations/job-progress.ts';
 import { clusterStatusOf, type State, stateOf } from '../peers/member-status.ts';
@@ -163,7 +164,7 @@ function failoverChance(status: ClusterStatus | null, name: string): string | un
 
 function summary({ caveat }: MemberList, status: ClusterStatus | null): string[] {
   const problems = [...(caveat === null ? [] : [caveat]), ...(status?.problems ?? [])];
-  const warnings = problems.map((problem) => `Warning: ${problem}`);
+  const warnings = [...problems.map((problem) => `Warning: ${problem}`), ...discardedLines(status)];
   if (status === null) return warnings;
   if (!status.etcd.reachable) return [...warnings, 'Failover candidate: unknown'];
   const { members, failoverCandidate } = status;
@@ -175,6 +176,15 @@ function summary({ caveat }: MemberList, status: ClusterStatus | null): string[]
     ...takeoverLine(status),
     ...machineLossLine(status),
   ];
+}
+
+function discardedLines(status: ClusterStatus | null): string[] {
+  return (status?.members ?? []).flatMap(({ name, discarded = [] }) =>
+    discarded.flatMap((found) => {
+      const { title, detail, command } = discardedText(name, found);
+      return [`Discarded: ${title}`, `  ${detail}`, ...(command === null ? [] : [`  ${command}`])];
+    }),
+  );
 }
 
 /** The forecast assumes that etcd keeps its quorum, and that only the leader fails. */

@@ -257,6 +257,7 @@ export class Daemon {
       config: () => this.#local,
       snapshot: () => this.#runtime.status.snapshot(),
       failovers: () => this.#runtime.failovers().records,
+      discarded: () => this.#postgres.discarded.list(),
       access: () => this.#credentials.access,
     });
   }
@@ -456,6 +457,7 @@ export class Daemon {
   #startWatches(): () => void {
     const stopped = new AbortController();
     stopped.signal.addEventListener('abort', this.#credentials.watch());
+    void this.#postgres.discarded.run(stopped.signal);
     void this.#voters.run(stopped.signal, () => this.#health.wake());
     void recordExpectedMembers(
       {
@@ -512,6 +514,7 @@ export class Daemon {
         job: status.jobProgress(),
         decisions: status.recentDecisions(),
         notifications: this.#notifications.receivers(),
+        discarded: this.#postgres.discarded.list(),
       }),
       failovers: () => this.#runtime.failovers(),
       backup: () => this.#backups.status(),

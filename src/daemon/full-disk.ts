@@ -187,7 +187,7 @@ export class FullDisk {
     return reserves.filter(reserves.some(isReleased) ? isReleased : isNearlyFull);
   }
 
-  /** Never rejects. @returns whether it ended any */
+  /** Never rejects. @returns whether it ended any, or deleted the kept WAL of discarded commits */
   async #endSpaceUsers(): Promise<boolean> {
     const short = this.#shortDisks();
     this.#relief ??= new Relief(this.#parts);
@@ -198,7 +198,9 @@ export class FullDisk {
         hasData: short.some(({ use }) => use === 'data'),
       });
       for (const session of ended) this.#parts.log('warning', endedText(session));
-      return ended.length > 0;
+      // That WAL is the only copy of some commits, so it goes only if this disk is full and no session is left to end.
+      const full = short.filter(isReleased).map(({ device }) => device);
+      return ended.length > 0 || (await this.#options.postgres.discarded.freeSpace(full));
     } catch (error) {
       if (!this.#closed && this.#relief !== null)
         this.#failures.warn(`could not end the sessions that fill the disk: ${messageOf(error)}`);

@@ -15,7 +15,7 @@ import type { Snapshot } from '../status/status.ts';
 import type { Credentials } from './credentials.ts';
 import { StateFile } from './state-file.ts';
 
-interface Options extends Pick<Context, 'clock' | 'log' | 'failovers'> {
+interface Options extends Pick<Context, 'clock' | 'log' | 'failovers' | 'discarded'> {
   readonly config: () => Config;
   readonly snapshot: () => Snapshot;
   readonly access: () => Credentials['access'];
@@ -93,7 +93,7 @@ export class Notifications {
   async #start(): Promise<void> {
     const { Notifier, Transport, askPeer } = await import('../notify/index.ts');
     if (this.#closed) return;
-    const { clock, log, failovers, config, snapshot, access } = this.#options;
+    const { clock, log, failovers, discarded, config, snapshot, access } = this.#options;
     const settings = (): NotifySettings => this.#settings;
     const path = join(config().tenure.state_dir, 'notifications.json');
     this.#file ??= new StateFile(path, (text) => log('warning', text));
@@ -103,6 +103,7 @@ export class Notifications {
       clock,
       log,
       failovers,
+      discarded,
       settings,
       file: this.#file,
       transport: new Transport(clock, settings),

@@ -203,6 +203,7 @@ function memberStatus(
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),
     promotion,
     notifications: report?.notifications,
+    ...(report?.discarded?.[0] && { discarded: report.discarded }),
     job: report?.job ?? null,
     decisions: report?.decisions ?? [],
   };

@@ -35,7 +35,7 @@ export interface LocalSources {
     forgetGrowth(): void;
   };
   readonly patroniBody: (snapshot: Snapshot) => Body;
-  readonly activity: () => Pick<MonitorFields, 'job' | 'decisions' | 'notifications'>;
+  readonly activity: () => Pick<MonitorFields, 'job' | 'decisions' | 'notifications' | 'discarded'>;
 }
 
 export class LocalReport {

@@ -4,6 +4,7 @@
  */
 
 import { z } from 'zod';
+import { type DiscardedCommits, discardedCommits } from '../base/discarded-commits.ts';
 import { isObject } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
@@ -26,6 +27,7 @@ export interface MonitorFields {
   readonly job: JobProgress | null;
   readonly decisions: readonly DecisionSummary[];
   readonly notifications?: readonly ReceiverStatus[] | undefined;
+  readonly discarded?: readonly DiscardedCommits[] | undefined;
 }
 
 export interface Report extends MonitorFields {
@@ -97,6 +99,7 @@ const bodySchema = () =>
         job: jobProgress().nullable(),
         decisions: z.array(decisionSummary()),
         notifications: z.array(receiverStatus()).optional(),
+        discarded: z.array(discardedCommits()).optional().catch(undefined),
       })
       .optional(),
   });

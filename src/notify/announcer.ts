@@ -1,9 +1,16 @@
-/** Writes failovers and changed findings into the journal. */
+/** Writes failovers, discarded commits and changed findings into the journal. */
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type Change, ChangeTimer, differences, withChange } from './changes.ts';
 import type { Context } from './context.ts';
-import { failover, failoverKey, findingCondition, isolation, lockout } from './events.ts';
+import {
+  discarded,
+  failover,
+  failoverKey,
+  findingCondition,
+  isolation,
+  lockout,
+} from './events.ts';
 import { pendingFor, topicOf, withMessage } from './journal.ts';
 import { isAuthor, type PeerState } from './peers.ts';
 import type { SharedJournal } from './shared-journal.ts';
@@ -48,6 +55,17 @@ export class Announcer {
       if (record.kind !== 'failover' || !isNew) continue;
       const origin = { ...shared.origin(), author: record.to ?? '', now };
       shared.update(withMessage(journal, failover(origin.cluster, record), origin));
+    }
+  }
+
+  announceDiscarded(): void {
+    const shared = this.#shared;
+    const { cluster, name } = this.#context;
+    for (const found of this.#context.discarded()) {
+      const { journal } = shared;
+      const message = discarded(cluster, name, found);
+      if (Date.parse(found.at) >= journal.startedAt && !topicOf(journal, message.key))
+        shared.update(withMessage(journal, message, shared.origin()));
     }
   }
 

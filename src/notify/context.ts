@@ -1,5 +1,6 @@
 /** What the notifications need of the daemon. */
 import type { Clock } from '../base/clock.ts';
+import type { DiscardedCommits } from '../base/discarded-commits.ts';
 import type { Log } from '../base/log/log.ts';
 import type { NotifySettings } from '../config/notifications.ts';
 import type { FailoverRecord } from '../protocol/failover-record.ts';
@@ -16,6 +17,8 @@ export interface Context {
   readonly file: { load(): Promise<string | null>; save(text: string): Promise<void> | null };
   settings(): NotifySettings;
   failovers(): readonly FailoverRecord[];
+  /** This member's own. */
+  discarded(): readonly DiscardedCommits[];
   /** As last read from etcd. */
   members(): readonly { readonly name: string; readonly apiUrl: string | null }[];
   isPrimary(): boolean;

@@ -1,4 +1,6 @@
 /** What is worth a message, and its words. Pure. */
+
+import { type DiscardedCommits, discardedText } from '../base/discarded-commits.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
 import type { TrackedFinding } from '../protocol/health.ts';
@@ -89,6 +91,24 @@ export function failover(cluster: string, record: FailoverRecord): Announcement 
         `WAL that was not replicated: ${lost}`,
       ],
       failover: { from, to, cause, timeline, durationMs, bytesLost, bytesLostExact },
+    },
+  };
+}
+
+/** Members that have the same commits write the same message. One that keeps less of their WAL writes another. */
+export function discarded(cluster: string, member: string, found: DiscardedCommits): Announcement {
+  const key = `discarded ${found.id} ${found.commits} ${found.keptCommits}`;
+  const { title, detail, command } = discardedText(member, found);
+  return {
+    key,
+    content: {
+      id: idOf(cluster, key),
+      event: 'discarded',
+      state: null,
+      severity: found.keptCommits < found.commits ? 'error' : 'warning',
+      title,
+      details: [detail, ...(command === null ? [] : [PROMPT + command])],
+      discarded: { member, ...found },
     },
   };
 }

@@ -13,13 +13,22 @@ export const messageSchema = z.looseObject({
   details: z.array(z.string()),
   finding: z.record(z.string(), z.unknown()).optional(),
   failover: z.record(z.string(), z.unknown()).optional(),
+  discarded: z.record(z.string(), z.unknown()).optional(),
   dropped: z.int().optional(),
 });
 
 export type Message = z.infer<typeof messageSchema>;
 export type Content = Pick<
   Message,
-  'event' | 'state' | 'severity' | 'title' | 'details' | 'finding' | 'failover' | 'dropped'
+  | 'event'
+  | 'state'
+  | 'severity'
+  | 'title'
+  | 'details'
+  | 'finding'
+  | 'failover'
+  | 'discarded'
+  | 'dropped'
 >;
 export type Outgoing = Message & { readonly cluster: string; readonly sender: string };
 

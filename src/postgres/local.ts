@@ -16,6 +16,7 @@ import { openGate } from './conf/client-gate.ts';
 import { Configuration } from './conf/configuration.ts';
 import { applySettings, followUpstream, resetStandbyNames } from './conf/reconfigure.ts';
 import { DiagnosticsReader } from './diagnostics/reader.ts';
+import { DiscardedWal } from './discarded/keeper.ts';
 import { toolSessions } from './exec/run.ts';
 import { type ToolName, Tools } from './exec/tools.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
@@ -77,6 +78,7 @@ const LEFTOVER_TOOLS_MS = 5000;
 export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
   readonly diagnostics: DiagnosticsReader;
+  readonly discarded: DiscardedWal;
   readonly statistics: StatisticsReader;
   /** Clones skip the other replica methods, whose backups may be of an abandoned history. */
   requiresBasebackup = false;
@@ -163,6 +165,7 @@ export class LocalPostgres implements Postgres {
     this.#restoreProbe = new RestoreProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
     this.diagnostics = new DiagnosticsReader(this.#parts, this.archive);
+    this.discarded = new DiscardedWal(this.#parts);
     this.statistics = new StatisticsReader(this.#parts, () => this.#restoreProbe.problems);
   }
 
@@ -382,6 +385,7 @@ export class LocalPostgres implements Postgres {
         oldData,
         planReplica: this.planReplica,
         reuseData: this.reuseData,
+        keepWal: (target) => this.discarded.keep(target, progress, signal),
       });
     });
   }
@@ -389,10 +393,12 @@ export class LocalPostgres implements Postgres {
   async rewind(...how: Parameters<Postgres['rewind']>): Promise<void> {
     await this.#refuseUnfinished();
     await this.#work(async () => {
-      const [, progress, signal] = how;
+      const [from, progress, signal = new AbortController().signal] = how;
       await this.#bypass.end();
       await this.archive.saveBacklog({ progress, signal });
-      await rewindServer(this.#parts, ...how);
+      await rewindServer(this.#parts, from, progress, signal, (target) =>
+        this.discarded.keep(target, progress, signal),
+      );
     });
   }
 

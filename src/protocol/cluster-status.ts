@@ -5,6 +5,7 @@
  * Null means unknown unless a field says otherwise. Times are ISO 8601, and LSNs are `X/Y`.
  */
 
+import type { DiscardedCommits } from '../base/discarded-commits.ts';
 import type { Silence } from '../core/model/health-lists.ts';
 import type { BackupStatus } from './backup-status.ts';
 import type { ObservedVoter } from './etcd-voters.ts';
@@ -166,6 +167,8 @@ export interface MemberStatus {
     | undefined;
   /** Absent: it sends no notifications, or does not answer. */
   readonly notifications?: readonly ReceiverStatus[] | undefined;
+  /** Commits that its rewinds and clones have discarded, oldest first. Absent: none, or it does not answer. */
+  readonly discarded?: readonly DiscardedCommits[] | undefined;
   readonly health: MemberHealth;
   readonly server: ServerStatus | null;
   /** Absent: its daemon does not answer, or is older. */

@@ -1,6 +1,7 @@
 /** Schemas of the status model, for peers' reports and the OpenAPI document. An idle daemon builds none. */
 
 import { z } from 'zod';
+import { discardedCommits } from '../base/discarded-commits.ts';
 import { backupStatus } from './backup-schema.ts';
 import type {
   ArchiveStatus,
@@ -188,6 +189,7 @@ const member = (): z.ZodType<MemberStatus> =>
     job: jobProgress().nullable(),
     decisions: z.array(decisionSummary()),
     notifications: z.array(receiverStatus()).optional(),
+    discarded: z.array(discardedCommits()).optional(),
   });
 
 export const failoverRecord = (): z.ZodType<FailoverRecord> =>

@@ -1,5 +1,6 @@
 /** Three notifiers with a manual clock, and a network and receivers in memory. */
 import { setImmediate } from 'node:timers/promises';
+import type { DiscardedCommits } from '../../src/base/discarded-commits.ts';
 import type { NotifySettings } from '../../src/config/notifications.ts';
 import type { Outgoing } from '../../src/notify/message.ts';
 import { Notifier } from '../../src/notify/notifier.ts';
@@ -25,6 +26,7 @@ export class Members {
   /** What only one member sees. */
   ownFindings: Record<string, TrackedFinding[]> = {};
   failovers: FailoverRecord[] = [];
+  discarded: Record<string, DiscardedCommits[]> = {};
   primary = 'db1';
   hasEtcd = true;
   cutOff = '';
@@ -45,6 +47,7 @@ export class Members {
       log: (level, text) => void this.log.push(`${level} ${text}`),
       settings: () => this.settings,
       failovers: () => this.failovers,
+      discarded: () => this.discarded[name] ?? [],
       members: () => this.#knownTo(name).map((one) => ({ name: one, apiUrl: one })),
       isPrimary: () => this.primary === name,
       file: {

@@ -80,6 +80,24 @@ it('sends a failover at once from the new primary, but no switchover or earlier 
   expect(site.delivered).toHaveLength(1);
 });
 
+it('sends discarded commits once for all members that had them, and again if less is kept', async () => {
+  const at = site.clock.wall().toISOString();
+  const found = {
+    ...{ id: '1-3000148', at, source: 'db3', commits: 2, complete: true, keptCommits: 2 },
+    ...{ firstCommitAt: at, lastCommitAt: at, keptUntil: at, problem: null },
+  };
+  site.discarded = { db1: [found] };
+  await site.pass(120);
+  site.discarded = { db1: [found], db2: [found] };
+  await site.pass(120);
+  site.discarded = { db1: [{ ...found, keptCommits: 0, problem: 'the disk filled up' }] };
+  await site.pass(120);
+  expect(site.delivered).toMatchObject([
+    { event: 'discarded', severity: 'warning', discarded: { member: 'db1', commits: 2 } },
+    { severity: 'error', details: ['No WAL is kept: the disk filled up.'] },
+  ]);
+});
+
 it('repeats nothing after a failover, a lost state file or a restart of all members', async () => {
   await show(60, finding('a'));
   site.kill('db1');

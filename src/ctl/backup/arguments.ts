@@ -29,6 +29,10 @@ export interface RestoreOptions extends RepoOption {
   readonly tablespaceDir?: string;
 }
 
+export interface DiscardedOptions extends RepoOption {
+  readonly backup?: string;
+}
+
 export interface ListOptions extends RepoOption {
   readonly format: Format;
 }
@@ -38,6 +42,7 @@ export interface BackupCommands {
   cancel(cluster: string | undefined): Promise<void>;
   list(stanza: string | undefined, options: ListOptions): Promise<void>;
   restore(options: RestoreOptions): Promise<void>;
+  restoreDiscarded(id: string | undefined, options: DiscardedOptions): Promise<void>;
 }
 
 const NO_WAIT = ['--no-wait', 'return as soon as the job is submitted'] as const;
@@ -92,6 +97,20 @@ export function addBackup(
       (await load()).list(stanza, options),
     );
   addRestore(backup, sessions, load);
+  backup
+    .command('restore-discarded')
+    .description(
+      "read the commits that this member's rewind or clone discarded, in a separate server",
+    )
+    .argument('[id]', 'as tenurectl why shows it; needed if this member has several')
+    .option(
+      '--backup <label>',
+      'start from this backup (default: the newest undamaged one before the fork)',
+    )
+    .addOption(repoOption('read this repository (default: 1)'))
+    .action(async (id: string | undefined, options: DiscardedOptions) =>
+      (await load()).restoreDiscarded(id, options),
+    );
 }
 
 function addRestore(

@@ -34,11 +34,13 @@ import { machinesKey, removedKey, secretsKey } from '../../store/codec/machine-k
 import { EtcdKeyValueStore } from '../../store/etcd/etcd.ts';
 import type {
   BackupCommands,
+  DiscardedOptions,
   JobOptions,
   ListOptions,
   RepoOption,
   RestoreOptions,
 } from './arguments.ts';
+import { restoreDiscarded } from './discarded.ts';
 import { printBackups } from './listing.ts';
 import { progressOn } from './progress.ts';
 import { awaitSetup, cancelJob, requestJob } from './request.ts';
@@ -157,10 +159,7 @@ export class Commands implements BackupCommands {
     const target = parseTarget(options);
     checkName('stanza', from);
     checkName('backup label', label);
-    if (process.geteuid?.() === 0)
-      throw new Error(
-        `cannot restore as root; run this as the user of the daemon (${asPostgresExample('tenurectl')})`,
-      );
+    refuseRoot();
     const config = await this.#memberConfig(from);
     await withRepository(config, options.repo === '2' ? 2 : 1, async (tool) => {
       const [etcd, keys] = this.#etcd(config.scope);
@@ -197,6 +196,18 @@ export class Commands implements BackupCommands {
           `Start Tenure on this member, then on the other members of ${config.scope}.`,
         ].join('\n'),
       );
+    });
+  }
+
+  async restoreDiscarded(id: string | undefined, options: DiscardedOptions): Promise<void> {
+    checkName('backup label', options.backup);
+    refuseRoot();
+    const config = await this.#memberConfig();
+    await restoreDiscarded(this.#task, this.#terminal, {
+      config,
+      id,
+      label: options.backup,
+      withTool: (work) => withRepository(config, options.repo === '2' ? 2 : 1, work),
     });
   }
 
@@ -256,6 +267,13 @@ async function withRepository(
   const own = repo === 1 ? config : repositoriesOf(config)[1];
   if (own === undefined) throw new Error(NO_SECOND);
   await withTool(own, (tool) => work(tool, own));
+}
+
+function refuseRoot(): void {
+  if (process.geteuid?.() === 0)
+    throw new Error(
+      `cannot restore as root; run this as the user of the daemon (${asPostgresExample('tenurectl')})`,
+    );
 }
 
 function checkName(what: string, name: string | undefined): void {

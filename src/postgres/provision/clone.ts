@@ -10,6 +10,7 @@ import { REPOSITORY } from '../../core/model/job-texts.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { withoutRecoverySettings } from '../conf/conftext.ts';
+import type { KeepWal } from '../discarded/keeper.ts';
 import { methodLimits, Source } from '../exec/tool-progress.ts';
 import { refuseOld } from '../exec/tools.ts';
 import type { CustomMethod, Places } from '../options.ts';
@@ -70,6 +71,7 @@ export interface CloneOptions {
   readonly basebackup: boolean;
   readonly oldData: 'keep' | 'discard' | undefined;
   readonly planReplica: ReplicaPlanner;
+  readonly keepWal: KeepWal;
 }
 
 /**
@@ -84,7 +86,7 @@ export async function cloneServer(
   from: Upstream | Backup,
   progress: Progress,
   signal: AbortSignal,
-  { basebackup, oldData, planReplica, reuseData }: CloneOptions,
+  { basebackup, oldData, planReplica, reuseData, keepWal }: CloneOptions,
 ): Promise<string | undefined> {
   const { places, options, configuration } = parts;
   const configured = configuration.settings.replicaCreation?.replicaMethods;
@@ -98,6 +100,7 @@ export async function cloneServer(
   await killOrphanedProcesses(parts, ctlTimeout(options));
   await refuseInvisibleServer(parts);
   const origin = await originOf(parts, from, signal);
+  if (origin.source !== null) await keepWal(origin);
   const layout = await formerLayout(parts);
   // After an interrupted clone or rewind, the files in the data directory are the source's.
   if ((await unfinishedIn(parts)) === null) await saveMemberFiles(parts);

@@ -6,6 +6,7 @@ import { entriesOf } from '../../base/files.ts';
 import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { writeStandbySignal } from '../conf/files.ts';
+import type { KeepWal } from '../discarded/keeper.ts';
 import { failureOf, type RunResult } from '../exec/run.ts';
 import { limitHint, Source } from '../exec/tool-progress.ts';
 import { ctlTimeout, databaseOf, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
@@ -58,7 +59,8 @@ export async function rewindServer(
   parts: Parts,
   from: Upstream,
   progress: Progress,
-  signal: AbortSignal = new AbortController().signal,
+  signal: AbortSignal,
+  keepWal: KeepWal,
 ): Promise<void> {
   const { places, markers, options, clock, configuration } = parts;
   await toolFor(parts, 'pg_rewind');
@@ -80,7 +82,7 @@ export async function rewindServer(
   const request = { parts, source: new Source(parts, from, signal), progress, signal };
   const output = new RewindOutput();
   try {
-    await rewind(request, marker, output);
+    await rewind(request, marker, output, keepWal);
   } catch (error) {
     const unusable = error instanceof InconsistentData || output.mayHaveWritten;
     if (error instanceof InconsistentData) await markers.begin(marker);
@@ -105,10 +107,11 @@ async function rewind(
   request: RewindRequest,
   marker: WorkMarker,
   output: RewindOutput,
+  keepWal: KeepWal,
 ): Promise<void> {
   const { parts, source, signal } = request;
   if (source.upstream.remote !== undefined) await awaitCheckpoint(request);
-  const control = await prepare(request, marker);
+  const control = await prepare(request, marker, keepWal);
   const [restoreCommand, archiveMode] = await Promise.all([
     effectiveSetting(parts, 'restore_command'),
     effectiveSetting(parts, 'archive_mode'),
@@ -188,12 +191,23 @@ async function awaitCheckpoint({ parts, source, progress, signal }: RewindReques
 }
 
 /** Brings the data directory to a clean shutdown. Returns pg_control as it was before that. */
-async function prepare(request: RewindRequest, marker: WorkMarker): Promise<ControlData> {
+async function prepare(
+  request: RewindRequest,
+  marker: WorkMarker,
+  keepWal: KeepWal,
+): Promise<ControlData> {
   const { parts, source, progress, signal } = request;
   const { places, options, configuration, markers } = parts;
   const connected = await checkPrivileges(request);
   const denied = await whyFilesPreventRewind(request);
   if (denied !== null) throw new RewindFailed(`cannot run pg_rewind: ${denied}`);
+  const facts = await source.identifyForRewind().catch((error: unknown) => {
+    // The next attempt can ask again. Otherwise only libpq may be able to connect at all.
+    if (connected) throw error;
+    parts.log('warning', `cannot keep the WAL beyond the fork: ${messageOf(error)}`);
+    return null;
+  });
+  if (facts !== null) await keepWal({ source, facts });
   configuration.required = null;
   // Only a standby's file has restore_command; without standby.signal it does not make a standby.
   await configuration.write({ role: 'standby', upstream: null, forRewind: true });

@@ -24,7 +24,7 @@ it.each([
   ['switch', 'switchover switchover-site'],
   ['_', ''],
   ['unknown ', ''],
-  ['backup ', 'create verify cancel list restore help'],
+  ['backup ', 'create verify cancel list restore restore-discarded help'],
   ['help backup c', 'create cancel'],
   ['help restart ', ''],
   ['-k -c tenure.yml -d etcd3://a:2379/x hi', 'history'],
