@@ -137,6 +137,7 @@ function siteCopyOnDemand(options: Options, closed: AbortSignal) {
     const context = {
       ...memberContext(options, closed, "the site's clone"),
       store,
+      discarded: options.postgres.discarded,
       hasJob: () => runtime().hasJob,
       holdStopped: (why: string | null) => policy.holdStopped(why),
     };

@@ -11,6 +11,8 @@ import type { PostgresFacts, Upstream } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { remoteServersOf } from '../core/standby-cluster/remote.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
+import type { DiscardedWal } from '../postgres/discarded/keeper.ts';
+import { Source } from '../postgres/exec/tool-progress.ts';
 import { timeoutsOf } from '../postgres/parts.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { sizeOf } from '../postgres/reserve/room.ts';
@@ -60,6 +62,7 @@ type Journal = z.infer<typeof journalSchema>;
 export interface Context extends MemberContext {
   readonly store: Pick<ClusterStore, 'read' | 'replaceInitialize' | 'dropStatus'>;
   readonly hasJob: () => boolean;
+  readonly discarded: Pick<DiscardedWal, 'keep'>;
   /** Keeps PostgreSQL stopped and the leader key released. Null ends that. */
   readonly holdStopped: (why: string | null) => void;
 }
@@ -202,9 +205,10 @@ export class SiteCopier {
 
   /** The slow checks, beside the HA loop. @returns the programs' directory @throws Error why the data must stay for now */
   async #prepare(order: SiteCopy, view: ClusterView, step: Replace): Promise<string> {
-    const { parts } = this.#context;
-    await this.#askSources(order, view, step);
+    const { parts, discarded, closed } = this.#context;
+    const source = new Source(parts, await this.#askSources(order, view, step), closed);
     await this.#mayKeep(order, step);
+    await discarded.keep({ source, facts: await source.identify() }, () => undefined, closed);
     const named = order.binDir ? [order.binDir] : [];
     const candidates = [...named, ...usualBinDirs(parts, order.version)];
     return await findBinDir(parts, order.version, candidates);
@@ -226,10 +230,13 @@ export class SiteCopier {
     );
   }
 
-  /** @throws Error the primary site's primary, or the leader that has its copy, does not answer now */
-  async #askSources(order: SiteCopy, view: ClusterView, { leader }: Replace): Promise<void> {
+  /**
+   * @returns the server whose history replaces this member's
+   * @throws Error the primary site's primary, or the leader that has its copy, does not answer now
+   */
+  async #askSources(order: SiteCopy, view: ClusterView, { leader }: Replace): Promise<Upstream> {
     const { parts, settings } = this.#context;
-    const answers = async (server: Upstream, asPrimary: boolean): Promise<void> => {
+    const answers = async (server: Upstream, asPrimary: boolean): Promise<Upstream> => {
       const asked = parts.upstreams.ask(server, ANSWER_MS);
       const { systemIdentifier, inRecovery } = await within(
         parts.clock,
@@ -239,14 +246,15 @@ export class SiteCopier {
       );
       if (systemIdentifier !== order.system) throw new Error(`${server.name} has other data`);
       if (asPrimary && inRecovery) throw new Error(`${server.name} is a standby`);
+      return server;
     };
     const local = leader && upstreamOf(leader);
     if (leader !== null && local === null)
       throw new Error(`${leader.name} has not published a usable conn_url`);
     if (local !== null) await answers(local, isPromoted(view));
-    if (isPromoted(view) || (local !== null && (await presentData(parts)) === null)) return;
+    if (local !== null && (isPromoted(view) || (await presentData(parts)) === null)) return local;
     const servers = remoteServersOf(settings()) ?? [];
-    await Promise.any(servers.map((server) => answers(server, true))).catch(
+    return await Promise.any(servers.map((server) => answers(server, true))).catch(
       ({ errors }: AggregateError) => {
         const why = errors.map(messageOf).join('; ') || 'standby_cluster has no host';
         throw new Error(

@@ -3,7 +3,7 @@
  * of 0.5.0 does. `upgraded` has another system identifier, and a newer version if one is installed.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { NEW_BIN_DIR } from '../ctl/maintenance/upgrade/site.ts';
@@ -143,6 +143,22 @@ it('replaces one copy at a time, by the data of another system, and deletes the 
   await streams(second);
   expect(await origin(second)).toBe('upgraded');
   await poll(() => nodes.map(kept).filter(existsSync)).toEqual([]);
+});
+
+it("keeps the WAL of the site's own commits", async () => {
+  const { nodes, order } = await site('own', 1);
+  const [only] = nodes;
+  await configure(only, null);
+  await runs(only);
+  await only.query('CREATE TABLE only_here ()');
+  const body = { standby_cluster: following(shop), postgresql: { use_pg_rewind: false } };
+  expect((await only.rest('/config', { method: 'PATCH', body })).status).toBe(200);
+  await poll(() => value(only, 'SELECT pg_is_in_recovery()')).toBe(true);
+  const discarded = `${only.dataDir}.tenure/discarded`;
+  expect(existsSync(discarded)).toBe(false);
+  await order(shop);
+  await streams(only);
+  expect(globSync(`${discarded}/*/00000002????????????????`)).not.toEqual([]);
 });
 
 it('puts the former data back for a promotion, also those of another system', async () => {

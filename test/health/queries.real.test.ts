@@ -13,7 +13,8 @@ it('every check completes, and PostgreSQL understands all of its queries', async
   const doctor = ['-c', cluster.node('n1').configFile, 'doctor', '-f', 'json'];
   const unchecked = async () => {
     const { stdout } = await execa(join(CHECKOUT, 'bin/tenurectl'), doctor, { reject: false });
-    return JSON.parse(stdout).unchecked;
+    // Before PostgreSQL 15, databases have no collation version to check.
+    return JSON.parse(stdout).unchecked.filter((one: { permanent?: true }) => !one.permanent);
   };
   await expect.poll(unchecked, { timeout: 60_000, interval: 1000 }).toEqual([]);
   const logs = cluster.nodes.map(({ log }) => readFileSync(log, 'utf8')).join('\n');

@@ -6,6 +6,7 @@ import { entriesOf } from '../../base/files.ts';
 import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { writeStandbySignal } from '../conf/files.ts';
+import type { KeepWal } from '../discarded/keeper.ts';
 import { failureOf, type RunResult } from '../exec/run.ts';
 import { limitHint, Source } from '../exec/tool-progress.ts';
 import { ctlTimeout, databaseOf, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
@@ -24,7 +25,12 @@ import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './arch
 import { recoverKeepingWal } from './crash-recovery.ts';
 import { whyFilesPreventRewind } from './file-access.ts';
 import { InconsistentData, refuseShortWal, refuseUnreplayed } from './gaps.ts';
-import { type CommitLog, ownCommitLog, refuseWrongHints } from './hint-bits.ts';
+import {
+  noteRecoveredStandby,
+  ownCommitLog,
+  refuseWrongHints,
+  timelineAsPrimary,
+} from './hint-bits.ts';
 import { RewindOutput, type RewindRequest, rewindOptions, runRewind } from './pg-rewind.ts';
 import { timelineCorrection } from './timeline.ts';
 
@@ -53,7 +59,8 @@ export async function rewindServer(
   parts: Parts,
   from: Upstream,
   progress: Progress,
-  signal: AbortSignal = new AbortController().signal,
+  signal: AbortSignal,
+  keepWal: KeepWal,
 ): Promise<void> {
   const { places, markers, options, clock, configuration } = parts;
   await toolFor(parts, 'pg_rewind');
@@ -75,7 +82,7 @@ export async function rewindServer(
   const request = { parts, source: new Source(parts, from, signal), progress, signal };
   const output = new RewindOutput();
   try {
-    await rewind(request, marker, output);
+    await rewind(request, marker, output, keepWal);
   } catch (error) {
     const unusable = error instanceof InconsistentData || output.mayHaveWritten;
     if (error instanceof InconsistentData) await markers.begin(marker);
@@ -100,17 +107,20 @@ async function rewind(
   request: RewindRequest,
   marker: WorkMarker,
   output: RewindOutput,
+  keepWal: KeepWal,
 ): Promise<void> {
   const { parts, source, signal } = request;
   if (source.upstream.remote !== undefined) await awaitCheckpoint(request);
-  const control = await prepare(request, marker);
+  const control = await prepare(request, marker, keepWal);
   const [restoreCommand, archiveMode] = await Promise.all([
     effectiveSetting(parts, 'restore_command'),
     effectiveSetting(parts, 'archive_mode'),
   ]);
   const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
   const correction = await timelineCorrection(parts, control, source);
-  const commitLog = await commitLogOfStandby(parts, control);
+  const recovered = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
+  const commitLog = await ownCommitLog(parts.places.dataDir, recovered);
+  const ownTimeline = await timelineAsPrimary(parts, recovered);
   await saveMemberFiles(parts);
   if (signal.aborted) throw new NotBegun('the rewind was cancelled');
   await parts.markers.begin(marker);
@@ -124,7 +134,8 @@ async function rewind(
   }
   if (output.commonCheckpointLsn !== null) {
     refuseUnreplayed(control, output.commonCheckpointLsn);
-    if (commitLog !== null)
+    // A server that was promoted after the common checkpoint has run queries as a standby since.
+    if (ownTimeline === null || ownTimeline !== output.commonCheckpointTimeline)
       await refuseWrongHints(
         parts,
         output.commonCheckpointLsn,
@@ -136,14 +147,6 @@ async function rewind(
     await resetArchiveStatus(parts, archiveMode);
     await source.query(PASS_PAGE_HEADER).catch(() => null);
   }
-}
-
-/** Null for a primary, whose hint bits are in the WAL. @param before pg_control before a crash recovery */
-async function commitLogOfStandby(parts: Parts, before: ControlData): Promise<CommitLog | null> {
-  const { dataDir } = parts.places;
-  if (before.state !== 'shut down in recovery' && before.state !== 'in archive recovery')
-    return null;
-  return await ownCommitLog(dataDir, await readControl(parts, dataDir, ctlTimeout(parts.options)));
 }
 
 /** Runs pg_rewind, and syncs its result. @throws PostgresError */
@@ -188,12 +191,23 @@ async function awaitCheckpoint({ parts, source, progress, signal }: RewindReques
 }
 
 /** Brings the data directory to a clean shutdown. Returns pg_control as it was before that. */
-async function prepare(request: RewindRequest, marker: WorkMarker): Promise<ControlData> {
+async function prepare(
+  request: RewindRequest,
+  marker: WorkMarker,
+  keepWal: KeepWal,
+): Promise<ControlData> {
   const { parts, source, progress, signal } = request;
   const { places, options, configuration, markers } = parts;
   const connected = await checkPrivileges(request);
   const denied = await whyFilesPreventRewind(request);
   if (denied !== null) throw new RewindFailed(`cannot run pg_rewind: ${denied}`);
+  const facts = await source.identifyForRewind().catch((error: unknown) => {
+    // The next attempt can ask again. Otherwise only libpq may be able to connect at all.
+    if (connected) throw error;
+    parts.log('warning', `cannot keep the WAL beyond the fork: ${messageOf(error)}`);
+    return null;
+  });
+  if (facts !== null) await keepWal({ source, facts });
   configuration.required = null;
   // Only a standby's file has restore_command; without standby.signal it does not make a standby.
   await configuration.write({ role: 'standby', upstream: null, forRewind: true });
@@ -206,6 +220,7 @@ async function prepare(request: RewindRequest, marker: WorkMarker): Promise<Cont
     if (error instanceof NotBegun) throw error;
   }
   await markers.begin({ ...marker, recovering: true });
+  await noteRecoveredStandby(parts, control);
   progress('crash recovery');
   await recoverKeepingWal(parts, signal).catch((error: unknown) => {
     throw signal.aborted ? error : new RewindFailed(`crash recovery: ${messageOf(error)}`);

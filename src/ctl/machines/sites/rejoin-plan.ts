@@ -2,10 +2,11 @@
 
 import { formatLsn } from '../../../core/model/lsn.ts';
 import type { Data } from '../../../machines/recovery/report.ts';
-import { type Relation, type Stretch, stretchOn } from '../../../machines/sites/link.ts';
+import { type Relation, stretchOn } from '../../../machines/sites/link.ts';
 import type { Commits } from '../../../machines/sites/local-data.ts';
 import type { Server } from '../../../machines/sites/report.ts';
 import type { Exchange } from '../../../machines/sites/watch.ts';
+import type { Stretch } from '../../../postgres/wal/fork.ts';
 import { CtlError } from '../../../procedures/errors.ts';
 
 /** @returns the other site's primary. @throws CtlError this site cannot follow it now */
