@@ -15,7 +15,7 @@ const rangeText = ({ from, before }: VersionRange): string =>
 export function versionsMarkdown(): string {
   const postgres = POSTGRES_VERSIONS.map((one) => [
     one.major,
-    one.testedBuild ?? 'None',
+    one.testedBuild,
     one.pgbackrest,
   ]);
   const programs = Object.values(PROGRAMS).map((one) => [

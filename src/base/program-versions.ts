@@ -7,18 +7,17 @@ export interface PostgresVersion {
   readonly major: number;
   /** The first release of pgBackRest that supports it. */
   readonly pgbackrest: string;
-  /** Null: no test runs it. */
-  readonly testedBuild: string | null;
+  readonly testedBuild: string;
   /** The systems' repositories do not have it yet, so no message advises it. */
   readonly isPrerelease?: true;
 }
 
 /** Oldest first. CONTRIBUTING.md says what to check before adding one. */
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [
-  { major: 13, pgbackrest: '2.30', testedBuild: null },
-  { major: 14, pgbackrest: '2.34', testedBuild: null },
+  { major: 13, pgbackrest: '2.30', testedBuild: 'conda-forge' },
+  { major: 14, pgbackrest: '2.34', testedBuild: 'conda-forge' },
   { major: 15, pgbackrest: '2.39', testedBuild: 'Debian 12' },
-  { major: 16, pgbackrest: '2.46', testedBuild: null },
+  { major: 16, pgbackrest: '2.46', testedBuild: 'conda-forge' },
   { major: 17, pgbackrest: '2.53.1', testedBuild: 'Debian 13, conda-forge' },
   { major: 18, pgbackrest: '2.55', testedBuild: '18.6 of Debian unstable, conda-forge' },
   // The releases 2.59.x of pgBackRest name only betas of it.

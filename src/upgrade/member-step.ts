@@ -22,7 +22,7 @@
  * | switched   | done       | The former data are deleted.               | report-ready. Upgraded primary: analyze     |
  * | switched   | done       | The source has files that no standby needs | end-links                                   |
  * | finished   | -, waiting | The member was absent, or had no room.     | As in `switched`, but nothing is kept       |
- * | finished   | keeping    | A rollback is no longer possible.          | discard                                     |
+ * | finished   | keeping    | A rollback is no longer possible.          | discard, once a primary runs                |
  * | finished   | done       | No former data are left on this member.    | Keeper: report-discarded                    |
  * | stopping   | -          | A rollback has swapped former and target.  | switch                                      |
  * | stopping   | waiting    | The last leader may still accept writes.   | Source: lead, which commits `switched`      |
@@ -95,7 +95,7 @@ function afterSwitch(facts: MemberFacts, upgrade: Upgrade): MemberStep | null {
   if (step === 'done' && isCurrent && journal?.isSource && journal.links && areLinked)
     return 'end-links';
   if (step === 'waiting' && waitsForFinish && facts.isRoomCheckDue) return 'check-room';
-  if (step === 'keeping' && phase === 'finished') return 'discard';
+  if (step === 'keeping' && phase === 'finished') return leaderRuns(view) ? 'discard' : null;
   if (step === 'done' && phase === 'finished' && keeper === name) return 'report-discarded';
   const needsStatistics = !upgrade.rollback && upgrade.statistics === undefined;
   return runs === 'primary' && needsStatistics ? 'analyze' : null;
@@ -107,6 +107,11 @@ export function isAbout(journal: Journal | null, upgrade: Upgrade | undefined): 
     journal.id === upgrade?.id &&
     journal.target.system === upgrade.target.system
   );
+}
+
+/** A keeper may return long after the finish, when its former data are the cluster's last copy (rule S7). */
+function leaderRuns({ leader, members }: ClusterView): boolean {
+  return members.some(({ name, state }) => name === leader?.name && state === 'running');
 }
 
 /** No former data are deleted before the target has served (rule S7). An absent member is not waited for. */

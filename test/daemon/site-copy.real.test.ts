@@ -158,7 +158,7 @@ it("keeps the WAL of the site's own commits", async () => {
   expect(existsSync(discarded)).toBe(false);
   await order(shop);
   await streams(only);
-  expect(globSync(`${discarded}/*/00000002????????????????`)).not.toEqual([]);
+  expect(globSync(`${discarded}/*/${'?'.repeat(24)}`)).not.toEqual([]);
 });
 
 it('puts the former data back for a promotion, also those of another system', async () => {

@@ -54,7 +54,7 @@ function stepOf(
   const view = {
     initialize: { kind: 'initialized', systemIdentifier: initialize },
     leader: leader && { name: leader },
-    members: members.map((one) => ({ name: one })),
+    members: members.map((one) => ({ name: one, state: 'running' })),
     ...(upgrade && { upgrade: { ...UPGRADE, ...upgrade } }),
   } as unknown as ClusterView;
   return memberStep({ name, view, journal: null, system: null, runs: null, ...facts });
@@ -190,6 +190,12 @@ describe("a member's step in an upgrade", () => {
       'k',
       { upgrade: { phase: 'finished' }, journal: journal('keeping'), system: '17' },
       'discard',
+    ],
+    [
+      'but not while no primary runs',
+      'k',
+      { upgrade: { phase: 'finished' }, journal: journal('keeping'), leader: null },
+      null,
     ],
     [
       'a clone reports',
