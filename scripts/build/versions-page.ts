@@ -13,11 +13,7 @@ const rangeText = ({ from, before }: VersionRange): string =>
   [from && `from ${from}`, before && `before ${before}`].filter(Boolean).join(', ');
 
 export function versionsMarkdown(): string {
-  const postgres = POSTGRES_VERSIONS.map((one) => [
-    one.major,
-    one.testedBuild,
-    one.pgbackrest,
-  ]);
+  const postgres = POSTGRES_VERSIONS.map((one) => [one.major, one.testedBuild, one.pgbackrest]);
   const programs = Object.values(PROGRAMS).map((one) => [
     one.title,
     one.oldest,

@@ -33,7 +33,9 @@ export function keysIn(root: string): (job: Job) => string {
     const executable = statSync(join(root, file)).mode & 0o100;
     return hashOf([`${file} ${executable}`, readFileSync(join(root, file))]);
   });
-  const textOf = once((file) => (file.endsWith('.ts') ? readFileSync(join(root, file), 'utf8') : ''));
+  const textOf = once((file) =>
+    file.endsWith('.ts') ? readFileSync(join(root, file), 'utf8') : '',
+  );
   const wordsOf = once((file) => textOf(file).match(QUOTED) ?? []);
   const product = hashOf(all.filter(isProduct).map(digestOf));
 

@@ -35,7 +35,8 @@ const ledger = (...args: string[]) =>
 
 it('keeps what had ended when it is killed, lets the running job clean up, and continues there', async () => {
   define({ first: {}, second: {} });
-  const cleansUp = "trap 'until [ -e out/killed ]; do sleep 0.05; done; echo stopping; touch out/clean; exit' TERM";
+  const cleansUp =
+    "trap 'until [ -e out/killed ]; do sleep 0.05; done; echo stopping; touch out/clean; exit' TERM";
   does('second', `${cleansUp}; sleep 600 & echo $! > out/pid.new; mv out/pid.new out/pid; wait`);
   const run = ledger();
   await expect.poll(() => existsSync(scratch.path('out/pid')), PATIENTLY).toBe(true);

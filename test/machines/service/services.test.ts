@@ -134,6 +134,7 @@ it('leave and a later join set files aside, also when they are repeated', async 
     'etc/tenure/other.yml',
     'var/lib/tenure/etcd/db',
     `${data}.upgrade/15/base`,
+    `${data}.rejoin-site/base`,
     'fast/PG_17/1',
   );
   const [layout, dataDir] = [layoutOf(root), join(root, data)];
@@ -163,6 +164,7 @@ it('leave and a later join set files aside, also when they are repeated', async 
     'etc/tenure/other.yml',
     'var/lib/tenure/aside-1/etcd/db',
     `${data}.upgrade.aside-1/15/base`,
+    `${data}.rejoin-site.aside-1/base`,
     `${data}.aside-1/pg_tblspc/1/PG_17/1`,
   ];
   expect([...kept, data, 'fast/PG_17'].filter((one) => existsSync(join(root, one)))).toEqual(kept);

@@ -3,6 +3,7 @@ import type { Tree } from '../../../src/config/merge.ts';
 import { targetOf } from '../../../src/ctl/machines/sites/move.ts';
 import {
   furtherWal,
+  outdatedRefusals,
   planLines,
   primaryToFollow,
 } from '../../../src/ctl/machines/sites/rejoin-plan.ts';
@@ -261,4 +262,11 @@ describe('the settings', () => {
     ]);
     expect(withSiteSlot(withSiteSlot({ ttl: 30 }, true), false)).toEqual({ ttl: 30 });
   });
+});
+
+it('orders no clone from a daemon that would delete its data at once', () => {
+  const versions = new Map(Object.entries({ w1: '0.5.0', w2: '0.6.0', w3: '0.7.1', w4: '0.50.0' }));
+  expect(outdatedRefusals(versions, '0.7.1')).toEqual([
+    expect.stringMatching(/^w1 runs Tenure 0\.5\.0, .* add --delete-first$/),
+  ]);
 });

@@ -373,9 +373,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     await expect
       .poll(async () => (await siteFindings(dr2))[0]?.problem, POLL)
       .toContain('west is too far behind');
-    expect(succeeded(await dr2.ctl('rejoin-site', '--force'))).toContain(
-      'is cloned from',
-    );
+    expect(succeeded(await dr2.ctl('rejoin-site', '--force'))).toContain('is cloned from');
     for (const machine of [dr1, dr2])
       await expect.poll(() => valuesOn(machine, 'SELECT min(id) FROM steady'), POLL).toEqual([-3]);
   });

@@ -19,7 +19,7 @@ import { serverProcesses } from './processes.ts';
 import { readLeaveRecord } from './record.ts';
 
 /** What a daemon keeps beside its data directory, and a new one would take for its own. */
-const BESIDE = ['upgrade', 'restore', 'own-files', 'failed'];
+const BESIDE = ['upgrade', 'restore', 'rejoin-site', 'own-files', 'failed'];
 
 /** The links in pg_tblspc whose directories can be renamed. */
 async function tablespacesOf(dataDir: string): Promise<{ link: string; path: string }[]> {

@@ -4,9 +4,9 @@ import { requestPeer } from '../../../machines/protocol.ts';
 import { reportSchema } from '../../../machines/recovery/report.ts';
 import type { Registry } from '../../../machines/registry.ts';
 import type { Machine } from '../../../machines/settings.ts';
-import type { Stretch } from '../../../postgres/wal/fork.ts';
 import { type Commits, commitsSchema } from '../../../machines/sites/local-data.ts';
 import type { Server } from '../../../machines/sites/report.ts';
+import type { Stretch } from '../../../postgres/wal/fork.ts';
 import { furtherWal, type MemberWal } from './rejoin-plan.ts';
 
 const COMMITS_MS = 30 * 60_000;

@@ -130,3 +130,16 @@ export function absenceRefusals(members: readonly MemberWal[]): string[] {
       : [],
   );
 }
+
+/**
+ * Why no clone is ordered without `--delete-first`. The daemons of 0.5 and earlier delete their data at once.
+ * @param versions of the running daemons, by member
+ * @param own the version of this program, which has the present behaviour whatever its number
+ */
+export function outdatedRefusals(versions: ReadonlyMap<string, string>, own: string): string[] {
+  return [...versions].flatMap(([name, version]) =>
+    version !== own && /^0\.[0-5]\./.test(version)
+      ? `${name} runs Tenure ${version}, which deletes its data before the clone. Update Tenure there, and restart its daemon. To risk that this site has no copy until a clone has finished, add --delete-first`
+      : [],
+  );
+}

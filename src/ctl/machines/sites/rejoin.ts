@@ -1,6 +1,7 @@
 /** `tenurectl rejoin-site`: makes this site stream from the primary site, by a rewind or a clone if need be. */
 import { randomUUID } from 'node:crypto';
 import { asUser } from '../../../base/system-commands.ts';
+import { TENURE_VERSION } from '../../../base/version.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { shell } from '../../../health/remedies.ts';
 import { type Cluster, keysOfMachine, type Snapshot } from '../../../machines/cluster.ts';
@@ -20,7 +21,13 @@ import { type Awaited, refuseProblems, waitFor } from '../../../procedures/step-
 import { askContact, findContact } from '../setup/contact.ts';
 import { exchange, type Sites } from './access.ts';
 import { askCommits, askMembers } from './rejoin-members.ts';
-import { absenceRefusals, type MemberWal, planLines, primaryToFollow } from './rejoin-plan.ts';
+import {
+  absenceRefusals,
+  type MemberWal,
+  outdatedRefusals,
+  planLines,
+  primaryToFollow,
+} from './rejoin-plan.ts';
 
 const ANSWER_MS = 10_000;
 
@@ -58,6 +65,8 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const members = onlyWaits
     ? []
     : await askMembers(machine, snapshot.registry, own.server, primary);
+  const outdated = async (): Promise<string[]> =>
+    options.deleteFirst ? [] : outdatedRefusals(await daemonVersions(sites), TENURE_VERSION);
   if (!onlyWaits) {
     const commits =
       relation?.kind === 'diverged' ? await askCommits(machine, own.speaker, relation.own) : null;
@@ -70,6 +79,7 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
       // At a site that follows already, a returning member is rewound whatever this command does.
       ...(own.following || options.ignoreAbsent ? [] : absenceRefusals(members)),
       ...(clones ? await missingVersions(cluster, snapshot, source) : []),
+      ...(clones ? await outdated() : []),
     ]);
   }
   if (options.dryRun) return terminal.say('This was a dry run; nothing was changed.');
@@ -83,6 +93,7 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
     // This may be the only copy by now.
     if (primaryToFollow(await exchange(sites)).system !== source.system)
       throw new CtlError(`${status.name} has changed its data meanwhile; run the command again`);
+    refuseProblems(terminal, await outdated());
     for (const [, live] of await statesOf(sites))
       if (typeof live !== 'string') former.add(live.postmaster_start_time);
     await requestCopy(cluster, source, options.deleteFirst);
@@ -141,7 +152,7 @@ async function awaitStreaming(
     }
     terminal.say(`Cloning instead, because ${lasting}`);
     await clone();
-    return 'the members are deleting their data';
+    return 'the members are preparing their clones';
   };
   await waitFor(terminal, check, timeout);
   if (refusal !== undefined) throw new CtlError(refusal);
@@ -204,6 +215,13 @@ async function statesOf({ session }: Sites): Promise<(readonly [string, State | 
   return await Promise.all(
     members.map(async (one) => [one.name, await stateOf(session, one)] as const),
   );
+}
+
+async function daemonVersions(sites: Sites): Promise<Map<string, string>> {
+  const versions = new Map<string, string>();
+  for (const [name, live] of await statesOf(sites))
+    if (typeof live !== 'string' && live.tenure?.version) versions.set(name, live.tenure.version);
+  return versions;
 }
 
 /** @param former the start times of the servers whose data are to be deleted */
