@@ -2,12 +2,13 @@
 import { join } from 'node:path';
 import { exists } from '../base/files.ts';
 import type { Config } from '../config/index.ts';
-import type { ClusterView, Known, PostgresFacts } from '../core/model/model.ts';
+import type { ClusterView, Known, PostgresFacts, Upstream } from '../core/model/model.ts';
 import { StepRefused } from '../ha/act/start-job.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
 import type { PartialObservation } from '../ha/observe/partial-observation.ts';
 import type { Runtime } from '../ha/runtime.ts';
 import type { Peers } from '../peers/peers.ts';
+import { Source } from '../postgres/exec/tool-progress.ts';
 import type { LocalPostgres } from '../postgres/local.ts';
 import type { MemberContext } from '../replacement/context.ts';
 import type { Context as RestoreContext } from '../restore/context.ts';
@@ -131,13 +132,17 @@ function restoreContext(options: Options, closed: AbortSignal): RestoreContext {
 }
 
 function siteCopyOnDemand(options: Options, closed: AbortSignal) {
-  const { config, store, policy, runtime } = options;
+  const { config, postgres, store, policy, runtime } = options;
   const journalPath = (): string => join(config().tenure.state_dir, 'site-copy.json');
   const load = async (): Promise<SiteCopier> => {
     const context = {
       ...memberContext(options, closed, "the site's clone"),
       store,
-      discarded: options.postgres.discarded,
+      keepDiscardedWal: async (upstream: Upstream): Promise<void> => {
+        const source = new Source(postgres.parts, upstream, closed);
+        const target = { source, facts: await source.identify() };
+        await postgres.discarded.keep(target, () => undefined, closed);
+      },
       hasJob: () => runtime().hasJob,
       holdStopped: (why: string | null) => policy.holdStopped(why),
     };

@@ -11,8 +11,6 @@ import type { PostgresFacts, Upstream } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { remoteServersOf } from '../core/standby-cluster/remote.ts';
 import type { ExclusiveWork } from '../ha/loop.ts';
-import type { DiscardedWal } from '../postgres/discarded/keeper.ts';
-import { Source } from '../postgres/exec/tool-progress.ts';
 import { timeoutsOf } from '../postgres/parts.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { sizeOf } from '../postgres/reserve/room.ts';
@@ -62,7 +60,8 @@ type Journal = z.infer<typeof journalSchema>;
 export interface Context extends MemberContext {
   readonly store: Pick<ClusterStore, 'read' | 'replaceInitialize' | 'dropStatus'>;
   readonly hasJob: () => boolean;
-  readonly discarded: Pick<DiscardedWal, 'keep'>;
+  /** Keeps the WAL of the commits that this member has and `upstream` lacks. */
+  readonly keepDiscardedWal: (upstream: Upstream) => Promise<void>;
   /** Keeps PostgreSQL stopped and the leader key released. Null ends that. */
   readonly holdStopped: (why: string | null) => void;
 }
@@ -205,10 +204,10 @@ export class SiteCopier {
 
   /** The slow checks, beside the HA loop. @returns the programs' directory @throws Error why the data must stay for now */
   async #prepare(order: SiteCopy, view: ClusterView, step: Replace): Promise<string> {
-    const { parts, discarded, closed } = this.#context;
-    const source = new Source(parts, await this.#askSources(order, view, step), closed);
+    const { parts, keepDiscardedWal } = this.#context;
+    const upstream = await this.#askSources(order, view, step);
     await this.#mayKeep(order, step);
-    await discarded.keep({ source, facts: await source.identify() }, () => undefined, closed);
+    await keepDiscardedWal(upstream);
     const named = order.binDir ? [order.binDir] : [];
     const candidates = [...named, ...usualBinDirs(parts, order.version)];
     return await findBinDir(parts, order.version, candidates);

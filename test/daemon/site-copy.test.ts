@@ -59,6 +59,7 @@ async function member() {
     endJob: nothing,
     wakeLoop: () => undefined,
     hasJob: () => false,
+    keepDiscardedWal: async () => undefined,
     holdStopped: () => undefined,
   } as unknown as Context;
   const copier = await SiteCopier.load(context, join(stateDir, 'site-copy.json'));
