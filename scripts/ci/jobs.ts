@@ -52,7 +52,7 @@ const REPEATED: Readonly<Record<string, string>> = {
   'postgres-16': `${FORMATS} e2e/cluster/crash`,
   'postgres-14-16': 'machines/reversible-import',
   'unstable-17-19': `${FORMATS} ${SET_UP} postgres/rewind/rejoin`,
-  'unstable-18-19': `${FORMATS} ${SET_UP} backup/page-errors`,
+  'unstable-18-19': `${FORMATS} ${SET_UP} backup/page-errors postgres/replication/lost-slots`,
   'unstable-19': `${FORMATS} e2e/cluster/crash ctl/maintenance/restore/rewind`,
   'postgres-17-18': 'ctl/maintenance/upgrade/contents',
 };
