@@ -228,7 +228,14 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
     const error = await asOperator(machine, UNLIMITED, ...commands).catch(String);
     expect(error).toMatch(/administrator command|No space left|terminated|ECONNRESET|EPIPE/);
     const log = () => logOf(machine).slice(from);
-    await expect.poll(log, POLL).toMatch(/has room again|this member refuses/);
+    // A query can fill the disk, fail and free its files between two measurements. The daemon then releases nothing.
+    const isUnnoticed = () =>
+      error.includes('No space left') && Math.abs(disks.free(disk) / 1024 ** 2 - 200) < 32;
+    await waitFor(
+      "the daemon's verdict",
+      POLL.timeout,
+      () => /has room again|this member refuses/.test(log()) || isUnnoticed(),
+    );
     expect(log()).not.toMatch(/this member refuses|requested a switchover/);
     await bystander.query('COMMIT');
     expect(await write()).toBe('done');
