@@ -27,6 +27,8 @@ fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
 status=0
+# Both root and the tests' user add to this file.
+[ -z "$report" ] || (umask 0 && : >> "$report.results")
 
 check() {
   name=$1

@@ -1,7 +1,7 @@
 /** `why`: each daemon's latest decision, the cluster's problems, discarded commits, and who would win a failover. */
 
 import { within } from '../base/clock.ts';
-import { discardedText } from '../base/discarded-commits.ts';
+import { discardedText } from '../base/discarded-text.ts';
 import type { RuleId } from '../core/model/rules.ts';
 import { inProgress } from '../core/operations/job-progress.ts';
 import { clusterStatusOf, type State, stateOf } from '../peers/member-status.ts';

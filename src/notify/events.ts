@@ -1,6 +1,7 @@
 /** What is worth a message, and its words. Pure. */
 
-import { type DiscardedCommits, discardedText } from '../base/discarded-commits.ts';
+import type { DiscardedCommits } from '../base/discarded-commits.ts';
+import { discardedText } from '../base/discarded-text.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
 import type { TrackedFinding } from '../protocol/health.ts';

@@ -3,7 +3,7 @@ import { userInfo } from 'node:os';
 import { NoBackup, serveDiscarded } from '../../backup/discarded-copy.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Task } from '../../backup/task.ts';
-import { commitsText, discardedText } from '../../base/discarded-commits.ts';
+import { commitsText, discardedText } from '../../base/discarded-text.ts';
 import { asUser, sudo } from '../../base/system-commands.ts';
 import { shellLine } from '../../config/backup.ts';
 import { postgresOptions } from '../../config/component-options.ts';

@@ -2,7 +2,8 @@
 import { constants } from 'node:fs';
 import { copyFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type DiscardedCommits, discardedText } from '../../base/discarded-commits.ts';
+import type { DiscardedCommits } from '../../base/discarded-commits.ts';
+import { discardedText } from '../../base/discarded-text.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, syncFile, writeAtomically } from '../../base/files.ts';
 import { removeTree } from '../../base/remove-tree.ts';
