@@ -8,3 +8,6 @@ RUN DEBIAN_FRONTEND=noninteractive apt-get remove -y "postgresql-$(ls /usr/lib/p
  && mkdir -p "$(dirname "$PREFIX")" \
  && ln -s "/usr/lib/postgresql/$MAJOR" "$PREFIX"
 COPY . /usr/lib/postgresql/$MAJOR
+# Debian's clients look for the socket in the first directory, and this build's in the second.
+RUN echo "unix_socket_directories = '/var/run/postgresql, /tmp'" \
+      >> "$(find "/usr/lib/postgresql/$MAJOR/share" -name postgresql.conf.sample)"
