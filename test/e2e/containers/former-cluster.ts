@@ -177,13 +177,13 @@ pg1-path=${this.dataDir}`,
 
   /** Subscribes db9 to the writer's table, through a permanent slot. */
   async subscribe(): Promise<void> {
-    await query(this.login(), 'CREATE PUBLICATION steady FOR TABLE steady (id)');
+    await query(this.login(), 'CREATE PUBLICATION steady FOR TABLE steady');
     await this.db(1).run(
       `${this.ctl} edit-config --force -q -s 'slots.steady={type: logical, database: postgres, plugin: pgoutput}'`,
     );
     await psql(
       this.db(9),
-      `CREATE TABLE steady (id bigint PRIMARY KEY);
+      `CREATE TABLE steady (id bigint PRIMARY KEY, at timestamptz);
       CREATE SUBSCRIPTION steady CONNECTION 'host=${this.db(9).address} port=${this.login().port} password=${PASSWORD}'
       PUBLICATION steady WITH (create_slot = false)`,
     );
