@@ -23,6 +23,7 @@ import {
   marked,
   markPath,
   rangeOf,
+  segmentsWithLostMarks,
   systemOf,
   timelineOf,
 } from './wal-files.ts';
@@ -206,13 +207,28 @@ export async function collectAncestors(
 
 /** A promotion with archive_mode = off leaves its history file without a mark, so the archiver never sees it. */
 async function offerOwnHistory(parts: Parts, timeline: number): Promise<void> {
-  if (timeline <= 1) return;
-  const { wal, dataDir } = parts.places;
-  const name = historyName(timeline);
-  const ready = markPath(wal, name, 'ready');
+  if (timeline > 1) await markUnlessMarked(parts, historyName(timeline));
+}
+
+/**
+ * PostgreSQL does not sync a segment's mark, so a crash can lose it. A primary that starts again on the same timeline
+ * archives such a segment only when it is about to recycle it, and until then no restore gets past it.
+ */
+export async function restoreLostMarks(parts: Parts, timeline: number): Promise<void> {
+  for (const name of await segmentsWithLostMarks(parts.places.wal, timeline)) {
+    if (!(await markUnlessMarked(parts, name))) continue;
+    parts.log('info', `${name} lost its mark for the archiver in a crash; archiving it`);
+    wakeArchiver(parts);
+  }
+}
+
+/** @returns whether the file had no mark */
+async function markUnlessMarked({ places }: Parts, name: string): Promise<boolean> {
+  const ready = markPath(places.wal, name, 'ready');
   // In this order, because the archiver renames the first to the second.
-  if ((await exists(ready)) || (await exists(markPath(wal, name, 'done')))) return;
-  await createEmpty(ready, await fileMode(dataDir));
+  if ((await exists(ready)) || (await exists(markPath(places.wal, name, 'done')))) return false;
+  await createEmpty(ready, await fileMode(places.dataDir));
+  return true;
 }
 
 /**

@@ -20,6 +20,7 @@ import { segmentName } from '../wal/wal-math.ts';
 import {
   type ArchiveState,
   collectAncestors,
+  restoreLostMarks,
   type SetAsideOptions,
   saveOrphanedWal,
   setAside,
@@ -273,6 +274,7 @@ export class ArchiveKeeper {
       return;
     }
     knowledge.report = { ...knowledge.report, primaryOn: timeline };
+    await restoreLostMarks(this.#parts, timeline);
     await this.#learnOwnRange(state);
     await this.#collect(state, server);
     if (!(await spool.names()).some(isHistory)) knowledge.learn({ contiguousBelow: timeline });

@@ -51,6 +51,27 @@ export async function matchesName(path: string, name: string): Promise<boolean> 
   return isPageAt(header, rangeOf(name, size)[1]);
 }
 
+/**
+ * The complete segments of a primary's timeline that have no mark. PostgreSQL marks a segment before it writes to the
+ * next one. Segments before the first marked one were written while archiving was off, and are left alone.
+ */
+export async function segmentsWithLostMarks(wal: string, timeline: number): Promise<string[]> {
+  const segments = (await filesIn(wal)).filter(isSegment);
+  const marks = new Set([...(await marked(wal, 'ready')), ...(await marked(wal, 'done'))]);
+  const first = segments.findIndex((name) => marks.has(name));
+  const own = first < 0 ? [] : segments.slice(first).filter((one) => timelineOf(one) === timeline);
+  const lost: string[] = [];
+  for (const [index, name] of own.entries()) {
+    if (marks.has(name)) continue;
+    const next = own[index + 1];
+    // A checkpoint may recycle the file meanwhile.
+    if (next === undefined || !(await matchesName(join(wal, next), next).catch(unlessMissing)))
+      break;
+    lost.push(name);
+  }
+  return lost;
+}
+
 /** The system identifier in a segment's first page. */
 export async function systemOf(path: string): Promise<string> {
   const { header } = await readHeader(path);

@@ -118,6 +118,22 @@ it('skipped timeline numbers are archived, also those of an earlier promotion', 
   expect(readFileSync(join(archive.folder, '00000003.history'), 'utf8')).toBe(lost);
 });
 
+it('a primary that starts again in place archives the segments whose marks a power loss has dropped', async () => {
+  const { cluster, old, next } = await start(undefined, {}, { ttl: 60 });
+  await next.stop();
+  await flushArchiver(old);
+  writeFileSync(broken, '');
+  const names = await fill(old, 2);
+  await old.killEverything();
+  for (const name of names) rmSync(join(old.dataDir, 'pg_wal/archive_status', `${name}.ready`));
+  rmSync(broken);
+  await old.start();
+  await cluster.waitForPrimary();
+  expect(logOf(old)).toContain('[lead.restart-in-place]');
+  await archived(names);
+  await guarantee('bad restore', async () => expect(await restoredRows(old)).toBe(3));
+});
+
 it.each([
   ['a rewind', {}],
   ['a clone', { use_pg_rewind: false, remove_data_directory_on_diverged_timelines: true }],
