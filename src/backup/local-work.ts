@@ -6,7 +6,7 @@ import type { Log } from '../base/log/log.ts';
 import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import type { Tree } from '../config/merge.ts';
-import { type RestoreRecord, restoreLine } from '../core/model/restore.ts';
+import type { ClusterView } from '../core/model/cluster.ts';
 import { despiteBacklog } from './archive-backlog.ts';
 import { archiveOutputAt, archiverProblem } from './archiver.ts';
 import {
@@ -28,6 +28,7 @@ import {
   withPrimaryAccess,
 } from './primary-access.ts';
 import { requireWalInRepository } from './primary-archiver.ts';
+import { suspendedUntil } from './retention.ts';
 import { openStanza, rememberStanza } from './stanza.ts';
 import type { BackupMark, BackupType, StanzaRecord, State } from './state.ts';
 import type { Task } from './task.ts';
@@ -67,17 +68,17 @@ export class LocalWork implements Work {
   readonly #config: () => Config;
   readonly #log: Log;
   readonly #dynamic: () => Tree | null;
-  readonly #restore: () => RestoreRecord | undefined;
+  readonly #cluster: () => ClusterView | null;
   #writing: Promise<PgBackRest> | null = null;
 
   constructor(
     config: () => Config,
     log: Log,
-    restore: () => RestoreRecord | undefined = () => undefined,
-    dynamic: () => Tree | null = () => null,
+    cluster: () => ClusterView | null,
+    dynamic: () => Tree | null,
   ) {
     this.#dynamic = dynamic;
-    this.#restore = restore;
+    this.#cluster = cluster;
     this.#config = config;
     this.#log = log;
   }
@@ -116,7 +117,7 @@ export class LocalWork implements Work {
       );
       return null;
     };
-    const restored = this.#restore()?.last?.id;
+    const restored = this.#cluster()?.restore?.last?.id;
     return {
       stanzas,
       newest: last(all),
@@ -191,9 +192,8 @@ export class LocalWork implements Work {
   }
 
   async #applyRetention(task: Task, tool: PgBackRest, stanza?: StanzaRecord): Promise<void> {
-    // The operator may still need an earlier target, and the backups after a switch would displace its backup.
-    if (restoreLine(this.#restore()) !== null)
-      return this.#log('info', 'retention is suspended until the restore in place is finished');
+    const until = suspendedUntil(this.#cluster());
+    if (until !== null) return this.#log('info', `retention is suspended until ${until}`);
     // The backup exists by now, so another member need not take one.
     const expired = await expire(task, tool, this.#config(), stanza).catch((error: unknown) => {
       task.warn?.(`cannot apply retention: ${messageOf(error)}`);

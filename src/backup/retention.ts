@@ -1,4 +1,7 @@
 /** Which backups retention removes. Pure. */
+import type { ClusterView } from '../core/model/cluster.ts';
+import { restoreLine } from '../core/model/restore.ts';
+import { isOpen } from '../core/model/upgrade.ts';
 
 export const DEFAULT_RETENTION = 2;
 const DAY_MS = 86_400_000;
@@ -44,4 +47,16 @@ export function expiredSets(
   return fulls
     .filter((full) => !kept.includes(full) && !lastClean?.label.startsWith(full.label))
     .map(({ label }) => label);
+}
+
+/**
+ * What has to happen before anything expires, or null. During a restore in place or an upgrade the operator may still
+ * go back, and the full backups that follow the switch would displace the last one from before it.
+ */
+export function suspendedUntil(
+  cluster: Pick<ClusterView, 'restore' | 'upgrade'> | null,
+): string | null {
+  if (cluster === null) return 'this member has read etcd';
+  if (restoreLine(cluster.restore) !== null) return 'the restore in place is finished';
+  return isOpen(cluster.upgrade) ? 'the upgrade is finished' : null;
 }

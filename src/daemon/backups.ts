@@ -106,7 +106,7 @@ export class Backups {
     const work = new LocalWork(
       config,
       log,
-      () => status.snapshot().cluster?.restore,
+      () => status.snapshot().cluster,
       () => this.#policy.seenConfig,
     );
     const key = new StateKey(etcd, keysOf(namespace, scope), repo);

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { expiredSets } from '../../src/backup/retention.ts';
+import { expiredSets, suspendedUntil } from '../../src/backup/retention.ts';
+import type { Upgrade } from '../../src/core/model/upgrade.ts';
 import { DAY } from './fixtures.ts';
 
 /** One backup a day, until today. `?` marks a foreign one, `!` a damaged one. */
@@ -28,4 +29,18 @@ it.each([
 
 it('keeps one backup from before a period in days', () => {
   expect(expired('1F 2F 3F 4F 5F', 2, true)).toBe('1F');
+});
+
+it.each([
+  ['requested', 'the upgrade is finished'],
+  ['switched', 'the upgrade is finished'],
+  ['failed', null],
+  ['finished', null],
+])('with an upgrade in the phase %s, waits until: %s', (phase, until) => {
+  expect(suspendedUntil({ upgrade: { phase } as Upgrade })).toBe(until);
+});
+
+it('waits while the member does not know whether a procedure is open', () => {
+  expect(suspendedUntil(null)).toBe('this member has read etcd');
+  expect(suspendedUntil({})).toBeNull();
 });

@@ -229,7 +229,8 @@ function openUpgrade(facts: Facts, { text }: NonNullable<ClusterStatus['upgrade'
     severity: 'warning',
     member: null,
     problem: `A major upgrade is open: ${text}.`,
-    impact: 'A standby cannot take over until it is cloned, and the kept data take up space.',
+    impact:
+      'A standby cannot take over until it is cloned. The kept data take up space, and no backup expires.',
     remedy: [
       step(
         'When the kept data are no longer needed',

@@ -182,9 +182,15 @@ describe(
       expect(await listed()).toEqual([`${OLD} ok`, `${NEW} ok`, `${OLD} ok`]);
       const oldest = String((await list())[0]?.Backup);
       expect(await ctl('backup', 'verify', '--backup', oldest)).toContain(`${oldest} verified`);
-      // Retention removes the oldest backup, and must leave the WAL of the next one.
       await ctl('backup', 'create');
-      expect(await listed()).toEqual([`${NEW} ok`, `${OLD} ok`, `${OLD} ok`]);
+      expect(await listed()).toEqual([`${OLD} ok`, `${NEW} ok`, `${OLD} ok`, `${OLD} ok`]);
+    });
+
+    it('expire only once the upgrade is finished', async () => {
+      await ctl('upgrade', '--finish', '--force');
+      // Retention removes the oldest backup, and must leave the WAL of the next one.
+      await ctl('backup', 'create', '--type', 'incr');
+      expect(await listed()).toEqual([`${NEW} ok`, `${OLD} ok`, `${OLD} ok`, `${OLD} ok`]);
       await (await primary()).query('INSERT INTO t VALUES (4)');
       await expectSoundBackups();
       const copy = await newMember('lost');
@@ -200,7 +206,7 @@ describe(
       for (const file of files.filter((name) => /[\dA-F]{24}-/.test(name)))
         renameSync(join(archive, file), join(archive, file.replace(/[\da-f]{40}/, '0'.repeat(40))));
       await ctl('backup', 'verify');
-      expect(await listed()).toEqual([`${NEW} no WAL`, `${OLD} ok`, `${OLD} ok`]);
+      expect(await listed()).toEqual([`${NEW} no WAL`, `${OLD} ok`, `${OLD} ok`, `${OLD} ok`]);
     });
   },
 );
