@@ -52,8 +52,19 @@ function matchesDatabase(name: string, { database, user }: Connection): Answer {
   return name === 'all' || (name === 'sameuser' ? user : name) === database;
 }
 
+/** Every round of checks asks about the same few pairs, and a BlockList is costly to create and to collect. */
+const addressAnswers = new Map<string, Answer>();
+const MAX_ADDRESS_ANSWERS = 1000;
+
 function matchesAddress(network: string, address: string): Answer {
   if (network === 'all') return true;
+  const pair = `${network} ${address}`;
+  if (addressAnswers.size >= MAX_ADDRESS_ANSWERS) addressAnswers.clear();
+  if (!addressAnswers.has(pair)) addressAnswers.set(pair, isInNetwork(network, address));
+  return addressAnswers.get(pair) ?? null;
+}
+
+function isInNetwork(network: string, address: string): Answer {
   const [, base = '', bits] = /^(.*)\/(\d+)$/.exec(network) ?? [];
   const [family, mostBits] = isIP(base) === 6 ? (['ipv6', 128] as const) : (['ipv4', 32] as const);
   if (isIP(base) === 0 || isIP(address) === 0 || Number(bits) > mostBits) return null;
