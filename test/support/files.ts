@@ -64,7 +64,15 @@ const HEAVY_FILES: readonly string[] = REAL_FILES.filter(
 );
 
 /** Heavy files that run two at a time. Add one after three clean runs beside another, unless it asserts a time. */
-export const PAIRED_FILES: readonly string[] = [];
+export const PAIRED_FILES: readonly string[] = [
+  'test/ctl/maintenance/drain/power-off.real.test.ts',
+  'test/e2e/cluster/held-logins.real.test.ts',
+  'test/health/subscriber.real.test.ts',
+  'test/machines/change-capture.real.test.ts',
+  'test/machines/daemon/migrate-config.real.test.ts',
+  'test/machines/pgbouncer/pgbouncer.real.test.ts',
+  'test/machines/recovery/recover.real.test.ts',
+];
 
 export const SERIAL_FILES: readonly string[] = HEAVY_FILES.filter(
   (file) => !PAIRED_FILES.includes(file),
