@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { readIfThere } from '../base/files.ts';
 import { isObject, valueAt } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
+import { isDrill } from '../core/model/settings.ts';
 import { withBucket } from './backup.ts';
 import type { Config } from './config.ts';
 import { CACHE_FILE } from './dynamic.ts';
@@ -39,6 +40,8 @@ function namesOtherRepository({ repository }: Tree, shared: Tree): boolean {
  * @param dynamic `/config`; null while it is unknown, in which case `bootstrap.dcs` is used
  */
 export function withClusterBackup(config: Config, dynamic: Tree | null): Config {
+  // The repository belongs to the primary site, also if the local file names it.
+  if (isDrill(dynamic)) return { ...config, tenure: { ...config.tenure, backup: undefined } };
   const shared = sharedBackup(dynamic ?? config.bootstrapDynamic);
   const local = config.typedBackup ?? {};
   if (shared === undefined || namesOtherRepository(local, shared)) return config;

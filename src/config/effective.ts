@@ -4,17 +4,22 @@
  */
 
 import { isObject } from '../base/objects.ts';
-import { asksForStandbyCluster, type Settings, synchronousModeOf } from '../core/model/settings.ts';
+import {
+  asksForStandbyCluster,
+  isDrill,
+  type Settings,
+  synchronousModeOf,
+} from '../core/model/settings.ts';
 import type { CallbackCommands } from '../postgres/exec/callbacks.ts';
 import type { ScriptCommands } from '../postgres/exec/scripts.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
-import { withClusterBackup } from './cluster-backup.ts';
+import { sharedBackup, withClusterBackup } from './cluster-backup.ts';
 import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
 import { remoteServers } from './schema/standby-cluster.ts';
 import { takeoverPolicy } from './schema/takeover.ts';
-import { serverSettings } from './server-settings.ts';
+import { inDrill, serverSettings } from './server-settings.ts';
 import { ignoredSlots, permanentSlots, withLogicalSlots } from './slots.ts';
 import { effectiveTags } from './tags.ts';
 import { DEFAULT_TIMING, effectiveTiming, wantedTiming } from './timing.ts';
@@ -50,7 +55,7 @@ export function effectiveSettings(
   const config = withClusterBackup(local, dynamic);
   const read = readDynamic(dynamic ?? initialDynamicConfiguration(config));
   const warnings = [...read.warnings, ...notMasked(config, read)];
-  if (config.typedBackup !== undefined && config.tenure.backup === undefined)
+  if (config.typedBackup !== undefined && config.tenure.backup === undefined && !isDrill(dynamic))
     warnings.push(
       'backups are off: neither the local file nor /config sets tenure.backup.repository',
     );
@@ -58,7 +63,9 @@ export function effectiveSettings(
   warnings.push(...timing.warnings);
   const useSlots = read.postgresql.use_slots ?? true;
   const synchronous = synchronousPolicy(read).synchronousMode !== 'off';
-  const server = serverSettings(config, read, { useSlots, synchronous }, warnings);
+  const usual = serverSettings(config, read, { useSlots, synchronous }, warnings);
+  const hasBackups = Boolean(local.tenure.backup ?? sharedBackup(dynamic));
+  const server = isDrill(dynamic) ? inDrill(usual, hasBackups) : usual;
   if (synchronous) warnings.push(...weakCommits(server));
   const settings: Settings = {
     ...timing.timing,

@@ -47,6 +47,7 @@ export function serverSettings(
     },
     ...(standby === null && { skippableRestore: true }),
     ...(backup && { archiveDefaults: archiveDefaults(config, standby !== null) }),
+    ...(standby?.after_drill && { drill: 'ended' }),
     ...(standby && {
       standbyLeader: {
         ...roleSettings([local, dynamic], 'standby_leader', warnings),
@@ -73,6 +74,27 @@ export function serverSettings(
       cloneMs: config.tenure.clone_timeout,
       hangMs: read.values.tenure?.hang_timeout,
     },
+  };
+}
+
+/**
+ * The WAL of a drill is thrown away, whoever has set archive_command.
+ * @param hasBackups archive_mode then stays on, because a change would need a restart
+ */
+export function inDrill(server: ServerSettings, hasBackups: boolean): ServerSettings {
+  const discarding = <T extends Pick<RoleSettings, 'parameters'>>(one: T): T => ({
+    ...one,
+    parameters: { ...one.parameters, archive_command: 'true' },
+  });
+  const { byRole, standbyLeader } = server;
+  return {
+    ...discarding(server),
+    drill: 'open',
+    ...(hasBackups && { archiveDefaults: { archive_mode: 'on' } }),
+    ...(standbyLeader && { standbyLeader: discarding(standbyLeader) }),
+    ...(byRole && {
+      byRole: { primary: discarding(byRole.primary), replica: discarding(byRole.replica) },
+    }),
   };
 }
 

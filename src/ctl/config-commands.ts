@@ -198,6 +198,9 @@ async function replaceConfig(
   const warnings = [
     ...ineffective.map(withParameterHint),
     ...shadowWarnings(change, tools.parseRules),
+    ...(view.otherSite
+      ? (await import('./sites/edit-warnings.ts')).siteRoleWarnings(change, view)
+      : []),
     ...(view.adoption
       ? (await import('./config/adoption-warnings.ts')).lostServerWarnings(change)
       : []),

@@ -17,8 +17,6 @@ import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import type { Globals, Inputs } from './inputs.ts';
 import { addMachineCommands, type MachineCommands } from './machines/arguments.ts';
-import type { Sites } from './machines/sites/access.ts';
-import type { RejoinOptions } from './machines/sites/rejoin.ts';
 import { seconds, timeoutOption, withProcedureOptions } from './maintenance/arguments.ts';
 import { addDrain } from './maintenance/drain/arguments.ts';
 import {
@@ -41,7 +39,11 @@ import { type QueryOptions, query, type RunSql } from './query.ts';
 import { remove } from './remove.ts';
 import { addReport } from './report/arguments.ts';
 import { addSilences } from './silences/arguments.ts';
+import type { Sites } from './sites/access.ts';
 import { demoteCluster, promoteCluster } from './sites/cluster-role.ts';
+import type { PromoteOptions } from './sites/promote.ts';
+import type { RejoinOptions } from './sites/rejoin.ts';
+import type { RemoveOptions } from './sites/remove.ts';
 import type { SiteOptions } from './sites/switchover-site.ts';
 import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
@@ -114,6 +116,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addDrain(program, commands);
   addUpgrade(program, commands);
   addClusterRoles(program, commands);
+  addSiteLink(program, commands);
   addSiteSwitchover(program, commands);
   addMachines(program, commands);
   addCompletion(program, wiring);
@@ -341,10 +344,10 @@ function addNotify(program: Command, commands: Commands): void {
 
 /** @returns false if `init --standby-of` has not linked the cluster with another site */
 async function onSites(session: Session, work: (sites: Sites) => Promise<void>): Promise<boolean> {
-  return await (await import('./machines/sites/access.ts')).withSites(session, work);
+  return await (await import('./sites/access.ts')).withSites(session, work);
 }
 
-const siteRoles = () => import('./machines/sites/roles.ts');
+const siteRoles = () => import('./sites/promote.ts');
 
 function addClusterRoles(program: Command, commands: Commands): void {
   demotingCommand(program, 'demote-cluster', 'turn a cluster into a standby cluster').action(
@@ -360,12 +363,31 @@ function addClusterRoles(program: Command, commands: Commands): void {
     .description('make a standby cluster writable, after the loss of the primary site')
     .argument(CLUSTER)
     .option(...FORCE)
-    .action((cluster: string | undefined, { force }: { force: boolean }) =>
+    .addOption(
+      new Option(
+        '--drill',
+        'at a second site: accept writes for a rehearsal, while the primary site goes on',
+      ).conflicts('stopOtherSite'),
+    )
+    .option(
+      '--stop-other-site',
+      'of two linked sites, keep this one although the other accepts writes',
+    )
+    .action((cluster: string | undefined, options: PromoteOptions) =>
       commands.on(cluster, async (session) => {
-        const promote = async (sites: Sites) => (await siteRoles()).promoteSite(sites, force);
-        if (!(await onSites(session, promote))) await promoteCluster(session, force);
+        const promote = async (sites: Sites) =>
+          options.drill
+            ? (await import('./sites/drill.ts')).beginDrill(sites, options.force)
+            : (await siteRoles()).promoteSite(sites, options);
+        if (await onSites(session, promote)) return;
+        if (options.drill || options.stopOtherSite)
+          throw new CtlError(`${session.scope} has no site of tenurectl init --standby-of`);
+        await promoteCluster(session, options.force);
       }),
     );
+}
+
+function addSiteLink(program: Command, commands: Commands): void {
   withProcedureOptions(
     program
       .command('rejoin-site')
@@ -393,7 +415,7 @@ function addClusterRoles(program: Command, commands: Commands): void {
       if ((options.with === undefined) !== (options.token === undefined))
         command.error('error: --with and --token need each other');
       return commands.on(undefined, async (session) => {
-        const { rejoinSite } = await import('./machines/sites/rejoin.ts');
+        const { rejoinSite } = await import('./sites/rejoin.ts');
         if (!(await onSites(session, (sites) => rejoinSite(sites, options))))
           throw new CtlError(`${session.scope} has no site of tenurectl init --standby-of`);
       });
@@ -402,8 +424,14 @@ function addClusterRoles(program: Command, commands: Commands): void {
     .command('remove-site')
     .description('forget the other site, and keep no WAL for it')
     .option(...FORCE)
-    .action(({ force }: { force: boolean }) =>
-      commands.on(undefined, async (session) => (await siteRoles()).removeSite(session, force)),
+    .option(
+      '--keep-stanza',
+      'go on with the shared backups, because the other site is lost for good',
+    )
+    .action((options: RemoveOptions) =>
+      commands.on(undefined, async (session) =>
+        (await import('./sites/remove.ts')).removeSite(session, options),
+      ),
     );
 }
 
@@ -417,6 +445,7 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
     .addOption(timeoutOption())
     .option('--abandon-logical-slots', 'move although the logical slots of the source are lost')
     .option('--skip-hba-check', 'do not check that pg_hba.conf of the target admits the source')
+    .option('--resume', 'only end a move that was interrupted, and never begin one')
     .option('--dry-run', 'run the checks and show the next step')
     .action((cluster: string | undefined, options: Given, command: Command) => {
       const { to, toConfigFile: configFile, toDcsUrl: dcsUrl } = options;
@@ -428,7 +457,7 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
       const move = async (source: Session): Promise<void> => {
         const { faults } = await commands.wiring.editTools();
         const moveLinked = async (sites: Sites) =>
-          (await import('./machines/sites/move.ts')).moveSite(sites, options, faults);
+          (await import('./sites/move.ts')).moveSite(sites, options, faults);
         if ((configFile ?? dcsUrl) === undefined && (await onSites(source, moveLinked))) return;
         if (!isNamed) unnamed();
         const [target] = await (configFile === undefined

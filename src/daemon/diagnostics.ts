@@ -32,6 +32,7 @@ import type { Credentials } from './credentials.ts';
 import { watchOverload } from './health/overload.ts';
 import type { Policy } from './policy.ts';
 import { poolerUsers } from './poolers.ts';
+import { findKeptData } from './site-copy-folder.ts';
 
 /** Between the starts of two parts, unless the first has ended. `doctor` waits 7 s, and a part can take 5.5 s. */
 const STEP_MS = { doctor: 250, unattended: 5000 };
@@ -78,6 +79,10 @@ export async function collectDiagnostics(
   const inTurn = staggered(clock, STEP_MS[unattended ? 'unattended' : 'doctor']);
   const wasOverloaded = watchOverload(clock);
   let overloaded = false;
+  // In a standby site, the folder belongs to a clone that is under way.
+  const formerData = snapshot.settings.standbyCluster
+    ? undefined
+    : findKeptData(clock, local().postgresql.data_dir);
   const [poolers, server, etcd, backup, inventory] = await Promise.all([
     inTurn(() => readPoolers?.()),
     inTurn(() => postgres.read(earlier ? [] : others, poolerUsers(local()))),
@@ -107,6 +112,7 @@ export async function collectDiagnostics(
     software: inventory,
     access: accessOf(snapshot),
     backup,
+    formerData: await formerData,
     etcd,
     poolers,
     overloaded,

@@ -18,6 +18,7 @@ import { deleteFile, deleteTree, renameIfThere } from '../replacement/logged-fil
 import { expectClone } from '../replacement/member-state.ts';
 import { discardAll, obstacleToKeeping } from '../upgrade/directories.ts';
 import { presentBinDir } from '../upgrade/programs.ts';
+import { keptFolderOf } from './site-copy-folder.ts';
 
 export interface Former {
   readonly system: string;
@@ -25,7 +26,7 @@ export interface Former {
 }
 
 const keptFolder = async ({ places }: Parts): Promise<string> =>
-  `${await realDataDir(places)}.rejoin-site`;
+  keptFolderOf(await realDataDir(places));
 
 export const keepsData = async (parts: Parts): Promise<boolean> =>
   await exists(controlPath(await keptFolder(parts)));

@@ -33,6 +33,8 @@ export interface ServerSettings {
   readonly recoveryConf: Readonly<Record<string, string>>;
   /** From `tenure.backup`. The operator's settings override them, whichever file those are in. */
   readonly archiveDefaults?: Readonly<Record<string, string>>;
+  /** The site is in a drill, or has not led since one. The daemon then sets no WAL aside for the archive. */
+  readonly drill?: 'open' | 'ended';
   readonly useSlots: boolean;
   /** Logical slots to copy from the primary when a standby starts without them. */
   readonly copiedSlots?: readonly KeptSlot[];

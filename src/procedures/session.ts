@@ -25,7 +25,10 @@ export interface Session {
     | 'writeDrained'
     | 'writeList'
     | 'leaseRemaining'
-  > & { readonly failovers?: Pick<ClusterStore['failovers'], 'value'> };
+  > &
+    Partial<Pick<ClusterStore, 'recordConfig'>> & {
+      readonly failovers?: Pick<ClusterStore['failovers'], 'value'>;
+    };
   readonly members: MemberApi;
   /** The REST API in the configuration file, if that file belongs to this cluster. */
   readonly localApiUrl?: string | undefined;

@@ -291,6 +291,13 @@ const certificate = () =>
     ...dates(),
   });
 
+const backupUse = () =>
+  z.object({
+    enabled: z.boolean(),
+    problem: known(text()),
+    secondProblem: known(text()).optional(),
+  });
+
 export function diagnosticsSchema() {
   const certificates = z.array(certificate());
   const mismatch = z.object({ database: z.string(), recorded: z.string(), actual: z.string() });
@@ -354,13 +361,9 @@ export function diagnosticsSchema() {
     /** Older daemons omit it. */
     logicalSlots: known(logicalSlots()).optional(),
     /** Whether `tenure.backup` is in force, and why the repository cannot be used. Older daemons omit it. */
-    backup: z
-      .object({
-        enabled: z.boolean(),
-        problem: known(text()),
-        secondProblem: known(text()).optional(),
-      })
-      .optional(),
+    backup: backupUse().optional(),
+    /** The folder with this member's data from before `rejoin-site`, at a site that has been promoted since. */
+    formerData: z.string().optional(),
     /** The daemon got too little processor time meanwhile, so its timeouts prove nothing. */
     overloaded: z.boolean().optional(),
     etcd: z.array(endpoint()),

@@ -2,12 +2,33 @@
 import * as z from 'zod';
 import type { Parsed } from './parsed.ts';
 
+/** The WAL that only one site has. `commits` is absent if they were not counted. */
+const ownWalSchema = () =>
+  z.object({
+    bytes: z.number(),
+    commits: z
+      .object({
+        count: z.number(),
+        /** False: some of that WAL could not be read. */
+        complete: z.boolean(),
+        /** The times of the first and the last commit. */
+        times: z.array(z.string()).readonly(),
+      })
+      .optional(),
+  });
+
+export type OwnWal = Parsed<typeof ownWalSchema>;
+
 export const otherSiteSchema = () =>
   z.object({
     /** The other site's cluster. */
     name: z.string(),
     /** This site is configured as the primary site. */
     isPrimaryHere: z.boolean(),
+    /** `primary`, `standby`, `stopped`, `drill` or `unconfirmed`. Release 0.5.0 omits both. */
+    role: z.string().optional(),
+    /** Also absent while the other site does not answer. */
+    otherRole: z.string().optional(),
     state: z.enum([
       'streaming',
       'stalled',
@@ -27,6 +48,8 @@ export const otherSiteSchema = () =>
     /** Each site has the other's present machines, CAs and secrets, and the standby site the passwords and settings. */
     current: z.boolean(),
     checkedAt: z.string(),
+    /** Only commands on a database machine measure it, after the sites have split. */
+    split: z.object({ here: ownWalSchema(), there: ownWalSchema() }).optional(),
   });
 
 export type OtherSite = Parsed<typeof otherSiteSchema>;

@@ -497,6 +497,7 @@ export class Status implements StatusSource {
       fastForward: true,
       maintenance: true,
       failoverSlots: true,
+      siteRoles: true,
       usableSlots: this.#usableSlots,
       missing: this.missing.slice(0, PUBLISHED_MISSING),
       ...(postgres?.copyableSlots && { slotCopy: isBusy ? 'restarting' : 'waiting' }),

@@ -467,6 +467,11 @@ export class ClusterStore implements Store {
     return change !== null;
   }
 
+  /** Names the author of a change that was written in a transaction with other keys. Never rejects. */
+  recordConfig(...change: Parameters<ConfigHistory['wrote']>): Promise<void> {
+    return this.#configHistory.wrote(...change);
+  }
+
   readConfigHistory(): Promise<readonly ConfigVersion[]> {
     return this.#configHistory.read();
   }

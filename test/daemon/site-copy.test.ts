@@ -6,6 +6,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
 import type { ClusterView } from '../../src/core/model/cluster.ts';
 import { type Context, ORDER_MS, SiteCopier } from '../../src/daemon/site-copy.ts';
+import { findKeptData } from '../../src/daemon/site-copy-folder.ts';
 import type { ExclusiveWork } from '../../src/ha/loop.ts';
 import { Tools } from '../../src/postgres/exec/tools.ts';
 import { Markers } from '../../src/postgres/provision/markers.ts';
@@ -71,7 +72,7 @@ async function member() {
     }
   };
   const isInPlace = (): boolean => existsSync(join(dataDir, 'PG_VERSION'));
-  return { state, see, work, isInPlace, dropStatus };
+  return { state, see, work, isInPlace, dropStatus, dataDir };
 }
 
 type State = Awaited<ReturnType<typeof member>>['state'];
@@ -118,4 +119,12 @@ it("removes the former leader's /status, but not that of a later one", async () 
   state.view = before;
   await work();
   expect(dropStatus).toHaveBeenCalled();
+});
+
+it('finds the former data for the diagnostics once they have been moved aside', async () => {
+  const { work, dataDir } = await member();
+  const kept = () => findKeptData(new RealClock(), dataDir);
+  expect(await kept()).toBeUndefined();
+  await (await work())(ignore);
+  expect(await kept()).toMatch(/data\.rejoin-site$/);
 });

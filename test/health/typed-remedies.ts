@@ -41,6 +41,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/health/refused-logins.ts': ids('hba.login-failed'),
   'test/health/resources.real.test.ts': ids(`
     connections.near-limit disk.space failover.paused slots.lost wraparound.multixact wraparound.xid`),
+  'test/machines/sites/roles.real.test.ts': ids('sites.drill'),
   'test/machines/sites/sites.real.test.ts': ids(`
     sites.link-stalled sites.needs-rejoin sites.no-primary`),
   'test/machines/pgbouncer/pools.real.test.ts': ids('poolers.overbooked'),
@@ -58,7 +59,7 @@ export const ADVICE: readonly string[] = ids(`
   hba.unreachable hba.void-behind-proxy poolers.login-retry poolers.lookup-fails poolers.min-pool-size poolers.paused
   poolers.prepared-statements poolers.roles-missing poolers.route-unchecked poolers.session-mode
   poolers.setting-changed poolers.unidentified poolers.wait-timeout rewind.fails-after-login rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
-  settings.version-too-new sites.two-primaries slots.consumers-wait slots.sync-login timing.watchdog`);
+  settings.version-too-new sites.former-data sites.two-primaries slots.consumers-wait slots.sync-login timing.watchdog`);
 
 /** Commands that show something, or open an editor. */
 export const CHANGES_NOTHING =

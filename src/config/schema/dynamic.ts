@@ -106,6 +106,10 @@ export const dynamicSchema = z.looseObject(
               'Run PgBouncer on every database machine that tenurectl init or join has set up. Other members ignore it. Default: each machine stays as it is.',
           }),
           pools: poolsSchema.optional(),
+          drill: boolean().optional().meta({
+            description:
+              'Set by promote-cluster --drill and removed by rejoin-site; an edit cannot change it. While it is on, the site archives no WAL and has no backups.',
+          }),
           keep_logical_slots: boolean().optional().meta({
             description:
               'Keep the logical slots that consumers create through switchovers and failovers, like those in slots. Each replica restarts once to copy a new one, unless it is a failover slot. Default: off; init turns it on for a new cluster.',

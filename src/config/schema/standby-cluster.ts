@@ -2,7 +2,7 @@
 import { isIPv6 } from 'node:net';
 import * as z from 'zod';
 import { type Address, isWildcard, parseAddress } from './address.ts';
-import { optionalText, parseInteger, text } from './values.ts';
+import { boolean, optionalText, parseInteger, text } from './values.ts';
 
 const HOSTS = 'host or host:port, or several separated by commas';
 const PORTS = 'a port, or one for each host separated by commas';
@@ -60,6 +60,10 @@ export const standbyClusterSchema = z
       archive_cleanup_command: optionalText().meta({
         description:
           'Command that removes WAL from the archive at each restartpoint. It is set on every member.',
+      }),
+      after_drill: boolean().optional().meta({
+        description:
+          'Set by rejoin-site after a drill. No member archives WAL that it still has from its time as a primary.',
       }),
       recovery_min_apply_delay: checked(
         DELAY,

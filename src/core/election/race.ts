@@ -36,7 +36,7 @@ import {
   type Situation,
 } from '../situation.ts';
 import { firstSlots } from '../slots/slots.ts';
-import { firstFreeTimeline, withRemoteTimelines } from '../standby-cluster/promotion.ts';
+import { freeTimeline, withRemoteTimelines } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
 import { activeSync, electors, hasShutdownLsn } from '../sync/eligibility.ts';
 import { includesName } from '../sync/quorum.ts';
@@ -359,9 +359,10 @@ function acquireIfEligible(situation: Situation): Decision | null {
   }
   const own = sql.timeline ?? 0;
   const skipped = mayHaveTakenNext(observation.memory.lastLeader) ? 1 : 0;
-  const claim = Math.max(
+  const claim = freeTimeline(
+    situation,
+    own,
     nextTimeline(cluster, own, observation.peers) + skipped,
-    firstFreeTimeline(observation, own),
   );
   // An operator may name a member that lacks acknowledged commits.
   const hasAllCommits = ownFacts(situation)?.requested !== observation.name;

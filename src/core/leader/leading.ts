@@ -21,7 +21,7 @@ import {
   stopHangs,
 } from '../situation.ts';
 import { firstSlots } from '../slots/slots.ts';
-import { firstFreeTimeline } from '../standby-cluster/promotion.ts';
+import { freeTimeline } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
 import { clientGateFor } from '../sync/client-gate.ts';
 import { activeSync, isOwnSync } from '../sync/eligibility.ts';
@@ -198,7 +198,7 @@ export function promote(situation: Situation): Decision | null {
     cluster.timelines?.claims.findLast(([, member]) => member === observation.name)?.[0] ?? 0;
   const newest = cluster.timelines?.claims.at(-1)?.[0] ?? 0;
   if (claim <= own || claim !== newest || observation.memory.promotedHere.includes(claim)) {
-    const next = Math.max(nextTimeline(cluster, own), firstFreeTimeline(observation, own));
+    const next = freeTimeline(situation, own, nextTimeline(cluster, own));
     return decision(
       observation,
       'lead.promote',

@@ -74,6 +74,14 @@ export interface MemberRecord {
   readonly archive?: ArchiveReport;
 }
 
+/** How two linked sites share the timeline numbers. */
+export interface SiteTimelines {
+  /** This site has the first block of numbers. */
+  readonly isFirst: boolean;
+  /** The highest timeline that the other site is known to have used. */
+  readonly usedThere: number;
+}
+
 /** The `tenure` object in the member key. Unknown fields of newer versions are ignored. */
 export interface TenureRecord {
   readonly version: string;
@@ -91,6 +99,8 @@ export interface TenureRecord {
   readonly maintenance?: true;
   /** The member sets up the synchronization of failover slots. */
   readonly failoverSlots?: true;
+  /** The member knows drills, and keeps its data during the clone of its site. */
+  readonly siteRoles?: true;
   /** The logical slots that would survive its promotion. Absent: its version neither reports nor considers them. */
   readonly usableSlots?: readonly string[];
   /** Some of what the data or the settings need and its machine lacks. Absent: its version neither reports nor considers that. */
@@ -310,7 +320,12 @@ export interface ClusterView {
   /** The addresses from which the machines of `init` and `join` connect. Absent without their registry. */
   readonly machineAddresses?: readonly string[];
   /** The site that `init --standby-of` has linked with this one. */
-  readonly otherSite?: { readonly scope: string; readonly copy?: SiteCopy };
+  readonly otherSite?: {
+    readonly scope: string;
+    readonly copy?: SiteCopy;
+    /** Absent while every tenure-machine runs release 0.5.0. */
+    readonly timelines?: SiteTimelines;
+  };
   /** Absent: the cluster was not adopted from another daemon. */
   readonly adoption?: 'open' | 'finished';
   /** Those of the machines that are no witnesses. */

@@ -137,5 +137,11 @@ export function asksForStandbyCluster(section: unknown): boolean {
   return Boolean(host || port || restore_command);
 }
 
+/** Whether `promote-cluster --drill` has opened this standby site, which then leaves the archive alone. */
+export function isDrill(config: Readonly<Record<string, unknown>> | null): boolean {
+  const { drill } = (config?.tenure ?? {}) as Readonly<Record<string, unknown>>;
+  return drill === true;
+}
+
 /** The keys of `/config` that name permanent slots, in order of precedence. */
 export const SLOT_KEYS = ['permanent_replication_slots', 'permanent_slots', 'slots'] as const;

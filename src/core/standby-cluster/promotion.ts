@@ -1,20 +1,48 @@
 /** What a standby cluster's past means for the leader race and for a promotion (rules S4, S5, S6). */
 import type { CandidateSituation } from '../election/candidacy.ts';
 import { patroniSwitchoverCandidate } from '../election/requested-candidate.ts';
+import type { SiteTimelines } from '../model/cluster.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { decision, runsAsStandby, type Situation } from '../situation.ts';
 
 /** Timeline numbers left to a remote cluster that may still have a primary, for failovers of its own. */
 const REMOTE_TIMELINES = 10;
 
+/** Linked sites take turns in blocks of this many timeline numbers. */
+const BLOCK = 10;
+/** A promotion writes a file for each number that it skips, so one absurd report must not count. */
+const MOST_AHEAD = 500;
+
 /**
- * The lowest timeline for a promotion. The two clusters reserve timelines in separate keys, and pg_rewind cannot
- * reunite two that took the same number. With an archive alone, PostgreSQL skips the numbers that it finds there.
+ * The timeline for a promotion. Two clusters reserve timelines in separate keys, and pg_rewind cannot reunite two that
+ * took the same number. With an archive alone, PostgreSQL skips the numbers that it finds there.
+ * @param next the lowest number that this cluster's own keys leave free
  */
-export function firstFreeTimeline({ memory, remote, upstream }: Observation, own: number): number {
+export function freeTimeline(
+  { observation, cluster }: Situation,
+  own: number,
+  next: number,
+): number {
+  const lowest = Math.max(next, aboveRemote(observation, own));
+  const shared = cluster.otherSite?.timelines;
+  return shared === undefined ? lowest : siteTimeline(shared, lowest);
+}
+
+function aboveRemote({ memory, remote, upstream }: Observation, own: number): number {
   if (!memory.standbyCluster?.servers.length) return 0;
   const answer = remote !== undefined && upstream.known ? upstream.value : null;
   return Math.max(own, answer?.timeline ?? 0) + 1 + (answer?.inRecovery ? 0 : REMOTE_TIMELINES);
+}
+
+/**
+ * The first number from `lowest` on that is in a block of this site, so that the other site cannot take it even while
+ * they are cut off (rule L4). It also lies above the other site's timelines, because a restore follows the highest one.
+ */
+export function siteTimeline({ isFirst, usedThere }: SiteTimelines, lowest: number): number {
+  const least = usedThere > lowest + MOST_AHEAD ? lowest : Math.max(lowest, usedThere + 1);
+  const block = Math.floor((least - 1) / BLOCK);
+  const isOwn = block % 2 === (isFirst ? 0 : 1);
+  return isOwn ? least : (block + 1) * BLOCK + 1;
 }
 
 /** Only a readable `/config` without the section ends a standby cluster. */

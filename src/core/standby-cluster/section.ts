@@ -1,6 +1,6 @@
-/** Finds the members that prevent adding `standby_cluster` to `/config`. */
+/** The changes of a cluster's role that an edit of `/config` must not make. */
 import type { Member } from '../model/model.ts';
-import { asksForStandbyCluster } from '../model/settings.ts';
+import { asksForStandbyCluster, isDrill } from '../model/settings.ts';
 
 type Config = Readonly<Record<string, unknown>>;
 
@@ -19,6 +19,8 @@ export function demotionFaults(
   after: Config,
   members: readonly Member[],
 ): readonly string[] {
+  if (isDrill(before) !== isDrill(after))
+    return ['tenure.drill: promote-cluster --drill begins a drill, and rejoin-site ends it'];
   const demotes =
     asksForStandbyCluster(after.standby_cluster) && !asksForStandbyCluster(before.standby_cluster);
   const older = demotes ? olderMembers(members) : [];

@@ -27,6 +27,7 @@ import { loadTree } from '../../config/load.ts';
 import { overlay, type Tree } from '../../config/merge.ts';
 import { type Repo, STANZA_NAME } from '../../config/schema/backup.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
+import { isDrill } from '../../core/model/settings.ts';
 import { NoClusterName } from '../../procedures/errors.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import type { RecoveryFault } from '../../protocol/backup-status.ts';
@@ -82,7 +83,10 @@ export class Commands implements BackupCommands {
     const [etcd, keys] = this.#etcd(cluster);
     const both = [new StateKey(etcd, keys), new StateKey(etcd, keys, 2)] as const;
     const { hasBackupSection, hasSecondRepository } = loadClient(this.#options, this.#env);
-    const shared = sharedBackup(await this.#dynamicOf(cluster));
+    const dynamic = await this.#dynamicOf(cluster);
+    if (isDrill(dynamic))
+      throw new Error('this site is in a drill, and the repository belongs to the primary site');
+    const shared = sharedBackup(dynamic);
     // This command's own file may lack the section that the members have in theirs.
     const hasSecond =
       hasSecondRepository ||

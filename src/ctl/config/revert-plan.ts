@@ -3,7 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { isObject, valueAt } from '../../base/objects.ts';
 import type { Tree } from '../../config/merge.ts';
 import { hasWithheld, withheld } from '../../config/withheld-secrets.ts';
-import { SLOT_KEYS } from '../../core/model/settings.ts';
+import { isDrill, SLOT_KEYS } from '../../core/model/settings.ts';
+import { withDrill } from '../../machines/sites/settings.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { ConfigVersion } from '../../protocol/config-history.ts';
 import { configAt } from './history.ts';
@@ -39,7 +40,10 @@ export function planRevert(
     if (!isDeepStrictEqual(earlier[key] || null, withheld(present[key] || null, [key])))
       warnings.push(`${key} stays as it is; to change it, use ${commands}`);
   }
-  const config = withPresentSecrets(wanted, stored ?? {}, [], warnings);
+  const config = withDrill(
+    withPresentSecrets(wanted, stored ?? {}, [], warnings),
+    isDrill(present),
+  );
   for (const name of slotNames(present))
     if (!slotNames(config).includes(name))
       warnings.push(`the permanent slot ${name} will be dropped, with its consumer's position`);

@@ -1,9 +1,9 @@
-/** `demote-cluster` and `promote-cluster`. Each changes one cluster; machines/sites/roles.ts adds the checks of a linked site. */
+/** `demote-cluster` and `promote-cluster`. Each changes one cluster; promote.ts adds the checks of a linked site. */
 
 import { messageOf } from '../../base/errors.ts';
 import { pollUntil } from '../../base/wait.ts';
 import { isPaused } from '../../core/model/cluster.ts';
-import type { ClusterView } from '../../core/model/model.ts';
+import type { ClusterView, Member } from '../../core/model/model.ts';
 import { stateOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
@@ -54,14 +54,14 @@ export async function promoteCluster(session: Session, force: boolean): Promise<
   await changeRole(session, null, force);
 }
 
-/** @param section null promotes */
+/** @param section null promotes. @param plan its `apply` writes the change, in place of a request to a daemon */
 export async function changeRole(
   session: Session,
   section: Section | null,
   force: boolean,
-  plan: { readonly lines: readonly string[]; beforeChange?(): Promise<void> } = { lines: [] },
+  plan: { readonly lines: readonly string[]; apply?(): Promise<void> } = { lines: [] },
 ): Promise<void> {
-  const { members, scope, store, terminal } = session;
+  const { scope, store, terminal } = session;
   const change = section === null ? PROMOTE : DEMOTE;
   const { verb, noun } = change;
   const view = await store.read();
@@ -85,7 +85,16 @@ export async function changeRole(
   for (const line of plan.lines) terminal.say(line);
   if (!force && !(await terminal.confirm(`Are you sure you want to ${verb} ${scope} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`);
-  await plan.beforeChange?.();
+  await (plan.apply?.() ?? patchSection(session, asked, section, verb));
+  printMembers(session, await untilChanged(session, change, asked.name));
+}
+
+async function patchSection(
+  { members, scope }: Session,
+  asked: Member,
+  section: Section | null,
+  verb: string,
+): Promise<void> {
   const failed = `Failed to ${verb} ${scope} cluster`;
   const { status, text } = await members
     .send(asked, 'PATCH', 'config', ANSWER_MS, { standby_cluster: section })
@@ -94,7 +103,6 @@ export async function changeRole(
     });
   if (status !== 200)
     throw new CtlError(`${failed}: /config PATCH status code=${status}, (${text})`);
-  printMembers(session, await untilChanged(session, change, asked.name));
 }
 
 async function untilChanged(

@@ -22,6 +22,8 @@ export interface SiteOptions extends RemoteOptions {
   readonly skipHbaCheck?: boolean;
   readonly abandonLogicalSlots?: boolean;
   readonly dryRun?: boolean;
+  /** Only ends a move that has begun, and never demotes. */
+  readonly resume?: boolean;
   readonly force: boolean;
 }
 
@@ -60,12 +62,13 @@ export class SiteSwitchover {
   readonly #options: SiteOptions;
   readonly #faults: EditTools['faults'];
   /** How far the move is known to have come. */
-  #phase: keyof typeof ADVICE = 'unchanged';
+  #phase: keyof typeof ADVICE;
 
   constructor(sessions: Sessions, options: SiteOptions, faults: EditTools['faults']) {
     this.#sessions = sessions;
     this.#options = options;
     this.#faults = faults;
+    this.#phase = options.resume ? 'demoted' : 'unchanged';
   }
 
   /** @throws CtlError with the cause, and how to continue or back out */

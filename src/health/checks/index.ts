@@ -19,7 +19,7 @@ import { checkPreparedTransactions, TRANSACTIONS_FINDINGS } from './prepared-tra
 import { checkRewind, REWIND_FINDINGS } from './rewind.ts';
 import { checkServices, SERVICES_FINDINGS } from './services.ts';
 import { checkSettings, SETTINGS_FINDINGS } from './settings.ts';
-import { checkSites, SITES_FINDINGS } from './sites.ts';
+import { checkSites, hasSiteFacts, SITES_FINDINGS } from './sites.ts';
 import { checkSlots, SLOTS_FINDINGS } from './slots.ts';
 import { checkSoftware, SOFTWARE_FINDINGS } from './software.ts';
 import { checkTiming, TIMING_FINDINGS } from './timing.ts';
@@ -59,7 +59,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     applies: hasNotifications,
   },
   poolers: { run: checkPoolers, finds: POOLERS_FINDINGS, applies: hasPoolers },
-  sites: { run: checkSites, finds: SITES_FINDINGS, applies: (facts) => Boolean(facts.otherSite) },
+  sites: { run: checkSites, finds: SITES_FINDINGS, applies: hasSiteFacts },
   services: {
     run: checkServices,
     finds: SERVICES_FINDINGS,

@@ -1,6 +1,6 @@
 /** Replication slots that are unusable, or retain WAL for a consumer that is not connected. */
 
-import { slotName } from '../../core/model/names.ts';
+import { SITE_SLOT, slotName } from '../../core/model/names.ts';
 import { IDLE_SLOT_BYTES } from '../../core/slots/idle-slots.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
 import { SLOT_WAS_LOST, UNUSABLE_LOGICAL_SLOT } from '../../protocol/problem-texts.ts';
@@ -97,6 +97,8 @@ function* checkSlot(
   freeBytes = Number.POSITIVE_INFINITY,
 ): Results {
   const expected =
+    // A site that has just stopped still has this slot, although its configuration no longer asks for it.
+    (name === SITE_SLOT && facts.otherSite !== undefined) ||
     ownerOf(facts, name) !== undefined ||
     followsPrimary(facts, member, name) ||
     diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
@@ -141,6 +143,12 @@ const ownerOf = ({ members }: Facts, slot: string): string | undefined =>
 export function releaseSlot(facts: Facts, member: string, name: string): Step[] {
   const owner = ownerOf(facts, name);
   if (owner !== undefined) return [step(`Make ${owner} stream again.`), askWhy(facts)];
+  if (name === SITE_SLOT && facts.otherSite !== undefined)
+    return [
+      step(
+        'This slot keeps WAL for the other site. Make that site stream again; the findings about the sites say how. Only tenurectl remove-site gives the slot up.',
+      ),
+    ];
   if (followsPrimary(facts, member, name))
     return [
       step(

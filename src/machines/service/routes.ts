@@ -22,7 +22,13 @@ import type { RecoveryWatch } from '../recovery/watch.ts';
 import { Refusal } from '../registry.ts';
 import type { RotationFollower } from '../rotation/follower.ts';
 import { admitSite, siteApplicationSchema } from '../sites/admission.ts';
-import { commitsIn, hasVersion, programsSchema, stretchesSchema } from '../sites/local-data.ts';
+import {
+  commitsIn,
+  drillObstacles,
+  hasVersion,
+  programsSchema,
+  stretchesSchema,
+} from '../sites/local-data.ts';
 import type { SiteWatch } from '../sites/watch.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 import type { Caller } from './callers.ts';
@@ -110,6 +116,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   })),
   '/way-back': route('database', noBody, (on) => inspectWayBack(databaseCluster(on).machine)),
   '/site/commits': route('database', stretchesSchema, (on, body) => commitsIn(on.layout, body)),
+  '/site/drill': route('database', noBody, (on) => drillObstacles(databaseCluster(on).machine)),
   '/site/version': route('registered', programsSchema, (on, body) => hasVersion(on.layout, body)),
   // It never has query text, because a removed machine's certificate is enough.
   '/report': route('database', z.object({}), ({ layout }) =>
@@ -126,6 +133,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     answerEditSettings(databaseCluster(on), edit, on.log),
   ),
 
+  '/site/compare': route('otherSite', stretchesSchema, (on, body) => commitsIn(on.layout, body)),
   '/site': route('otherSite', z.object({ stamp: z.string().optional() }), (on, { stamp }) =>
     on.rounds().sites.answer(stamp),
   ),

@@ -14,7 +14,8 @@ import { COMMANDS, unfinished } from '../rotation/record.ts';
 import { passwordsSchema, readPasswords } from '../settings.ts';
 import { descriptionSchema, leadsBy, requestsOf } from './record.ts';
 import { type Report, reportSchema } from './report.ts';
-import { changeConfig, withSiteSlot } from './settings.ts';
+import { changeConfig, roleAt } from './role-store.ts';
+import { withSiteSlot } from './settings.ts';
 
 export const siteApplicationSchema = z.object({
   secret: z.string().max(64),
@@ -30,10 +31,12 @@ export const siteAdmissionSchema = admissionSchema.pick({ inheritance: true }).e
 
 type SiteApplication = z.infer<typeof siteApplicationSchema>;
 
-function* obstacles({ machine }: Cluster, { view, registry }: Snapshot): Generator<string> {
+function* obstacles({ machine }: Cluster, snapshot: Snapshot): Generator<string> {
+  const { view, registry } = snapshot;
   const config = view.config.kind === 'valid' ? view.config.values : {};
   const rotation = unfinished(registry.rotation);
-  if (leadsBy(view) !== true) yield `${machine.scope} is not a primary site`;
+  if (leadsBy(view) !== true || (roleAt(snapshot) ?? 'primary') !== 'primary')
+    yield `${machine.scope} is not a primary site`;
   if (view.adoption === 'open') yield ADOPTION_OPEN;
   if (proxiesAreClosed(view))
     yield 'an adopted cluster needs tenure.client_networks first; set it with tenurectl edit-config';
@@ -72,7 +75,7 @@ export async function withOtherSite(
     throw new Refusal(
       `the release on ${older.map(({ name }) => name).join(', ')} has no second sites; install this one there, and run ${UPDATE_SERVICES}`,
     );
-  const first = { leads: true, term: now, otherTerm: 0, settings: {} };
+  const first = { leads: true, term: now, otherTerm: 0, contested: false, settings: {} };
   return { ...registry, site: { ...(site ?? first), other, followed: undefined } };
 }
 

@@ -2,6 +2,7 @@
 import { forkOf, type Stretch, stretchesAfter, stretchesOf } from '../../postgres/wal/fork.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
 import type { Server, Side } from './report.ts';
+import { roleIn } from './roles.ts';
 
 /** A standby site that streams, and lacks older commits than this, counts as stalled. */
 const BEHIND_SECONDS = 60;
@@ -42,6 +43,14 @@ type Verdict = Pick<OtherSite, 'state' | 'why'>;
 
 function verdictOf(own: Side, other: Side): Verdict {
   const both = `${own.scope} and ${other.scope} are both`;
+  const drill = [own, other].find(({ role }) => role === 'drill');
+  if (drill && (own.leads || other.leads))
+    return { state: 'needs-rejoin', why: `${drill.scope} is open for a drill` };
+  if (drill)
+    return {
+      state: 'no-primary',
+      why: `${drill.scope} is open for a drill, and no site is the primary site`,
+    };
   if (own.leads && other.leads) return { state: 'two-primaries', why: `${both} primary sites` };
   if (!own.leads && !other.leads) return { state: 'no-primary', why: `${both} standby sites` };
   const [primary, standby] = own.leads ? [own, other] : [other, own];
@@ -103,6 +112,8 @@ export class LinkJudge {
     return {
       name,
       isPrimaryHere: own.leads,
+      role: roleIn(own),
+      otherRole: report ? roleIn(report) : undefined,
       ...verdict,
       lossSeconds,
       completeUntil: until === null ? null : new Date(until).toISOString(),

@@ -1,12 +1,14 @@
-/** What `tenurectl rejoin-site` asks a machine about its own data and programs. */
+/** What the commands for two sites ask a machine about its own data and programs. */
 import { dirname } from 'node:path';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
 import { packagedBinDirs, parseVersion, Tools } from '../../postgres/exec/tools.ts';
 import { readCommits } from '../../postgres/wal/commits.ts';
 import type { Layout } from '../layout.ts';
+import { localSql } from '../postgres/sql.ts';
 import { daemonConfig } from '../recovery/local-server.ts';
 import { openWal } from '../recovery/local-wal.ts';
+import type { Machine } from '../settings.ts';
 import { output } from '../system/programs.ts';
 
 const STALL_MS = 20_000;
@@ -64,4 +66,23 @@ export async function hasVersion(
     ...packagedBinDirs(version),
   ].map((folder) => output(`${folder}/postgres`, '--version').then(parseVersion, () => null));
   return (await Promise.all(versions)).includes(version);
+}
+
+const DRILL_QUERY = `SELECT
+  EXISTS (SELECT FROM pg_file_settings WHERE name = 'archive_command' AND sourcefile LIKE '%/postgresql.auto.conf'),
+  EXISTS (SELECT FROM pg_file_settings WHERE name = 'archive_library' AND applied AND setting <> ''),
+  current_setting('max_logical_replication_workers') <> '0' AND EXISTS (SELECT FROM pg_subscription WHERE subenabled)`;
+
+/** The ways in which this machine's PostgreSQL would reach production in a drill, whatever the daemon sets. */
+export async function drillObstacles(machine: Machine): Promise<string[]> {
+  const [[command, library, subscribes] = []] = await (await localSql(machine))(DRILL_QUERY);
+  const { name } = machine;
+  return [
+    command &&
+      `${name} has archive_command from ALTER SYSTEM, and would archive the drill. Run ALTER SYSTEM RESET archive_command there`,
+    library &&
+      `${name} has an archive_library, and would archive the drill. Remove it at this site`,
+    subscribes &&
+      `${name} would start the subscriptions, and take their changes away from the primary site. For the drill, set max_logical_replication_workers to 0 at this site, and restart it`,
+  ].filter((one) => typeof one === 'string');
 }

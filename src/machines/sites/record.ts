@@ -23,13 +23,23 @@ export const descriptionSchema = z.object({
 
 export const siteSchema = z.looseObject({
   other: descriptionSchema,
-  /** This was the primary site when tenure-machine last looked. */
+  /** These fields and `/config` hold the site's role. Only roles.ts changes them. */
   leads: z.boolean(),
-  /** Grows with each deliberate promotion. Of two primary sites, the one with the lower term stops. */
+  /** Grows with each promotion. Of two primary sites, the one with the lower term stops. */
   term: z.number(),
   otherTerm: z.number(),
+  /** The site was opened by `promote-cluster --drill`, and has not returned. */
+  drill: z.literal(true).optional(),
+  /** The other site has not been seen to give way since this one was promoted. */
+  contested: z.boolean().optional(),
+  /** This site's name sorts first. That gives each site its own timeline numbers, and decides between equal terms. */
+  isFirst: z.boolean().optional(),
+  /** The highest timeline that the other site is known to have used. */
+  otherTimeline: z.number().optional(),
   /** The stamp of the other site's last report that this site has followed. */
   followed: z.string().optional(),
+  /** The role in which it did that. */
+  followedAs: z.string().optional(),
   /** A digest of each of the other site's settings, by which a change there is recognized. */
   settings: z.record(z.string(), z.string()),
   /** These members of the standby site replace their data once, by a clone of the primary site. */
@@ -50,40 +60,11 @@ export const siteSchema = z.looseObject({
 export type Description = z.infer<typeof descriptionSchema>;
 export type Site = z.infer<typeof siteSchema>;
 
-/** Whether `/config` makes this the primary site. Undefined: unknown. */
+/** Whether `/config` lets this cluster have a primary, as it also does in a drill. Undefined: unknown. */
 export function leadsBy({ config }: ClusterView): boolean | undefined {
   return config.kind === 'valid'
     ? !asksForStandbyCluster(config.values.standby_cluster)
     : undefined;
-}
-
-/** The time orders two promotions of which neither site has heard. */
-export function nextTerm({ term, otherTerm }: Site, now: number): number {
-  return Math.max(now, term + 1, otherTerm + 1);
-}
-
-/** `writes`: it leads, and has a running primary. */
-type Seen = Pick<Site, 'leads' | 'term'> & { readonly writes: boolean };
-
-/** Records this site's role. @param other null: it does not answer */
-export function withRole(site: Site, leads: boolean, other: Seen | null, now: number): Site {
-  const term = termOf(site, leads, other, now);
-  if (leads === site.leads) return { ...site, term };
-  return { ...site, leads, term, followed: undefined, copy: leads ? undefined : site.copy };
-}
-
-/** `promote-cluster` raises the term beforehand. Any other promotion may be a mistake, such as an edit of `/config`. */
-function termOf(site: Site, leads: boolean, other: Seen | null, now: number): number {
-  const { term, otherTerm } = site;
-  // A promotion that was given up must not count for a later one.
-  if (!leads) return other?.writes && term >= other.term ? 0 : term;
-  if (other?.leads === false) return site.leads && term !== other.term ? term : nextTerm(site, now);
-  // Beside a running primary, this site stops again. In doubt the terms are equal, and the operator decides.
-  return site.leads || other?.writes ? term : Math.max(term, otherTerm);
-}
-
-export function isSuperseded(own: Site, other: Pick<Site, 'leads' | 'term'>): boolean {
-  return own.leads && other.leads && other.term > own.term;
 }
 
 export const addressesOf = ({ machines }: Description): string[] =>

@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import * as z from 'zod';
 import { clock, within } from '../../base/clock.ts';
+import { recordedTimeline } from '../../core/timeline/reservations.ts';
 import { parseHistory } from '../../postgres/wal/history.ts';
 import type { Snapshot } from '../cluster.ts';
 import { localSql } from '../postgres/sql.ts';
@@ -11,7 +12,9 @@ import { secretsSchema, versionOf } from '../secrets/secrets.ts';
 import { type Machine, passwordsSchema } from '../settings.ts';
 import { certificatesIn, generationOf } from '../tls/authority-files.ts';
 import { type Description, descriptionSchema, leadsBy } from './record.ts';
-import { isFollowing, sharedSettings } from './settings.ts';
+import { stateIn } from './role-store.ts';
+import { type Claim, claimOf, offersSecrets, ROLES, roleIn } from './roles.ts';
+import { sharedSettings } from './settings.ts';
 
 const QUERY_MS = 2000;
 /** A heartbeat from one site would hide the silence of the other. */
@@ -44,6 +47,9 @@ export const sideSchema = z.object({
   term: z.number(),
   /** It is a standby site that streams from the other one, or tries to. */
   following: z.boolean(),
+  /** Release 0.5.0 sends neither of these. */
+  role: z.enum(ROLES).optional().catch(undefined),
+  timeline: z.number().optional(),
   /** The address of the machine that has the most to say. */
   speaker: z.string(),
   /** Null: this machine does not run the leader. */
@@ -57,6 +63,7 @@ export const reportSchema = sideSchema.extend({
   description: descriptionSchema,
   /** Absent: its `/config` is unknown. */
   settings: z.record(z.string(), z.unknown()).optional(),
+  /** Empty unless it is the primary site, because release 0.5.0 takes them in any role. */
   secrets: secretsSchema,
   /** Only from the speaker of the primary site. `id` is that of their rotation. */
   passwords: z.object({ id: z.int(), values: passwordsSchema }).optional(),
@@ -65,6 +72,11 @@ export const reportSchema = sideSchema.extend({
 export type Server = z.infer<typeof serverSchema>;
 export type Side = z.infer<typeof sideSchema>;
 export type Report = z.infer<typeof reportSchema>;
+
+/** A site on 0.5.0 names no timeline, so that of its leader stands in. */
+export function heardFrom({ leads, term, following, role, timeline, server }: Side): Claim {
+  return { leads, term, following, role, timeline: timeline ?? server?.timeline };
+}
 
 /** The leader's machine, or else one that runs. It alone follows the other site, so that no older report wins. */
 export function speakerOf({ view, registry }: Snapshot, own: string): string {
@@ -95,7 +107,16 @@ export async function describeSite(
   };
 }
 
-/** Without the server, which costs a login. */
+/** While `/config` is unknown, the record alone says whether the site leads. */
+function claimIn(snapshot: Snapshot): Claim {
+  const state = stateIn(snapshot);
+  if (state !== null) return claimOf(state);
+  const { leads = false, term = 0, drill } = snapshot.registry.site ?? {};
+  const role = leads ? 'primary' : drill ? 'drill' : 'standby';
+  return { leads, term, following: role === 'standby', role };
+}
+
+/** This leaves out the server, which costs a login. */
 export async function reportOf(
   machine: Machine,
   snapshot: Snapshot,
@@ -103,26 +124,26 @@ export async function reportOf(
 ): Promise<Report> {
   const { view, registry } = snapshot;
   const config = view.config.kind === 'valid' ? view.config.values : undefined;
-  const leads = leadsBy(view) ?? registry.site?.leads ?? false;
+  const claim = claimIn(snapshot);
+  const role = roleIn(claim);
   const speaker = speakerOf(snapshot, machine.address);
-  const all = await readLocalSecrets(machine.layout);
+  const all = offersSecrets(role) ? await readLocalSecrets(machine.layout) : [];
   const secrets = all.filter(({ name }) => !OWN_SECRETS.includes(name));
   const content = {
-    leads,
-    term: registry.site?.term ?? 0,
+    ...claim,
     description: await describeSite(machine, registry),
     settings: config && sharedSettings(config, machine.scope),
-    passwords: leads && speaker === machine.address ? passwords : undefined,
+    passwords: offersSecrets(role) && speaker === machine.address ? passwords : undefined,
   };
   return {
     ...content,
     scope: machine.scope,
-    following: config ? isFollowing(config) : !leads,
+    timeline: recordedTimeline(view) ?? undefined,
     speaker,
     server: null,
     secrets,
     stamp: sha256(JSON.stringify([content, versionOf(secrets)])),
-    followed: registry.site?.followed,
+    followed: registry.site?.followedAs === role ? registry.site.followed : undefined,
   };
 }
 

@@ -1,19 +1,16 @@
-/** The dynamic configuration of two sites: what they share, and the keys that link them. */
-import { isDeepStrictEqual } from 'node:util';
+/** The dynamic configuration of two sites: what they share, and the keys that link them. Pure. */
 import { restoredDynamic } from '../../backup/source-settings.ts';
 import { isObject } from '../../base/objects.ts';
 import { sharedBackup, withSharedBackup } from '../../config/cluster-backup.ts';
 import type { Tree } from '../../config/merge.ts';
 import { SITE_SLOT } from '../../core/model/names.ts';
-import { SLOT_KEYS } from '../../core/model/settings.ts';
-import { type Cluster, keysOfMachine } from '../cluster.ts';
+import { isDrill, SLOT_KEYS } from '../../core/model/settings.ts';
 import { hostPort } from '../layout.ts';
 import { sha256 } from '../registry.ts';
 import type { Description, Site } from './record.ts';
 
 /** A standby cluster with this section follows nobody, so its own commits stay readable and are not rewound. */
 export const STOPPED_SECTION = { restore_command: 'exit 1' };
-const ATTEMPTS = 10;
 
 export function followingSection(other: Description, port: number) {
   const leaders = other.machines.filter(({ readOnly }) => !readOnly);
@@ -24,15 +21,23 @@ export function followingSection(other: Description, port: number) {
 export const isFollowing = ({ standby_cluster: section }: Tree): boolean =>
   isObject(section) && Boolean(section.host);
 
-/** Without what names this site's consumers, scripts and servers. Both sites back up to one stanza. */
+export const defaultStanza = (scope: string): string => scope.replace(/[^\w-]/g, '_');
+
+export const withDrill = (config: Tree, isOpen: boolean): Tree =>
+  isOpen === isDrill(config) ? config : withLeaf(config, ['tenure', 'drill'], isOpen || undefined);
+
+/** The sites share all settings but those that name one site's consumers, scripts and servers. Both use one stanza. */
 export function sharedSettings(config: Tree, scope: string): Tree {
   const backup = sharedBackup(config);
-  const stanza = scope.replace(/[^\w-]/g, '_');
-  return withSharedBackup(restoredDynamic(config, {}).dynamic, backup && { stanza, ...backup });
+  const stanza = defaultStanza(scope);
+  return withSharedBackup(
+    restoredDynamic(withDrill(config, false), {}).dynamic,
+    backup && { stanza, ...backup },
+  );
 }
 
 /**
- * Gives a standby site that leaves the link a stanza of its own. The name has the time, because the stanza of an
+ * Gives a site that leaves the link a stanza of its own. The name has the time, because the stanza of an
  * earlier split would hold other WAL under the same names.
  * @param seen the other site's settings
  * @returns null if the site takes no backups, or has its own stanza already
@@ -48,7 +53,7 @@ export function withOwnStanza(
   const own = digestsOf(sharedSettings(config, scope))[path];
   if (backup === undefined || own !== (seen[path] ?? own)) return null;
   const time = now.toISOString().slice(0, 19).replace(/[-:]/g, '').replace('T', '-');
-  const stanza = `${scope.replace(/[^\w-]/g, '_')}-${time}`;
+  const stanza = `${defaultStanza(scope)}-${time}`;
   return { config: withSharedBackup(config, { ...backup, stanza }), stanza };
 }
 
@@ -90,32 +95,4 @@ export function withSiteSlot(config: Tree, wanted: boolean): Tree {
   const key = SLOT_KEYS.find((one) => Object.keys(config[one] ?? {}).length > 0) ?? 'slots';
   const slot = wanted ? { type: 'physical', cluster_type: 'primary' } : undefined;
   return withLeaf(config, [key, SITE_SLOT], slot);
-}
-
-/** `change` runs again if another writer was faster. @returns whether `/config` changed */
-export async function changeConfig(
-  cluster: Cluster,
-  change: (config: Tree, site: Site | null | undefined) => Tree,
-): Promise<boolean> {
-  const key = keysOfMachine(cluster.machine).config;
-  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    const { view, registry } = await cluster.read();
-    if (view.config.kind !== 'valid') throw new Error('the cluster has no valid /config');
-    const { values, modRevision } = view.config;
-    const next = change(values, registry.site);
-    if (isDeepStrictEqual(next, values)) return false;
-    if (await cluster.etcd.replace(key, modRevision, { [key]: JSON.stringify(next) })) return true;
-  }
-  throw new Error(`the key ${key} keeps changing; try again`);
-}
-
-/** Does nothing once the other site is removed. @returns the record as it is now */
-export async function changeSite(
-  cluster: Cluster,
-  change: (site: Site) => Site,
-): Promise<Site | null | undefined> {
-  const { registry } = await cluster.update(({ registry: before }) =>
-    before.site ? { ...before, site: change(before.site) } : before,
-  );
-  return registry.site;
 }

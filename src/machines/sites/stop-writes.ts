@@ -1,31 +1,34 @@
-/** A primary site that meets a later one stops accepting writes. It is not rewound before `tenurectl rejoin-site`. */
+/** Carries out the automatic transitions of roles.ts. Above all, a primary site that meets a later one stops accepting writes. */
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import { asksForStandbyCluster } from '../../core/model/settings.ts';
-import { type Cluster, withCluster } from '../cluster.ts';
+import { type Cluster, type Snapshot, withCluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import { isStandby, localSql } from '../postgres/sql.ts';
 import { stopServer } from '../recovery/local-server.ts';
 import { type Machine, readMachine } from '../settings.ts';
-import { isSuperseded } from './record.ts';
-import type { Side } from './report.ts';
-import { changeConfig, STOPPED_SECTION } from './settings.ts';
+import { findOtherPrimary } from './other-primary.ts';
+import { heardFrom, type Side } from './report.ts';
+import { changeRole, roleAt } from './role-store.ts';
+import { AUTOMATIC, isSuperseded, type Taken } from './roles.ts';
 import { askOtherSite, readSite } from './trust.ts';
 
 const RETRY_MS = 1000;
 
-export async function stopIfSuperseded(
+/** Takes the automatic transition that applies, if any. @param before read before the other site was asked */
+export async function settleRole(
   cluster: Cluster,
-  other: Side,
+  before: Snapshot,
+  other: Side | null,
   log: (line: string) => void,
-): Promise<void> {
-  const stopped = await changeConfig(cluster, (config, site) =>
-    site && isSuperseded(site, other) && !asksForStandbyCluster(config.standby_cluster)
-      ? { ...config, standby_cluster: STOPPED_SECTION }
-      : config,
-  );
-  if (stopped)
-    log(`${other.scope} is the primary site, so this one stops; run tenurectl rejoin-site`);
+): Promise<Taken | null> {
+  const { site } = before.registry;
+  // The probe takes seconds, and only the judgement of an edit needs it.
+  const isInDoubt = site && other === null && roleAt(before) === 'unconfirmed';
+  const otherWrites = isInDoubt && (await findOtherPrimary(cluster.machine, site.other));
+  const heard = { other: other && heardFrom(other), otherWrites: Boolean(otherWrites) };
+  const taken = await changeRole(cluster, Object.values(AUTOMATIC), before, heard);
+  if (taken?.transition?.why) log(taken.transition.why);
+  return taken;
 }
 
 /** In failsafe mode a primary runs without etcd. Its daemon starts again, and then waits in {@link awaitOwnRole}. */
@@ -41,6 +44,14 @@ export async function stopWithoutEtcd(
   await stopServer(machine.layout, 'fast');
 }
 
+/** @throws Error the role could not be settled */
+async function stopFor(cluster: Cluster, other: Side, log: (line: string) => void): Promise<void> {
+  const before = await cluster.read();
+  if (before.view.config.kind !== 'valid') throw new Error('the cluster has no valid /config');
+  // The other site's answer is older than this read, so it says nothing about a promotion that is under way here.
+  if (roleAt(before) === 'primary') await settleRole(cluster, before, other, log);
+}
+
 /** Before the daemon starts, so that a site that comes back after a disaster does not accept a single write. Never rejects. */
 export async function awaitOwnRole(layout: Layout, log: (line: string) => void): Promise<void> {
   const site = await readSite(layout).catch(() => null);
@@ -49,7 +60,7 @@ export async function awaitOwnRole(layout: Layout, log: (line: string) => void):
   let other = await ask().catch(() => null);
   for (let last = ''; other !== null && isSuperseded(site, other); ) {
     const seen: Side = other;
-    const failure = await withCluster(layout, (one) => stopIfSuperseded(one, seen, log)).then(
+    const failure = await withCluster(layout, (one) => stopFor(one, seen, log)).then(
       () => null,
       messageOf,
     );

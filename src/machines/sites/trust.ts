@@ -36,31 +36,42 @@ export async function writeSiteFiles(layout: Layout, site: Site | null): Promise
   return keys.length > 0 && (await editYaml(layout.tenure, values));
 }
 
+/** @throws Error that machine of the other site has not answered, or has refused */
+export async function postToOtherSite(
+  { layout, ports }: Machine,
+  other: Description,
+  host: string,
+  path: string,
+  body: object,
+  timeoutMs: number,
+): Promise<unknown> {
+  const options = {
+    ...(await readTls(layout)),
+    ca: other.authorities,
+    port: ports.machine,
+    checkServerIdentity: (_host: string, { raw }: { raw: Buffer }) =>
+      isKeyOfAny(new X509Certificate(raw), requestsOf(other))
+        ? undefined
+        : new Error('its key is not known here'),
+  };
+  return await post({ ...options, host, path }, body, timeoutMs);
+}
+
 /**
  * Asks the other site's speaker, or else whichever machine answers first.
  * @param stamp lets that site see whether it has to ask back
  * @throws Error no machine has answered
  */
 export async function askOtherSite(
-  { layout, ports }: Machine,
+  machine: Machine,
   other: Description,
   {
     speaker,
     stamp,
   }: { readonly speaker?: string | undefined; readonly stamp?: string | undefined },
 ): Promise<Report> {
-  const options = {
-    ...(await readTls(layout)),
-    ca: other.authorities,
-    port: ports.machine,
-    path: '/site',
-    checkServerIdentity: (_host: string, { raw }: { raw: Buffer }) =>
-      isKeyOfAny(new X509Certificate(raw), requestsOf(other))
-        ? undefined
-        : new Error('its key is not known here'),
-  };
   const ask = async (host: string): Promise<Report> =>
-    reportSchema.parse(await post({ ...options, host }, { stamp }, ANSWER_MS));
+    reportSchema.parse(await postToOtherSite(machine, other, host, '/site', { stamp }, ANSWER_MS));
   const addresses = addressesOf(other);
   if (speaker !== undefined && addresses.includes(speaker)) {
     const report = await ask(speaker).catch(() => null);

@@ -7,6 +7,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import { SingleFlight } from '../../base/single-flight.ts';
 import type { Tree } from '../../config/merge.ts';
+import { isPaused } from '../../core/model/cluster.ts';
 import { type OtherSite, otherSiteSchema } from '../../protocol/other-site.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Duty, DutyContext } from '../duty.ts';
@@ -15,19 +16,14 @@ import type { RotationFollower } from '../rotation/follower.ts';
 import { merged } from '../secrets/secrets.ts';
 import { updateSecrets } from '../secrets/store.ts';
 import { LinkJudge } from './link.ts';
-import { isSuperseded, leadsBy, type Site, withRole } from './record.ts';
+import type { Site } from './record.ts';
 import { type Report, readServer, reportOf, sideSchema } from './report.ts';
-import {
-  changeConfig,
-  changeSite,
-  digestsOf,
-  followingSection,
-  isFollowing,
-  withChanges,
-  withSiteSlot,
-} from './settings.ts';
-import { stopIfSuperseded, stopWithoutEtcd } from './stop-writes.ts';
+import { changeConfig, changeSite, roleAt } from './role-store.ts';
+import { type Role, roleIn, roleOf, takesOver } from './roles.ts';
+import { digestsOf, followingSection, withChanges, withSiteSlot } from './settings.ts';
+import { settleRole, stopWithoutEtcd } from './stop-writes.ts';
 import { askOtherSite, readSite, writeSiteFiles } from './trust.ts';
+import { MoveSchedule, resumeMove } from './unfinished-move.ts';
 
 /** The pauses between two requests. Another machine asks only in case the speaker's service is down. */
 const PAUSE_MS = { least: 250, unanswered: 1000, speaker: 5000, others: 30_000 };
@@ -57,6 +53,8 @@ export class SiteWatch implements Duty {
   /** The rounds follow it, because they alone change this machine's files. */
   #unfollowed: Report | null = null;
   #otherSpeaker: string | undefined;
+  readonly #moves = new MoveSchedule();
+  #isResumingMove = false;
   /** Undefined: there is no other site. */
   #stamp: string | undefined;
   #changed = new AbortController();
@@ -95,11 +93,9 @@ export class SiteWatch implements Duty {
   async answer(stamp: string | undefined): Promise<Report> {
     const cluster = this.#context.cluster();
     const snapshot = await cluster.read();
-    if (stamp !== undefined && stamp !== snapshot.registry.site?.followed) this.wake();
-    return {
-      ...(await this.report(snapshot)),
-      server: await readServer(cluster.machine, snapshot),
-    };
+    const report = await this.report(snapshot);
+    if (stamp !== undefined && stamp !== report.followed) this.wake();
+    return { ...report, server: await readServer(cluster.machine, snapshot) };
   }
 
   async report(snapshot: Snapshot): Promise<Report> {
@@ -124,7 +120,7 @@ export class SiteWatch implements Duty {
     }
     if (await writeSiteFiles(layout, site)) this.#context.requestReload();
     const own = site && (await this.report(snapshot));
-    const stamp = own ? `${own.stamp} ${own.speaker} ${own.following}` : undefined;
+    const stamp = own ? `${own.stamp} ${own.speaker}` : undefined;
     if (stamp !== this.#stamp) this.wake();
     this.#stamp = stamp;
     const { config } = snapshot.view;
@@ -132,7 +128,7 @@ export class SiteWatch implements Duty {
     if (!isDeepStrictEqual(config.values, withSiteSlot(config.values, true)))
       await changeConfig(cluster, (values, now) => withSiteSlot(values, Boolean(now)));
     const report = this.#unfollowed;
-    if (report !== null) await this.#followReport(own.leads, report);
+    if (report !== null) await this.#followReport(roleIn(own), report);
     if (this.#unfollowed === report) this.#unfollowed = null;
   }
 
@@ -144,10 +140,10 @@ export class SiteWatch implements Duty {
       await stopWithoutEtcd(machine, log);
       throw error;
     });
-    let { site } = snapshot.registry;
+    const { site } = snapshot.registry;
     if (!site) throw new Refusal('this cluster has no other site');
     const { other: description } = site;
-    const own = await this.report(snapshot);
+    let own = await this.report(snapshot);
     const speaks = own.speaker === machine.address;
     // The primary's position is read first, so that an idle standby has reached it.
     if (own.leads) own.server = await readServer(machine, snapshot);
@@ -156,20 +152,12 @@ export class SiteWatch implements Duty {
     if (!own.leads) own.server = await readServer(machine, snapshot);
     const other = typeof answer === 'string' ? null : answer;
     this.#otherSpeaker = other?.speaker;
-    const seen = other && { ...other, writes: other.leads && other.server?.inRecovery === false };
-    const settled = (before: Site): Site =>
-      withRole(before, own.leads, seen, clock.wall().getTime());
-    if (own.leads !== site.leads || settled(site).term !== site.term) {
-      ({ site } = (
-        await cluster.update(({ registry, view }) =>
-          registry.site && leadsBy(view) === own.leads
-            ? { ...registry, site: settled(registry.site) }
-            : registry,
-        )
-      ).registry);
-    }
-    if (site && other && isSuperseded(site, other)) await stopIfSuperseded(cluster, other, log);
-    this.#unfollowed = speaks && other?.stamp !== site?.followed ? other : null;
+    // Silence is judged by the speaker alone, because another machine may be the only one that is cut off.
+    const taken = speaks || other ? await settleRole(cluster, snapshot, other, log) : null;
+    if (taken?.transition)
+      own = { ...(await this.report(await cluster.read())), server: own.server };
+    if (speaks && !isPaused(snapshot.view)) this.#resumeMoveIfDue(own, other, site);
+    this.#unfollowed = speaks && other?.stamp !== own.followed ? other : null;
     if (this.#unfollowed !== null) wake();
     const status = this.#judge.judge(own, description.scope, answer, clock.wall().getTime());
     if (speaks && status.state !== this.status?.state)
@@ -178,37 +166,52 @@ export class SiteWatch implements Duty {
     return exchangeSchema.parse({ status, own, other });
   }
 
+  #resumeMoveIfDue(own: Report, other: Report | null, { moveTo }: Site): void {
+    const target = this.#isResumingMove ? null : this.#moves.due(own, other, moveTo, clock.now());
+    if (target === null) return;
+    const { cluster, log } = this.#context;
+    this.#isResumingMove = true;
+    void resumeMove(cluster().machine.layout, target, log).finally(() => {
+      this.#isResumingMove = false;
+    });
+  }
+
   /** Every step can be repeated, and the last one records that all are done. */
-  async #followReport(leads: boolean, other: Report): Promise<void> {
+  async #followReport(role: Role, other: Report): Promise<void> {
     const cluster = this.#context.cluster();
     const { description, passwords, secrets, settings } = other;
-    const takesOver = !leads && other.leads;
+    const takes = takesOver(role, other);
     // First, because it decides who may have the secrets.
-    await changeSite(cluster, (site) => ({ ...site, other: description, otherTerm: other.term }));
-    if (takesOver && passwords) await this.#context.rotation.adoptPasswords(passwords);
-    await updateSecrets(cluster, (own) => merged(own, secrets));
+    await changeSite(cluster, (site) => ({ ...site, other: description }));
+    if (takes && passwords) await this.#context.rotation.adoptPasswords(passwords);
+    if (takes)
+      await updateSecrets(cluster, (own, now) =>
+        roleAt(now) === role ? merged(own, secrets) : own,
+      );
     const section = followingSection(description, cluster.machine.ports.postgres);
     const changed = await changeConfig(cluster, (config, site) => {
-      if (!site || leadsIn(config)) return config;
+      if (!site || roleOf({ config, site }) !== 'standby') return config;
       return withHosts(
-        takesOver && settings ? withChanges(config, site.settings, settings) : config,
+        takes && settings ? withChanges(config, site.settings, settings) : config,
         section,
       );
     });
     if (changed) this.#context.log(`took over the changed settings or machines of ${other.scope}`);
-    await changeSite(cluster, (site): Site => {
-      // While neither or both lead, a change stays pending for the site that follows in the end.
-      const seen = leads === other.leads || !settings ? site.settings : digestsOf(settings);
-      return site.leads === leads ? { ...site, settings: seen, followed: other.stamp } : site;
+    // The primary site passes over the other one's changes for good. In other roles they stay pending.
+    const isSeen = takes || (role === 'primary' && !other.leads);
+    await cluster.update((now) => {
+      const { registry } = now;
+      if (!registry.site || roleAt(now) !== role) return registry;
+      const seen = isSeen && settings ? digestsOf(settings) : registry.site.settings;
+      const followed = { settings: seen, followed: other.stamp, followedAs: role };
+      return { ...registry, site: { ...registry.site, ...followed } };
     });
   }
 }
 
-const leadsIn = ({ standby_cluster: section }: Tree): boolean => !isObject(section);
-
 function withHosts(config: Tree, { host }: { readonly host: string }): Tree {
   const { standby_cluster: section } = config;
-  return isFollowing(config) && isObject(section) && host !== ''
+  return isObject(section) && host !== ''
     ? { ...config, standby_cluster: { ...section, host } }
     : config;
 }

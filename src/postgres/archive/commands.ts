@@ -23,7 +23,7 @@ export interface ArchiveSettings {
 
 /** The settings that this member has as a primary. Works while PostgreSQL is stopped. */
 export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
-  const { parameters, byRole, recoveryConf, archiveDefaults } = parts.configuration.settings;
+  const { parameters, byRole, recoveryConf, archiveDefaults, drill } = parts.configuration.settings;
   const setting = async (name: string): Promise<string> =>
     byRole?.primary.parameters[name] ??
     recoveryConf[name] ??
@@ -32,8 +32,9 @@ export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
     archiveDefaults?.[name] ??
     '';
   return {
-    mode: await setting('archive_mode'),
-    command: await setting('archive_command'),
+    mode: drill ? 'off' : await setting('archive_mode'),
+    // Files from before a drill wait for its end, because its command would throw them away.
+    command: drill === 'open' ? '' : await setting('archive_command'),
     library: await setting('archive_library'),
     // Without the wrapper, which would reject the damaged copy that a comparison is to find.
     restoreCommand:

@@ -416,6 +416,8 @@ export class ArchiveKeeper {
   }
 
   async #archiveMode({ postmaster: { startTicks } }: Server): Promise<string> {
+    // PostgreSQL marks the files of a drill as archived, and no member may learn that.
+    if (this.#parts.configuration.settings.drill) return 'off';
     if (this.#mode?.startTicks !== startTicks) {
       const [row] = await this.#parts.session.query('SHOW archive_mode', QUERY_MS);
       this.#mode = { value: row?.archive_mode ?? 'off', startTicks };

@@ -73,7 +73,13 @@ function decodeSite(site: unknown): Pick<ClusterView, 'otherSite'> {
     ...(typeof binDir === 'string' && { binDir }),
     ...(deleteFirst === true && { deleteFirst: true as const }),
   };
+  const [isFirst, used] = [valueAt(site, ['isFirst']), valueAt(site, ['otherTimeline'])];
+  const usedThere = Number.isSafeInteger(used) ? Number(used) : 0;
   return {
-    otherSite: { scope, ...(isCopy && { copy: { id, system, version, members, ...options } }) },
+    otherSite: {
+      scope,
+      ...(isCopy && { copy: { id, system, version, members, ...options } }),
+      ...(typeof isFirst === 'boolean' && { timelines: { isFirst, usedThere } }),
+    },
   };
 }

@@ -60,6 +60,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     fast_forward: tenure.fastForward,
     maintenance: tenure.maintenance,
     failover_slots: tenure.failoverSlots,
+    site_roles: tenure.siteRoles,
     usable_slots: tenure.usableSlots,
     missing: tenure.missing,
     slot_copy: tenure.slotCopy,
@@ -152,6 +153,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.fast_forward === true && { fastForward: true }),
     ...(value.maintenance === true && { maintenance: true }),
     ...(value.failover_slots === true && { failoverSlots: true }),
+    ...(value.site_roles === true && { siteRoles: true }),
     ...(usableSlots && { usableSlots }),
     ...(missing && { missing }),
     ...((value.slot_copy === 'waiting' || value.slot_copy === 'restarting') && {

@@ -108,18 +108,22 @@ export class EtcdAdmin {
     throw new Error(`etcd does not answer: ${failures.join('; ')}`);
   }
 
-  /** Writes `values` (null deletes) if `key` still has `modRevision` (0: absent), where the last read succeeded. */
+  /**
+   * Writes `values` (null deletes) if `key` still has `modRevision` (0: absent), where the last read succeeded.
+   * @param others further keys that must still have these revisions
+   */
   async replace(
     key: string,
     modRevision: number,
     values: Readonly<Record<string, string | null>>,
+    others: readonly (readonly [key: string, modRevision: number])[] = [],
   ): Promise<boolean> {
-    const compare = {
-      key: Buffer.from(key),
+    const compare = [[key, modRevision] as const, ...others].map(([name, revision]) => ({
+      key: Buffer.from(name),
       result: CompareResult.Equal,
       target: CompareTarget.Mod,
-      mod_revision: modRevision,
-    };
+      mod_revision: revision,
+    }));
     const success = Object.entries(values).map(([name, value]) =>
       value === null
         ? { request_delete_range: { key: Buffer.from(name) } }
@@ -129,7 +133,7 @@ export class EtcdAdmin {
     try {
       const answer = await this.#send(this.currentUrl, (client, deadline) => {
         isSent = true;
-        return client.kv.txn({ compare: [compare], success }, deadline);
+        return client.kv.txn({ compare, success }, deadline);
       });
       return answer.succeeded;
     } catch (error) {

@@ -368,6 +368,17 @@ export const cases: readonly Case[] = [
     because: 'it may be failing over by itself',
   },
   {
+    given: 'a stopped site that is promoted again after the other site has taken timeline 12',
+    observation: leader(
+      removed,
+      knows({ standbyCluster: { servers: [], source: null } }),
+      keys({ otherSite: { scope: 'west', timelines: { isFirst: true, usedThere: 12 } } }),
+    ),
+    rule: 'lead.promote',
+    steps: ['claim', promotesTo(21)],
+    because: "a restore follows the highest timeline, and 13 to 20 are the other site's",
+  },
+  {
     given: 'the section removed beside a remote primary',
     observation: racing(removed, answers(R9, leftAt(5000))),
     rule: 'campaign.race',

@@ -1,7 +1,10 @@
 /** Commands that could discard what only another member or site has. In a group, each test continues the previous one. */
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { guarantee, Lab, waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, guarantee, Lab, waitFor } from '../../support/lab/index.ts';
+import { run } from '../../support/lab/run.ts';
 import { CREATE, FORCE, hasRows, insert, refused } from '../recovery/recovery-site.ts';
 import { found, INIT, siteIn, succeeded, TestMachine } from '../site.ts';
 import { NO_SCHEDULE } from '../storage.ts';
@@ -103,8 +106,23 @@ describe('a replaced site whose former primary is stopped, and has more than the
     expect(await plan()).toMatch(/^(?!.*loses nothing).*Only db1 has 1 commit after/s);
   });
 
-  it('waits for a member that cannot be asked, unless told otherwise', async () => {
+  it('asks the members again after the question', async () => {
+    const cwd = lab.path('question');
+    await run(['mkfifo', join(cwd, 'answer')]);
+    const command = [join(CHECKOUT, 'bin/tenurectl'), '-c', db2.layout.tenure, 'rejoin-site'];
+    const asking = await lab.spawn(['sh', '-c', 'exec "$@" <>answer', 'sh', ...command], {
+      name: 'question',
+      cwd,
+    });
+    const output = () => readFileSync(asking.log, 'utf8');
+    await expect.poll(output, POLL).toContain("Type the cluster's name");
     await db1.stop('serve-machine');
+    await writeFile(join(cwd, 'answer'), 'shop\n');
+    expect((await asking.exited).code).toBe(1);
+    expect(output()).toContain('db1 has changed since the plan');
+  });
+
+  it('waits for a member that cannot be asked, unless told otherwise', async () => {
     expect(await db2.ctl('rejoin-site', ...FORCE)).toMatchObject({
       code: 1,
       text: expect.stringMatching(/db1 could not be asked.*--ignore-absent/s),
@@ -138,6 +156,9 @@ describe('two sites of one machine each, with a shared repository', () => {
 
   it('writes nothing to the stanza once the standby site is split off', async () => {
     const before = stored('*/shop/**');
+    // Without --force, and without anyone to answer the question.
+    expect((await dr1.ctl('remove-site')).code).toBe(1);
+    expect(succeeded(await dr1.ctl('list'))).toContain('Other site');
     const said = succeeded(await dr1.ctl('remove-site', '--force'));
     succeeded(await dr1.ctl('promote-cluster', '--force'));
     succeeded(await dr1.ctl('backup', 'create', '--type', 'full'));

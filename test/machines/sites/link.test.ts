@@ -1,14 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import type { Tree } from '../../../src/config/merge.ts';
-import { targetOf } from '../../../src/ctl/machines/sites/move.ts';
 import {
+  changeSincePlan,
   furtherWal,
   outdatedRefusals,
   planLines,
   primaryToFollow,
-} from '../../../src/ctl/machines/sites/rejoin-plan.ts';
+} from '../../../src/ctl/sites/rejoin-plan.ts';
 import { LinkJudge, relationOf } from '../../../src/machines/sites/link.ts';
-import { isSuperseded, type Site, withRole } from '../../../src/machines/sites/record.ts';
 import type { Server, Side } from '../../../src/machines/sites/report.ts';
 import {
   digestsOf,
@@ -17,6 +16,7 @@ import {
   withOwnStanza,
   withSiteSlot,
 } from '../../../src/machines/sites/settings.ts';
+import { MoveSchedule, targetOf } from '../../../src/machines/sites/unfinished-move.ts';
 
 const PRIMARY: Server = {
   name: 'db1',
@@ -144,7 +144,7 @@ describe('a standby site', () => {
       clones: false,
       dump: 'dump',
     });
-    expect(lines.join()).toMatch(/could not be read.*discarded.*dump/s);
+    expect(lines.join()).toMatch(/could not be read.*discarded.*restore-discarded.*dump/s);
   });
 });
 
@@ -172,6 +172,17 @@ describe('a member of a site that rejoins', () => {
     );
   });
 
+  it('ends the command if it has changed while the question was open', () => {
+    const further = (to: number) =>
+      ({ name: 'db1', kind: 'further', wal: { timeline: 1, from: 1, to }, commits: null }) as const;
+    const off = { name: 'db1', kind: 'unknown', why: 'off' } as const;
+    expect(changeSincePlan([further(5)], [further(5)])).toBeNull();
+    expect(changeSincePlan([off], [])).toBeNull();
+    for (const planned of [[], [off], [further(4)]])
+      expect(changeSincePlan(planned, [further(5)])).toContain('db1 has changed since the plan');
+    expect(changeSincePlan([], [off])).toContain('db1 has changed since the plan');
+  });
+
   it('must have answered before the plan says that nothing is lost', () => {
     const usual = { scope: 'a', other: 'b', commits: null, clones: false, dump: 'dump' };
     const plan = { ...usual, relation: { kind: 'follows' } } as const;
@@ -181,42 +192,38 @@ describe('a member of a site that rejoins', () => {
   });
 });
 
-describe('the terms', () => {
-  const other = { scope: 'shop', machines: [], authorities: [] };
-  const standby = { other, leads: false, term: 3, otherTerm: 9000, settings: {} };
-  const first = { ...standby, leads: true, term: 9000 };
+describe('an interrupted move', () => {
+  const [source, target] = [side('shop', false, STANDBY, { term: 9 }), west()];
 
-  const stopped = (promoted: Site) => [
-    isSuperseded(first, promoted),
-    isSuperseded(promoted, first),
-  ];
-
-  it('let a site that was moved to stop the former one, whatever its clock says', () => {
-    const source = { ...first, leads: false, writes: false };
-    expect(stopped(withRole(standby, true, source, 5))).toEqual([true, false]);
+  it('leads to the site that did not lead last, unless its target was recorded', () => {
+    expect([targetOf(source, target, undefined), targetOf(target, source, undefined)]).toEqual([
+      'west',
+      'west',
+    ]);
+    const moved = side('west', true, null);
+    expect([targetOf(source, moved, 'west'), targetOf(source, moved, undefined)]).toEqual([
+      'west',
+      'shop',
+    ]);
   });
 
-  it('keep the term of promote-cluster while the other site is silent', () => {
-    expect(stopped(withRole({ ...standby, term: 9001 }, true, null, 5))).toEqual([true, false]);
+  it('is taken up forwards, then back, and then more rarely', () => {
+    const schedule = new MoveSchedule();
+    const seconds = Array.from({ length: 50 }, (_one, index) => index);
+    const attempts = seconds.flatMap((at) => {
+      const to = schedule.due(source, target, undefined, at * 1000);
+      return to === null ? [] : `${at} ${to}`;
+    });
+    expect(attempts).toEqual(['10 west', '21 shop', '42 west']);
   });
 
-  it('stop a site that an edit promotes beside a running primary, also after a promotion that was given up', () => {
-    const running = { ...first, writes: true };
-    const following = withRole({ ...standby, term: 9001 }, false, running, 99_999);
-    expect(stopped(withRole(following, true, running, 99_999))).toEqual([false, true]);
-  });
-
-  it('stop neither site after such an edit while the other one is silent', () => {
-    expect(stopped(withRole(standby, true, null, 99_999))).toEqual([false, false]);
-  });
-
-  it('give the direction of an interrupted move', () => {
-    const [own, target] = [side('shop', false, null, { term: 9 }), west()];
-    const status = new LinkJudge().judge(own, 'west', target, 0);
-    expect(targetOf({ status, own, other: target }, undefined)).toBe('west');
-    expect(targetOf({ status, own: target, other: own }, undefined)).toBe('west');
-    const moved = { status, own, other: side('west', true, null) };
-    expect([targetOf(moved, 'west'), targetOf(moved, undefined)]).toEqual(['west', 'shop']);
+  it.each([
+    ['the source is still shutting down', { ...source, server: PRIMARY }, target],
+    ['the other site is silent', source, null],
+    ['a site was stopped on purpose', { ...source, following: false }, target],
+  ])('is left alone while %s', (_name, own, other) => {
+    const schedule = new MoveSchedule();
+    expect([0, 3_600_000].map((at) => schedule.due(own, other, 'west', at))).toEqual([null, null]);
   });
 });
 
@@ -265,8 +272,12 @@ describe('the settings', () => {
 });
 
 it('orders no clone from a daemon that would delete its data at once', () => {
-  const versions = new Map(Object.entries({ w1: '0.5.0', w2: '0.6.0', w3: '0.7.1', w4: '0.50.0' }));
-  expect(outdatedRefusals(versions, '0.7.1')).toEqual([
-    expect.stringMatching(/^w1 runs Tenure 0\.5\.0, .* add --delete-first$/),
+  const old = { version: '0.5.0', incarnation: null };
+  const members = [
+    { name: 'w1', tenure: old },
+    { name: 'w2', tenure: { ...old, siteRoles: true as const } },
+  ];
+  expect(outdatedRefusals(members)).toEqual([
+    expect.stringMatching(/^w1 runs an earlier release, .* add --delete-first$/),
   ]);
 });

@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
-import { CHECKOUT, guarantee, Lab, waitFor } from '../../support/lab/index.ts';
+import { guarantee, Lab, waitFor } from '../../support/lab/index.ts';
 import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
 import { identify, signalAll } from '../../support/lab/processes.ts';
 import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { found, PORTS, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { fromGuide, remediesAt, siteFindings } from './guide.ts';
 import { isWritable, twoSites, valuesOn, writerOn } from './two-sites.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 const POLL = { timeout: 120_000, interval: 500 };
-const GUIDE = readFileSync(join(CHECKOUT, 'docs/guide/second-site.md'), 'utf8');
 const SITE_SLOT = "FROM pg_replication_slots WHERE slot_name = 'tenure_site'";
 /** One that can back up the newer PostgreSQL. */
 const PGBACKREST = process.env.TENURE_LAB_NEWER_PGBACKREST_DIR;
@@ -30,23 +30,6 @@ async function stopReceiver(machine: TestMachine) {
   );
 }
 
-/** The guide's command that begins with `name`, and a check of the output that stands below it. */
-function fromGuide(name: string) {
-  const [, words = '', lines = ''] =
-    new RegExp(`^\\w+\\$ sudo tenurectl (${name}.*)\\n((?:(?!\\w+\\$ |\`).*\\n)*)`, 'm').exec(
-      GUIDE,
-    ) ?? [];
-  expect(words).toContain(name);
-  const check = (text: string): string => {
-    for (const line of lines.split('\n').filter(Boolean)) {
-      const parts = line.split('…').map((one) => one.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&'));
-      expect(text).toMatch(new RegExp(`^${parts.join('.*')}$`, 'm'));
-    }
-    return text;
-  };
-  return { words: words.split(' '), check };
-}
-
 describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), () => {
   let lab: Lab;
   let link: Awaited<ReturnType<typeof twoSites>>;
@@ -58,21 +41,9 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     const { words, check } = fromGuide(name);
     return check(succeeded(await machine.ctl(...words, ...more)));
   };
-  /** On a busy host `doctor` may leave the check out, and an empty list would then prove nothing. */
-  const siteFindings = (machine: TestMachine) =>
-    waitFor('doctor to check the sites', POLL.timeout, async (seen) => {
-      const { findings, unchecked } = await machine.doctor();
-      seen(JSON.stringify(unchecked));
-      const isChecked = !unchecked.some(({ checks }) => checks.includes('sites'));
-      return isChecked && findings.filter(({ id }) => id.startsWith('sites.'));
-    });
   const idsAt = (machine: TestMachine) => async () =>
     (await siteFindings(machine)).map(({ id }) => id);
-  /** The printed commands of the site's finding, without the program's name. */
-  const remedyAt = async (machine: TestMachine) =>
-    (await siteFindings(machine))[0]?.remedy.flatMap(
-      ({ command }) => command?.split(' ').slice(1) ?? [],
-    ) ?? [];
+  const remedyAt = async (machine: TestMachine) => (await remediesAt(machine))[0] ?? [];
   const primaryOfShop = async () =>
     await waitFor('a primary at shop', POLL.timeout, async () =>
       (await isWritable(db1)) ? db1 : (await isWritable(db2)) && db2,
@@ -224,24 +195,28 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     expect((await dr1.ctl('promote-cluster', '--force')).text).toMatch(
       /of shop accepts writes, so nothing was changed/,
     );
-    await killed(db1, ['switchover-site'], 'Waiting');
-    await atMostOneSiteWrites();
-    expect(await idsAt(dr1)()).toEqual(['sites.no-primary']);
+    const start = performance.now();
     await type(db1, 'switchover-site', '--force');
     await atMostOneSiteWrites();
     await writer.acknowledges(10);
+    process.stdout.write(
+      `a move stopped writes for ${Math.round(writer.longestGap(start).ms)} ms\n`,
+    );
     await reaches(dr1);
     expect(await server()).toBe(`${dr1.address}\n`);
     const before = backups();
     succeeded(await dr1.ctl('backup', 'create'));
     expect(backups().length).toBeGreaterThan(before.length);
 
-    const start = performance.now();
-    expect(succeeded(await db2.ctl('switchover-site', '--force'))).toContain('The source is west');
+    await killed(db2, ['switchover-site'], 'Waiting');
+    // The pause keeps tenure-machine from ending the move before doctor has looked.
+    succeeded(await db1.ctl('pause'));
+    await atMostOneSiteWrites();
+    await expect.poll(idsAt(dr1), POLL).toEqual(['sites.no-primary']);
+    const remedy = await remedyAt(db2);
+    succeeded(await db1.ctl('resume'));
+    expect(succeeded(await db2.tenurectl([...remedy, '--force']))).toContain('The source is west');
     await writer.acknowledges(10);
-    process.stdout.write(
-      `a move stopped writes for ${Math.round(writer.longestGap(start).ms)} ms\n`,
-    );
     const primary = await primaryOfShop();
     expect(await server()).toBe(`${primary.address}\n`);
     for (const machine of [db1, db2, dr1]) await reaches(machine);
@@ -254,7 +229,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     await link.cut();
     await expect.poll(idsAt(db1), POLL).toEqual(['sites.link-stalled']);
     expect(await remedyAt(dr1)).toContain('promote-cluster');
-    const { check } = fromGuide('promote-cluster');
+    const { check } = fromGuide('promote-cluster', 'If the primary site is lost');
     const text = check(succeeded(await dr1.tenurectl([...(await remedyAt(dr1)), '--force'])));
     const until = Date.parse(/acknowledged until (\S+),/.exec(text)?.[1] ?? '');
     await stranded.acknowledges(10);
@@ -281,7 +256,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     expect(await valuesOn(db1, query)).toEqual(expect.arrayContaining(lost.map(({ id }) => id)));
     // After a segment switch, an idle primary's insert LSN lies beyond its WAL.
     await valuesOn(dr1, 'SELECT pg_switch_wal()');
-    fromGuide('rejoin-site').check(
+    fromGuide('rejoin-site', 'Keep the promoted site').check(
       succeeded(await db1.tenurectl([...(await remedyAt(db1)), '--force'])),
     );
     const rows = 'SELECT id FROM later ORDER BY id';
@@ -328,7 +303,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
   });
 
   it('stops the standby site again if an edit promotes it by mistake', async () => {
-    await dr1.edit('-s', 'standby_cluster=null', '--no-wait');
+    expect(await dr1.edit('-s', 'standby_cluster=null', '--no-wait')).toContain('this promotes');
     await expect.poll(idsAt(dr2), POLL).toEqual(['sites.needs-rejoin']);
     expect(
       await valuesOn(await primaryOfShop(), 'INSERT INTO later VALUES (0) RETURNING id'),

@@ -5,6 +5,7 @@
 import { fieldMutants } from './field.ts';
 import { healthMutants } from './health.ts';
 import type { Mutant } from './mutant.ts';
+import { sitesMutants } from './sites.ts';
 import { storageMutants } from './storage.ts';
 import { synchronousMutants } from './synchronous.ts';
 
@@ -354,6 +355,7 @@ export const mutants: readonly Mutant[] = [
   },
   ...synchronousMutants,
   ...healthMutants,
+  ...sitesMutants,
   ...storageMutants,
   ...fieldMutants,
 ];

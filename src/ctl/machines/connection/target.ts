@@ -74,10 +74,10 @@ export function targetOf(
   const other = pgbouncer || options.host !== undefined ? undefined : registry.site?.other;
   const direct = options.direct === true || other !== undefined;
   const machines = registry.machines.filter(({ witness }) => !witness);
-  const servers = [
-    ...machines.flatMap((one) => (isForReports(view, one) ? [] : one.address)),
-    ...(other?.machines ?? []).flatMap((one) => (one.readOnly ? [] : one.address)),
-  ];
+  const here = machines.flatMap((one) => (isForReports(view, one) ? [] : one.address));
+  const there = (other?.machines ?? []).flatMap((one) => (one.readOnly ? [] : one.address));
+  // A driver takes the first server that accepts writes, and the standby site does so in a drill.
+  const servers = registry.site?.leads === false ? [...there, ...here] : [...here, ...there];
   const addresses = direct ? servers : machines.map((one) => one.address);
   const database = textFrom('--dbname', options.dbname ?? 'postgres');
   const given = listFrom('--host', 'dns_names', options.host);

@@ -5,8 +5,9 @@ import { formatLsn } from '../../../core/model/lsn.ts';
 import type { Data } from '../../../machines/recovery/report.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { stretchOn } from '../../../machines/sites/link.ts';
-import { isSuperseded, type Site } from '../../../machines/sites/record.ts';
+import type { Site } from '../../../machines/sites/record.ts';
 import type { Side } from '../../../machines/sites/report.ts';
+import { isSuperseded } from '../../../machines/sites/roles.ts';
 import { askOtherSite, readSite } from '../../../machines/sites/trust.ts';
 import type { Situation } from './plan.ts';
 

@@ -4,7 +4,7 @@ import { messageOf } from '../../../base/errors.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { upgradeProblem } from '../../../core/model/in-progress.ts';
 import { isHeldBack } from '../../../core/model/replay-obstacle.ts';
-import { asksForStandbyCluster } from '../../../core/model/settings.ts';
+import { asksForStandbyCluster, isDrill } from '../../../core/model/settings.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
 import { LEAST_TTL_SECONDS } from '../../../machines/etcd/restart-rules.ts';
 import { hostPort } from '../../../machines/layout.ts';
@@ -164,7 +164,7 @@ function obstaclesOf(
   const found = [
     (leader === undefined || leader.report === 'off') && 'the cluster has no running primary',
     parseBoolean(values.pause) === true && 'the cluster is paused; run tenurectl resume',
-    asksForStandbyCluster(values.standby_cluster) &&
+    (asksForStandbyCluster(values.standby_cluster) || isDrill(values)) &&
       (registry.site
         ? `this is the standby site, whose passwords follow a rotation at ${registry.site.other.scope}; its own CA can be replaced while it is the primary site`
         : 'a standby cluster has the roles of its source, and cannot change their passwords'),

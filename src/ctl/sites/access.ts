@@ -1,17 +1,20 @@
 /** How a command on a database machine reaches the other site. */
 import { readFile } from 'node:fs/promises';
-import { messageOf } from '../../../base/errors.ts';
-import { loadClientFile } from '../../../config/client.ts';
-import { type Cluster, withCluster } from '../../../machines/cluster.ts';
-import { httpsUrl } from '../../../machines/layout.ts';
-import { machineWithFile } from '../../../machines/settings.ts';
-import { askExchange } from '../../../machines/sites/inspect.ts';
-import { addressesOf, type Site } from '../../../machines/sites/record.ts';
-import type { Exchange } from '../../../machines/sites/watch.ts';
-import { HttpMemberApi } from '../../../peers/member-api.ts';
-import { CtlError } from '../../../procedures/errors.ts';
-import type { Session } from '../../../procedures/session.ts';
-import { sessionsThroughApi } from '../../api-store.ts';
+import { messageOf } from '../../base/errors.ts';
+import { loadClientFile } from '../../config/client.ts';
+import { type Cluster, keysOfMachine, type Snapshot, withCluster } from '../../machines/cluster.ts';
+import { httpsUrl } from '../../machines/layout.ts';
+import { machineWithFile } from '../../machines/settings.ts';
+import { askExchange } from '../../machines/sites/inspect.ts';
+import { addressesOf, type Site } from '../../machines/sites/record.ts';
+import { changeRole } from '../../machines/sites/role-store.ts';
+import type { Observed, Transition } from '../../machines/sites/roles.ts';
+import type { Exchange } from '../../machines/sites/watch.ts';
+import { HttpMemberApi } from '../../peers/member-api.ts';
+import { CtlError } from '../../procedures/errors.ts';
+import type { Session } from '../../procedures/session.ts';
+import { sessionsThroughApi } from '../api-store.ts';
+import { commandAuthor } from '../config/author.ts';
 
 export interface Sites {
   readonly session: Session;
@@ -51,6 +54,30 @@ export async function exchange({ cluster }: Pick<Sites, 'cluster'>): Promise<Exc
   return await askExchange(cluster.machine, await cluster.read()).catch((error: unknown) => {
     throw new CtlError(`the leader's tenure-machine cannot be asked: ${messageOf(error)}`);
   });
+}
+
+/**
+ * @param command for the history of the configuration
+ * @param before read before the other site was asked
+ * @returns false if the table of roles does not allow the transition now
+ */
+export async function takeTransition(
+  { session, cluster }: Sites,
+  transition: Transition,
+  command: string,
+  before: Snapshot,
+  heard: Pick<Observed, 'other' | 'otherWrites'>,
+): Promise<boolean> {
+  const taken = await changeRole(cluster, [transition], before, heard);
+  if (!taken?.transition) return false;
+  const key = keysOfMachine(cluster.machine).config;
+  const now = await cluster.read().catch(() => null);
+  const [former = null, written] = [before, now].map((one) =>
+    one?.kvs.find((stored) => stored.key === key),
+  );
+  if (written?.value === JSON.stringify(taken.state.config))
+    await session.store.recordConfig?.(former, written, commandAuthor(command));
+  return true;
 }
 
 /** Through the REST API, whose password both sites share. @param first the machine to ask before the others */

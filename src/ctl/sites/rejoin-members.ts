@@ -1,12 +1,12 @@
 /** Asks each member of a site what only it has. A former primary whose daemon is off may have more than the leader. */
-import { messageOf } from '../../../base/errors.ts';
-import { requestPeer } from '../../../machines/protocol.ts';
-import { reportSchema } from '../../../machines/recovery/report.ts';
-import type { Registry } from '../../../machines/registry.ts';
-import type { Machine } from '../../../machines/settings.ts';
-import { type Commits, commitsSchema } from '../../../machines/sites/local-data.ts';
-import type { Server } from '../../../machines/sites/report.ts';
-import type { Stretch } from '../../../postgres/wal/fork.ts';
+import { messageOf } from '../../base/errors.ts';
+import { requestPeer } from '../../machines/protocol.ts';
+import { reportSchema } from '../../machines/recovery/report.ts';
+import type { Registry } from '../../machines/registry.ts';
+import type { Machine } from '../../machines/settings.ts';
+import { type Commits, commitsSchema } from '../../machines/sites/local-data.ts';
+import type { Server } from '../../machines/sites/report.ts';
+import type { Stretch } from '../../postgres/wal/fork.ts';
 import { furtherWal, type MemberWal } from './rejoin-plan.ts';
 
 const COMMITS_MS = 30 * 60_000;

@@ -1,28 +1,31 @@
 /** `tenurectl rejoin-site`: makes this site stream from the primary site, by a rewind or a clone if need be. */
 import { randomUUID } from 'node:crypto';
-import { asUser } from '../../../base/system-commands.ts';
-import { TENURE_VERSION } from '../../../base/version.ts';
-import { isPaused } from '../../../core/model/cluster.ts';
-import { shell } from '../../../health/remedies.ts';
-import { type Cluster, keysOfMachine, type Snapshot } from '../../../machines/cluster.ts';
-import { requestPeer } from '../../../machines/protocol.ts';
-import { siteAdmissionSchema } from '../../../machines/sites/admission.ts';
-import { relationOf } from '../../../machines/sites/link.ts';
-import { leadsBy } from '../../../machines/sites/record.ts';
-import { describeSite, type Server } from '../../../machines/sites/report.ts';
-import { changeConfig, changeSite, followingSection } from '../../../machines/sites/settings.ts';
-import { type State, stateOf } from '../../../peers/member-status.ts';
-import { serverAdvice } from '../../../postgres/requirements/packages.ts';
-import { CtlError } from '../../../procedures/errors.ts';
-import { JobFailures, jobFailureOf } from '../../../procedures/job-failures.ts';
-import type { ProcedureOptions } from '../../../procedures/procedure.ts';
-import { confirmName } from '../../../procedures/runner.ts';
-import { type Awaited, refuseProblems, waitFor } from '../../../procedures/step-list.ts';
-import { askContact, findContact } from '../setup/contact.ts';
-import { exchange, type Sites } from './access.ts';
+import { asUser } from '../../base/system-commands.ts';
+import type { Tree } from '../../config/merge.ts';
+import { isPaused } from '../../core/model/cluster.ts';
+import { shell } from '../../health/remedies.ts';
+import { type Cluster, keysOfMachine, type Snapshot } from '../../machines/cluster.ts';
+import { requestPeer } from '../../machines/protocol.ts';
+import { siteAdmissionSchema } from '../../machines/sites/admission.ts';
+import { relationOf } from '../../machines/sites/link.ts';
+import { describeSite, heardFrom, type Server } from '../../machines/sites/report.ts';
+import { changeSite, roleAt } from '../../machines/sites/role-store.ts';
+import { type Role, rejoin } from '../../machines/sites/roles.ts';
+import { followingSection } from '../../machines/sites/settings.ts';
+import { type State, stateOf } from '../../peers/member-status.ts';
+import { serverAdvice } from '../../postgres/requirements/packages.ts';
+import { CtlError } from '../../procedures/errors.ts';
+import { JobFailures, jobFailureOf } from '../../procedures/job-failures.ts';
+import type { ProcedureOptions } from '../../procedures/procedure.ts';
+import { confirmName } from '../../procedures/runner.ts';
+import { type Awaited, refuseProblems, waitFor } from '../../procedures/step-list.ts';
+import { askContact, findContact } from '../machines/setup/contact.ts';
+import { exchange, type Sites, takeTransition } from './access.ts';
+import { stopSite } from './promote.ts';
 import { askCommits, askMembers } from './rejoin-members.ts';
 import {
   absenceRefusals,
+  changeSincePlan,
   type MemberWal,
   outdatedRefusals,
   planLines,
@@ -41,6 +44,8 @@ export interface RejoinOptions extends ProcedureOptions {
 }
 
 type Source = Pick<Server, 'system' | 'version'> & { readonly binDir: string | undefined };
+
+const acceptsNoWrites = (role: Role | null): boolean => role === 'standby' || role === 'stopped';
 
 export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<void> {
   const { session, cluster } = given;
@@ -62,17 +67,29 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const clones = options.clone === true || isOtherSystem || relation?.kind === 'needs-clone';
   // An interrupted run has started the work, or none is needed.
   const onlyWaits = own.following && !clones && relation?.kind !== 'diverged';
-  const members = onlyWaits
-    ? []
-    : await askMembers(machine, snapshot.registry, own.server, primary);
+  // All that a drill has written is given up, so no member is asked what it has.
+  const { drill } = site;
+  const members =
+    onlyWaits || drill ? [] : await askMembers(machine, snapshot.registry, own.server, primary);
   const outdated = async (): Promise<string[]> =>
-    options.deleteFirst ? [] : outdatedRefusals(await daemonVersions(sites), TENURE_VERSION);
+    options.deleteFirst ? [] : outdatedRefusals((await cluster.read()).view.members);
   if (!onlyWaits) {
     const commits =
-      relation?.kind === 'diverged' ? await askCommits(machine, own.speaker, relation.own) : null;
+      relation?.kind === 'diverged' && !drill
+        ? await askCommits(machine, own.speaker, relation.own)
+        : null;
     const server = ['-h', machine.layout.sockets, '-p', String(machine.ports.postgres)];
     const dump = `${shell(...asUser(machine.cluster.roles.superuser), 'pg_dumpall', ...server)} > ${scope}.sql`;
-    const situation = { scope, other: status.name, relation, commits, members, clones, dump };
+    const situation = {
+      scope,
+      other: status.name,
+      relation,
+      commits,
+      members,
+      clones,
+      drill,
+      dump,
+    };
     for (const line of planLines({ ...situation, deleteFirst: options.deleteFirst }))
       terminal.say(line);
     refuseProblems(terminal, [
@@ -85,8 +102,9 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   if (options.dryRun) return terminal.say('This was a dry run; nothing was changed.');
   if (!onlyWaits && !options.force) {
     await confirmName(session, `Let ${scope} follow ${status.name}?`);
-    await refuseUnplannedLoss(sites, members);
+    await refuseUnplannedLoss(sites, drill ? null : members);
   }
+  if (own.role === 'drill') await stopDrill(sites, options.timeout);
   const section = followingSection(site.other, machine.ports.postgres);
   const former = new Set<string | undefined>();
   const clone = async (): Promise<void> => {
@@ -99,33 +117,62 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
     await requestCopy(cluster, source, options.deleteFirst);
   };
   if (clones) await clone();
-  if (!own.following)
-    await changeConfig(cluster, (config) => {
-      if (config.standby_cluster == null) throw new CtlError('this site was promoted meanwhile');
-      return { ...config, standby_cluster: section };
-    });
+  if (!own.following) await follow(sites, section);
   // Only a plan that said so may delete the data.
-  const mayClone = !onlyWaits && relation?.kind !== 'follows';
+  const mayClone = !onlyWaits && (relation?.kind !== 'follows' || drill === true);
   await awaitStreaming(sites, former, mayClone ? clone : null, options.timeout);
-  const { members: running } = (await cluster.read()).view;
-  const afterClone = former.size > 0 ? ' If its old data prevent that, run tenurectl reinit.' : '';
-  for (const { name, witness } of snapshot.registry.machines)
-    if (!witness && !running.some((one) => one.name === name))
-      terminal.say(`${name} is off. It follows when it returns.${afterClone}`);
-  terminal.say(`${scope} is the standby site, and streams from ${status.name}.`);
+  await reportEnd(sites, former.size > 0);
 }
 
-/** The question may have been open for long. Meanwhile a member may have returned, or the other site may have been lost. */
-async function refuseUnplannedLoss(sites: Sites, planned: readonly MemberWal[]): Promise<void> {
+async function reportEnd({ session, cluster, site }: Sites, wasCloned: boolean): Promise<void> {
+  const { terminal, scope } = session;
+  const { view, registry } = await cluster.read();
+  const afterClone = wasCloned ? ' If its old data prevent that, run tenurectl reinit.' : '';
+  for (const { name, witness } of registry.machines)
+    if (!witness && !view.members.some((one) => one.name === name))
+      terminal.say(`${name} is off. It follows when it returns.${afterClone}`);
+  terminal.say(`${scope} is the standby site, and streams from ${site.other.scope}.`);
+}
+
+/**
+ * The question may have been open for long. Meanwhile a member may have returned, or the other site may have been lost.
+ * @param planned null if the plan gives up whatever the members have
+ */
+async function refuseUnplannedLoss(
+  sites: Sites,
+  planned: readonly MemberWal[] | null,
+): Promise<void> {
   const { cluster } = sites;
   const found = await exchange(sites);
   const primary = primaryToFollow(found);
+  if (planned === null) return;
   const { registry } = await cluster.read();
-  const changed = (await askMembers(cluster.machine, registry, found.own.server, primary)).find(
-    ({ name, kind }) => !planned.some((one) => one.name === name && one.kind === kind),
-  );
-  if (changed !== undefined)
-    throw new CtlError(`${changed.name} has changed since the plan; run the command again`);
+  const members = await askMembers(cluster.machine, registry, found.own.server, primary);
+  const change = changeSincePlan(planned, members);
+  if (change !== null) throw new CtlError(change);
+}
+
+/** The drill's settings keep its WAL out of the archive, so they stay until its primary has shut down. */
+async function stopDrill(sites: Sites, timeout: number): Promise<void> {
+  await stopSite(sites, 'rejoin-site');
+  const check = async (): Promise<Awaited> => {
+    const { members } = (await sites.cluster.read()).view;
+    const primary = members.find(({ role }) => role === 'primary');
+    return primary ? `${primary.name} is shutting down` : null;
+  };
+  await waitFor(sites.session.terminal, check, timeout);
+}
+
+async function follow(sites: Sites, section: Tree): Promise<void> {
+  const before = await sites.cluster.read();
+  // Another run of this command was faster.
+  if (roleAt(before) === 'standby') return;
+  const { other } = await exchange(sites);
+  const heard = { other: other && heardFrom(other), otherWrites: true };
+  if (!(await takeTransition(sites, rejoin(section), 'rejoin-site', before, heard)))
+    throw new CtlError(
+      `this site still has a primary, or ${sites.site.other.scope} no longer answers as the primary site; run the command again`,
+    );
 }
 
 /** @param clone is called if the leader's rewind keeps failing */
@@ -160,10 +207,11 @@ async function awaitStreaming(
 
 /** For sites that no longer know each other's keys, as after a rotation while one was off. */
 async function renewLink(cluster: Cluster, target: string, token: string): Promise<void> {
-  const { view, registry } = await cluster.read();
-  if (leadsBy(view) !== false)
+  const snapshot = await cluster.read();
+  const { registry } = snapshot;
+  if (!acceptsNoWrites(roleAt(snapshot)))
     throw new CtlError(
-      'this is a primary site; to give up its commits, run tenurectl demote-cluster',
+      'this site accepts writes; to give up its commits, run tenurectl demote-cluster',
     );
   const contact = await findContact(target, token);
   const body = { site: await describeSite(cluster.machine, registry), returns: true };
@@ -193,9 +241,11 @@ async function requestCopy(cluster: Cluster, source: Source, deleteFirst?: boole
   const id = randomUUID();
   const outdated = [keys.status, keys.sync, keys.history, keys.handover, keys.floor, keys.demotion];
   await cluster.update(
-    ({ registry, view }) => {
+    (snapshot) => {
+      const { registry, view } = snapshot;
       const { site, machines } = registry;
-      if (!site || leadsBy(view) !== false) throw new CtlError('this site was promoted meanwhile');
+      if (!site || !acceptsNoWrites(roleAt(snapshot)))
+        throw new CtlError('this site was promoted meanwhile');
       // The leader has the most WAL, so its data go last.
       const rank = (name: string): number => Number(name === view.leader?.name);
       const members = machines
@@ -215,13 +265,6 @@ async function statesOf({ session }: Sites): Promise<(readonly [string, State | 
   return await Promise.all(
     members.map(async (one) => [one.name, await stateOf(session, one)] as const),
   );
-}
-
-async function daemonVersions(sites: Sites): Promise<Map<string, string>> {
-  const versions = new Map<string, string>();
-  for (const [name, live] of await statesOf(sites))
-    if (typeof live !== 'string' && live.tenure?.version) versions.set(name, live.tenure.version);
-  return versions;
 }
 
 /** @param former the start times of the servers whose data are to be deleted */

@@ -1,13 +1,15 @@
 /** What `tenurectl rejoin-site` will do, and what that costs. Pure. */
 
-import { formatLsn } from '../../../core/model/lsn.ts';
-import type { Data } from '../../../machines/recovery/report.ts';
-import { type Relation, stretchOn } from '../../../machines/sites/link.ts';
-import type { Commits } from '../../../machines/sites/local-data.ts';
-import type { Server } from '../../../machines/sites/report.ts';
-import type { Exchange } from '../../../machines/sites/watch.ts';
-import type { Stretch } from '../../../postgres/wal/fork.ts';
-import { CtlError } from '../../../procedures/errors.ts';
+import { sudo } from '../../base/system-commands.ts';
+import { formatLsn } from '../../core/model/lsn.ts';
+import type { Member } from '../../core/model/model.ts';
+import type { Data } from '../../machines/recovery/report.ts';
+import { type Relation, stretchOn } from '../../machines/sites/link.ts';
+import type { Commits } from '../../machines/sites/local-data.ts';
+import type { Server } from '../../machines/sites/report.ts';
+import type { Exchange } from '../../machines/sites/watch.ts';
+import type { Stretch } from '../../postgres/wal/fork.ts';
+import { CtlError } from '../../procedures/errors.ts';
 
 /** @returns the other site's primary. @throws CtlError this site cannot follow it now */
 export function primaryToFollow({ status, own, other }: Exchange): Server {
@@ -59,14 +61,17 @@ export interface Situation {
   readonly members: readonly MemberWal[];
   readonly clones: boolean;
   readonly deleteFirst?: boolean | undefined;
+  /** The site is in a drill, or was stopped in one. */
+  readonly drill?: boolean | undefined;
   /** The command that dumps this site's data. */
   readonly dump: string;
 }
 
 export function planLines(situation: Situation): string[] {
-  const { scope, other, relation, clones, members, dump } = situation;
-  const state =
-    relation === null
+  const { scope, other, relation, clones, members } = situation;
+  const state = situation.drill
+    ? [`This ends the drill. All that was written at ${scope} since it began will be discarded.`]
+    : relation === null
       ? [`${scope} has no running leader.`]
       : relation.kind === 'follows'
         ? []
@@ -78,10 +83,10 @@ export function planLines(situation: Situation): string[] {
     members.length === 0 ? ', and loses nothing' : '. A member with WAL of its own is rewound';
   const action = clones
     ? `Each member of ${scope} ${cloning}.`
-    : relation?.kind === 'follows'
+    : relation?.kind === 'follows' && !situation.drill
       ? `${scope} streams from ${other} again${outcome}.`
       : `The members of ${scope} are rewound from ${other}. If that fails, each ${cloning}.`;
-  return [...state, ...members.flatMap((one) => memberLines(one, dump)), action];
+  return [...state, ...(situation.drill ? [] : members).flatMap(memberLines), action];
 }
 
 const afterText = ({ from, timeline }: Stretch): string =>
@@ -90,13 +95,20 @@ const afterText = ({ from, timeline }: Stretch): string =>
 const countText = ({ count, complete, times }: Commits, wal: Stretch): string =>
   `${complete ? '' : 'at least '}${count} ${count === 1 ? 'commit' : 'commits'} ${afterText(wal)}, from ${times[0]} to ${times[1]}`;
 
+const FETCH = `  ${sudo('tenurectl backup restore-discarded')}`;
+
 const hasNoCommit = (commits: Commits | null): boolean => commits?.count === 0 && commits.complete;
 
 function commitLines({ relation, commits, dump }: Situation): string[] {
   const [first] = relation?.kind === 'diverged' ? relation.own : [];
   if (first === undefined) return [];
   if (hasNoCommit(commits)) return [`That WAL, ${afterText(first)}, holds no commit.`];
-  const save = `They will be discarded. Until then this site is readable. To save its data:\n  ${dump}`;
+  const save = [
+    'They will be discarded. Each member keeps their WAL for 14 days, and with a backup this fetches the rows afterwards:',
+    FETCH,
+    'Until you go on, this site is readable. This saves all its data:',
+    `  ${dump}`,
+  ].join('\n');
   if (!commits?.count) return [`Its commits ${afterText(first)} could not be read.`, save];
   return [
     `Only it has ${countText(commits, first)}.`,
@@ -105,7 +117,7 @@ function commitLines({ relation, commits, dump }: Situation): string[] {
   ];
 }
 
-function memberLines(member: MemberWal, dump: string): string[] {
+function memberLines(member: MemberWal): string[] {
   const { name } = member;
   if (member.kind === 'unknown')
     return [
@@ -118,7 +130,7 @@ function memberLines(member: MemberWal, dump: string): string[] {
     commits?.count
       ? `Only ${name} has ${countText(commits, wal)}.`
       : `Only ${name} has WAL ${afterText(wal)}, whose commits could not be read.`,
-    `They will be discarded. To save them, copy the data directory of ${name} if its PostgreSQL is stopped, or else run there:\n  ${dump}`,
+    `They will be discarded. ${name} keeps their WAL for 14 days, and with a backup this fetches the rows there afterwards:\n${FETCH}`,
   ];
 }
 
@@ -131,15 +143,23 @@ export function absenceRefusals(members: readonly MemberWal[]): string[] {
   );
 }
 
-/**
- * Why no clone is ordered without `--delete-first`. The daemons of 0.5 and earlier delete their data at once.
- * @param versions of the running daemons, by member
- * @param own the version of this program, which has the present behaviour whatever its number
- */
-export function outdatedRefusals(versions: ReadonlyMap<string, string>, own: string): string[] {
-  return [...versions].flatMap(([name, version]) =>
-    version !== own && /^0\.[0-5]\./.test(version)
-      ? `${name} runs Tenure ${version}, which deletes its data before the clone. Update Tenure there, and restart its daemon. To risk that this site has no copy until a clone has finished, add --delete-first`
-      : [],
+/** The question may have been open for long, and a member may have returned or gone meanwhile. Null: the plan holds. */
+export function changeSincePlan(
+  planned: readonly MemberWal[],
+  now: readonly MemberWal[],
+): string | null {
+  const endOf = (one: MemberWal): number | null => (one.kind === 'further' ? one.wal.to : null);
+  const changed = now.find(
+    (member) => !planned.some((one) => one.name === member.name && endOf(one) === endOf(member)),
+  );
+  return changed ? `${changed.name} has changed since the plan; run the command again` : null;
+}
+
+/** Why no clone is ordered without `--delete-first`. The daemons of 0.5.0 and earlier delete their data at once. */
+export function outdatedRefusals(members: readonly Pick<Member, 'name' | 'tenure'>[]): string[] {
+  return members.flatMap(({ name, tenure }) =>
+    tenure?.siteRoles
+      ? []
+      : `${name} runs an earlier release, which deletes its data before the clone. Update Tenure there, and restart its daemon. To risk that this site has no copy until a clone has finished, add --delete-first`,
   );
 }

@@ -1,21 +1,17 @@
 /** `switchover-site` between the sites of `init --standby-of`. It finds the direction and the options itself. */
-import { pollUntil } from '../../../base/wait.ts';
-import { SITE_SLOT } from '../../../core/model/names.ts';
-import { describeSite } from '../../../machines/sites/report.ts';
-import { changeSite, followingSection } from '../../../machines/sites/settings.ts';
-import type { Exchange } from '../../../machines/sites/watch.ts';
-import { CtlError } from '../../../procedures/errors.ts';
-import type { EditTools } from '../../config-commands.ts';
-import { type SiteOptions, SiteSwitchover } from '../../sites/switchover-site.ts';
+import { pollUntil } from '../../base/wait.ts';
+import { SITE_SLOT } from '../../core/model/names.ts';
+import { describeSite } from '../../machines/sites/report.ts';
+import { changeSite } from '../../machines/sites/role-store.ts';
+import { followingSection } from '../../machines/sites/settings.ts';
+import { targetOf } from '../../machines/sites/unfinished-move.ts';
+import type { Exchange } from '../../machines/sites/watch.ts';
+import { CtlError } from '../../procedures/errors.ts';
+import type { EditTools } from '../config-commands.ts';
 import { exchange, otherSession, type Sites } from './access.ts';
+import { type SiteOptions, SiteSwitchover } from './switchover-site.ts';
 
 const AGREEMENT = { limitMs: 30_000, everyMs: 250 };
-
-/** An interrupted move is continued. Otherwise the target is the site that did not lead last. */
-export function targetOf({ own, other }: Exchange, begun: string | undefined): string {
-  const ledHere = own.leads === other?.leads ? own.term > other.term : own.leads;
-  return begun ?? (ledHere ? (other?.scope ?? '') : own.scope);
-}
 
 export async function moveSite(
   sites: Sites,
@@ -28,16 +24,18 @@ export async function moveSite(
   const isSettled = ({ status }: Exchange): boolean =>
     status.current || status.state !== 'streaming';
   const found = await pollUntil(clock, AGREEMENT, () => exchange(sites), isSettled);
-  const { status, other } = found;
+  const { status, own, other } = found;
   if (other === null)
     throw new CtlError(`${status.why}. If the primary site is lost, use tenurectl promote-cluster`);
+  if ([own, other].some(({ role }) => role === 'drill'))
+    throw new CtlError(`${status.why}; end it with tenurectl rejoin-site there first`);
   if (status.state === 'needs-rejoin')
     throw new CtlError(`${status.why}; run tenurectl rejoin-site there first`);
   if (!isSettled(found))
     throw new CtlError(
       "the sites have not taken over each other's last changes; run tenurectl doctor at both",
     );
-  const to = options.to ?? targetOf(found, site.moveTo);
+  const to = options.to ?? targetOf(own, other, site.moveTo);
   if (to !== scope && to !== other.scope)
     throw new CtlError(`--to ${to} is neither of the sites ${scope} and ${other.scope}`);
   const remote = await otherSession(sites, other.speaker);
@@ -53,8 +51,10 @@ export async function moveSite(
   terminal.say(
     'Applications find the primary at the target only with the settings that tenurectl connection prints for both sites.',
   );
-  const record = (moveTo: string | undefined): Promise<unknown> =>
-    changeSite(cluster, (before) => ({ ...before, moveTo }));
+  // The record outlives a move that tenure-machine ends, so that an operator who repeats the command does not move back.
+  const record = async (moveTo: string | undefined): Promise<void> => {
+    if (!options.resume) await changeSite(cluster, (before) => ({ ...before, moveTo }));
+  };
   const complete = { host, primarySlotName: SITE_SLOT, ...options };
   await new SiteSwitchover({ source, target }, complete, faults).run(() => record(to));
   if (!options.dryRun) await record(undefined);

@@ -1,0 +1,67 @@
+/** `promote-cluster --drill`: opens the standby site for writes, beside the primary site. `rejoin-site` ends that. */
+import * as z from 'zod';
+import { messageOf } from '../../base/errors.ts';
+import type { Snapshot } from '../../machines/cluster.ts';
+import { requestPeer } from '../../machines/protocol.ts';
+import { UNKNOWN_REQUEST } from '../../machines/services-client.ts';
+import type { Machine } from '../../machines/settings.ts';
+import { heardFrom } from '../../machines/sites/report.ts';
+import { roleAt } from '../../machines/sites/role-store.ts';
+import { COMMANDS } from '../../machines/sites/roles.ts';
+import { CtlError } from '../../procedures/errors.ts';
+import { refuseProblems } from '../../procedures/step-list.ts';
+import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
+import { exchange, type Sites, takeTransition } from './access.ts';
+import { changeRole } from './cluster-role.ts';
+import { blockingLines } from './promote.ts';
+
+const ANSWER_MS = 10_000;
+
+/** Any member may become the primary during the drill, and one of an earlier release would archive. */
+async function machineObstacles(machine: Machine, { registry, view }: Snapshot): Promise<string[]> {
+  const answers = registry.machines.map(async ({ name, address, witness }): Promise<string[]> => {
+    if (witness) return [];
+    const outdated = `${name} runs a release without drills; install this one there, and run ${UPDATE_SERVICES}`;
+    const member = view.members.find((one) => one.name === name);
+    if (member === undefined) return [`${name} is off; start it, or run tenurectl member remove`];
+    if (!member.tenure?.siteRoles) return [outdated];
+    return await requestPeer(machine, address, '/site/drill', {}, ANSWER_MS)
+      .then((answer) => z.array(z.string()).parse(answer))
+      .catch((error: unknown) => {
+        const why = messageOf(error);
+        return [UNKNOWN_REQUEST.test(why) ? outdated : `${name} cannot be checked: ${why}`];
+      });
+  });
+  return (await Promise.all(answers)).flat();
+}
+
+export async function beginDrill(sites: Sites, force: boolean): Promise<void> {
+  const { session, cluster, site } = sites;
+  const { scope, terminal } = session;
+  const { scope: name } = site.other;
+  const check = async () => {
+    const before = await cluster.read();
+    if (roleAt(before) === 'drill') throw new CtlError('this site is in a drill already');
+    const { status, own, other } = await exchange(sites);
+    if (own.leads) throw new CtlError(`this is the primary site; run the drill at ${name}`);
+    if (other === null || status.state !== 'streaming')
+      throw new CtlError(`a drill begins while this site streams from ${name}, but ${status.why}`);
+    refuseProblems(terminal, await machineObstacles(cluster.machine, before));
+    return { before, heard: { other: heardFrom(other), otherWrites: true } };
+  };
+  const planned = await check();
+  const lines = [
+    `This is a drill: ${name} stays the primary site, and ${scope} archives no WAL and takes no backups.`,
+    `Until it ends, ${scope} receives nothing from ${name}, and what you write here will be discarded.`,
+    `Keep production's applications away from ${scope}. One whose settings name both sites writes here if it tries ${scope} first or finds no primary at ${name}.`,
+    ...(await blockingLines(session)),
+  ];
+  const apply = async (): Promise<void> => {
+    const { before, heard } = force ? planned : await check();
+    const command = 'promote-cluster --drill';
+    if (!(await takeTransition(sites, COMMANDS['begin-drill'], command, before, heard)))
+      throw new CtlError("this site's role has changed meanwhile; see tenurectl doctor");
+  };
+  await changeRole(session, null, force, { lines, apply });
+  terminal.say('To end the drill, run here: tenurectl rejoin-site');
+}
