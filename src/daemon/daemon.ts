@@ -62,6 +62,7 @@ import { VoterWatch } from '../store/etcd/voter-watch.ts';
 import { moveEtcdLeader, readVoters } from '../store/etcd/voters.ts';
 import { readPublicKeys } from '../store/public-keys.ts';
 import { Backups } from './backups.ts';
+import { cloneTurnWaiter } from './clone-turn.ts';
 import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
 import { collectDiagnostics } from './diagnostics.ts';
@@ -199,6 +200,12 @@ export class Daemon {
       beforeCycle,
       onSeen: () => this.#onObserved(),
       exclusiveWork: (seen) => this.#replacements.see(seen),
+    });
+    this.#postgres.awaitTurn = cloneTurnWaiter({
+      name: this.#config.name,
+      clock: this.#clock,
+      view: () => this.#runtime.status.snapshot().cluster,
+      wakeLoop: () => this.#runtime.hint('a clone waits for its turn'),
     });
     this.#backups = this.#newBackups();
     this.#poolerLoader = this.#newPoolerLoader();

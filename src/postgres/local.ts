@@ -46,7 +46,7 @@ import { Suspension } from './process/suspension.ts';
 import { killLeftoverTools, killOrphanedProcesses } from './process/wait-for-exit.ts';
 import { configuredWalDir } from './provision/basebackup.ts';
 import { BootstrapRefused, bootstrapServer, isReplacedCluster } from './provision/bootstrap.ts';
-import { cloneServer, type ReuseData } from './provision/clone.ts';
+import { type AwaitTurn, cloneServer, type ReuseData } from './provision/clone.ts';
 import { Markers, type WorkMarker } from './provision/markers.ts';
 import type { ReplicaPlanner } from './provision/repository.ts';
 import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
@@ -86,6 +86,8 @@ export class LocalPostgres implements Postgres {
   reuseData: ReuseData | undefined;
   /** The daemon supplies it, because it needs the repository and the other members. */
   planReplica: ReplicaPlanner = () => Promise.reject(new PostgresError('backups are not set up'));
+  /** The daemon supplies it, because it needs the other members. */
+  awaitTurn: AwaitTurn = () => Promise.resolve();
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
   readonly #logical: LogicalSlotsWorker;
@@ -383,6 +385,7 @@ export class LocalPostgres implements Postgres {
       return await cloneServer(this.#parts, from, progress, signal, {
         basebackup: basebackup || this.requiresBasebackup,
         oldData,
+        awaitTurn: this.awaitTurn,
         planReplica: this.planReplica,
         reuseData: this.reuseData,
         keepWal: (target) => this.discarded.keep(target, progress, signal),

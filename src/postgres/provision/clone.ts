@@ -21,6 +21,7 @@ import { killOrphanedProcesses } from '../process/wait-for-exit.ts';
 import { moveAside } from '../rewind/move-aside.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
+import { controlPath } from '../wal/controlbytes.ts';
 import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
 import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
 import {
@@ -66,7 +67,11 @@ import {
 /** Tries to fill the data directory from the member's own former data. False: it must be cloned. */
 export type ReuseData = (progress: Progress, signal: AbortSignal) => Promise<boolean>;
 
+/** Resolves when this member may delete its copy before it has a new one. @throws PostgresError another one goes first */
+export type AwaitTurn = (progress: Progress, signal: AbortSignal) => Promise<void>;
+
 export interface CloneOptions {
+  readonly awaitTurn: AwaitTurn;
   readonly reuseData?: ReuseData | undefined;
   readonly basebackup: boolean;
   readonly oldData: 'keep' | 'discard' | undefined;
@@ -86,7 +91,7 @@ export async function cloneServer(
   from: Upstream | Backup,
   progress: Progress,
   signal: AbortSignal,
-  { basebackup, oldData, planReplica, reuseData, keepWal }: CloneOptions,
+  { awaitTurn, basebackup, oldData, planReplica, reuseData, keepWal }: CloneOptions,
 ): Promise<string | undefined> {
   const { places, options, configuration } = parts;
   const configured = configuration.settings.replicaCreation?.replicaMethods;
@@ -105,7 +110,8 @@ export async function cloneServer(
   // After an interrupted clone or rewind, the files in the data directory are the source's.
   if ((await unfinishedIn(parts)) === null) await saveMemberFiles(parts);
   if (oldData === 'keep') await moveAside(parts);
-  const request = { parts, ...origin, layout, progress, signal, discard: oldData === 'discard' };
+  const discard = oldData === 'discard';
+  const request = { parts, ...origin, layout, progress, signal, discard, awaitTurn };
   let failure = new PostgresError(
     `create_replica_methods names no method${origin.source === null ? ' with no_leader' : ''}`,
   );
@@ -191,8 +197,9 @@ async function originOf(
 /** The input of every clone method. */
 type CopyRequest = Origin & {
   readonly parts: Parts;
-  /** Left-over WAL and tablespace directories are cleared too. */
+  /** The operator has asked for this clone. Left-over WAL and tablespace directories are cleared too. */
   readonly discard: boolean;
+  readonly awaitTurn: AwaitTurn;
   /** The member's links before the clone. */
   readonly layout: Layout;
   readonly progress: Progress;
@@ -204,11 +211,12 @@ async function markerFor(
   folderFor: (incarnation: string) => Promise<string | null>,
   chosen: readonly string[] = [],
 ): Promise<WorkMarker> {
-  const { parts, from, source, facts, signal, discard, layout } = request;
+  const { parts, from, source, signal, discard, layout } = request;
   const former = await unfinishedIn(parts);
   const unfinished = former?.kind ?? null;
   // The remains of this member's unfinished bootstrap or in-place clone need no protection.
-  if (unfinished !== 'bootstrap' && unfinished !== 'clone') await refuseOtherCluster(parts, facts);
+  if (unfinished !== 'bootstrap' && unfinished !== 'clone')
+    await refuseOtherCluster(request, unfinished === 'rewind');
   // A program's links may lead to another server's folders.
   const linked = former?.program === true ? [] : await linkedDirectories(parts.places.dataDir);
   const incarnation = newIncarnation();
@@ -303,6 +311,7 @@ async function beginProgram(
     await clearAfterProgram(parts);
   }
   const marker = { ...(await markerFor(request, async () => null, basebackup)), program: true };
+  await beforeDeleting(request);
   await parts.markers.begin(marker);
   if (!keepData) {
     await emptyInPlace(parts.places);
@@ -496,6 +505,17 @@ async function clearBeside(
   await emptyUnused(elsewhere, dataDir);
 }
 
+/** A usable copy is given up only in this member's turn, and while the source still answers (S7). */
+async function beforeDeleting(request: CopyRequest): Promise<void> {
+  const { parts, source, discard, awaitTurn, progress, signal } = request;
+  if (discard || (await unfinishedIn(parts)) !== null) return;
+  if (!(await exists(controlPath(parts.places.dataDir)))) return;
+  await awaitTurn(progress, signal);
+  await source?.identify();
+  // The server may have been started manually during the wait.
+  await refuseRunning(parts);
+}
+
 /** On failure the marker stays, because the old data is already gone (S7). */
 async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
   const { markers, places } = copy.parts;
@@ -503,6 +523,7 @@ async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
     await emptyInPlace(places);
     await removePostgresFiles(marker.elsewhere ?? []);
   };
+  await beforeDeleting(copy);
   await clearAfterProgram(copy.parts);
   await markers.begin(marker);
   await clear();
@@ -574,13 +595,24 @@ async function refuseIrreplaceable(parts: Parts): Promise<void> {
   );
 }
 
-/** A clone never replaces the data directory of another cluster (S7). */
-async function refuseOtherCluster(parts: Parts, facts: Origin['facts']): Promise<void> {
-  const own = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options)).catch(
-    () => null,
-  );
-  if (own === null || own.systemIdentifier === facts.systemIdentifier) return;
+/**
+ * A clone never replaces the data directory of another cluster (S7).
+ * @param isHalfRewound the rewind has compared the identifiers, and may have damaged pg_control since
+ */
+async function refuseOtherCluster(
+  { parts, facts, discard }: CopyRequest,
+  isHalfRewound: boolean,
+): Promise<void> {
+  const { dataDir } = parts.places;
+  const own = await readControl(parts, dataDir, ctlTimeout(parts.options)).catch(messageOf);
+  if (typeof own === 'string') {
+    if (discard || isHalfRewound || !(await exists(controlPath(dataDir)))) return;
+    throw new PostgresError(
+      `clone: pg_control cannot be read (${own}), so the data directory may be another cluster's; "tenurectl reinit" replaces it anyway`,
+    );
+  }
+  if (own.systemIdentifier === facts.systemIdentifier) return;
   throw new PostgresError(
-    `clone: the data directory has system identifier ${own.systemIdentifier}, ${facts.name} has ${facts.systemIdentifier ?? 'none yet'}`,
+    `clone: the data directory has system identifier ${own.systemIdentifier}, ${facts.name} has ${facts.systemIdentifier ?? 'none yet'}; to replace it, move it away`,
   );
 }

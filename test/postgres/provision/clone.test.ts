@@ -99,6 +99,48 @@ test('the data that a keep_data method uses stays until there is a copy (S7)', a
   expect(readdirSync(node.dataDir)).toEqual(['PG_VERSION']);
 });
 
+/** A stopped copy of the leader's cluster whose clone cannot be made beside it. */
+function copyWithLinkedWal(controlData: string): void {
+  mkdirSync(join(node.dataDir, 'global'), { recursive: true });
+  writeFileSync(join(node.dataDir, 'PG_VERSION'), '15');
+  writeFileSync(join(node.dataDir, 'global', 'pg_control'), '');
+  symlinkSync(foreign, join(node.dataDir, 'pg_wal'));
+  program('pg_controldata', controlData);
+}
+const SAME_SYSTEM = `cat <<'END'\n${CONTROL.replace(/(system identifier: +)\d+/, '$17')}\nEND`;
+const hasCopy = (): boolean => existsSync(join(node.dataDir, 'global', 'pg_control'));
+const reinitialize = () => node.postgres.clone(FROM, noProgress, never, true, 'discard');
+
+test("no method deletes or overwrites the copy before this member's turn, except in a reinit", async () => {
+  copyWithLinkedWal(SAME_SYSTEM);
+  node.postgres.awaitTurn = () => Promise.reject(new Error('n0 is cloned first'));
+  const overwrites = program('delta', `rm -r ${node.dataDir}/global`, true);
+  for (const method of ['basebackup', program('own', 'exit 1'), overwrites] as const) {
+    expect(await clone(method)).toContain('n0 is cloned first');
+    expect([hasCopy(), readdirSync(foreign)]).toEqual([true, [SEGMENT]]);
+  }
+  await expect(reinitialize()).rejects.toThrow('pg_basebackup');
+  expect(hasCopy()).toBe(false);
+  expect(await clone('basebackup'), 'nothing is left to protect').toContain('pg_basebackup');
+});
+
+test('the copy stays if the source is lost while this member waits for its turn', async () => {
+  copyWithLinkedWal(SAME_SYSTEM);
+  node.postgres.awaitTurn = async () => {
+    vi.spyOn(Upstreams.prototype, 'ask').mockRejectedValue(new Error('n1 is gone'));
+  };
+  expect(await clone('basebackup')).toContain('n1 is gone');
+  expect(hasCopy()).toBe(true);
+});
+
+test('only a reinit replaces a directory whose pg_control cannot be read', async () => {
+  copyWithLinkedWal('exit 1');
+  expect(await clone('basebackup')).toMatch(/pg_control cannot be read.*tenurectl reinit/s);
+  expect(hasCopy()).toBe(true);
+  await expect(reinitialize()).rejects.toThrow('pg_basebackup');
+  expect(hasCopy()).toBe(false);
+});
+
 test('nothing is changed if the WAL directory holds other files', async () => {
   mkdirSync(node.dataDir);
   writeFileSync(join(node.dataDir, 'PG_VERSION'), '15');
