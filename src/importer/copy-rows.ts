@@ -23,7 +23,8 @@ export async function prepareRows(context: CopyContext): Promise<CopyPlan> {
   const sequences = await listSequences(source, excluded.relations);
   const existing = await target.connect();
   const fit = await checkFit(job, source, existing, tables, sequences);
-  await requireFillable(job, existing, names, request.truncate === true);
+  const truncate = request.truncate === true;
+  await requireFillable(job, existing, names, truncate);
   const largeObjects = await checkLargeObjects(source, existing);
   const views = await listMaterializedViews(existing, []);
   existing.close();
@@ -33,7 +34,7 @@ export async function prepareRows(context: CopyContext): Promise<CopyPlan> {
     for (const statement of fit.advance) await copy.query(statement);
   };
   return {
-    begin: (replicates) => target.beginFilling(names, replicates, largeObjects),
+    begin: (replicates) => target.beginFilling(names, truncate, replicates, largeObjects),
     async copy(copy, snapshot) {
       const transfer = { job, tools, snapshot, source: source.endpoint, target: copy.endpoint };
       await copyData({ ...transfer, excluded }, [

@@ -6,6 +6,18 @@ import type { Job } from './job.ts';
 const ROWS_OF = `SELECT CASE relkind WHEN 'p' THEN '' ELSE 'ONLY ' END || oid::regclass::text
   FROM pg_class WHERE oid = ANY ($1::regclass[]) ORDER BY oid::regclass::text`;
 
+/** For the open transaction of `copy`. It waits for the clients that are writing, so that their rows are seen. */
+export async function lockAgainstWrites(
+  copy: Connection,
+  tables: readonly string[],
+): Promise<void> {
+  if (tables.length === 0) return;
+  const busy = await copy.rejection(
+    `SET LOCAL lock_timeout = '30s'; LOCK ${tables.join()} IN EXCLUSIVE MODE`,
+  );
+  if (busy !== null) throw new Error(`${busy}; stop the clients of the target database`);
+}
+
 /**
  * Migrations often insert rows of their own, which only --truncate may delete.
  * @param tables qualified and quoted; they exist in the target

@@ -9,7 +9,7 @@ import type { Credentials } from '../postgres/options.ts';
 import { LOOKUP_SCHEMAS } from '../postgres/sql/pooler-lookup.ts';
 import type { Connection } from './connection.ts';
 import { contentKey, contentsOf, ForeignContents } from './contents.ts';
-import { emptyTables } from './filling.ts';
+import { emptyTables, lockAgainstWrites, requireFillable } from './filling.ts';
 import type { Job } from './job.ts';
 import { firingTriggers, setTriggers, type Trigger } from './triggers.ts';
 
@@ -183,21 +183,29 @@ export class Target {
   }
 
   /**
-   * `begin` for --data-only, after `requireFillable`. Empties the tables, as the cleanup does again.
+   * `begin` for --data-only. The marker lets a cleanup empty the tables, so without `truncate` it is written only while
+   * they are locked and empty.
    * @param tables qualified and quoted
    */
   async beginFilling(
     tables: readonly string[],
+    truncate: boolean,
     replicates?: string,
     largeObjects = false,
   ): Promise<void> {
     const connection = await this.connect();
     const fills = await connection.column('SELECT unnest($1::regclass[])::oid', [tables]);
     const triggers = await firingTriggers(connection, fills);
+    if (!truncate) {
+      await connection.query('BEGIN ISOLATION LEVEL READ COMMITTED');
+      await lockAgainstWrites(connection, tables);
+      await requireFillable(this.#job, connection, tables, false);
+    }
     await this.#mark({ created: false, replicates, contents: [], fills, largeObjects, triggers });
+    if (!truncate) await connection.query('COMMIT');
     await this.suspendTriggers(connection, triggers);
     this.undone = 'The tables that the import fills were emptied, and it can be run again';
-    await emptyTables(connection, fills);
+    if (truncate) await emptyTables(connection, fills);
     connection.close();
   }
 

@@ -7,7 +7,7 @@ import { escapeIdentifier as quote } from 'pg';
 import { messageOf } from '../../base/errors.ts';
 import { type Comparison, compare } from '../compare.ts';
 import type { Connection } from '../connection.ts';
-import { requireFillable, requireForeignKeys } from '../filling.ts';
+import { lockAgainstWrites, requireFillable, requireForeignKeys } from '../filling.ts';
 import type { Job } from '../job.ts';
 import type { ImportRequest } from '../request.ts';
 import { TEXT_FORMATS } from '../tables.ts';
@@ -42,10 +42,7 @@ export async function fillTables(
   await copy.query(`BEGIN; ${TEXT_FORMATS}; SET LOCAL lock_timeout = '30s'`);
   const destinations = await destinationsOf(job, copy, file, tables);
   const relations = destinations.map(({ relation }) => relation);
-  const busy = await job.step('Locking the tables against writes', () =>
-    copy.rejection(`LOCK ${relations.join()} IN EXCLUSIVE MODE`),
-  );
-  if (busy !== null) throw new Error(`${busy}; stop the clients of the target database`);
+  await job.step('Locking the tables against writes', () => lockAgainstWrites(copy, relations));
   await requireFillable(job, copy, relations, request.truncate === true);
   const oids = await copy.column(WITH_PARTITIONS, [relations]);
   for (const key of await copy.column(KEYS_TO_KEPT_TABLES, [oids]))

@@ -412,6 +412,23 @@ describe('--data-only', () => {
     expect(await onTarget('rows', 'TABLE child')).toEqual([{ added: true, t: '1' }]);
   });
 
+  it('keeps a row that a client commits after the first check', async () => {
+    await create(onSource, 'raced', 'CREATE TABLE t AS SELECT 1 AS n');
+    await create(onTarget, 'raced', 'CREATE TABLE t (n int)');
+    const client = await target.connect({ ...PATIENT, database: 'raced' });
+    await client.query('BEGIN; INSERT INTO t VALUES (2)');
+    const output = importing('raced', { dataOnly: true });
+    await waitFor(
+      'the import to wait for the client',
+      WAIT_MS,
+      async () => (await target.query('SELECT FROM pg_locks WHERE NOT granted')).length > 0,
+    );
+    await client.query('COMMIT');
+    await client.end();
+    expect(await output).toMatch(/already hold rows: public.t; .*--exclude-table$/);
+    expect(await onTarget('raced', 'TABLE t')).toEqual([{ n: 2 }]);
+  });
+
   it('works with the logical method', async () => {
     const schema = 'CREATE TABLE t (id serial PRIMARY KEY); CREATE UNLOGGED TABLE u (n int)';
     await create(onSource, 'live', schema);
