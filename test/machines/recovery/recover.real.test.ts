@@ -1,5 +1,5 @@
 /** Two machines of three are lost, and the survivor had been off for a while. Each test builds on the previous one. */
-import { existsSync, globSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { recoveryFiles } from '../../../src/machines/recovery/files.ts';
@@ -83,19 +83,38 @@ it('refuses while the archive cannot be read, and changes nothing in a dry run',
   expect(setAsideOn(db3)).toEqual([]);
 });
 
+async function losePowerAt(point: string | (() => boolean)): Promise<void> {
+  await killAt(db3, ['recover', ...FORCE], point);
+  await db3.powerOff();
+}
+
+it('reads the archive again when it is continued, and begins again if that has more', async () => {
+  const files = recoveryFiles(db3.layout);
+  for (const path of [files.hold, db3.layout.foundEtcd]) {
+    await losePowerAt(() => existsSync(path));
+    await db3.powerOn();
+  }
+  await losePowerAt('[4/6]');
+  // The record of a plan that was made before the lost machines had archived their last commits.
+  const record = JSON.parse(readFileSync(files.record, 'utf8'));
+  const earlier = { ...record, commit: null, histories: {}, replaysArchive: false };
+  writeFileSync(files.record, JSON.stringify(earlier));
+  // Without its daemon, the member replays nothing by itself.
+  await db3.start('tenure-etcd', 'serve-machine');
+  renameSync(repository, `${repository}.away`);
+  expect(await refused(db3, 'recover', ...FORCE)).toMatch(
+    /^Continuing.*archive cannot be read.*--ignore-archive/s,
+  );
+  renameSync(`${repository}.away`, repository);
+  await losePowerAt('[3/6]');
+  const revised = JSON.parse(readFileSync(files.record, 'utf8'));
+  expect(revised).toEqual({ ...record, done: revised.done });
+  await db3.powerOn();
+});
+
 it('continues after a power loss in each step, and ends with the archived rows and its own passwords', async () => {
-  const exists = (path: string) => () => existsSync(path);
-  const { layout } = db3;
-  for (const point of [
-    exists(recoveryFiles(layout).hold),
-    exists(layout.foundEtcd),
-    '[3/6]',
-    '[4/6]',
-    '[5/6]',
-    '[6/6]',
-  ]) {
-    await killAt(db3, ['recover', ...FORCE], point);
-    await db3.powerOff();
+  for (const point of ['[3/6]', '[4/6]', '[5/6]', '[6/6]']) {
+    await losePowerAt(point);
     await db3.powerOn();
   }
   expect(succeeded(await db3.run('recover', ...FORCE))).toMatch(

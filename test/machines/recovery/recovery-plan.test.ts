@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Archive, inspectArchive } from '../../../src/ctl/machines/recover/archive.ts';
 import { movesFrom } from '../../../src/ctl/machines/recover/command.ts';
+import { continuationOf, hasExpired } from '../../../src/ctl/machines/recover/continuation.ts';
 import type { Listing } from '../../../src/ctl/machines/recover/listing.ts';
 import { newKeys } from '../../../src/ctl/machines/recover/new-keys.ts';
 import { siteVerdict } from '../../../src/ctl/machines/recover/other-site.ts';
@@ -16,6 +17,7 @@ import {
   planText,
   siteRefusal,
 } from '../../../src/ctl/machines/recover/plan-text.ts';
+import type { RecoveryRecord } from '../../../src/ctl/machines/recover/record.ts';
 import type { Answer } from '../../../src/ctl/machines/recover/survey.ts';
 import { replaceAddresses } from '../../../src/machines/recovery/addresses.ts';
 import { registryOf, viewOf } from '../../../src/machines/recovery/kept-keys.ts';
@@ -434,5 +436,78 @@ it('withdraws what /status assures about logical consumers, and keeps their slot
   expect(JSON.parse(keys['/service/shop/status'] ?? '')).toMatchObject({
     slots: { feed: 0 },
     logical: { primary: '', synchronous: false, other_slots: ['a'], lost: ['b'] },
+  });
+});
+
+describe('a recovery that is continued', () => {
+  const record = {
+    hold: heldBy('db3'),
+    notice: { time: 1000 },
+    values: keysAfter(db(3)),
+    histories: {},
+    commit: { lsn: 900, time: 'noon' },
+    replaysArchive: false,
+    isStandbyCluster: false,
+    done: 2,
+  } as RecoveryRecord;
+  const archive = {
+    problem: null,
+    hasMore: false,
+    timeline: 1,
+    histories: {},
+    commit: null,
+    end: null,
+    listing: null,
+  };
+  const site = (kind: 'has-more' | 'unknown' | 'replaced') => ({
+    otherSite: { kind, name: 'west', why: kind },
+  });
+  const continued = (found: Partial<Plan>, options = {}, from = record) =>
+    continuationOf('shop', from, { data: DATA, archive, ...found }, options);
+
+  it('goes on from its step if nothing has changed', () => {
+    expect(continued({})).toEqual({ record, change: null, problems: [] });
+  });
+
+  it.each([
+    ['the other site has more', site('has-more'), 'ignoreOtherSite', '--ignore-other-site'],
+    ['the other site is silent', site('unknown'), 'ignoreOtherSite', '--ignore-other-site'],
+    [
+      'the archive cannot be read',
+      { archive: { ...archive, problem: 'cannot be read' } },
+      'ignoreArchive',
+      '--ignore-archive',
+    ],
+  ])('is refused if by now %s', (_case, found, option, flag) => {
+    expect(continued(found).problems).toEqual([
+      expect.stringContaining(`every commit after noon (0/384) instead, add ${flag}`),
+    ]);
+    expect(continued(found, { [option]: true }).problems).toEqual([]);
+    expect(continued(found, {}, { ...record, holdsAll: true }).problems).toEqual([]);
+  });
+
+  it('replays the commits that have reached the archive since the plan', () => {
+    const later = { commit: { lsn: 5000, time: 'night' }, histories: { '00000002.history': 'x' } };
+    expect(continued({ archive: { ...archive, ...later } }).record).toEqual({
+      ...record,
+      ...later,
+      replaysArchive: true,
+      done: 0,
+    });
+  });
+
+  it('makes a standby site if the other one was promoted since the plan, whatever the flags', () => {
+    const { record: next } = continued(site('replaced'), { ignoreOtherSite: true });
+    expect(next).toMatchObject({ isStandbyCluster: true, done: 0 });
+    const asPlanned = newKeys(
+      { ...planOf(db(3)), ...site('replaced') },
+      { text: '', signature: '' },
+    );
+    expect(next.values).toEqual(asPlanned);
+    expect(next.values).not.toEqual(record.values);
+  });
+
+  it('is confirmed again after an hour', () => {
+    expect([3_601_000, 3_601_001].map((now) => hasExpired(record, now))).toEqual([false, true]);
   });
 });

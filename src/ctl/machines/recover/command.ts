@@ -7,17 +7,23 @@ import { MOVE_AWAY, readJson, writeJson } from '../../../base/json-file.ts';
 import { pollUntil } from '../../../base/wait.ts';
 import { withClusterBackup } from '../../../config/cluster-backup.ts';
 import { effectiveSettings } from '../../../config/index.ts';
+import { isDrained } from '../../../core/model/drain.ts';
 import { staysOutOfRace } from '../../../core/model/tags.ts';
 import { NAMESPACE, withCluster } from '../../../machines/cluster.ts';
 import { recoveryFiles } from '../../../machines/recovery/files.ts';
 import { type Hold, readHold, releaseHold } from '../../../machines/recovery/hold.ts';
-import { registryOf } from '../../../machines/recovery/kept-keys.ts';
+import { registryOf, viewOf } from '../../../machines/recovery/kept-keys.ts';
 import { findExclusion } from '../../../machines/recovery/left-out.ts';
 import { daemonConfig } from '../../../machines/recovery/local-server.ts';
 import { lastLocalCommit, openWal } from '../../../machines/recovery/local-wal.ts';
 import { noticesIn, signNotice } from '../../../machines/recovery/notice.ts';
 import { readEtcdAt } from '../../../machines/recovery/notice-exchange.ts';
-import { type Moves, ownReport, reportSchema } from '../../../machines/recovery/report.ts';
+import {
+  type Data,
+  type Moves,
+  ownReport,
+  reportSchema,
+} from '../../../machines/recovery/report.ts';
 import { EMPTY_REGISTRY } from '../../../machines/registry.ts';
 import { whyLockedOut } from '../../../machines/rotation/missed.ts';
 import { type Machine, readMachine } from '../../../machines/settings.ts';
@@ -32,13 +38,14 @@ import * as ready from '../readiness.ts';
 import { hostFrom, startServices } from '../setup/install.ts';
 import { inspectArchive } from './archive.ts';
 import { openArchive } from './archive-access.ts';
+import { continuationOf, hasExpired } from './continuation.ts';
 import { newKeys, noticeOf } from './new-keys.ts';
 import { askSite, isReplaced, siteVerdict } from './other-site.ts';
 import { holdOwnMachine, lockMachine } from './own-machine.ts';
 import { recoveryProblems, type Situation, type Survivor, situationOf, verdictOf } from './plan.ts';
-import { archiveRefusal, type Plan, planText, siteRefusal } from './plan-text.ts';
+import { evidenceRefusals, type Plan, planText } from './plan-text.ts';
 import { type RecoveryRecord, recordSchema } from './record.ts';
-import { type RecoveryHost, recoverySteps } from './steps.ts';
+import { PROMOTION_STEP, type RecoveryHost, recoverySteps } from './steps.ts';
 import { type Answer, askAddress, askSurvivor, survey } from './survey.ts';
 
 const REPORT_MS = 10_000;
@@ -62,10 +69,10 @@ export async function recover(options: RecoverOptions, terminal: Terminal): Prom
     );
   await lockMachine(machine);
   const earlier = await unfinishedRecovery(machine);
-  const plan = earlier ?? (await confirmedPlan(context, machine, moves, options));
+  const plan = earlier
+    ? await confirmedContinuation(context, machine, earlier, options)
+    : await confirmedPlan(context, machine, moves, options);
   const record = 'done' in plan ? plan : await recordOf(machine, plan);
-  if (earlier)
-    terminal.say(`Continuing the recovery of ${new Date(record.notice.time).toISOString()}.`);
   const file = recoveryFiles(context.layout).record;
   const stop: Step = {
     title: 'Stop etcd and PostgreSQL on the survivors',
@@ -151,18 +158,42 @@ async function confirmedPlan(
 }
 
 async function planFor(
-  { layout, terminal }: RecoveryHost,
+  context: RecoveryHost,
   machine: Machine,
   situation: Situation,
   options: RecoverOptions,
 ): Promise<Plan> {
-  const {
-    own: { data, name },
-    view,
-    keys,
-    scope,
-  } = situation;
+  const { layout, terminal } = context;
+  const { data, name } = situation.own;
   if (typeof data === 'string') throw new Error(data);
+  const values = situation.keys?.values ?? {};
+  const { wal, settings, archive, otherSite } = await askOthers(context, machine, values, data);
+  const plan = {
+    ...situation,
+    data,
+    archive,
+    verdict: verdictOf(situation, archive),
+    otherSite,
+    settings: otherSite?.kind === 'replaced' ? { ...settings, standbyCluster: true } : settings,
+    commit: archive?.commit ?? (await lastLocalCommit(wal, data)),
+  };
+  const barred = `${name} cannot be promoted; remove its tag nofailover or failover_priority from ${layout.tenure}`;
+  refuseProblems(terminal, [
+    ...(staysOutOfRace(settings.tags) ? [barred] : []),
+    ...evidenceRefusals(plan, options),
+  ]);
+  return plan;
+}
+
+/** Asks the other site and the archive what they have beyond `data`. @param values the cluster's keys */
+async function askOthers(
+  { layout, terminal }: RecoveryHost,
+  machine: Machine,
+  values: Readonly<Record<string, string>>,
+  data: Data,
+) {
+  const { scope } = machine;
+  const view = viewOf(scope, values);
   const dynamic = view.config.kind === 'valid' ? view.config.values : null;
   const config = withClusterBackup(daemonConfig(layout), dynamic);
   const { settings } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
@@ -173,32 +204,48 @@ async function planFor(
     shownAt = clock.now();
     terminal.say(`      waiting: reading ${file} from the archive`);
   };
-  const backupState = keys?.values[keysOf(NAMESPACE, scope).backup];
-  const answer = settings.standbyCluster ? null : await askSite(machine, situation);
+  const backupState = values[keysOf(NAMESPACE, scope).backup];
+  const registry = registryOf(scope, values) ?? EMPTY_REGISTRY;
+  const answer = settings.standbyCluster ? null : await askSite(machine, { registry });
   const replaced = answer !== null && isReplaced(answer);
   const request = { wal, config, dynamic, backupState, onFetch: show };
   const opened = replaced ? null : await openArchive(request);
   const archive = opened && (await inspectArchive(opened, data));
-  const plan = {
-    ...situation,
-    data,
-    archive,
-    verdict: verdictOf(situation, archive),
-    otherSite: answer ? siteVerdict(answer, data, archive?.end ?? null) : undefined,
-    settings: replaced ? { ...settings, standbyCluster: true } : settings,
-    commit: archive?.commit ?? (await lastLocalCommit(wal, data)),
-  };
-  const problems = [
-    staysOutOfRace(settings.tags) &&
-      `${name} cannot be promoted; remove its tag nofailover or failover_priority from ${layout.tenure}`,
-    !options.ignoreArchive && archiveRefusal(plan),
-    !options.ignoreOtherSite && siteRefusal(plan),
-  ];
-  refuseProblems(
-    terminal,
-    problems.filter((one) => typeof one === 'string'),
-  );
-  return plan;
+  const otherSite = answer ? siteVerdict(answer, data, archive?.end ?? null) : undefined;
+  return { wal, settings, archive, otherSite };
+}
+
+/** Reads the evidence again, unless the promotion has been requested. @returns the record to go on with */
+async function confirmedContinuation(
+  context: RecoveryHost,
+  machine: Machine,
+  record: RecoveryRecord,
+  options: RecoverOptions,
+): Promise<RecoveryRecord> {
+  const { terminal } = context;
+  const { scope, name } = machine;
+  terminal.say(`Continuing the recovery of ${new Date(record.notice.time).toISOString()}.`);
+  if (record.isStandbyCluster || (await isPromotionRequested(machine, record))) return record;
+  if (hasExpired(record, clock.wall().getTime()) && !options.dryRun && !options.force)
+    await confirmName(
+      { terminal, scope },
+      `That was over an hour ago. Any commit that only the lost machines have is given up. Recover cluster ${scope} on ${name}?`,
+    );
+  const { data } = await ownReport(machine, []);
+  if (typeof data === 'string')
+    throw new Error(`${data}; repair that, or switch ${name} off and run this on another survivor`);
+  const { archive, otherSite } = await askOthers(context, machine, record.values, data);
+  const next = continuationOf(scope, record, { data, archive, otherSite }, options);
+  refuseProblems(terminal, next.problems);
+  if (next.change !== null) terminal.say(next.change);
+  return next.record;
+}
+
+/** The request ends the candidate's drain. From then on, the daemon promotes it without this command. */
+async function isPromotionRequested(machine: Machine, { done }: RecoveryRecord): Promise<boolean> {
+  if (done !== PROMOTION_STEP) return done > PROMOTION_STEP;
+  const { view } = await withCluster(machine.layout, (cluster) => cluster.read());
+  return view.elected !== null || !isDrained(view, machine.name);
 }
 
 async function recordOf({ layout, name, scope }: Machine, plan: Plan): Promise<RecoveryRecord> {
@@ -214,6 +261,7 @@ async function recordOf({ layout, name, scope }: Machine, plan: Plan): Promise<R
     commit: plan.commit,
     replaysArchive: Boolean(plan.archive?.commit),
     isStandbyCluster: plan.settings.standbyCluster,
+    holdsAll: plan.verdict.holdsAll === 'yes',
     done: 0,
   };
 }

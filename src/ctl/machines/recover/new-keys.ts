@@ -1,4 +1,5 @@
 /** The keys with which the new etcd begins. Pure. */
+import type { Tree } from '../../../config/merge.ts';
 import { recordedTimeline } from '../../../core/timeline/reservations.ts';
 import { NAMESPACE } from '../../../machines/cluster.ts';
 import { replaceAddresses } from '../../../machines/recovery/addresses.ts';
@@ -46,6 +47,12 @@ export function noticeOf({ own, survivors, lost }: Plan, now: number): Notice {
 export const failoverTo = (candidate: string): string =>
   encodeFailover({ leader: null, candidate, scheduledAt: null });
 
+/** The other site has taken over, so this one must not accept a write. */
+export const asStandbySite = (config: Tree): Tree => ({
+  ...config,
+  standby_cluster: STOPPED_SECTION,
+});
+
 /** Every key is kept, also one that this release does not know, except those about the lost leadership. */
 export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
   const { scope, own, survivors, lost, view, data } = plan;
@@ -60,9 +67,7 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
   ];
   const kept = Object.entries(plan.keys?.values ?? {}).filter(([key]) => !dropped.includes(key));
   const { pause: _pause, ...settings } = view.config.kind === 'valid' ? view.config.values : {};
-  // The other site has taken over, so this one must not accept a write.
-  const isReplaced = plan.otherSite?.kind === 'replaced';
-  const config = { ...settings, ...(isReplaced && { standby_cluster: STOPPED_SECTION }) };
+  const config = plan.otherSite?.kind === 'replaced' ? asStandbySite(settings) : settings;
   const registry = newRegistry(plan, notice);
   return {
     ...Object.fromEntries(kept),

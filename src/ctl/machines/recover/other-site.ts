@@ -28,7 +28,7 @@ export interface SiteVerdict {
 /** Null: there is no other site. */
 export async function askSite(
   machine: Machine,
-  { registry }: Situation,
+  { registry }: Pick<Situation, 'registry'>,
 ): Promise<SiteAnswer | null> {
   // The daemon's files, which stand in for lost keys, have no registry.
   const site = registry.site === undefined ? await readSite(machine.layout) : registry.site;

@@ -5,6 +5,7 @@ import type { Settings } from '../../../core/model/settings.ts';
 import type { Commit } from '../../../machines/recovery/local-wal.ts';
 import type { Data } from '../../../machines/recovery/report.ts';
 import { COMMANDS, unfinished } from '../../../machines/rotation/record.ts';
+import type { RecoverOptions } from '../arguments.ts';
 import { type ArchiveFacts, PROBED_SEGMENTS } from './archive.ts';
 import { endsProcedure, endsRestore, endsUpgrade, newUpgrade } from './open-changes.ts';
 import type { SiteVerdict } from './other-site.ts';
@@ -23,6 +24,12 @@ export interface Plan extends Situation {
     Settings,
     'paused' | 'synchronousModeStrict' | 'standbyCluster' | 'logicalSlots'
   >;
+}
+
+/** What decides whether a recovery may give up commits. */
+export interface Evidence extends Pick<Plan, 'data' | 'archive' | 'commit' | 'otherSite'> {
+  readonly own: { readonly name: string };
+  readonly verdict: Pick<Verdict, 'holdsAll'>;
 }
 
 export function planText(plan: Plan): string {
@@ -52,7 +59,7 @@ export function planText(plan: Plan): string {
     .join('\n');
 }
 
-const endText = ({ commit, data }: Plan): string =>
+const endText = ({ commit, data }: Evidence): string =>
   commit === null ? formatLsn(data.lsn) : `${commit.time} (${formatLsn(commit.lsn)})`;
 
 function losses(plan: Plan): string[] {
@@ -121,7 +128,7 @@ function nothingLater({ archive, keys, otherSite }: Plan): string {
 }
 
 /** Why the archive keeps the plan from being carried out without `--ignore-archive`, and the ways on. */
-export function archiveRefusal(plan: Plan): string | null {
+export function archiveRefusal(plan: Evidence): string | null {
   const { archive, verdict, own } = plan;
   if (!archive?.problem || verdict.holdsAll === 'yes') return null;
   const restore = archive.listing?.restore;
@@ -134,13 +141,13 @@ export function archiveRefusal(plan: Plan): string | null {
 }
 
 /** The other site, if it may have commits that the recovered cluster will lack. */
-function siteAtRisk({ otherSite, verdict }: Plan): SiteVerdict | null {
+function siteAtRisk({ otherSite, verdict }: Evidence): SiteVerdict | null {
   const mayHaveMore = otherSite?.kind === 'has-more' || otherSite?.kind === 'unknown';
   return mayHaveMore && verdict.holdsAll !== 'yes' ? otherSite : null;
 }
 
 /** Why the other site keeps the plan from being carried out without `--ignore-other-site`, and the ways on. */
-export function siteRefusal(plan: Plan): string | null {
+export function siteRefusal(plan: Evidence): string | null {
   const site = siteAtRisk(plan);
   if (site === null) return null;
   const better =
@@ -148,6 +155,16 @@ export function siteRefusal(plan: Plan): string | null {
       ? 'To keep them, run tenurectl promote-cluster there, and then this command again'
       : 'Bring it back, and run this command again';
   return `the site ${site.name} ${site.why}, so it may have commits that ${plan.own.name} lacks, and would discard them after a recovery. ${better}. To give up every commit after ${endText(plan)} instead, add --ignore-other-site`;
+}
+
+export function evidenceRefusals(
+  evidence: Evidence,
+  { ignoreArchive, ignoreOtherSite }: Pick<RecoverOptions, 'ignoreArchive' | 'ignoreOtherSite'>,
+): string[] {
+  return [
+    !ignoreArchive && archiveRefusal(evidence),
+    !ignoreOtherSite && siteRefusal(evidence),
+  ].filter((one) => typeof one === 'string');
 }
 
 function siteNotes({ otherSite: site, scope }: Plan): string[] {

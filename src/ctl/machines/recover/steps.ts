@@ -39,6 +39,9 @@ export interface RecoveryHost extends Host {
   readonly timeout: number;
 }
 
+/** The index of the step that requests the promotion. */
+export const PROMOTION_STEP = 3;
+
 /** @param mayGiveUp the operator accepts the loss of announced commits that cannot be replayed */
 export function recoverySteps(
   context: RecoveryHost,
