@@ -3,7 +3,7 @@ import type { Tree } from '../../../src/config/merge.ts';
 import { needsIdleArchive } from '../../../src/ctl/machines/adopt/way-back.ts';
 
 it('discards WAL after a rollback only if Tenure alone has turned the archive on', () => {
-  const member = { problems: [], archives: true, hasFormerArchive: false };
+  const member = { name: 'db1', problems: [], archives: true, hasFormerArchive: false };
   const stored = (parameters: Tree): Tree => ({ postgresql: { parameters } });
   expect(needsIdleArchive({}, [{ ...member, archives: false }, member])).toBe(true);
   expect(needsIdleArchive(stored({ archive_mode: 'off', archive_command: '' }), [member])).toBe(

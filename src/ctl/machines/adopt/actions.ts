@@ -14,11 +14,14 @@ import { keysOf } from '../../../store/codec/keys.ts';
 import { EtcdAdmin } from '../../../store/etcd/admin.ts';
 import { replicationOf } from '../../unused-features.ts';
 import type { Action } from './next-step.ts';
+import { slotProblems } from './rollback-slots.ts';
 import { adoptedConfig } from './settings.ts';
 import { askWayBack, IDLE_ARCHIVE, needsIdleArchive } from './way-back.ts';
 
 const SWITCHOVER_MS = 300_000;
 const BECOMES_SYNCHRONOUS = { limitMs: 30_000, everyMs: 250 };
+/** After the rollback's own switchover, the consumers of slots have to connect again. */
+const CONSUMERS_RETURN = { limitMs: 15_000, everyMs: 500 };
 
 export interface Context {
   readonly cluster: Cluster;
@@ -149,13 +152,35 @@ async function formerKeys({ cluster: { machine }, former }: Context): Promise<Va
   );
 }
 
-async function recordReturn({ cluster, former }: Context, primary: string): Promise<void> {
+/** The plan has checked the slots too, but a consumer may have stopped since. */
+async function requireSlotsKept(
+  { cluster, former }: Context,
+  snapshot: Snapshot,
+  primary: string,
+  stored: Tree,
+): Promise<void> {
+  const problems = await pollUntil(
+    clock,
+    CONSUMERS_RETURN,
+    () => slotProblems(cluster.machine, former, snapshot, primary, stored),
+    (found) => found.length === 0,
+  );
+  if (problems.length > 0)
+    throw new Error(
+      `${problems.join('. Also, ')}. No daemon was replaced, but automatic failover is off; to stay with Tenure, run tenurectl resume`,
+    );
+}
+
+async function recordReturn(context: Context, primary: string): Promise<void> {
+  const { cluster, former } = context;
   const snapshot = await cluster.read();
   const isShared = cluster.machine.cluster.former?.shared_keys === true;
   const stored = isShared ? {} : await former.storedConfig();
   // An operator may have resumed the former cluster, whose first daemon would then promote its standby.
   if (!isShared && stored.pause !== true) await former.setPause(true);
   const { phase, config: first = {} } = snapshot.registry.adoption ?? {};
+  if (phase === 'adopted')
+    await requireSlotsKept(context, snapshot, primary, isShared ? first : stored);
   const reports = phase === 'adopted' ? await askWayBack(cluster.machine, snapshot) : [];
   const discards = needsIdleArchive(isShared ? first : stored, reports);
   if (discards && !isShared) await former.setParameter('archive_command', IDLE_ARCHIVE);

@@ -1,6 +1,6 @@
 /** `tenurectl adopt`: continues, finishes or rolls back the adoption of a running cluster. */
 import { type FormerRecord, readFormerRecord } from '../../../machines/adoption/files.ts';
-import { withCluster } from '../../../machines/cluster.ts';
+import { type Cluster, withCluster } from '../../../machines/cluster.ts';
 import { findMachine } from '../../../machines/settings.ts';
 import type { ProcedureOptions } from '../../../procedures/procedure.ts';
 import { refuseProblems, waitFor } from '../../../procedures/step-list.ts';
@@ -9,6 +9,7 @@ import type { AdoptOptions } from '../arguments.ts';
 import * as ready from '../readiness.ts';
 import { becomeOwner, type Host } from '../setup/install.ts';
 import { advance, configOf } from './actions.ts';
+import type { Facts } from './next-step.ts';
 import { COMMANDS, gainText, nameOf } from './plan-text.ts';
 import { observe, runAdoption } from './procedure.ts';
 import { rollBack } from './rollback.ts';
@@ -50,29 +51,38 @@ async function finish(host: Host, { dryRun, force }: ProcedureOptions): Promise<
   const { terminal, layout } = host;
   const record = await openRecord(host);
   await withCluster(layout, async (cluster) => {
-    const { adoption, machines, sharedKeys } = await observe({ cluster });
-    if (adoption.phase === 'finished') throw new Error('the adoption is finished');
-    if (adoption.phase !== 'adopted')
-      throw new Error(
-        `Tenure does not manage the cluster; run ${COMMANDS.continue}, or ${COMMANDS.rollback}`,
-      );
-    const late = machines.filter(
-      ({ report }) => report?.daemon !== 'new' || !(report.health?.leads || report.streams),
-    );
-    refuseProblems(
-      terminal,
-      late.map(
-        ({ name }) =>
-          `${name} does not stream under Tenure; start it, or run tenurectl member remove ${name}`,
-      ),
-    );
+    const { sharedKeys } = await requireFinishable(terminal, cluster);
     const question = `Give up the way back to ${nameOf(record)}?`;
     if (dryRun) return terminal.say('Dry run, nothing was changed. The adoption can be finished.');
-    if (!force && !(await terminal.confirm(question)))
-      throw new Error('Aborted. Nothing was changed.');
+    if (!force) {
+      if (!(await terminal.confirm(question))) throw new Error('Aborted. Nothing was changed.');
+      // A machine may have failed while the question was open.
+      await requireFinishable(terminal, cluster);
+    }
     await advance(cluster, ['adopted'], { phase: 'finished', config: undefined });
     terminal.say(`The adoption is finished, and ${record.unit} no longer starts on any member.
 You can remove it${sharedKeys ? '' : ", and this cluster's keys in its store"}. Keep the packages of etcd and HAProxy, whose programs Tenure runs.
 The former REST address stays open until you remove tenure.read_only_api from each ${layout.tenure}.`);
   });
+}
+
+async function requireFinishable(terminal: Terminal, cluster: Cluster): Promise<Facts> {
+  const facts = await observe({ cluster });
+  const { adoption, machines } = facts;
+  if (adoption.phase === 'finished') throw new Error('the adoption is finished');
+  if (adoption.phase !== 'adopted')
+    throw new Error(
+      `Tenure does not manage the cluster; run ${COMMANDS.continue}, or ${COMMANDS.rollback}`,
+    );
+  const late = machines.filter(
+    ({ report }) => report?.daemon !== 'new' || !(report.health?.leads || report.streams),
+  );
+  refuseProblems(
+    terminal,
+    late.map(
+      ({ name }) =>
+        `${name} does not stream under Tenure; start it, or run tenurectl member remove ${name}`,
+    ),
+  );
+  return facts;
 }

@@ -1,21 +1,18 @@
 /** The plan of a rollback: what has changed under Tenure, and what the former daemon could not go on with. */
 import { messageOf } from '../../../base/errors.ts';
 import { sharedBackup } from '../../../config/cluster-backup.ts';
-import { effectiveSettings } from '../../../config/effective.ts';
 import type { Tree } from '../../../config/merge.ts';
 import { changedKeys, leavesOf } from '../../../config/shared-keys.ts';
-import { slotName } from '../../../core/model/names.ts';
 import { asksForStandbyCluster } from '../../../core/model/settings.ts';
-import { isIgnored, isRemoved } from '../../../core/slots/ownership.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
-import { localSql, remoteSql } from '../../../machines/postgres/sql.ts';
 import type { Plan } from '../../../procedures/procedure.ts';
 import { replicationOf } from '../../unused-features.ts';
 import { type Context, configOf } from './actions.ts';
 import { type Facts, leaderOf, type State } from './next-step.ts';
 import { nameOf } from './plan-text.ts';
+import { slotProblems } from './rollback-slots.ts';
 import { adoptedConfig } from './settings.ts';
-import { askWayBack, IDLE_ARCHIVE, needsIdleArchive } from './way-back.ts';
+import { askWayBack, IDLE_ARCHIVE, needsIdleArchive, unknownArchives } from './way-back.ts';
 
 export type Observed = Facts & { readonly snapshot: Snapshot };
 
@@ -49,6 +46,7 @@ export async function planRollback(context: Context, facts: Observed): Promise<P
   const leaves = (tree: Tree): Tree => leavesOf('', { ...tree, pause: null });
   const first = adoptedConfig(stored, machine.cluster);
   const changed = changedKeys(leaves(first), leaves(present)).map((key) => key.slice(1));
+  const unknown = unknownArchives(stored, reports);
   const lines = [
     `All members return to ${nameOf(facts)}, with its files and store. PostgreSQL keeps running.`,
     "Automatic failover is off while the daemons are replaced, and each member's health checks fail for a few seconds.",
@@ -60,6 +58,8 @@ export async function planRollback(context: Context, facts: Observed): Promise<P
       "Tenure's backups end. Their repository stays, but gets WAL only if the former archive_command uses it.",
     needsIdleArchive(stored, reports) &&
       `archive_mode stays on until PostgreSQL restarts. So that no WAL piles up, the former configuration gets archive_command=${IDLE_ARCHIVE}, which archives nothing. Remove it once every member has restarted.`,
+    unknown.length > 0 &&
+      `It is unknown whether ${unknown.join(', ')} had an archive before the adoption, because no answer came. The former configuration therefore gets no archive_command, and WAL may pile up until every member has restarted. If there was no archive, set archive_command=${IDLE_ARCHIVE} there after the rollback.`,
     `Clients must no longer use the ports ${machine.ports.primary}, ${machine.ports.replicas} and ${machine.ports.pgbouncer}, or trust only Tenure's CA.`,
   ];
   const ofMachines = reports.flatMap(({ name, problems }) =>
@@ -72,44 +72,7 @@ export async function planRollback(context: Context, facts: Observed): Promise<P
       ...ofMachines,
       ...(leader === undefined
         ? ['the cluster has no leader']
-        : await slotProblems(context, facts, stored)),
+        : await slotProblems(machine, former, snapshot, leader, stored)),
     ],
   };
-}
-
-/** Patroni drops the slots that its configuration does not name. With a logical slot, PostgreSQL needs its wal_level. */
-async function slotProblems(
-  { cluster: { machine }, former }: Context,
-  facts: Observed,
-  stored: Tree,
-): Promise<string[]> {
-  const { registry, view } = facts.snapshot;
-  const primary = registry.machines.find(({ name }) => name === leaderOf(facts, 'new'));
-  if (primary === undefined) return [];
-  const { settings, server } = effectiveSettings(former.config, stored, {
-    allMembersRunTenure: false,
-  });
-  const sql =
-    primary.name === machine.name
-      ? await localSql(machine)
-      : await remoteSql(machine, primary.address, machine.ports.postgres);
-  const rows = await sql(
-    'SELECT slot_name, slot_type, database, plugin, active FROM pg_replication_slots WHERE NOT temporary',
-  );
-  const config = { kind: 'valid', values: stored, modRevision: 0 } as const;
-  const dropsSlots = facts.product === 'Patroni' && settings.useSlots;
-  return rows.flatMap((row) => {
-    const [name = '', type = '', database = null, plugin = null, active] = row.map(String);
-    if (type === 'logical' && server.parameters.wal_level?.toLowerCase() !== 'logical')
-      return `the former wal_level is not logical, so the slot ${name} would keep PostgreSQL from starting again; drop the slot, or set wal_level in the former store`;
-    const isDropped =
-      dropsSlots &&
-      active !== 'true' &&
-      !registry.machines.some((one) => slotName(one.name) === name) &&
-      isRemoved(name, { ...view, config }) &&
-      !isIgnored({ name, type, database, plugin }, settings.ignoreSlots);
-    return isDropped
-      ? `Patroni would drop the slot ${name}; start its consumer, drop it, or add it to Patroni's slots`
-      : [];
-  });
 }

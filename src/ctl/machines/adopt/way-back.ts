@@ -9,31 +9,43 @@ const ANSWER_MS = 15_000;
 
 export const IDLE_ARCHIVE = '/bin/true';
 
-/** Leaves out the machines that are off, or run an earlier release. The way back must not depend on them. */
-export async function askWayBack(
-  machine: Machine,
-  { registry }: Snapshot,
-): Promise<(WayBack & { readonly name: string })[]> {
+type Report = WayBack & { readonly name: string };
+
+/** A machine that is off, or runs an earlier release, has no problems: the way back must not depend on it. */
+const NO_ANSWER: WayBack = { problems: [], archives: null, hasFormerArchive: false };
+
+export async function askWayBack(machine: Machine, { registry }: Snapshot): Promise<Report[]> {
   const asked = registry.machines
     .filter(({ witness }) => !witness)
     .map(({ name, address }) =>
       requestPeer(machine, address, '/way-back', {}, ANSWER_MS).then(
-        (answer) => [{ name, ...wayBackSchema.parse(answer) }],
-        () => [],
+        (answer) => ({ name, ...wayBackSchema.parse(answer) }),
+        () => ({ name, ...NO_ANSWER }),
       ),
     );
-  return (await Promise.all(asked)).flat();
+  return await Promise.all(asked);
 }
 
-/**
- * `archive_mode` stays on until a restart, and without a command a primary keeps all WAL. A command that discards the
- * WAL must never take the place of one that the operator has anywhere.
- * @param stored the former dynamic configuration
- */
-export function needsIdleArchive(stored: Tree, reports: readonly WayBack[]): boolean {
+/** As far as the answers show, only Tenure has turned the archive on. */
+function seemsTenuresArchive(stored: Tree, reports: readonly Report[]): boolean {
   return (
     reports.some(({ archives }) => archives === true) &&
     !reports.some(({ hasFormerArchive }) => hasFormerArchive) &&
     !setsUpArchive(stored)
   );
+}
+
+/** The machines whose missing answer alone keeps `needsIdleArchive` from being true. */
+export function unknownArchives(stored: Tree, reports: readonly Report[]): string[] {
+  if (!seemsTenuresArchive(stored, reports)) return [];
+  return reports.filter(({ archives }) => archives === null).map(({ name }) => name);
+}
+
+/**
+ * `archive_mode` stays on until a restart, and without a command a primary keeps all WAL. A command that discards the
+ * WAL must never take the place of one that the operator has anywhere, so every machine must have answered.
+ * @param stored the former dynamic configuration
+ */
+export function needsIdleArchive(stored: Tree, reports: readonly Report[]): boolean {
+  return seemsTenuresArchive(stored, reports) && unknownArchives(stored, reports).length === 0;
 }
