@@ -20,7 +20,8 @@ import { openSecrets, updateSecrets } from '../../../machines/secrets/store.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import { type Format, printRows } from '../../formats.ts';
 import { overriddenSecrets, problemAfter, replacedPassphrases } from './backup-guard.ts';
-import { checkName, checkSize } from './input.ts';
+import { FORMER_PASSPHRASE, formerValues } from './former-values.ts';
+import { checkName, checkSize, fits } from './input.ts';
 
 const DELIVERY_MS = 20_000;
 const POLL_MS = 200;
@@ -54,6 +55,7 @@ export async function changeSecrets(
   const names = [...changes.keys()];
   names.forEach(checkName);
   let warnings: string[] = [];
+  let kept: string[] = [];
   await updateSecrets(cluster, async (secrets, snapshot) => {
     const unknown = names.find(
       (name) => (changes.get(name) ?? secretValue(secrets, name)) === null,
@@ -62,12 +64,24 @@ export async function changeSecrets(
       throw new Error(`there is no secret ${unknown}; see tenurectl secret list`);
     const guarded = await guardBackups(cluster, snapshot, { secrets, changes, force });
     warnings = guarded.warnings;
-    const next = withChanges(secrets, guarded.changes, clock.wall().getTime());
-    checkSize(next);
-    return next;
+    const now = clock.wall().getTime();
+    const changed = withChanges(secrets, guarded.changes, now);
+    checkSize(changed);
+    const former = formerValues(secrets, guarded.changes);
+    const next = withChanges(changed, former, now);
+    if (!fits(next) && !force)
+      throw new Error(
+        'the secrets have no room to keep the former value; nothing was changed. Remove another secret, or add --force to give that value up',
+      );
+    kept = fits(next) ? [...former.keys()] : [];
+    return fits(next) ? next : changed;
   });
   const removes = [...changes.values()].includes(null);
   terminal.say(`${removes ? 'Removed' : 'Stored'} ${names.join(', ')}.`);
+  for (const name of kept)
+    terminal.say(
+      `The former value is now the secret ${name}. To delete it, run: ${sudo(`tenurectl secret remove ${name}`)}`,
+    );
   for (const warning of warnings) terminal.warn(`Warning: ${warning}.`);
   const found = await pollUntil(
     clock,
@@ -109,7 +123,7 @@ async function guardBackups(
     all.set(kept, secretValue(secrets, name));
     warnings.push(`earlier backups need the former passphrase, which is now the secret ${kept}`);
   }
-  const former = [...changes.keys()].find((name) => /^former-.*-\d{17}$/.test(name));
+  const former = [...changes.keys()].find((name) => FORMER_PASSPHRASE.test(name));
   if (former !== undefined && !force)
     throw new Error(`${former} is the passphrase of earlier backups; add --force to give them up`);
   for (const one of repositoriesOf(config)) {

@@ -13,8 +13,11 @@ import type { SecretOptions } from '../arguments.ts';
 /** Every HA cycle reads all of the cluster's keys. */
 const MAX_BYTES = 64 * 1024;
 
+export const fits = (secrets: Secrets): boolean =>
+  Buffer.byteLength(JSON.stringify(secrets)) <= MAX_BYTES;
+
 export function checkSize(secrets: Secrets): void {
-  if (Buffer.byteLength(JSON.stringify(secrets)) > MAX_BYTES)
+  if (!fits(secrets))
     throw new Error(`the secrets together would be larger than ${MAX_BYTES / 1024} kB`);
 }
 
