@@ -193,6 +193,12 @@ export async function reinit(
   return done;
 }
 
+/** The refusals of a member whose leader is missing, cannot be reached, is not promoted or has other data. */
+const LACKS_SOURCE =
+  /(has no leader|cannot be reached: .*|not a primary yet|not the cluster's), can not reinitialize$/s;
+const NO_SOURCE_ADVICE =
+  'A clone needs a primary to copy, so the data were kept. tenurectl why shows what is missing. tenurectl failover promotes another member, and gives up the commits which that member lacks.';
+
 async function reinitOne(
   session: Session,
   member: Member,
@@ -203,6 +209,7 @@ async function reinitOne(
   const send = [session, member, 'reinitialize', 'POST', 'reinitialize', UNRESPONSIVE_MS] as const;
   const { status, text } = await sendAndPrint(...send, body);
   if (status < 400) return true;
+  if (LACKS_SOURCE.test(text)) terminal.say(NO_SOURCE_ADVICE);
   if (force || !text.endsWith(' already in progress')) return false;
   if (!(await terminal.confirm('Do you want to cancel it and reinitialize anyway?'))) return false;
   return (await sendAndPrint(...send, { ...body, force: true })).status < 400;

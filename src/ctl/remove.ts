@@ -21,5 +21,11 @@ export async function remove(session: Session, format: Format): Promise<void> {
     if ((await terminal.ask(healthy)) !== leader)
       throw new CtlError('You did not specify the current leader of the cluster');
   }
+  // The cluster may have come up while the questions were open.
+  const present = (await store.read()).leader?.name;
+  if (present && present !== leader)
+    throw new CtlError(
+      `${present} has become the leader since the list above. Nothing was removed; to remove the cluster anyway, run this command again`,
+    );
   await store.removeCluster();
 }

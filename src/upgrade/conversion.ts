@@ -100,12 +100,15 @@ export async function verifyShutdown(
 ): Promise<ControlData> {
   const { parts, store } = context;
   const control = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
-  if (control.state !== 'shut down') throw new Error('PostgreSQL did not shut down cleanly');
+  if (control.state !== 'shut down')
+    throw new Error('PostgreSQL did not shut down cleanly; see its log, and repeat the upgrade');
   const waiting = (await filesIn(join(parts.places.wal, 'archive_status'))).filter((name) =>
     name.endsWith('.ready'),
   );
   if (archives && waiting.length > 0)
-    throw new Error(`${waiting.length} WAL files are not archived`);
+    throw new Error(
+      `${waiting.length} WAL files are not archived; repair the archive, and repeat the upgrade`,
+    );
   if (keeper === null) return control;
   const member = (await store.read()).members.find(({ name }) => name === keeper);
   let position: number | null = null;
@@ -121,10 +124,12 @@ export async function verifyShutdown(
       return position !== null && position > control.checkpointLsn;
     }));
   if (hasCheckpoint) return control;
-  throw new Error(
+  const cause =
     position === null
       ? `${keeper} did not report a WAL position on timeline ${control.timeline}, so a rollback could lose commits`
-      : `${keeper} has not received the shutdown checkpoint, so a rollback would lose commits`,
+      : `${keeper} has not received the shutdown checkpoint, so a rollback would lose commits`;
+  throw new Error(
+    `${cause}. Repeat the upgrade when it streams, or after tenurectl member remove ${keeper}; without another standby, that gives up the rollback`,
   );
 }
 

@@ -130,6 +130,18 @@ describe('reload, reinit and flush', () => {
     ]);
   });
 
+  it.each([
+    'Cluster has no leader',
+    'the leader cannot be reached: no route to host',
+    'n1 is not a primary yet',
+    "n1 has system identifier 1, not the cluster's",
+  ])('reinit names the way on without a source: %s', async (cause) => {
+    const scene = await Scene.of();
+    scene.reply = () => ({ status: 503, text: `${cause}, can not reinitialize` });
+    await scene.run('reinit', 'bench', 'n2', '--force');
+    expect(scene.person.output).toMatch(/data were kept.*tenurectl failover.*gives up/);
+  });
+
   it('reinit --wait ends when another PostgreSQL runs there', async () => {
     const scene = await Scene.of();
     const states = ['running old', 'running old', 'creating replica', 'running new'];
@@ -301,6 +313,18 @@ describe('remove', () => {
     await scene.run('remove', 'bench');
     for (const key of ['leader', 'config', 'initialize', 'members/n2', 'tenure/x99'])
       expect(await scene.value(key)).toBeUndefined();
+  });
+
+  it('removes nothing if a leader was elected while the questions were open', async () => {
+    const scene = await Scene.of();
+    await scene.put('leader', 'n2');
+    const answers = ['bench', 'Yes I am aware', 'n2'];
+    vi.spyOn(scene.person, 'ask').mockImplementation(async () => {
+      await scene.put('leader', 'n3');
+      return answers.shift() ?? '';
+    });
+    await expect(scene.run('remove', 'bench')).rejects.toThrow('n3 has become the leader');
+    expect(await scene.value('config')).toBeDefined();
   });
 
   it.each(['', '/'])('of "%s" would be of every cluster', async (name) => {

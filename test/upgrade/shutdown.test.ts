@@ -36,7 +36,9 @@ it('accepts a keeper that is past the shutdown checkpoint', async () => {
 });
 
 it('refuses a keeper that is behind', async () => {
-  await expect(verify(at(100))).rejects.toThrow('db2 has not received the shutdown checkpoint');
+  await expect(verify(at(100))).rejects.toThrow(
+    /db2 has not received the shutdown checkpoint.*member remove db2.*gives up the rollback/,
+  );
 });
 
 it('waits for a keeper that advances, but not for one that only answers now and then', async () => {

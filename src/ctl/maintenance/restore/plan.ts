@@ -293,7 +293,10 @@ export function planFinish(facts: Facts, last: RestoreSwitch): RestorePlan {
     return refusal(`the switch is still in progress; follow it with ${commandFor(unfinished)}`);
   // The kept data may be all that is left.
   const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
-  if (why !== null) return refusal(why);
+  if (why !== null)
+    return refusal(
+      `${why}, so the kept data may be all that is left. Finish when a primary runs${last.point ? ', or return to those data with --rollback' : ''}`,
+    );
   const keepers = remainingKeepers(facts, last);
   const lines = [
     keepers.length > 0

@@ -482,11 +482,16 @@ export function planFinish(facts: Facts): UpgradePlan {
   if (!isOpen(upgrade)) return refusal('there is no upgrade to finish');
   const { phase, source, keeper, ready, former, rollback } = upgrade;
   if (phase !== 'switched' || !ready.includes(source))
-    return refusal(`the ${rollback ? 'rollback' : 'upgrade'} is still in progress`);
+    return refusal(
+      `the ${rollback ? 'rollback' : 'upgrade'} is still in progress; tenurectl why shows what ${source} waits for`,
+    );
   // The kept data may be all that is left.
   const why =
     facts.leader === null ? 'the cluster has no leader' : whyUnready(facts, facts.leader.name);
-  if (why !== null) return refusal(why);
+  if (why !== null)
+    return refusal(
+      `${why}, so the kept data may be all that is left. Finish when a primary runs${rollback || keeper === null ? '' : ', or return to those data with --rollback'}`,
+    );
   const lines =
     keeper === null || facts.view.removedMembers?.includes(keeper)
       ? []

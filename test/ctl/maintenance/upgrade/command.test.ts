@@ -260,6 +260,12 @@ describe('after the switch', () => {
     );
   });
 
+  it('refuses to delete the old data without a primary, and names the rollback', async () => {
+    const scene = await switched({});
+    await scene.put('leader', 'gone');
+    expect(await upgrade(scene, '--finish')).toMatch(/may be all that is left.*--rollback/);
+  });
+
   it('refuses another upgrade until the finish', async () => {
     expect(await upgrade(await switched({}), '--to', '18')).toMatch(
       /^the last upgrade has not ended/,
