@@ -14,10 +14,10 @@ const cells = read('docs/design/discarding-data.md')
   .filter((line) => line.startsWith('| ') && !line.startsWith('| Act |'))
   .map((line) => line.split('|').at(-2)?.trim() ?? '');
 
-it('gives each act its tests, or says that it has none', () => {
+it('gives each act its tests', () => {
   expect(cells).not.toEqual([]);
   const isCited = (cell: string): boolean => /^T(; T)*$/.test(cell.replace(CITATION, 'T'));
-  expect(cells.filter((cell) => cell !== 'None' && !isCited(cell))).toEqual([]);
+  expect(cells.filter((cell) => !isCited(cell))).toEqual([]);
 });
 
 it('quotes titles that the named files have', () => {
