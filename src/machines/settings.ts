@@ -26,6 +26,8 @@ export const clusterSchema = z.object({
   /** When `tenurectl recover` last replaced that etcd, in epoch ms. */
   recovered_at: z.number().optional(),
   pgbouncer: z.boolean(),
+  /** The `max_connections` for which every machine sizes `work_mem`. Earlier releases omit it, and assume 100. */
+  sized_connections: z.int().positive().optional(),
   /** Printed join commands have --stop-postgresql, because the first machine had Debian's cluster too. */
   stop_postgresql: z.boolean().optional(),
   /** Only from earlier releases, which wrote `tenure.backup` into every main.yml. */

@@ -133,6 +133,7 @@ it('sizes memory to the machine', () => {
     maintenance_work_mem: '2048MB',
     work_mem: '81MB',
   });
+  expect(memorySettings(64 * 2 ** 30, 500).work_mem).toBe('16MB');
 });
 
 it('tells a wrong clock from a slow answer', () => {

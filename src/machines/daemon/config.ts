@@ -64,22 +64,22 @@ export function dataDirOf({
   return data_dir ?? join(layout.databases, scope);
 }
 
-/** A quarter of the memory for shared buffers, as the PostgreSQL manual suggests, and as much for sorts. */
-export function memorySettings(bytes: number): Record<string, string> {
+/** A quarter of the memory for shared buffers, as the PostgreSQL manual suggests, and as much for two sorts in each connection. */
+export function memorySettings(
+  bytes: number,
+  connections: number = CONNECTIONS.least,
+): Record<string, string> {
   const share = (part: number, least: number, most = Number.POSITIVE_INFINITY): string =>
     `${Math.min(most, Math.max(least, Math.floor(bytes / part / MB)))}MB`;
   return {
     shared_buffers: share(4, 16),
     effective_cache_size: share(4 / 3, 48),
     maintenance_work_mem: share(16, 16, 2048),
-    work_mem: share(4 * 2 * CONNECTIONS.least, 4, 256),
+    work_mem: share(4 * 2 * connections, 4, 256),
   };
 }
 
-/**
- * 25 for each gigabyte. Even the most can all use `work_mem` at once beside the shared buffers. The rounding makes up for
- * the memory that the kernel keeps.
- */
+/** 25 for each gigabyte. The rounding makes up for the memory that the kernel keeps. */
 export function maxConnections(bytes: number): number {
   const { least, most, step, bytesPerStep } = CONNECTIONS;
   return Math.min(most, Math.max(least, step * Math.round(bytes / bytesPerStep)));
@@ -251,7 +251,7 @@ export function tenureTree(machine: Machine, passwords: Passwords, adopted?: Ado
       secrets_dir: layout.secrets,
       default_parameters: cluster.adopted
         ? cluster.former?.parameters
-        : memorySettings(machine.memory_bytes),
+        : memorySettings(machine.memory_bytes, cluster.sized_connections),
       backup: repository === undefined ? undefined : { repository, port: ports.backup },
       ...(cluster.pgbouncer && {
         poolers: poolerUrls(machine, [address]),

@@ -89,7 +89,8 @@ export async function readOwnSettings(layout: Layout): Promise<OwnSettings> {
     ([key]) => !isControlled(parameterOf(key) ?? ''),
   );
   const values: Tree = { ...Object.fromEntries(movable), ...(await backupValues(loaded)) };
-  const memory = machine.cluster.adopted ? {} : memorySettings(machine.memory_bytes);
+  const { adopted, sized_connections: connections } = machine.cluster;
+  const memory = adopted ? {} : memorySettings(machine.memory_bytes, connections);
   const others = Object.entries(loaded.tree)
     .flatMap(([name, section]) => edited(leavesOf(name, section)))
     .filter(

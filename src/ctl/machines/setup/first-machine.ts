@@ -1,6 +1,7 @@
 /** Makes the first machine's settings from the options of `init`, and checks the host for them. Changes nothing. */
 
 import { exists } from '../../../base/files.ts';
+import { maxConnections } from '../../../machines/daemon/config.ts';
 import { hostPort, portsOf } from '../../../machines/layout.ts';
 import { type ClusterSettings, type Machine, machineOf, NAME } from '../../../machines/settings.ts';
 import type { Inventory } from '../../../postgres/probe/inventory.ts';
@@ -110,7 +111,10 @@ export async function beginWithoutData(
   const request = await requestFrom(host, options);
   const { scope, backups, external } = request;
   const hasPassword = await keepsPassword();
-  const cluster = backups.withSource(clusterFrom(host, options));
+  const cluster = backups.withSource({
+    ...clusterFrom(host, options),
+    sized_connections: maxConnections(request.identity.memory_bytes),
+  });
   const postgres = await findPostgres(wantedVersion(options.postgresVersion, backups.version));
   if (postgres.notice) host.terminal.say(postgres.notice);
   const machine = machineFrom(

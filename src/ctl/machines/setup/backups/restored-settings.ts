@@ -7,7 +7,7 @@ import { overlay, type Tree } from '../../../../config/merge.ts';
 import { parseBoolean, parseBytes } from '../../../../config/schema/values.ts';
 import { holdsSecret } from '../../../../config/shared-keys.ts';
 import { SLOT_KEYS } from '../../../../core/model/settings.ts';
-import { hbaRules, memorySettings } from '../../../../machines/daemon/config.ts';
+import { hbaRules, maxConnections, memorySettings } from '../../../../machines/daemon/config.ts';
 import type { Machine } from '../../../../machines/settings.ts';
 import { trustProblems } from '../adopt.ts';
 
@@ -101,7 +101,9 @@ function memberParameters({ dynamic, parameters }: SourceFiles, memoryBytes: num
   const cache = parseBytes(parameters.effective_cache_size);
   // The size was rounded down to a megabyte.
   const derived = cache
-    ? [cache, cache + 1024 ** 2 - 1].map((one) => memorySettings((one * 4) / 3))
+    ? [cache, cache + 1024 ** 2 - 1]
+        .map((one) => (one * 4) / 3)
+        .flatMap((bytes) => [memorySettings(bytes), memorySettings(bytes, maxConnections(bytes))])
     : [];
   return Object.fromEntries(
     Object.entries(parameters).filter(
