@@ -52,7 +52,7 @@ const RULES: readonly Rule[] = [
 /**
  * 200 when the check that `path` asks for passes, else 503. Query parameters: `lag`, `tag_…`, `drain`. With `drain`,
  * a replica that fails only for `noloadbalance` or `maximum_lag_on_reads` answers 404, on which HAProxy keeps its
- * sessions (`disable-on-404`).
+ * sessions (`disable-on-404`). It answers 503 once it has been beyond that limit for some seconds.
  */
 export function check(
   path: string,
@@ -63,7 +63,8 @@ export function check(
   const { settings } = snapshot;
   if (status === 200 || !isWithoutReads(snapshot) || !query.has('drain')) return status;
   const tags = { ...settings.tags, noloadbalance: false };
-  const withReads = { ...snapshot, lagsForReads: false, settings: { ...settings, tags } };
+  const lagsForReads = snapshot.overdueForReads === true;
+  const withReads = { ...snapshot, lagsForReads, settings: { ...settings, tags } };
   return plainCheck(path, query, withReads) === 200 ? 404 : 503;
 }
 

@@ -1,8 +1,9 @@
 /**
  * Judges a standby by `tenure.maximum_lag_on_reads`: has it replayed what the leader had that long ago? Unlike the
- * time of the last replayed commit, this needs no common clock, and does not grow while the primary is idle. Pure.
+ * time of the last replayed commit, this needs no common clock, and does not grow while the primary is idle. A standby
+ * that has not known the leader's position for that long is beyond the limit too. Pure.
  */
-import type { SqlFacts } from '../core/model/model.ts';
+import type { ClusterView, SqlFacts } from '../core/model/model.ts';
 
 /** The leader had reached `lsn` by `at`, in monotonic ms. */
 interface Position {
@@ -13,12 +14,24 @@ interface Position {
 export interface ReadLag {
   /** Oldest first. Only the first is older than the limit. */
   readonly positions: readonly Position[];
-  readonly exceeded: boolean;
+  /** Null while the standby is within the limit. */
+  readonly exceededSince: number | null;
+  /** The upstream's position at the last observation, and when that last rose. */
+  readonly heard: Position | null;
+  /** It rose at the last observation. */
+  readonly hears: boolean;
 }
 
-export const NO_READ_LAG: ReadLag = { positions: [], exceeded: false };
+export const NO_READ_LAG: ReadLag = {
+  positions: [],
+  exceededSince: null,
+  heard: null,
+  hears: false,
+};
 
 const POSITIONS_PER_LIMIT = 10;
+/** For transactions to end, and for PgBouncer to move its connections between them. */
+const GRACE_MS = 10_000;
 
 /** @param published the leader's position in etcd, which a standby knows even if it does not stream */
 export function rememberReadLag(
@@ -29,8 +42,11 @@ export function rememberReadLag(
   { inRecovery, replayLsn, walReceiver }: SqlFacts,
 ): ReadLag {
   if (limitMs === undefined || !inRecovery) return NO_READ_LAG;
-  const lsn = Math.max(published ?? 0, walReceiver?.latestEndLsn ?? 0);
-  if (lsn === 0) return before;
+  const streamed = walReceiver?.latestEndLsn ?? 0;
+  const hears = streamed > (before.heard?.lsn ?? 0);
+  const heard = hears ? { lsn: streamed, at: now } : before.heard;
+  const lsn = Math.max(published ?? 0, streamed);
+  if (lsn === 0) return { ...before, hears };
   // A standby that has just started may be hours behind, so the first position counts as old.
   const first = { lsn: published ?? lsn, at: Number.NEGATIVE_INFINITY };
   const known = before.positions.length > 0 ? before.positions : [first];
@@ -43,5 +59,44 @@ export function rememberReadLag(
     ),
   );
   // After a failover or a restore, the leader can be behind its former position.
-  return { positions, exceeded: (replayLsn ?? 0) < Math.min(positions[0]?.lsn ?? 0, lsn) };
+  const exceeded = (replayLsn ?? 0) < Math.min(positions[0]?.lsn ?? 0, lsn);
+  return {
+    positions,
+    exceededSince: exceeded ? (before.exceededSince ?? now) : null,
+    heard,
+    hears,
+  };
+}
+
+/** Whether a standby knows how far the primary is, apart from the WAL that arrives. */
+export interface Contact {
+  readonly isStreaming: boolean;
+  /** The last read of etcd, or null if it failed. */
+  readonly cluster: Pick<ClusterView, 'leader' | 'status'> | null;
+  readonly paused: boolean;
+  /** The leader has no etcd, and reaches this member. */
+  readonly failsafe: boolean;
+}
+
+/** A walreceiver that is cut off still says `streaming` for a minute, so that state alone proves nothing. */
+export function knowsLeaderPosition({ isStreaming, cluster, paused, failsafe }: Contact): boolean {
+  if (isStreaming && (cluster !== null || failsafe)) return true;
+  // Without a leader nothing is written, except in a pause.
+  return cluster !== null && cluster.status.optime !== null && (cluster.leader !== null || !paused);
+}
+
+/** A lagging standby gets no new reads. An overdue one also loses its sessions. */
+export type ReadVerdict = 'fresh' | 'lagging' | 'overdue';
+
+/** @param knownAt when the standby last knew the leader's position by other means than its stream */
+export function readVerdict(
+  { exceededSince, heard, hears }: ReadLag,
+  now: number,
+  limitMs: number,
+  knownAt: number,
+): ReadVerdict {
+  const unknownSince = hears ? now : Math.max(knownAt, heard?.at ?? knownAt);
+  const since = Math.min(exceededSince ?? Number.POSITIVE_INFINITY, unknownSince + limitMs);
+  if (now < since) return 'fresh';
+  return now - since < GRACE_MS ? 'lagging' : 'overdue';
 }

@@ -48,7 +48,7 @@ import { usableSlots } from '../core/slots/logical-slots.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
-import { NO_READ_LAG, rememberReadLag } from './read-lag.ts';
+import { knowsLeaderPosition, NO_READ_LAG, readVerdict, rememberReadLag } from './read-lag.ts';
 
 export interface Snapshot {
   /** The time of this snapshot in monotonic ms, for comparison with the deadlines below. */
@@ -72,6 +72,8 @@ export interface Snapshot {
   readonly stuck?: boolean;
   /** This standby is beyond `tenure.maximum_lag_on_reads`. */
   readonly lagsForReads?: boolean;
+  /** It has been for so long that its sessions must end. */
+  readonly overdueForReads?: boolean;
   /** When a query of the HA loop last timed out, in monotonic ms. */
   readonly timedOutAt?: number | undefined;
   readonly state: MemberState;
@@ -183,6 +185,8 @@ export class Status implements StatusSource {
   #usableSlots: readonly string[] = [];
   #withdrawing = false;
   #readLag = NO_READ_LAG;
+  /** When this standby last knew the leader's position. */
+  #positionKnownAt = Number.NEGATIVE_INFINITY;
   #fenced = false;
   #timedOutAt: number | undefined;
   #goneAt: number | null = null;
@@ -268,9 +272,30 @@ export class Status implements StatusSource {
       this.#storeLastSeen = Math.floor(this.#clock.wall().getTime() / 1000);
     }
     this.#clusterUnreadable = !cluster.known;
+    if (this.#knowsLeaderPosition()) this.#positionKnownAt = this.#clock.now();
     this.#memory = memory;
     this.#elections = knownElections(memory);
     this.changed();
+  }
+
+  #knowsLeaderPosition(): boolean {
+    const sql = this.#postgres?.sql;
+    return knowsLeaderPosition({
+      isStreaming: sql?.known === true && sql.value.walReceiver?.status === 'streaming',
+      cluster: this.#clusterUnreadable ? null : this.#cluster,
+      paused: this.#settings.paused,
+      failsafe: this.#failsafe.active,
+    });
+  }
+
+  #reads(now: number): Pick<Snapshot, 'lagsForReads' | 'overdueForReads'> {
+    const limitMs = this.#settings.maximumLagOnReadsMs;
+    const sql = this.#postgres?.sql;
+    if (limitMs === undefined || (sql?.known && !sql.value.inRecovery))
+      return { lagsForReads: false };
+    const knownAt = this.#knowsLeaderPosition() ? now : this.#positionKnownAt;
+    const verdict = readVerdict(this.#readLag, now, limitMs, knownAt);
+    return { lagsForReads: verdict !== 'fresh', overdueForReads: verdict === 'overdue' };
   }
 
   /** Records an observation of PostgreSQL that began at `since` (monotonic ms). */
@@ -397,7 +422,7 @@ export class Status implements StatusSource {
       lastHeard: lateAnswer(this.#lastHeard, now, this.#job()),
       streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
       stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
-      lagsForReads: this.#readLag.exceeded,
+      ...this.#reads(now),
       timedOutAt: this.#timedOutAt,
       state: memberState(member),
       role: memberRole(member),

@@ -44,11 +44,12 @@ test('with drain, a replica that fails only for noloadbalance answers 404', () =
   expect(ask(primary(drained), '/replica?drain')).toBe(503);
 });
 
-test('a replica beyond maximum_lag_on_reads keeps its sessions, and gets no new ones', () => {
+test('a replica beyond maximum_lag_on_reads gets no new sessions, and later loses the open ones', () => {
   const urls = ['/replica', '/replica?drain', '/read-only', '/health'];
   expect(urls.map((url) => ask(replica({ lagsForReads: true }), url))).toEqual([
     503, 404, 503, 200,
   ]);
+  expect(ask(replica({ lagsForReads: true, overdueForReads: true }), '/replica?drain')).toBe(503);
   expect(ask(replica({ lagsForReads: true, stuck: true }), '/replica?drain')).toBe(503);
 });
 

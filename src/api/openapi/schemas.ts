@@ -152,7 +152,7 @@ export const replicaQuery = (): z.ZodType =>
       .string()
       .optional()
       .describe(
-        'Answer 404 instead of 503 if only the noloadbalance tag or tenure.maximum_lag_on_reads fails the check.',
+        'Answer 404 instead of 503 if only the noloadbalance tag fails the check, or for the first 10 s beyond tenure.maximum_lag_on_reads.',
       ),
   });
 

@@ -77,7 +77,7 @@ describe('the reads of four machines', { timeout: 400_000 }, () => {
     for (const session of sessions) await expectToCancel(session).finally(() => session.end());
   });
 
-  it('gives a lagging standby no new session, and then uses the primary unless that is forbidden', async () => {
+  it('takes the sessions from a lagging standby, and then uses the primary unless that is forbidden', async () => {
     const sessions = [await db1.connect(PORTS.replicas), await db1.connect(PORTS.replicas)];
     const holdBack = async (standby: TestMachine): Promise<void> => {
       await standby.values('SELECT pg_wal_replay_pause()');
@@ -88,8 +88,10 @@ describe('the reads of four machines', { timeout: 400_000 }, () => {
     await expectReaders('db3,db3,db3,db3');
     await holdBack(db3);
     await expectReaders('db1,db1,db1,db1');
-    sessions.push(await db1.connect(PORTS.replicas));
-    for (const session of sessions) await expectToCancel(session).finally(() => session.end());
+    const fallback = await db1.connect(PORTS.replicas);
+    await expectToCancel(fallback).finally(() => fallback.end());
+    const areClosed = () => sessions.every(({ connection }) => connection.stream.destroyed);
+    await expect.poll(areClosed, SOON).toBe(true);
 
     await db1.edit('-s', 'tenure.reads_on_primary=false');
     await expectReaders('refused,refused,refused,refused');
