@@ -215,6 +215,22 @@ export function removeOverrides(
   return steps;
 }
 
+/** Names a row of pg_db_role_setting, in a sentence and after ALTER. Null: all roles, or all databases. */
+export function roleDefault(
+  role: string | null,
+  database: string | null,
+): { readonly subject: string; readonly target: string } {
+  const who = role === null ? 'all roles' : `role ${role}`;
+  const subject =
+    database === null ? who : `${role === null ? '' : `${who} in `}database ${database}`;
+  const inDatabase = database === null ? '' : `DATABASE ${identifier(database)}`;
+  const target =
+    role === null
+      ? inDatabase || 'ROLE ALL'
+      : `ROLE ${identifier(role)}${inDatabase && ` IN ${inDatabase}`}`;
+  return { subject, target };
+}
+
 export function setParameter(facts: Facts, parameter: string, value: string): Step {
   return step(
     `Set ${parameter} for all members`,

@@ -253,6 +253,14 @@ const commitSettings = () =>
     defaults: z.array(z.object({ role: text(), database: text(), value: z.string() })),
   });
 
+/** A read that a standby has refused, and where `default_transaction_isolation` is serializable. */
+const failedReads = () =>
+  z.object({
+    error: z.string(),
+    server: z.enum(['file', 'alter-system']).nullable(),
+    defaults: z.array(z.object({ role: text(), database: text() })),
+  });
+
 const ranges = () => z.array(z.tuple([z.number(), z.number(), z.number()]));
 
 const archive = () =>
@@ -318,6 +326,7 @@ export function diagnosticsSchema() {
     settings: known(z.record(z.string(), setting())),
     /** Older daemons omit it. */
     commitSettings: known(commitSettings()).optional(),
+    failedReads: known(failedReads().nullable()).optional(),
     hba: known(hba()),
     /** Older daemons omit it, and so does one that has not read `/config`. */
     access: access().optional(),
@@ -379,6 +388,7 @@ export type MemberPolicy = Diagnostics['policy'];
 export type CertificateDates = Diagnostics['certificates'][number];
 export type Validity = Omit<CertificateDates, 'setting'>;
 export type ServerSetting = ValueOf<Diagnostics['settings']>[string];
+export type FailedReads = Parsed<typeof failedReads>;
 export type CommitSettingFacts = Parsed<typeof commitSettings>;
 export type HbaFacts = Parsed<typeof hba>;
 export type HbaRule = HbaFacts['rules'][number];

@@ -14,7 +14,14 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { editConfig, identifier, psql, removeOverrides, setParameter } from '../remedies.ts';
+import {
+  editConfig,
+  identifier,
+  psql,
+  removeOverrides,
+  roleDefault,
+  setParameter,
+} from '../remedies.ts';
 
 const PARAMETER = 'synchronous_commit';
 
@@ -103,14 +110,7 @@ function weakDefault(
   primary: string,
   { role, database, value }: CommitSettingFacts['defaults'][number],
 ): Finding {
-  const who = role === null ? 'all roles' : `role ${role}`;
-  const subject =
-    database === null ? who : `${role === null ? '' : `${who} in `}database ${database}`;
-  const inDatabase = database === null ? '' : `DATABASE ${identifier(database)}`;
-  const target =
-    role === null
-      ? inDatabase || 'ROLE ALL'
-      : `ROLE ${identifier(role)}${inDatabase && ` IN ${inDatabase}`}`;
+  const { subject, target } = roleDefault(role, database);
   const reset = step(
     'Unless those commits may be lost, remove the setting. Open sessions keep it until they reconnect',
     psql(facts, primary, [`ALTER ${target} RESET ${PARAMETER}`]),

@@ -20,12 +20,14 @@ import {
 import type { FindingKinds } from '../finding-kind.ts';
 import { literal, removeOverrides, restartPending, setParameter, tenurectl } from '../remedies.ts';
 import { checkCommits, hasWeakCommits } from './commits.ts';
+import { checkReads } from './reads.ts';
 
 export const SETTINGS_FINDINGS: FindingKinds = {
   'settings.differ': { endangersFailover: true },
   'settings.not-shared': { cluster: true, followsConfiguration: true },
   'settings.outdated-binaries': { workedOnBy: ['rolling-restart', 'upgrade'] },
   'settings.pending-restart': { passes: 'always', workedOnBy: ['rolling-restart'] },
+  'settings.reads-fail': { cluster: true },
   'settings.subscription-loses-rows': { cluster: true },
   'settings.version-differs': { workedOnBy: ['rolling-restart', 'upgrade'] },
   'settings.version-too-new': { cluster: true },
@@ -62,6 +64,7 @@ export function* checkSettings(facts: Facts): Results {
   let reference: Diagnostics | undefined;
   const diagnostics = yield* diagnosed(facts);
   yield* checkCommits(facts, diagnostics);
+  yield* checkReads(facts, diagnostics);
   for (const member of diagnostics) {
     const settings = yield* need(member.name, member.settings);
     if (settings === null) continue;

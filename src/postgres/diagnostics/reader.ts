@@ -25,6 +25,7 @@ import {
   readRewind,
   readSettings,
 } from './server-facts.ts';
+import { tryStandbyReads } from './standby-reads.ts';
 
 const LIMIT_MS = 4500;
 /** The logins to the other members begin within this time. */
@@ -44,6 +45,7 @@ type ServerDiagnostics = Pick<
   Diagnostics,
   | 'settings'
   | 'commitSettings'
+  | 'failedReads'
   | 'hba'
   | 'rewind'
   | 'collations'
@@ -106,6 +108,7 @@ export class DiagnosticsReader {
       ownRoles,
       settings,
       commitSettings,
+      failedReads,
       hba,
       rewind,
       collations,
@@ -121,6 +124,7 @@ export class DiagnosticsReader {
       this.#part('own roles', () => readOwnRoles(parts, select, poolerUsers)),
       part('settings', () => readSettings(parts, select)),
       part('commit settings', () => readCommitSettings(select)),
+      part('reads', () => tryStandbyReads(parts, select)),
       part('pg_hba', () => readHba(parts, select)),
       part('rewind privileges', () => readRewind(parts, select)),
       part('collations', () => readCollations(select)),
@@ -146,6 +150,7 @@ export class DiagnosticsReader {
       ownRoles,
       settings,
       commitSettings,
+      failedReads,
       hba,
       rewind,
       collations,
