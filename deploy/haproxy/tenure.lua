@@ -3,6 +3,7 @@
 -- A task reads the health checks of the backend "leader", chooses the primary, and closes the sessions
 -- of a replaced one. The action "wait_for_primary" holds each new connection until there is a primary.
 -- The action "route_read" spreads the reads, or sends them to the primary, if the cluster's settings say so.
+-- The action "log_connection" names a client and the address that PostgreSQL sees, if they say so.
 -- The script never changes a server's administrative state, so "drain" and "maint" stay.
 
 -- HAProxy 2.6 cannot call Lua when a check ends, so the task and the held connections poll.
@@ -40,7 +41,8 @@ local unreachable_at = 0 -- When a client could not connect to the primary
 local routed_at = 0 -- When a client was last sent to the primary
 local close_at = {} -- For each replaced primary, when to close its sessions
 local fast_pollers = {} -- The deadlines of the held connections that poll fast, earliest first
-local spread_reads, reads_on_primary = false, false -- The cluster's settings, as the last primary reported them
+-- The cluster's settings, as the last primary reported them
+local spread_reads, reads_on_primary, log_connections = false, false, false
 
 local function now()
   local time = core.now()
@@ -101,6 +103,7 @@ local function follow_settings(stats)
   local names = (stats.last_chk or ""):match("^primary %(timeline .*%)(.*)")
   if not names then return end
   spread_reads, reads_on_primary = names:find("spread_reads") ~= nil, names:find("reads_on_primary") ~= nil
+  log_connections = names:find("log_connections") ~= nil
 end
 
 local function follow_checks()
@@ -190,6 +193,16 @@ core.register_action("wait_for_primary", { "tcp-req" }, function(txn, limit_ms)
   act.wake_time(math.min(hold.poll_ms, left_ms))
   return act.YIELD
 end, 1)
+
+-- Logging connections
+
+-- Runs once the server has accepted the connection. PostgreSQL writes an address and its port in the same way.
+core.register_action("log_connection", { "tcp-res" }, function(txn)
+  if not log_connections then return end
+  local f = txn.sf
+  core.log(core.notice, string.format("client %s(%s) on port %s reaches %s from %s(%s)",
+    f:src(), f:src_port(), f:dst_port(), f:bc_dst(), f:bc_src(), f:bc_src_port()))
+end)
 
 -- Routing reads
 

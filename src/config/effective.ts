@@ -78,7 +78,7 @@ export function effectiveSettings(
     ...synchronousPolicy(read),
     ...takeoverPolicy(read.values.tenure),
     ...timeoutPolicy(read.values.tenure),
-    ...readPolicy(read.values.tenure),
+    ...proxyPolicy(read.values.tenure),
     ...(server.standbyLeader && {
       remoteServers: remoteServers(read.values.standby_cluster ?? {}),
     }),
@@ -187,12 +187,14 @@ function timeoutPolicy({
   return { ...(standbyTimeoutMs && { standbyTimeoutMs }), ...(hangTimeoutMs && { hangTimeoutMs }) };
 }
 
-function readPolicy({
+function proxyPolicy({
+  log_connections: logs,
   spread_reads: spread,
   reads_on_primary: onPrimary,
   maximum_lag_on_reads: maximumLagOnReadsMs,
 }: Dynamic['values']['tenure'] = {}): Partial<Settings> {
   return {
+    ...(logs && { logConnections: true }),
     ...(spread && { spreadReads: true }),
     ...(onPrimary && { readsOnPrimary: true }),
     ...(maximumLagOnReadsMs && { maximumLagOnReadsMs }),

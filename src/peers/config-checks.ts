@@ -26,6 +26,7 @@ export function newerKeysIn(change: ConfigChange): string[] {
   return [
     'backup',
     'client_networks',
+    'log_connections',
     'spread_reads',
     'reads_on_primary',
     'maximum_lag_on_reads',

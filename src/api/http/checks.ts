@@ -43,16 +43,18 @@ const STANDBY_PROBE = '/health?standby=';
 
 /**
  * The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. The settings
- * for reads reach every HAProxy in the same way, also one that no tenure-machine maintains.
+ * for reads and for the log reach every HAProxy in the same way, also one that no tenure-machine maintains.
  */
 const checkWithTimeline: View = (snapshot, question) => {
   const answer = healthCheck(snapshot, question);
   if (answer.status !== 200 || !question.query.has('watch')) return answer;
   const timeline = servingPostgres(withLastHeard(snapshot))?.timeline;
-  const { spreadReads, readsOnPrimary } = snapshot.settings;
-  const reads = [spreadReads && 'spread_reads', readsOnPrimary && 'reads_on_primary'].filter(
-    Boolean,
-  );
+  const { spreadReads, readsOnPrimary, logConnections } = snapshot.settings;
+  const reads = [
+    spreadReads && 'spread_reads',
+    readsOnPrimary && 'reads_on_primary',
+    logConnections && 'log_connections',
+  ].filter(Boolean);
   const headers = {
     ...(timeline && { 'tenure-timeline': String(timeline) }),
     ...(reads.length > 0 && { 'tenure-reads': reads.join(' ') }),

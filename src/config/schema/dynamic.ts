@@ -114,6 +114,10 @@ export const dynamicSchema = z.looseObject(
             description:
               'Keep the logical slots that consumers create through switchovers and failovers, like those in slots. Each replica restarts once to copy a new one, unless it is a failover slot. Default: off; init turns it on for a new cluster.',
           }),
+          log_connections: boolean().optional().meta({
+            description:
+              "HAProxy logs each client's address with the address that PostgreSQL sees. The PgBouncer of tenure.pgbouncer logs each login, and appends the client's address to application_name. Default: off.",
+          }),
           spread_reads: boolean().optional().meta({
             description:
               "HAProxy gives new sessions on the replicas' port to each standby in turn, instead of choosing by the client's address. An encrypted cancel request may then miss its session. tenurectl init turns it on. Default: off.",
@@ -124,7 +128,7 @@ export const dynamicSchema = z.looseObject(
           }),
           maximum_lag_on_reads: duration(1).optional().meta({
             description:
-              'A standby fails the replica health checks, and so gets no new reads, while it has not replayed WAL that the leader had this long ago. Minimum 1s. tenurectl init sets 30s. Default: no limit.',
+              "A standby fails the replica health checks, and so gets no new reads, while it has not replayed WAL that the leader had this long ago, or has not known the leader's position for this long. 10s later, HAProxy closes its sessions. Minimum 1s. tenurectl init sets 30s. Default: no limit.",
           }),
           synchronous_cross_zone: boolean().optional().meta({
             description:

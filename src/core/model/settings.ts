@@ -56,6 +56,8 @@ export interface Settings {
   readonly standbyTimeoutMs?: number;
   /** `tenure.hang_timeout`; absent: ttl, and at least 10 s. */
   readonly hangTimeoutMs?: number;
+  /** `tenure.log_connections`. */
+  readonly logConnections?: true;
   /** `tenure.spread_reads`. */
   readonly spreadReads?: true;
   /** `tenure.reads_on_primary`. */

@@ -5,6 +5,7 @@ import {
   HOLD_MS,
   ifLua,
   LEADER_MESSAGE,
+  LOG_RULE,
   primaryRules,
   READ_RULES,
   retrySection,
@@ -44,6 +45,7 @@ const MIGRATIONS: readonly ((text: string, machine: Machine) => string)[] = [
   limitLostSessions,
   replaceAgentByScript,
   routeReads,
+  logConnections,
 ];
 
 const VERSION = /(?<=^[ \t]*set-var proc\.rules int\()\d+/m;
@@ -204,13 +206,12 @@ function withPrimaryRules(section: string, rules: string): string {
 }
 
 /** Version 4: the rules for reads, which change nothing until the cluster's settings ask for it. */
-function routeReads(text: string, { layout }: Machine): string {
+function routeReads(text: string, machine: Machine): string {
   const replicas = readSection(text, 'listen replicas');
   if (replicas === '') return text;
   // An accepted connection would skip the rules, and the operator's copy of the script lacks them.
   forbid(replicas, /^tcp-request content accept\b/);
-  if (!text.includes(`lua-load ${layout.haproxyScript}`))
-    forbid(readSection(text, 'global'), /^lua-load /);
+  forbidOwnScript(text, machine);
   const servers = /^[ \t]*# BEGIN replicas\b/m;
   if (!servers.test(replicas)) throw new ConflictingEdit('it lacks the line "# BEGIN replicas"');
   return editSections(text, {
@@ -218,5 +219,22 @@ function routeReads(text: string, { layout }: Machine): string {
     // After the operator's rules, which may reject a client.
     'listen replicas': (section) =>
       section.replace(servers, (line) => `${ifLua(READ_RULES, '')}\n${line}`),
+  });
+}
+
+function forbidOwnScript(text: string, { layout }: Machine): void {
+  if (!text.includes(`lua-load ${layout.haproxyScript}`))
+    forbid(readSection(text, 'global'), /^lua-load /);
+}
+
+/** Version 5: the rule for the log, which also changes nothing until the cluster's settings ask for it. */
+function logConnections(text: string, machine: Machine): string {
+  // The operator's copy of the script lacks the action.
+  forbidOwnScript(text, machine);
+  const withRule = (section: string): string =>
+    section.replace(/^[ \t]*# BEGIN /m, (line) => `${ifLua(LOG_RULE, '')}\n${line}`);
+  return editSections(text, {
+    'listen primary': withRule,
+    ...(readSection(text, 'listen replicas') !== '' && { 'listen replicas': withRule }),
   });
 }

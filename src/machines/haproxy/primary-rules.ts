@@ -50,6 +50,10 @@ export const READ_RULES = `\
     use_backend primary if { var(txn.on_primary) -m found }
     use-server %[var(txn.replica)] if { var(txn.replica) -m found }`;
 
+export const LOG_RULE = `\
+    # This rule takes effect with tenure.log_connections.
+    tcp-response content lua.log_connection`;
+
 export const retrySection = (retry: string): string => `\
 frontend retry
     bind ${retry} accept-proxy

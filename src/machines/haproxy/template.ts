@@ -1,6 +1,7 @@
 /** The one source of HAProxy's configuration: for `init`, and for the files in deploy (scripts/build/haproxy-files.ts). */
 import {
   ifLua,
+  LOG_RULE,
   primaryRules,
   READ_RULES,
   retrySection,
@@ -14,7 +15,7 @@ export type Backend = (typeof BACKENDS)[number];
 type Lines = readonly string[];
 
 /** Raise it, with a migration, after a change of the rules or of tenure.lua. HAProxy's reload is then pending. */
-export const RULES_VERSION = 4;
+export const RULES_VERSION = 5;
 /** Holds the version, in a file of `init` and in the process that has loaded it. */
 export const VERSION_VARIABLE = 'proc.rules';
 export const VERSION_RULE = `\
@@ -218,10 +219,14 @@ function cancelRules(...before: Lines): string {
   return indented(lines.map((line) => `# ${line}`));
 }
 
+const logRule: Section = ({ withoutLua }) => ifLua(LOG_RULE, withoutLua && '');
+
 const primarySection: Section = (options) => `${listen('primary', options)}
 ${ifLua(primaryRules(options.binds.retry), options.withoutLua?.primary)}
 
 ${cancelRules()}
+
+${logRule(options)}
 
 ${indented(options.servers('primary'))}`;
 
@@ -239,7 +244,7 @@ ${REPLICA_BALANCE}
 ${options.longChecks ? LONG_REPLICA_CHECK : '    option httpchk OPTIONS /replica?drain'}
     http-check disable-on-404
     http-check expect status 200
-${options.plainChecks ? '' : `${ifLua(READ_RULES, options.withoutLua && '')}\n`}\
+${options.plainChecks ? '' : `${ifLua(READ_RULES, options.withoutLua && '')}\n${logRule(options)}\n`}\
 ${indented(options.servers('replicas'))}`;
 
 const statsSection: Section = ({ binds }) => `listen stats

@@ -53,7 +53,9 @@ async function backend(name: string, restPort: number) {
       socket.end();
     }),
   );
-  return { name, restPort, postgresPort: await portOf(server), cancels };
+  const clientPorts: (number | undefined)[] = [];
+  server.on('connection', ({ remotePort }) => clientPorts.push(remotePort));
+  return { name, restPort, postgresPort: await portOf(server), cancels, clientPorts };
 }
 
 /** A node whose answers to primary checks the test controls. Like Patroni, it may report no timeline. */
@@ -346,6 +348,23 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
     expect(await held).toBe('n2');
     n3.asReplica = 200;
     await readers().toBe('n3,n3,n3,n3');
+  });
+
+  it("logs a client with the address that PostgreSQL sees, if the primary's daemon says so", async () => {
+    const { nodes, proxy } = await startWithReplicas('');
+    const logged = () => proxy.process.tail(10_000);
+    expect(logged()).not.toContain('reaches');
+    nodes[0].reads = 'log_connections';
+    for (const port of ['primary', 'replicas'] as const)
+      await waitFor(`a line for the port ${port}`, DEADLINE_MS, async (seen) => {
+        const session = open(proxy, port);
+        const name = await nodeOf(session);
+        const from = nodes.find((one) => one.name === name)?.clientPorts.at(-1);
+        seen(logged());
+        return logged().includes(
+          `client 127.0.0.1(${session.localPort}) on port ${proxy.ports[port]} reaches 127.0.0.1 from 127.0.0.1(${from})`,
+        );
+      });
   });
 
   it('sends a cancel request to every server that may have the session', async () => {

@@ -71,6 +71,7 @@ listen primary
     retries 20
     server _retry 127.0.0.1:7001 no-check weight 1 send-proxy
     default-server weight 0
+    tcp-response content lua.log_connection
     {{- include "tenure.servers" (list . `5432 tcp-ut 30s`) }}
 
 listen replicas
@@ -85,6 +86,7 @@ listen replicas
     tcp-request content lua.route_read
     use_backend primary if { var(txn.on_primary) -m found }
     use-server %[var(txn.replica)] if { var(txn.replica) -m found }
+    tcp-response content lua.log_connection
     {{- include "tenure.servers" (list . `5432 tcp-ut 30s check port 8008`) }}
 
 frontend retry
