@@ -16,7 +16,15 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'version',
   ],
   'Control failover:': ['switchover', 'failover', 'pause', 'resume', 'flush', 'recover'],
-  'Maintain and upgrade:': ['restart', 'drain', 'undrain', 'upgrade', 'reinit', 'rotate'],
+  'Maintain and upgrade:': [
+    'restart',
+    'drain',
+    'undrain',
+    'upgrade',
+    'reinit',
+    'rotate',
+    'renew-pools',
+  ],
   'Configure:': [
     'show-config',
     'edit-config',

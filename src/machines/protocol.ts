@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { bodyOf, sendRequest } from '../base/net/http.ts';
 import type { Address } from '../config/schema/address.ts';
+import { poolName } from '../protocol/machine-services.ts';
 import { hostPort, type Layout } from './layout.ts';
 import { needsSchema } from './postgres/needs.ts';
 import { applicantSchema, MAX_MACHINES, Refusal } from './registry.ts';
@@ -112,6 +113,8 @@ export const statusSchema = z.object({
   problems: z.array(z.string()),
   /** The parts of `tenure.pools` that are not in effect there. Earlier releases omit it. */
   poolRemarks: z.array(z.string()).optional(),
+  /** The pools that could not replace their connections. Earlier releases omit it. */
+  stalePasswords: z.array(poolName()).readonly().optional(),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),
   knowsSites: z.boolean().optional(),

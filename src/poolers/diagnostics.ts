@@ -58,7 +58,7 @@ export async function diagnose(
   };
 }
 
-/** Any role could open a pool in any database, so only those count that have clients. */
+/** Any role could open a pool in any database, so only those count that have clients, and at the lowest limit only with their connection. */
 function mostConnections(
   { name, poolSize, maxConnections }: Database,
   pools: readonly Pool[],
@@ -66,5 +66,6 @@ function mostConnections(
   const inUse = pools.filter(
     (one) => one.database === name && one.clientsActive + one.clientsWaiting > 0,
   );
+  if (maxConnections === 1) return Math.min(1, inUse.filter((one) => one.serversActive > 0).length);
   return Math.min(inUse.length * poolSize, maxConnections || Number.POSITIVE_INFINITY);
 }

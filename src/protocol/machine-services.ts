@@ -41,6 +41,8 @@ export const runningServiceSchema = z.object({
   outdated: z.string().nullable(),
 });
 
+export const poolName = () => z.object({ database: z.string(), role: z.string() });
+
 const machineHealth = () =>
   z.object({
     /** The services that should run and do not. `frozen`: by SIGSTOP. */
@@ -64,8 +66,22 @@ const machineHealth = () =>
     pools: z
       .object({
         isShared: z.boolean(),
-        /** In server connections of this machine. */
+        /** In server connections of all machines. Earlier releases count those of one. */
         shortage: z.object({ needed: z.number(), share: z.number() }).optional(),
+        /** The pools whose clients have waited longest. `cause` is `login`, `size` or `budget`. */
+        starved: z
+          .array(
+            poolName().extend({
+              waiting: z.number(),
+              waitSeconds: z.number(),
+              servers: z.number(),
+              cause: z.string(),
+              why: z.string(),
+            }),
+          )
+          .optional(),
+        /** The pools that cannot log in to the server, because their role's password was set. */
+        stalePasswords: z.array(poolName()).optional(),
       })
       .optional(),
     proxies: z.array(
@@ -81,7 +97,10 @@ const machineHealth = () =>
   });
 
 export type MachineHealth = Parsed<typeof machineHealth>;
-export type PoolShortage = NonNullable<NonNullable<MachineHealth['pools']>['shortage']>;
+export type PoolsHealth = NonNullable<MachineHealth['pools']>;
+export type PoolName = Parsed<typeof poolName>;
+export type PoolShortage = NonNullable<PoolsHealth['shortage']>;
+export type StarvedPool = NonNullable<PoolsHealth['starved']>[number];
 export type ProxyLoad = MachineHealth['proxies'][number];
 
 export const serviceReportSchema = z.object({

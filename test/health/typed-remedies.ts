@@ -44,7 +44,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/machines/sites/roles.real.test.ts': ids('sites.drill'),
   'test/machines/sites/sites.real.test.ts': ids(`
     sites.link-stalled sites.needs-rejoin sites.no-primary`),
-  'test/machines/pgbouncer/pools.real.test.ts': ids('poolers.overbooked'),
+  'test/machines/pgbouncer/pools.real.test.ts': ids('poolers.overbooked settings.reads-fail'),
 };
 
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
@@ -58,7 +58,8 @@ export const ADVICE: readonly string[] = ids(`
   failover.not-streaming failover.several-primaries failover.slow failover.zone-unprotected hba.networks-not-enforced
   hba.unreachable hba.void-behind-proxy poolers.login-retry poolers.lookup-fails poolers.min-pool-size poolers.paused
   poolers.prepared-statements poolers.roles-missing poolers.route-unchecked poolers.session-mode
-  poolers.setting-changed poolers.unidentified poolers.wait-timeout rewind.fails-after-login rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
+  poolers.setting-changed poolers.stale-password poolers.starved
+  poolers.unidentified poolers.wait-timeout rewind.fails-after-login rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
   settings.version-too-new sites.former-data sites.two-primaries slots.consumers-wait slots.sync-login timing.watchdog`);
 
 /** Commands that show something, or open an editor. */

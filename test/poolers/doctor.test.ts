@@ -79,3 +79,23 @@ it('asks for no change to what tenure-machine maintains', () => {
   expect(found('tenure_pgbouncer')).toEqual([]);
   expect(found('app')[0]?.remedy[0]?.text).toContain('HAProxy');
 });
+
+it('names the pools that starve or cannot log in', () => {
+  const pool = { database: 'shop', role: 'web' };
+  const starved = {
+    ...pool,
+    waiting: 9,
+    waitSeconds: 7,
+    servers: 1,
+    cause: 'budget',
+    why: 'crm has all',
+  };
+  const pools = { isShared: true, starved: [starved], stalePasswords: [pool] };
+  const health = { stopped: [], disks: known([]), certificates: [], proxies: [], pools };
+  const services = known([{ name: 'n1', address: 'a', onlyVoter: false, services: [], health }]);
+  const { findings } = examine(factsWith({ both: { poolers: pooler({}) }, facts: { services } }));
+  expect(findings.filter(({ id }) => id.startsWith('poolers.'))).toMatchObject([
+    { id: 'poolers.stale-password', subject: 'web in shop on n1' },
+    { id: 'poolers.starved', problem: expect.stringContaining('crm has all') },
+  ]);
+});

@@ -10,9 +10,12 @@ const NAMES = `a map from names to ${KEYS}`;
 /** pgbouncer.ini has no quoting that every version reads. */
 export const isPlainName = (name: string): boolean => /^[\w.-]{1,63}$/.test(name);
 
-/** Whether a database or role of this name can have settings. PgBouncer and Tenure have uses of their own for some. */
-export const isPoolName = (name: string): boolean =>
-  isPlainName(name) && !/^(pgbouncer$|tenure_pgbouncer$|tenure_probe)/.test(name);
+/** PgBouncer and Tenure have uses of their own for these. */
+export const isOwnName = (name: string): boolean =>
+  /^(pgbouncer$|tenure_pgbouncer$|tenure_probe)/.test(name);
+
+/** Whether a database or role of this name can have settings. */
+export const isPoolName = (name: string): boolean => isPlainName(name) && !isOwnName(name);
 
 const mode = () => oneOf('transaction', 'session', 'statement').optional();
 const count = () => integer(1, MOST).optional();
@@ -46,7 +49,7 @@ export const poolsSchema = z
       }),
       size: count().meta({
         description:
-          'The most server connections of a pool, which is one role in one database on one machine. Pools are smaller if they do not all fit. Default: 20.',
+          'The most server connections of a pool, which is one role in one database on one machine. Pools are smaller if they do not all fit. Default: what the other pools do not use, and 20 in the mode session.',
       }),
       max_clients: count().meta({
         description: 'The most clients of the PgBouncer on each machine. Default: 1000.',

@@ -13,7 +13,14 @@ import type { MachineProgress } from '../../protocol/machine-services.ts';
 import { NOT_APPLIED_YET } from '../../protocol/problem-texts.ts';
 
 /** The keys under `tenure` that tenure-machine acts on. */
-const MACHINE_KEYS = ['backup', 'pgbouncer', 'pools', 'client_networks', 'dns_names'];
+const MACHINE_KEYS = [
+  'backup',
+  'pgbouncer',
+  'pools',
+  'log_connections',
+  'client_networks',
+  'dns_names',
+];
 
 export interface Rollout {
   readonly change: ConfigChange;

@@ -105,6 +105,11 @@ export interface ConnectionOptions extends RootOption {
   readonly caFile?: string;
 }
 
+export interface RenewPoolsOptions extends RootOption {
+  readonly dbname?: string;
+  readonly timeout: number;
+}
+
 export interface MachineCommands {
   recover(options: RecoverOptions): Promise<void>;
   setAddress(address: string, options: ProcedureFlags): Promise<void>;
@@ -120,6 +125,7 @@ export interface MachineCommands {
   listMachines(options: ListingOptions): Promise<void>;
   removeMachine(name: string, options: ProcedureFlags): Promise<void>;
   rotate(options: RotateOptions): Promise<void>;
+  renewPools(options: RenewPoolsOptions): Promise<void>;
   migrateConfig(options: MigrateOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
   prepareEtcd(options: RootOption): Promise<void>;
@@ -134,6 +140,7 @@ type Load = () => Promise<MachineCommands>;
 type Run = (name: keyof MachineCommands) => (...args: unknown[]) => Promise<void>;
 type Remove = (cluster: string | undefined, name: string, options: ProcedureFlags) => Promise<void>;
 
+const RENEWAL_TIMEOUT_SECONDS = 30;
 const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anything'] as const;
 const collect = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
 
@@ -148,6 +155,7 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   addSecrets(program, run);
   addMigration(program, run);
   addRotate(program, run);
+  addRenewal(program, run);
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
     .option('--token <token>', 'the join token')
@@ -279,6 +287,13 @@ function addConnection(program: Command, run: Run): void {
     )
     .option('--ca-file <path>', 'where the client keeps its copy of ca.crt')
     .action(run('connection'));
+}
+
+function addRenewal(program: Command, run: Run): void {
+  local(program, 'renew-pools', "replace PgBouncer's server connections, as after a migration")
+    .option('--dbname <name>', 'only those to this database')
+    .addOption(timeoutOption(RENEWAL_TIMEOUT_SECONDS))
+    .action(run('renewPools'));
 }
 
 function addRotate(program: Command, run: Run): void {

@@ -22,6 +22,7 @@ import { migrateConfig } from './migrate-config/command.ts';
 import { durationFrom, wholeFrom } from './option-values.ts';
 import { recover } from './recover/command.ts';
 import { setAddress } from './recover/set-address.ts';
+import { renewPools } from './renew-pools.ts';
 import { updateServices } from './root/units.ts';
 import { serveRootTasks } from './root/worker.ts';
 import { rotate } from './rotate/command.ts';
@@ -72,6 +73,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),
     rotate: (options) => on(options, (one) => rotate(terminal, one.machine, options)),
+    renewPools: (options) => on(options, (one) => renewPools(terminal, one, options)),
     recover: (options) => recover(options, terminal),
     setAddress: (address, options) => setAddress(address, options, terminal),
     adopt: (options) => adopt(options, terminal),

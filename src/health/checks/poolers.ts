@@ -16,7 +16,7 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { editLocalFile } from '../remedies.ts';
-import { checkPoolSizes } from './pool-sizes.ts';
+import { checkPools } from './pool-sizes.ts';
 
 export const POOLERS_FINDINGS: FindingKinds = {
   'poolers.login-retry': { cluster: true },
@@ -34,7 +34,16 @@ export const POOLERS_FINDINGS: FindingKinds = {
   'poolers.route-unchecked': { cluster: true },
   'poolers.session-mode': { cluster: true },
   'poolers.setting-changed': { cluster: true },
+  'poolers.stale-password': {
+    cluster: true,
+    publicProblem: "A pool cannot log in, because its role's password was set.",
+  },
   'poolers.startup-hang': { cluster: true },
+  'poolers.starved': {
+    cluster: true,
+    passes: 'always',
+    publicProblem: "A pool's clients wait for a server connection.",
+  },
   'poolers.unidentified': { cluster: true },
   'poolers.unreachable': {
     passes: 'always',
@@ -109,7 +118,7 @@ export function* checkPoolers(facts: Facts): Results {
       yield* checkLookup(address, result.value);
     }
   }
-  yield* checkPoolSizes(facts);
+  yield* checkPools(facts);
 }
 
 const warningsOn =

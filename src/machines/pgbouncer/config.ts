@@ -40,6 +40,7 @@ const FIRST_POOL_LINES = [
   '; A pause for a switchover needs transaction pooling.',
   ...FIRST_POOL_SETTINGS.map(({ name, first }) => `${name} = ${first}`),
 ];
+const NO_LOG = 'log_connections = 0';
 /** Enough for any number of logins, which would otherwise open a whole pool. */
 const LOOKUP_POOL = 'pool_size=2';
 
@@ -101,7 +102,7 @@ tcp_keepidle = 30
 tcp_keepintvl = 10
 tcp_keepcnt = 3
 ${canTrack ? TRACKED : IGNORED}
-log_connections = 0
+${NO_LOG}
 log_disconnections = 0
 `;
 }
@@ -152,7 +153,7 @@ export function withLookup(machine: Machine, text: string, settings: Row): strin
  * Includes the files of `tenure.pools` in place of the pool settings that the operator has not changed. They are two,
  * because a second `[pgbouncer]` would reset that section.
  */
-export function withPoolFiles(machine: Machine, text: string): string {
+export function withPoolFiles(machine: Machine, text: string, logsConnections = false): string {
   const { pgbouncer, pgbouncerDefaults, pgbouncerPools } = machine.layout;
   const lookup = `${LOOKUP_DATABASE} = ${routeOf(machine)}`;
   let lines = text.split('\n').map((one) => (one === lookup ? `${one} ${LOOKUP_POOL}` : one));
@@ -179,5 +180,11 @@ export function withPoolFiles(machine: Machine, text: string): string {
       '',
     );
   }
+  const [included, noLog] = [lines.indexOf(defaults), lines.indexOf(NO_LOG)];
+  // The line from `init` moves above the defaults, where it applies again once the setting is off.
+  if (logsConnections && included > 0 && noLog > included)
+    lines = lines
+      .toSpliced(noLog, 1)
+      .toSpliced(included - Number(lines[included - 1]?.[0] === ';'), 0, NO_LOG);
   return lines.join('\n');
 }

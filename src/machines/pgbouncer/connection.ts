@@ -6,12 +6,15 @@ import { clock } from '../../base/clock.ts';
 import type { Address } from '../../config/schema/address.ts';
 import { clientConfig } from '../../postgres/sql/connect.ts';
 import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { Row } from '../../postgres/sql/session.ts';
 import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { type Machine, readPasswords, serverTrust } from '../settings.ts';
 import { readSite } from '../sites/trust.ts';
 import { PGBOUNCER_ROLE } from './config.ts';
 import { parseUsers } from './users.ts';
+
+export const QUERY_MS = 5000;
 
 /** After a change of the password, auth_file is current even if passwords.yml is not. */
 export async function pgbouncerPassword(layout: Layout): Promise<string> {
@@ -55,3 +58,12 @@ export function lookupConnection(machine: Machine): PoolerConnection {
 
 export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff }: Layout): boolean =>
   existsSync(pgbouncer) && !existsSync(pgbouncerOff);
+
+export function show(
+  admin: PoolerConnection,
+  what: 'CLIENTS' | 'CONFIG' | 'DATABASES' | 'LISTS' | 'POOLS' | 'SERVERS' | 'VERSION',
+): Promise<Row[]> {
+  const ask = (): Promise<Row[]> => admin.query(`SHOW ${what}`, QUERY_MS);
+  // After a restart of PgBouncer, the first attempt finds the connection closed.
+  return ask().catch(ask);
+}

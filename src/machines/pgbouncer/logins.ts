@@ -17,12 +17,17 @@ import type { Machine } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import { processesOf } from '../system/processes.ts';
 import { PGBOUNCER_ROLE, withCorrections, withLookup } from './config.ts';
-import { lookupConnection, pgbouncerConsole, pgbouncerPassword } from './connection.ts';
+import {
+  lookupConnection,
+  pgbouncerConsole,
+  pgbouncerPassword,
+  QUERY_MS,
+  show,
+} from './connection.ts';
 import { editInTurn } from './ini.ts';
 import { ALL_CREDENTIALS, createLookup, databasesWithLookup, dropLookup } from './lookup.ts';
 import { withRoles } from './users.ts';
 
-const QUERY_MS = 5000;
 const COPY_MS = 200;
 const RETRY_MS = 1000;
 const CONFIGURE_MS = 10_000;
@@ -161,9 +166,7 @@ export class PgBouncerLogins {
   }
 
   async #settings(): Promise<Row> {
-    const show = (): Promise<Row[]> => this.#console.query('SHOW CONFIG', QUERY_MS);
-    // After a restart of PgBouncer, the first attempt finds the connection closed.
-    const rows = await show().catch(show);
+    const rows = await show(this.#console, 'CONFIG');
     return Object.fromEntries(rows.map(({ key, value }) => [key, value]));
   }
 

@@ -1,29 +1,38 @@
 /** The two files in which `tenure.pools` reaches PgBouncer. What the operator has set in pgbouncer.ini takes precedence. Pure. */
 import { hasBehavior } from '../../base/program-versions.ts';
 import {
+  isOwnName,
   isPlainName,
   isPoolName,
   type OwnPoolSettings,
   type PoolSettings,
 } from '../../config/schema/pools.ts';
-import type { PoolShortage } from '../../protocol/machine-services.ts';
 import { READ_SUFFIX } from '../../protocol/poolers.ts';
 import type { Machine } from '../settings.ts';
 import { FIRST_POOL_SETTINGS } from './config.ts';
 import type { Setting } from './ini.ts';
-import { type BusyPool, type Entry, poolSizes, type Sizes } from './pool-sizes.ts';
+import { DEFAULT_SIZE, type Entry, type Sizes, type SizingFacts } from './pool-sizes.ts';
+import { UNNAMED } from './usage.ts';
 
 const HEADER = `; tenure-machine writes this file from tenure.pools. Change that with tenurectl edit-config.
 ; A setting or an entry in pgbouncer.ini overrides it on this machine.`;
 
+/** Short enough that a database which is rarely used holds no connection most of the time. */
+const IDLE_SECONDS = 30;
+/** The read route leads to the primary while no standby takes reads. */
+const READ_ONLY = 'SET default_transaction_read_only = on';
+
+/** A server connection serves many clients, so only its application_name can say whose statement it runs. */
+const LOG_LINES = ['log_connections = 1', 'application_name_add_host = 1'];
+
 export interface PoolFacts {
-  /** Undefined: `tenure.pools` has been removed. The entries stay, because PgBouncer would disconnect their clients. */
+  /** Undefined: `tenure.pools` is not set. The entries stay, because PgBouncer would disconnect their clients. */
   readonly settings: PoolSettings | undefined;
-  readonly share: number;
+  /** `tenure.log_connections`. */
+  readonly logsConnections: boolean;
   readonly databases: readonly string[];
   /** The roles in the settings that PostgreSQL lacks. */
   readonly absentRoles?: readonly string[];
-  readonly busy: readonly BusyPool[];
   /** Of the running PgBouncer. */
   readonly version: string;
   /** The lines of pgbouncer.ini, and of the operator's files that it includes. */
@@ -37,12 +46,12 @@ export interface PoolFacts {
 export interface PoolFiles {
   readonly defaults: string;
   readonly pools: string;
-  /** Empty without `tenure.pools`. */
-  readonly sizes: Sizes['databases'];
-  readonly shortage: PoolShortage | undefined;
   /** The settings that have no effect on this machine. */
   readonly remarks: readonly string[];
 }
+
+/** What the settings and the operator's files allow. */
+export type PoolRules = Pick<SizingFacts, 'size' | 'roleSizes' | 'entries'>;
 
 type Place = Pick<Machine, 'layout' | 'ports'>;
 type Parameters = Readonly<Record<string, string | number | undefined | false>>;
@@ -58,42 +67,66 @@ function line(name: string, route: string, parameters: Parameters): string {
 const ownValue = ({ own }: PoolFacts, section: string, name: string): string | undefined =>
   own.findLast((one) => one.section === section && one.name === name)?.value;
 
-export function poolFiles(machine: Place, facts: PoolFacts): PoolFiles {
-  const { settings, share, version } = facts;
-  // The entries repeat that of `*`, with the operator's changes. Without it, the operator lists the databases.
-  const route = ownValue(facts, 'databases', '*') ?? '';
+/** The entries repeat that of `*`, with the operator's changes. Empty: the operator lists the databases. */
+const routeOf = (facts: PoolFacts): string => ownValue(facts, 'databases', '*') ?? '';
+
+/** Null: `*` does not lead to this machine's HAProxy. */
+function readRouteOf({ ports }: Place, facts: PoolFacts): string | null {
+  const primary = new RegExp(`\\bport=${ports.primary}\\b`);
+  if (!primary.test(routeOf(facts))) return null;
+  const route = routeOf(facts).replace(primary, `port=${ports.replicas}`);
+  const ownQuery = /\bconnect_query\s*=\s*'/;
+  return ownQuery.test(route)
+    ? route.replace(ownQuery, `$&${READ_ONLY}; `)
+    : `${route} connect_query='${READ_ONLY}'`;
+}
+
+/** PgBouncer's defaults also apply to the operator's entries, which must not get the limits of another database. */
+const hasOwnEntries = ({ own }: PoolFacts): boolean =>
+  own.some(({ section, name }) => section === 'databases' && name !== '*' && !isOwnName(name));
+
+export function poolRules(machine: Place, facts: PoolFacts): PoolRules {
+  const { settings, databases } = facts;
+  const route = routeOf(facts);
   const ownNumber = (inRoute: string, global: string): number | undefined =>
     Number(
       new RegExp(`\\b${inRoute}=(\\d+)`).exec(route)?.[1] ?? ownValue(facts, 'pgbouncer', global),
     ) || undefined;
-  const size = ownNumber('pool_size', 'default_pool_size') ?? settings?.size;
-  const ownLimit =
-    ownNumber('max_db_connections', 'max_db_connections') ?? Number.POSITIVE_INFINITY;
-  const readRoute = route.replace(
-    new RegExp(`\\bport=${machine.ports.primary}\\b`),
-    `port=${machine.ports.replicas}`,
-  );
-  const entries = route === '' ? [] : entriesOf(facts, readRoute !== route);
-  const unnamed = route === '' ? [] : facts.databases.filter((name) => !isPlainName(name));
-  const sizes =
-    settings &&
-    poolSizes(
-      { size, roles: settings.roles },
-      [...entries, ...unnamed.map((name) => ({ name, dbname: name }))],
-      alike(facts.busy, unnamed),
-      share,
-    );
+  const most = ownNumber('max_db_connections', 'max_db_connections');
+  const unnamed =
+    route === '' || hasOwnEntries(facts)
+      ? 0
+      : databases.filter((name) => !isPlainName(name)).length;
+  const entries: Entry[] = entriesOf(machine, facts);
+  // Each unnamed database has this limit, although they are counted together.
+  if (unnamed > 0)
+    entries.push({ name: UNNAMED, dbname: UNNAMED, ...(unnamed > 1 && { most: DEFAULT_SIZE }) });
+  return {
+    size: ownNumber('pool_size', 'default_pool_size') ?? settings?.size,
+    roleSizes: new Map(
+      Object.entries(settings?.roles ?? {}).flatMap(([role, { size }]) =>
+        size === undefined || whyNoRole(facts, role) !== null ? [] : [[role, size] as const],
+      ),
+    ),
+    entries: entries.map((entry) => ({ ...entry, ...(most && { most }) })),
+  };
+}
+
+/** @param sizes undefined without `tenure.pools` */
+export function poolFiles(machine: Place, facts: PoolFacts, sizes: Sizes | undefined): PoolFiles {
+  const { settings, version, logsConnections } = facts;
+  const entries = entriesOf(machine, facts);
+  const [route, readRoute] = [routeOf(facts), readRouteOf(machine, facts) ?? ''];
   const limitsClients = hasBehavior('limitsClientsOfPools', version);
-  const databaseLines = entries.map(({ name, dbname, mode, max_clients: clients }) => {
-    const allotted = sizes?.databases.get(name);
-    return line(name, name === dbname ? route : readRoute, {
+  const databaseLines = entries.map(({ name, dbname, mode, max_clients: clients }) =>
+    line(name, name === dbname ? route : readRoute, {
       dbname: name !== dbname && dbname,
       pool_mode: mode,
-      pool_size: allotted?.size,
-      max_db_connections: allotted && Math.min(allotted.limit, ownLimit),
+      pool_size: sizes?.databases.get(name)?.size,
+      max_db_connections: sizes?.databases.get(name)?.limit,
       max_db_client_connections: limitsClients && clients,
-    });
-  });
+    }),
+  );
   const ofRole = new Map(Object.entries(settings?.roles ?? {}));
   const roles = [...new Set([...facts.formerRoles, ...ofRole.keys()])]
     .filter((role) => whyNoRole(facts, role) === null)
@@ -106,34 +139,29 @@ export function poolFiles(machine: Place, facts: PoolFacts): PoolFiles {
       max_user_client_connections: limitsClients && ofRole.get(role)?.max_clients,
     }),
   );
-  const ofUnnamed = sizes?.databases.get(unnamed[0] ?? '');
+  const ofUnnamed = sizes?.databases.get(UNNAMED);
   const chosen = { ...settings, size: ofUnnamed?.size ?? settings?.size };
-  const defaultLines = [
-    ...FIRST_POOL_SETTINGS.map(({ key, name, first }) => [name, chosen[key] ?? first] as const),
-    ['max_db_connections', ofUnnamed?.limit] as const,
-  ].flatMap(([name, value]) =>
-    value && ownValue(facts, 'pgbouncer', name) === undefined ? `${name} = ${value}` : [],
+  const defaultLines = Object.entries({
+    ...Object.fromEntries(
+      FIRST_POOL_SETTINGS.map(({ key, name, first }) => [name, chosen[key] ?? first]),
+    ),
+    max_db_connections: ofUnnamed?.limit,
+    server_idle_timeout: settings && IDLE_SECONDS,
+  }).flatMap(([name, value]) =>
+    value !== undefined && ownValue(facts, 'pgbouncer', name) === undefined
+      ? `${name} = ${value}`
+      : [],
   );
   return {
-    defaults: [HEADER, ...defaultLines, ''].join('\n'),
+    defaults: [HEADER, ...defaultLines, ...(logsConnections ? LOG_LINES : []), ''].join('\n'),
     pools: [HEADER, '[databases]', ...databaseLines, '[users]', ...roleLines, ''].join('\n'),
-    sizes: sizes?.databases ?? new Map(),
-    shortage: sizes && sizes.needed > share ? { needed: sizes.needed, share } : undefined,
     remarks: [...remarksOn(machine, facts, entries)],
   };
 }
 
-/** The databases that can have no entry all get PgBouncer's defaults, so each counts as busy with the roles of all. */
-function alike(busy: readonly BusyPool[], unnamed: readonly string[]): BusyPool[] {
-  const isUnnamed = ({ database }: BusyPool): boolean => unnamed.includes(database);
-  const roles = [...new Set(busy.filter(isUnnamed).map(({ role }) => role))];
-  return [
-    ...busy.filter((pool) => !isUnnamed(pool)),
-    ...unnamed.flatMap((database) => roles.map((role) => ({ database, role, held: 0 }))),
-  ];
-}
-
-function entriesOf(facts: PoolFacts, hasReadRoute: boolean): Entry[] {
+function entriesOf(machine: Place, facts: PoolFacts): Entry[] {
+  if (routeOf(facts) === '') return [];
+  const hasReadRoute = readRouteOf(machine, facts) !== null;
   const { databases, settings } = facts;
   const named = new Map(Object.entries(settings?.databases ?? {}));
   const taken = new Set(databases);
@@ -169,6 +197,9 @@ function* remarksOn(
   for (const { key, name, first } of FIRST_POOL_SETTINGS)
     if ((settings[key] ?? first) !== first && ownValue(facts, 'pgbouncer', name) !== undefined)
       yield ignored(key, `${layout.pgbouncer} sets ${name}`);
+  const unnamed = databases.filter((name) => !isPlainName(name));
+  if (facts.settings !== undefined && unnamed.length > 0 && hasOwnEntries(facts))
+    yield `tenure.pools does not limit ${JSON.stringify(unnamed[0])}: pgbouncer.ini cannot hold that name, and its defaults would also limit your own entries`;
   const whyNoDatabase = (name: string): string | null => {
     if (entries.some((one) => one.name === name)) return null;
     if (!databases.includes(name)) return 'there is no such database yet';

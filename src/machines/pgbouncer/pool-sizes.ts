@@ -1,139 +1,328 @@
 /**
- * Divides the primary's connections among the pools. Pure.
+ * Decides the limits of this machine's pools. Pure. docs/design/pools.md has the promises.
  *
- * PgBouncer has no limit for all its server connections, so each database gets one, and these add up to the machine's
- * share. They hold in a burst, and without tenure-machine. Within a database's limit a busy pool never yields a
- * connection to another role, so the pools' sizes add up to that limit in turn.
+ * PgBouncer has no limit for all its server connections, so each entry gets one, and the limits on all machines add up to
+ * the budget. They hold in a burst, and without tenure-machine. Every machine sees all pools and computes the same fair
+ * shares. It lowers its own limits when a pool lacks its share, and raises them only by what the others have given up.
  */
-import type { OwnPoolSettings, PoolSettings } from '../../config/schema/pools.ts';
+import type { OwnPoolSettings } from '../../config/schema/pools.ts';
+import { type Claim, fairShares, type Share } from './fair-shares.ts';
+import {
+  type Demand,
+  demandOf,
+  entryOf,
+  type Limits,
+  type PoolerUsage,
+  type PoolUsage,
+  sum,
+} from './usage.ts';
 
+/** PgBouncer's default. It limits the pools that could not give connections back, unless they have a size. */
 export const DEFAULT_SIZE = 20;
-/** The daemon's sessions on its own server. */
-const DAEMON_CONNECTIONS = 4;
-/** A machine's password lookups, its reading of the catalog, and its checks. */
-const MACHINE_CONNECTIONS = 4;
-const DIRECT_PART = 1 / 5;
-
-export interface Server {
-  readonly maxConnections: number;
-  /** Those that PostgreSQL refuses to an ordinary role. */
-  readonly reserved: number;
-}
-
-/** The server connections of one machine's pools. Clients may move between the machines at any time, so all get the same. */
-export function shareOf(
-  { maxConnections, reserved }: Server,
-  machines: number,
-  direct = Math.ceil(maxConnections * DIRECT_PART),
-): number {
-  const left = maxConnections - reserved - direct - DAEMON_CONNECTIONS;
-  return Math.max(0, Math.floor(left / machines) - MACHINE_CONNECTIONS);
-}
+/** No pool gets this part of the budget, so that a rarely used database can open a connection at any time. */
+const SPARE_PART = 1 / 20;
+/** A pool does not grow by less than this part, because PgBouncer before 1.24 renews all connections at a reload. */
+const LEAST_GROWTH = 1 / 10;
+/** An entry with this many connections leaves one to a role that has none, which then need not wait for a change. */
+const LARGE_ENTRY = 10;
 
 /** An entry of `[databases]`. */
 export interface Entry extends OwnPoolSettings {
   readonly name: string;
   /** The database in PostgreSQL. It differs from the name on the read route. */
   readonly dbname: string;
+  /** A limit that holds whatever the sizes are. */
+  readonly most?: number;
 }
 
-/** A pool whose clients have had to wait, or that worked while others waited. */
-export interface BusyPool {
-  readonly database: string;
-  readonly role: string;
-  /** The server connections that it cannot give up, because they belong to sessions. */
-  readonly held: number;
+/** PostgreSQL would refuse a pool's further logins. */
+export interface ConnectionLimit {
+  readonly database?: string;
+  readonly role?: string;
+  readonly most: number;
+}
+
+export interface SizingFacts {
+  readonly budget: number;
+  /** The size of the pools that have none of their own. */
+  readonly size: number | undefined;
+  readonly roleSizes: ReadonlyMap<string, number>;
+  readonly entries: readonly Entry[];
+  readonly connectionLimits?: readonly ConnectionLimit[];
+  /** This machine's name. */
+  readonly own: string;
+  /** Of all machines, in the same order on each. */
+  readonly poolers: readonly PoolerUsage[];
+  readonly demand: Demand;
+  /** The settings have changed, so all limits are set anew. */
+  readonly isNew: boolean;
 }
 
 export interface Sizes {
-  /** By the entry's name: its `pool_size` and `max_db_connections`. */
-  readonly databases: ReadonlyMap<string, { readonly size: number; readonly limit: number }>;
+  /** For every entry. */
+  readonly databases: ReadonlyMap<string, Limits>;
   /** For the roles that have a size of their own. */
   readonly roles: ReadonlyMap<string, number>;
-  /** What the sizes in the settings add up to, with one connection for each pool that has none. */
-  readonly needed: number;
 }
 
-/** In the order in which they are served. */
-const RANKS = ['own size', 'busy', 'quiet'] as const;
+export interface Sizing extends Sizes {
+  /** Whether a limit differs from the present one, or a role's size may. */
+  readonly changes: boolean;
+  /** Whether that takes connections which another machine could take at the same time. */
+  readonly grows: boolean;
+  /** The databases whose idle connections must be closed. */
+  readonly unneeded: readonly string[];
+}
 
-interface Claim {
-  readonly database: string;
+interface PoolClaim extends Claim {
+  readonly pool?: PoolUsage;
   /** Only if the size is the role's. */
-  readonly role: string | undefined;
-  readonly rank: (typeof RANKS)[number];
-  readonly wanted: number;
-  size: number;
+  readonly role?: string | undefined;
 }
 
-export function poolSizes(
-  settings: Pick<PoolSettings, 'size' | 'roles'>,
-  entries: readonly Entry[],
-  busy: readonly BusyPool[],
-  share: number,
-): Sizes {
-  const roleSizes = new Map(
-    Object.entries(settings.roles ?? {}).flatMap(([role, { size }]) =>
-      size === undefined ? [] : [[role, size] as const],
-    ),
+/** One entry on one machine. */
+export interface Allotment {
+  readonly machine: string;
+  readonly entry: Entry;
+  readonly pools: readonly PoolUsage[];
+  readonly present: Limits | undefined;
+  /** Its open connections. */
+  readonly servers: number;
+  readonly claims: readonly PoolClaim[];
+}
+
+interface Planned extends Allotment {
+  /** Its fair share of the budget. */
+  readonly target: number;
+  /** What its pools with waiting clients lack of their shares. */
+  readonly lacks: number;
+}
+
+export function poolSizes(facts: SizingFacts): Sizing {
+  const { budget, own, isNew } = facts;
+  const usable = budget - Math.floor(budget * SPARE_PART);
+  const all = withTargets(facts, usable);
+  const lacking = sum(all.map(({ lacks }) => lacks));
+  const isShort = (taken: number): boolean =>
+    taken > budget || (lacking > 0 && taken + lacking > usable);
+  // Closing idle connections needs no reload, so that comes first.
+  const unneeded = isShort(sum(all.map((one) => takenBy(one))))
+    ? all.filter(({ servers, target }) => servers > 0 && target === 0)
+    : [];
+  const kept = (one: Planned, limit?: number): number =>
+    takenBy(unneeded.includes(one) ? { ...one, servers: 0 } : one, limit);
+  const mustShrink = isShort(sum(all.map((one) => kept(one))));
+
+  const mine = all.filter(({ machine }) => machine === own);
+  const isDue = ({ present, lacks, target }: Planned): boolean =>
+    isNew ||
+    present === undefined ||
+    lacks > 0 ||
+    (mustShrink && present.limit > Math.max(1, target));
+  const due = mine.filter(isDue);
+  const limits = new Map(
+    due.map((one) => [one, Math.max(1, Math.min(one.target, one.present?.limit ?? 1))]),
   );
-  const claimOf = (entry: Entry, pool?: BusyPool): Claim => {
-    const ofRole = pool && roleSizes.get(pool.role);
-    const own = ofRole ?? entry.size;
-    return {
-      database: entry.name,
-      role: ofRole === undefined ? undefined : pool?.role,
-      rank: own !== undefined ? 'own size' : pool ? 'busy' : 'quiet',
-      wanted: own ?? settings.size ?? DEFAULT_SIZE,
-      size: Math.max(1, pool?.held ?? 0),
-    };
-  };
-  const poolsOf = Map.groupBy(busy, ({ database }) => database);
-  // A read route counts once it is busy, because it leads to the primary when no standby is left.
-  const claims = entries.flatMap(
-    (entry) =>
-      poolsOf.get(entry.name)?.map((pool) => claimOf(entry, pool)) ??
-      (entry.name === entry.dbname ? [claimOf(entry)] : []),
-  );
-  grow(claims, share);
-  const smallest = (some: readonly Claim[]): number | undefined =>
-    some.length > 0 ? Math.min(...some.map(({ size }) => size)) : undefined;
-  const claimsOf = Map.groupBy(claims, ({ database }) => database);
+  const taken = all.map((one) => (one.machine === own ? kept(one, limits.get(one)) : takenBy(one)));
+  const grows = raise(limits, usable - sum(taken), kept);
+
+  const shares = mine.map((one) => {
+    const limit = limits.get(one);
+    const next = limitsOf(facts, one, limit ?? one.present?.limit ?? 1);
+    return { ...next, name: one.entry.name, limits: limit ? next : (one.present ?? next) };
+  });
   return {
     databases: new Map(
-      entries.map(({ name }) => {
-        const own = claimsOf.get(name) ?? [];
-        const size = smallest(own.filter(({ role }) => role === undefined)) ?? smallest(own) ?? 1;
-        return [name, { size, limit: Math.max(1, sum(own.map((one) => one.size))) }];
-      }),
+      shares.map(({ name, limits: { size, limit } }) => [name, { size, limit }] as const),
     ),
-    roles: new Map(
-      [...roleSizes].map(([role, size]) => [
-        role,
-        smallest(claims.filter((one) => one.role === role)) ?? size,
-      ]),
+    roles: roleSizesOf(
+      facts,
+      shares.flatMap(({ pools }) => pools),
     ),
-    needed: sum(
-      claims.map(({ rank, wanted }) => (rank === 'own size' || settings.size ? wanted : 1)),
-    ),
+    changes: due.length > 0,
+    grows,
+    unneeded: [
+      ...new Set(
+        unneeded.flatMap(({ machine, pools }) =>
+          pools.flatMap(({ database, servers }) =>
+            machine === own && servers > 0 ? database : [],
+          ),
+        ),
+      ),
+    ],
   };
 }
 
-/** Enlarges the pools of each rank in step, for as long as the share lasts. */
-function grow(claims: readonly Claim[], share: number): void {
-  const quiet = claims.filter(({ rank }) => rank === 'quiet').length;
-  // Hundreds of unused databases must not reduce the busy ones to one connection each.
-  const uncounted = quiet > share ? quiet - Math.floor(share / 2) : 0;
-  let left = share + uncounted - sum(claims.map(({ size }) => size));
-  for (const rank of RANKS) {
-    const ranked = claims.filter((one) => one.rank === rank);
-    for (let level = 2; ranked.some(({ wanted }) => wanted >= level); level++) {
-      const growing = ranked.filter(({ size, wanted }) => size < level && level <= wanted);
-      if (growing.length > left) break;
-      for (const claim of growing) claim.size = level;
-      left -= growing.length;
-    }
-  }
+/**
+ * The connections that an entry has or may open. PgBouncer's lowest limit is 1, so an unused entry with that limit counts
+ * only once it has its connection.
+ */
+export function takenBy(
+  { servers, claims, present }: Allotment,
+  limit = present?.limit ?? 1,
+): number {
+  return Math.max(servers, limit > 1 || claims.some(({ demand }) => demand > 0) ? limit : 0);
 }
 
-const sum = (numbers: readonly number[]): number => numbers.reduce((all, one) => all + one, 0);
+/** Raises the limits in step towards their targets. @returns whether any has risen */
+function raise(
+  limits: Map<Planned, number>,
+  free: number,
+  taken: (one: Planned, limit: number) => number,
+): boolean {
+  let [left, hasRisen] = [free, false];
+  const highest = Math.max(0, ...[...limits.keys()].map(({ target }) => target));
+  for (let level = 2; level <= highest; level++)
+    for (const [one, limit] of limits) {
+      if (limit !== level - 1 || level > one.target) continue;
+      const cost = taken(one, level) - taken(one, limit);
+      if (cost > Math.max(0, left)) continue;
+      limits.set(one, level);
+      [left, hasRisen] = [left - cost, true];
+    }
+  return hasRisen;
+}
+
+/** An entry without a limit on another machine is the operator's there, and outside the budget. */
+export function allotmentsOf(facts: SizingFacts): Allotment[] {
+  return facts.poolers.flatMap(({ machine, pools: all, limits }) => {
+    const poolsOf = Map.groupBy(all, ({ database }) => entryOf(database));
+    return facts.entries
+      .filter(({ name }) => machine === facts.own || limits.has(name))
+      .map((entry) => {
+        const pools = poolsOf.get(entry.name) ?? [];
+        const servers = sum(pools.map((pool) => pool.servers));
+        const claims = claimsOf(facts, machine, entry, pools);
+        return { machine, entry, pools, present: limits.get(entry.name), servers, claims };
+      });
+  });
+}
+
+function claimsOf(
+  facts: SizingFacts,
+  machine: string,
+  entry: Entry,
+  pools: readonly PoolUsage[],
+): PoolClaim[] {
+  const claims = pools.flatMap((pool): PoolClaim[] => {
+    const demand = demandOf(facts.demand, machine, pool);
+    if (demand === 0) return [];
+    const role = facts.roleSizes.has(pool.role) ? pool.role : undefined;
+    return [
+      {
+        group: role === undefined ? pools : pool,
+        most: mostOf(facts, entry, pool),
+        hasOwnSize: role !== undefined || entry.size !== undefined,
+        demand,
+        held: pool.isSession ? pool.active : 0,
+        idle: 'room',
+        pool,
+        role,
+      },
+    ];
+  });
+  if (claims.length > 0) return claims;
+  // Most read routes are never used.
+  const unused = entry.name === entry.dbname ? 'room' : 'nothing';
+  return [
+    {
+      group: pools,
+      most: mostOf(facts, entry),
+      hasOwnSize: entry.size !== undefined,
+      demand: 0,
+      held: 0,
+      idle: pools.some(({ servers }) => servers > 0) ? 'connections' : unused,
+    },
+  ];
+}
+
+/** The most connections that the settings allow a pool. */
+export function mostOf(facts: SizingFacts, entry: Entry, pool?: PoolUsage): number {
+  const { size, roleSizes, connectionLimits = [] } = facts;
+  const chosen = (pool && roleSizes.get(pool.role)) ?? entry.size ?? size;
+  const usual = pool?.isSession ? DEFAULT_SIZE : Number.POSITIVE_INFINITY;
+  const ofServer = connectionLimits
+    .filter(({ database, role }) => (role ? role === pool?.role : database === entry.dbname))
+    .map(({ most }) => most);
+  return Math.min(chosen ?? usual, entry.most ?? Number.POSITIVE_INFINITY, ...ofServer);
+}
+
+function withTargets(facts: SizingFacts, usable: number): Planned[] {
+  const all = allotmentsOf(facts);
+  const claims = all.flatMap((of) => of.claims.map((claim) => ({ ...claim, of })));
+  const sharesOf = Map.groupBy(fairShares(claims, usable), ({ of }) => of);
+  return all.map((one) => {
+    const shares = sharesOf.get(one) ?? [];
+    const total = sum(shares.map(({ connections }) => connections));
+    const target = Math.min(total, one.entry.most ?? total);
+    const size = sizeOf(facts, one.entry, shares, target);
+    const lacks = shares.map(({ pool, role, size: share }) => {
+      if (pool === undefined || !isAtLimit(facts, one, pool)) return 0;
+      const missing = (role === undefined ? Math.min(share, size) : share) - pool.servers;
+      return missing >= pool.servers * LEAST_GROWTH ? missing : 0;
+    });
+    return { ...one, target, lacks: sum(lacks) };
+  });
+}
+
+/** Whether the pool's clients wait because of a limit, and not for a login or a pause. */
+export function isAtLimit(
+  { roleSizes }: SizingFacts,
+  { present, servers }: Allotment,
+  pool: PoolUsage,
+): boolean {
+  if (present === undefined || pool.waiting === 0 || pool.isPaused || pool.isLoggingIn)
+    return false;
+  // The console does not show a role's size in every version.
+  const size = roleSizes.has(pool.role) ? 1 : present.size;
+  return servers >= present.limit || pool.servers >= size;
+}
+
+/** Within an entry's limit, a busy pool never yields a connection to another role, so the sizes must add up to it. */
+function limitsOf(
+  facts: SizingFacts,
+  { entry, claims }: Allotment,
+  limit: number,
+): Limits & { readonly pools: readonly (PoolClaim & Share)[] } {
+  const pools = fairShares(claims, limit);
+  return { size: sizeOf(facts, entry, pools, limit), limit, pools };
+}
+
+function sizeOf(
+  facts: SizingFacts,
+  entry: Entry,
+  shares: readonly (PoolClaim & Share)[],
+  limit: number,
+): number {
+  const most = mostOf(facts, entry);
+  const sized = shares.filter(({ role, demand }) => role === undefined && demand > 0);
+  const largest = sized.length > 0 ? Math.max(...sized.map(({ size }) => size)) : limit;
+  const needsAll = sized.some(({ demand }) => demand === limit);
+  const leavesOne = limit >= LARGE_ENTRY && limit < most && !needsAll;
+  return Math.max(1, Math.min(largest, most, leavesOne ? limit - 1 : limit));
+}
+
+/** A role has one size in all databases. It is lowered if one of its pools could otherwise crowd out other roles. */
+function roleSizesOf(
+  { roleSizes }: SizingFacts,
+  shares: readonly (PoolClaim & Share)[],
+): Map<string, number> {
+  return new Map(
+    [...roleSizes].map(([role, most]) => {
+      const limited = shares.filter((one) => one.role === role && one.size < one.demand);
+      return [role, Math.min(most, ...limited.map(({ size }) => size))];
+    }),
+  );
+}
+
+/** The databases that have more connections than these sizes allow, apart from those of sessions. */
+export function oversized({ pools }: PoolerUsage, { databases, roles }: Sizes): string[] {
+  return [...Map.groupBy(pools, ({ database }) => database)].flatMap(([database, own]) => {
+    const limits = databases.get(entryOf(database));
+    if (limits === undefined) return [];
+    const isFull = sum(own.map(({ servers }) => servers)) > limits.limit;
+    const isLarger = ({ role, servers, isSession }: PoolUsage): boolean =>
+      !isSession && servers > 0 && (isFull || servers > (roles.get(role) ?? limits.size));
+    return own.some(isLarger) ? database : [];
+  });
+}

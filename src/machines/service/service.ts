@@ -21,6 +21,7 @@ import { hasFinalMembers } from '../etcd/membership.ts';
 import { EtcdMonitor } from '../etcd/monitor.ts';
 import { PositionRecorder } from '../etcd/position.ts';
 import { repairEtcdFile } from '../etcd/repair.ts';
+import { ReadRoutes } from '../haproxy/read-routes.ts';
 import { updateHaproxy } from '../haproxy/servers.ts';
 import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
@@ -100,6 +101,7 @@ class MachineService implements Backend, Rounds {
   #renewedAt = Number.NEGATIVE_INFINITY;
   readonly #logins: PgBouncerLogins | null;
   readonly #pools: PgBouncerPools | null;
+  readonly #reads: ReadRoutes | null;
   readonly #etcdDuties: readonly Duty[];
   readonly #duties: readonly Duty[];
   #configRevision = 0;
@@ -123,6 +125,7 @@ class MachineService implements Backend, Rounds {
     };
     this.#logins = machine.witness ? null : new PgBouncerLogins(machine, service);
     this.#pools = machine.witness ? null : new PgBouncerPools(machine, service);
+    this.#reads = machine.witness ? null : new ReadRoutes(machine, service);
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
     this.#schedule = new RoundSchedule(clock, machine.cluster.certificate_seconds);
@@ -161,6 +164,7 @@ class MachineService implements Backend, Rounds {
       configRevision: this.#configRevision,
       knowsSites: true,
       poolRemarks: this.#pools?.remarks,
+      stalePasswords: this.#pools?.health?.stalePasswords,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),
       problems: [...this.#problems.values()],
@@ -198,6 +202,7 @@ class MachineService implements Backend, Rounds {
     const files = this.#monitorFiles();
     const logins = this.#logins?.run();
     const pools = this.#pools?.run();
+    const reads = this.#reads?.run();
     const sites = this.sites.run(() => this.#finished);
     while (!this.#finished) {
       if (cluster.own_etcd)
@@ -217,6 +222,7 @@ class MachineService implements Backend, Rounds {
     await watching;
     await logins;
     await pools;
+    await reads;
     server.close();
     this.healthReport.close();
     this.cluster.close();

@@ -3,20 +3,20 @@ import { accessFaults } from '../../../src/config/access.ts';
 import { dynamicFaults } from '../../../src/config/index.ts';
 import { maxConnections } from '../../../src/machines/daemon/config.ts';
 import { DEFAULT_PORTS, layoutOf } from '../../../src/machines/layout.ts';
-import { busyPools } from '../../../src/machines/pgbouncer/busy-pools.ts';
+import { budgetOf } from '../../../src/machines/pgbouncer/budget.ts';
 import { pgbouncerConfig, withPoolFiles } from '../../../src/machines/pgbouncer/config.ts';
 import { readSettings } from '../../../src/machines/pgbouncer/ini.ts';
-import { type PoolFacts, poolFiles } from '../../../src/machines/pgbouncer/pool-files.ts';
-import { poolSizes, shareOf } from '../../../src/machines/pgbouncer/pool-sizes.ts';
+import {
+  type PoolFacts,
+  poolFiles,
+  poolRules,
+} from '../../../src/machines/pgbouncer/pool-files.ts';
+import { poolSizes } from '../../../src/machines/pgbouncer/pool-sizes.ts';
 import type { Machine } from '../../../src/machines/settings.ts';
 
 const machine = { address: '10.0.0.1', layout: layoutOf('/'), ports: DEFAULT_PORTS } as Machine;
 const { pgbouncer, pgbouncerDefaults, pgbouncerPools } = machine.layout;
 const written = pgbouncerConfig(machine, '');
-
-const entries = (...names: string[]) => names.map((name) => ({ name, dbname: name }));
-const numbered = (count: number) => entries(...Array.from({ length: count }, (_, at) => `d${at}`));
-const busy = (database: string, role = 'web', held = 0) => ({ database, role, held });
 
 it.each([
   [1, 100],
@@ -29,67 +29,29 @@ it.each([
 });
 
 it('leaves a fifth of the connections to direct clients, and some to Tenure', () => {
-  const server = { maxConnections: 100, reserved: 3 };
-  expect([shareOf(server, 1), shareOf(server, 3), shareOf(server, 3, 50)]).toEqual([69, 20, 10]);
-  expect(shareOf(server, 3, 500)).toBe(0);
+  const server = { maxConnections: 100, reserved: 3, outside: 10 };
+  expect([budgetOf(server, 1), budgetOf(server, 3), budgetOf(server, 3, 50)]).toEqual([69, 61, 31]);
+  expect([budgetOf(server, 3, 500), budgetOf({ ...server, outside: 70 }, 3)]).toEqual([0, 23]);
 });
 
-it('stays within the share, and leaves each busy role a connection', () => {
-  for (const share of [20, 33, 120])
-    for (let databases = 1; databases <= 8; databases++)
-      for (let pools = 0; pools <= 12; pools++) {
-        const all = Array.from({ length: pools }, (_, at) => busy(`d${at % databases}`, `r${at}`));
-        const sizes = poolSizes({ size: 50 }, numbered(databases), all, share).databases;
-        expect([...sizes.values()].reduce((sum, { limit }) => sum + limit, 0)).toBeLessThanOrEqual(
-          share,
-        );
-        for (const [name, { size, limit }] of sizes)
-          expect(size * all.filter(({ database }) => database === name).length).toBeLessThanOrEqual(
-            limit,
-          );
-      }
-});
-
-it('serves own sizes first, then the busy pools', () => {
-  const all = [{ name: 'own', dbname: 'own', size: 8 }, ...entries('busy', 'quiet')];
-  const settings = { roles: { jobs: { size: 2 } } };
-  const sizes = poolSizes(settings, all, [busy('busy'), busy('busy', 'jobs')], 20);
-  expect(Object.fromEntries(sizes.databases)).toEqual({
-    own: { size: 8, limit: 8 },
-    busy: { size: 9, limit: 11 },
-    quiet: { size: 1, limit: 1 },
-  });
-  expect(sizes.needed).toBe(12);
-});
-
-it('does not give away the connections that sessions hold, nor keep all for unused databases', () => {
-  const held = poolSizes({}, entries('a', 'b'), [busy('a', 'web', 17), busy('b')], 20);
-  expect(held.databases.get('b')?.limit).toBe(3);
-  expect(poolSizes({}, numbered(300), [busy('d0')], 20).databases.get('d0')?.limit).toBe(10);
-});
-
-it('remembers a pool whose clients waited, until ten minutes after its last one', () => {
-  const pool = { database: 'a', user: 'web', cl_active: '1', sv_active: '1', sv_login: '0' };
-  const [calm, full] = [[{ ...pool, cl_waiting: '0' }], [{ ...pool, cl_waiting: '9' }]];
-  expect(busyPools(new Map(), calm, [], 0).size).toBe(0);
-  expect(busyPools(new Map(), full, ['a'], 0).size).toBe(0);
-  const used = busyPools(busyPools(new Map(), full, [], 0), calm, [], 500_000);
-  expect([1_000_000, 1_200_000].map((now) => busyPools(used, [], [], now).size)).toEqual([1, 0]);
-});
+const READ_ONLY = "connect_query='SET default_transaction_read_only = on'";
 
 async function filesFor(changes: Partial<PoolFacts>, edit = (text: string) => text) {
   const text = withPoolFiles(machine, edit(written));
-  const files = poolFiles(machine, {
+  const facts: PoolFacts = {
     settings: { mode: 'transaction' },
-    share: 20,
+    logsConnections: false,
     databases: ['shop', 'tenure_pgbouncer'],
-    busy: [],
     version: '1.24.1',
     own: await readSettings(pgbouncer, text, [pgbouncerDefaults, pgbouncerPools]),
     formerRoles: [],
     listedRoles: [],
     ...changes,
-  });
+  };
+  const poolers = [{ machine: 'db1', pools: [], limits: new Map() }];
+  const idle = { budget: 61, own: 'db1', poolers, demand: new Map(), isNew: true };
+  const sizes = facts.settings && poolSizes({ ...poolRules(machine, facts), ...idle });
+  const files = poolFiles(machine, facts, sizes);
   const lines = (file: string) => file.split('\n').filter((line) => /^\w/.test(line));
   return { ...files, defaults: lines(files.defaults), pools: lines(files.pools) };
 }
@@ -112,10 +74,14 @@ it("follows the operator's file, and says what that overrides", async () => {
   const files = await filesFor({ settings, databases: ['crm', 'shop'] }, (text) =>
     text.replace('size = 20', 'size = 7').replace(/^\*.*/m, '$& timezone=UTC\ncrm = host=other'),
   );
-  expect(files.defaults).toEqual(['pool_mode = transaction', 'max_client_conn = 1000']);
+  expect(files.defaults).toEqual([
+    'pool_mode = transaction',
+    'max_client_conn = 1000',
+    'server_idle_timeout = 30',
+  ]);
   expect(files.pools).toEqual([
     'shop = host=127.0.0.1 port=5000 timezone=UTC pool_size=7 max_db_connections=7',
-    'shop_replicas = host=127.0.0.1 port=5001 timezone=UTC dbname=shop pool_size=1 max_db_connections=1',
+    `shop_replicas = host=127.0.0.1 port=5001 timezone=UTC ${READ_ONLY} dbname=shop pool_size=1 max_db_connections=1`,
   ]);
   expect(files.remarks.join('\n')).toMatch(
     /size .* sets default_pool_size\n.*crm .* has that database.*\n.*shpo .* no such/,
@@ -136,15 +102,40 @@ it.each([
 
 it('limits the databases whose names the file cannot hold by its defaults', async () => {
   const databases = ['a b', 'x\n[pgbouncer]', 'pgbouncer'];
-  const files = await filesFor({ databases, busy: [busy('x\n[pgbouncer]')] });
+  const files = await filesFor({ databases });
   expect(files.pools).toEqual([]);
-  expect(files.defaults.slice(2)).toEqual(['default_pool_size = 10', 'max_db_connections = 10']);
+  expect(files.defaults.slice(2, 4)).toEqual(['default_pool_size = 9', 'max_db_connections = 10']);
+});
+
+it("does not limit the operator's entries for such a database", async () => {
+  const files = await filesFor({ databases: ['a b'] }, (text) =>
+    text.replace(/^\*.*/m, '$&\ncrm = host=other'),
+  );
+  expect(files.defaults.join()).toMatch(/default_pool_size = 20,server_idle/);
+  expect(files.remarks).toEqual([expect.stringContaining('does not limit "a b"')]);
+});
+
+it("makes the read route read-only before the operator's own connect_query", async () => {
+  const files = await filesFor({}, (text) => text.replace(/^\*.*/m, "$& connect_query='SELECT 1'"));
+  expect(files.pools[1]).toContain(
+    "connect_query='SET default_transaction_read_only = on; SELECT 1' ",
+  );
+});
+
+it('logs connections in spite of the line from init, which applies again afterwards', async () => {
+  const text = withPoolFiles(machine, withPoolFiles(machine, written), true);
+  expect(text.match(/^(log_connections|%include .*defaults).*/gm)).toEqual([
+    'log_connections = 0',
+    `%include ${pgbouncerDefaults}`,
+  ]);
+  expect(withPoolFiles(machine, text, true)).toBe(text);
+  expect((await filesFor({ logsConnections: true })).defaults).toContain('log_connections = 1');
 });
 
 it('keeps the entries, without their settings, when tenure.pools is removed', async () => {
   expect((await filesFor({ settings: undefined, formerRoles: ['web'] })).pools).toEqual([
     'shop = host=127.0.0.1 port=5000',
-    'shop_replicas = host=127.0.0.1 port=5001 dbname=shop',
+    `shop_replicas = host=127.0.0.1 port=5001 ${READ_ONLY} dbname=shop`,
     'web =',
   ]);
 });

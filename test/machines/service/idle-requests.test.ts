@@ -64,11 +64,13 @@ it.each([
   expect(await comparisonsAfter(30_000)).toBe(2);
 });
 
-it('reads the pools every other second, and every second once clients have waited', async () => {
-  const pool = { database: 'shop', user: 'web', cl_active: '1', cl_waiting: '0', sv_login: '0' };
+it('reads the pools every other second, and every second while they have clients', async () => {
+  const pool = { database: 'shop', user: 'web', cl_active: '0', cl_waiting: '0' };
+  const servers = { sv_active: '0', sv_idle: '0', sv_used: '0', sv_tested: '0', sv_login: '0' };
+  const catalog = { databases: [], transactions: {}, salts: {} };
   const query = vi.spyOn(PoolerConnection.prototype, 'query').mockImplementation(async (sql) => {
-    if (sql === 'SHOW POOLS') return [pool];
-    return sql.startsWith('SHOW') ? [] : [{ most: '100', reserved: '3' }];
+    if (sql === 'SHOW POOLS') return [{ ...pool, ...servers }];
+    return sql.startsWith('SHOW') ? [] : [{ json: JSON.stringify(catalog) }];
   });
   let isOver = false;
   const pools = new PgBouncerPools(machine, {
@@ -86,9 +88,8 @@ it('reads the pools every other second, and every second once clients have waite
     return query.mock.calls.filter(([sql]) => sql === 'SHOW POOLS').length;
   };
   expect(await readsIn(58_000)).toBe(30);
-  pool.cl_waiting = '1';
+  pool.cl_active = '1';
   expect(await readsIn(2000)).toBe(1);
-  pool.cl_waiting = '0';
   expect(await readsIn(60_000)).toBe(60);
   isOver = true;
   await Promise.all([running, readsIn(1000)]);

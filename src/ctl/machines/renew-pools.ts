@@ -1,0 +1,101 @@
+/** `tenurectl renew-pools`. It uses PgBouncer's consoles, so it needs nothing of the other machines' Tenure. */
+import { clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import { pollUntil } from '../../base/wait.ts';
+import { isOwnName } from '../../config/schema/pools.ts';
+import type { Cluster } from '../../machines/cluster.ts';
+import { readCatalog } from '../../machines/pgbouncer/catalog.ts';
+import {
+  lookupConnection,
+  pgbouncerConnection,
+  show,
+} from '../../machines/pgbouncer/connection.ts';
+import { reconnect } from '../../machines/pgbouncer/reconnect.ts';
+import { statusOf } from '../../machines/protocol.ts';
+import type { Machine } from '../../machines/settings.ts';
+import type { Row } from '../../postgres/sql/session.ts';
+import type { Terminal } from '../../procedures/terminal.ts';
+import type { RenewPoolsOptions } from './arguments.ts';
+
+interface Outcome {
+  readonly isComplete: boolean;
+  readonly text: string;
+}
+
+export async function renewPools(
+  terminal: Terminal,
+  cluster: Cluster,
+  options: RenewPoolsOptions,
+): Promise<void> {
+  const { machine } = cluster;
+  if (machine.witness) throw new Error('run this on a database machine');
+  if (!machine.cluster.pgbouncer) throw new Error('PgBouncer is off, so there are no pools');
+  if (options.dbname !== undefined) await requireDatabase(machine, options.dbname);
+  const machines = (await cluster.read()).registry.machines.filter(({ witness }) => !witness);
+  const outcomes = await Promise.all(
+    machines.map(async ({ name, address }) => ({
+      name,
+      ...(await renewOn(machine, address, options).catch(whyUnreachable)),
+    })),
+  );
+  for (const { name, text } of outcomes) terminal.say(`${name}: ${text}`);
+  const left = outcomes.flatMap(({ name, isComplete }) => (isComplete ? [] : name));
+  if (left.length > 0) throw new Error(`not all connections were renewed on ${left.join(', ')}`);
+}
+
+async function requireDatabase(machine: Machine, name: string): Promise<void> {
+  const primary = lookupConnection(machine);
+  const question = { chosenRoles: [], roles: [], databases: [] };
+  const { databases } = await readCatalog(primary, question).finally(() => primary.close());
+  if (!databases.includes(name)) throw new Error(`there is no database ${JSON.stringify(name)}`);
+}
+
+function whyUnreachable(error: unknown): Outcome {
+  return /ECONNREFUSED|connection refused/i.test(messageOf(error))
+    ? { isComplete: true, text: 'PgBouncer does not run, so it has no connections' }
+    : { isComplete: false, text: `PgBouncer cannot be asked (${messageOf(error)})` };
+}
+
+async function renewOn(
+  machine: Machine,
+  host: string,
+  { dbname, timeout }: RenewPoolsOptions,
+): Promise<Outcome> {
+  const admin = pgbouncerConnection(machine, { host, port: machine.ports.pgbouncer }, 'pgbouncer');
+  try {
+    // A database has several entries if it has a read route.
+    const entries = await show(admin, 'DATABASES');
+    const isChosen = (name: string): boolean =>
+      dbname === undefined
+        ? !isOwnName(name)
+        : (entries.find((one) => one.name === name)?.database ?? name) === dbname;
+    const stale = ((await statusOf(machine, host))?.stalePasswords ?? []).filter(({ database }) =>
+      isChosen(database),
+    );
+    const isRenewed = ({ database }: Row): boolean =>
+      isChosen(database ?? '') && !stale.some((one) => one.database === database);
+    const servers = (await show(admin, 'SERVERS')).filter(isRenewed);
+    await reconnect(admin, [...new Set(servers.flatMap(({ database }) => database ?? []))]);
+    const left = await pollUntil(
+      clock,
+      { limitMs: 1000 * timeout },
+      async () =>
+        (await show(admin, 'SERVERS')).filter((one) => isRenewed(one) && one.close_needed === '1'),
+      (rows) => rows.length === 0,
+    );
+    const remarks = [
+      ...[...Map.groupBy(left, ({ user, database }) => `${user} in ${database}`)].map(
+        ([pool, rows]) =>
+          `${pool} still has ${rows.length} in a transaction or session, which PgBouncer replaces afterwards`,
+      ),
+      ...stale.map(
+        ({ database, role }) =>
+          `${database} was left out, because no client has logged in as ${role} since its password was set; see tenurectl doctor`,
+      ),
+    ];
+    const renewed = `server connections renewed: ${Math.max(0, servers.length - left.length)}`;
+    return { isComplete: remarks.length === 0, text: [renewed, ...remarks].join('; ') };
+  } finally {
+    admin.close();
+  }
+}

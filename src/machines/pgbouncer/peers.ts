@@ -1,0 +1,70 @@
+/** Reads the consoles of the other machines' PgBouncers. Any release of Tenure admits that. */
+import { clock } from '../../base/clock.ts';
+import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { Entry } from '../registry.ts';
+import type { Machine } from '../settings.ts';
+import { pgbouncerConnection, show } from './connection.ts';
+import { type PoolerUsage, usageOf } from './usage.ts';
+
+/** A silent PgBouncer keeps its limits for this long. After that, only its open connections count, as direct ones. */
+const SILENT_MS = 5000;
+/** A slower answer is used in the next step. */
+const ANSWER_MS = 500;
+
+export type Peer = Pick<Entry, 'name' | 'address'>;
+
+export async function readUsage(name: string, admin: PoolerConnection): Promise<PoolerUsage> {
+  return usageOf(name, await show(admin, 'POOLS'), await show(admin, 'DATABASES'));
+}
+
+interface Link {
+  readonly admin: PoolerConnection;
+  reading?: Promise<void> | undefined;
+  last?: { readonly usage: PoolerUsage; readonly at: number };
+}
+
+export class PeerPoolers {
+  readonly #machine: Machine;
+  /** By address. */
+  readonly #links = new Map<string, Link>();
+
+  constructor(machine: Machine) {
+    this.#machine = machine;
+  }
+
+  /** Leaves out those that do not answer. */
+  async read(peers: readonly Peer[]): Promise<PoolerUsage[]> {
+    for (const [address, { admin }] of this.#links)
+      if (!peers.some((one) => one.address === address)) {
+        admin.close();
+        this.#links.delete(address);
+      }
+    return (await Promise.all(peers.map((peer) => this.#readOne(peer)))).flat();
+  }
+
+  close(): void {
+    for (const { admin } of this.#links.values()) admin.close();
+  }
+
+  async #readOne({ name, address }: Peer): Promise<PoolerUsage[]> {
+    const server = { host: address, port: this.#machine.ports.pgbouncer };
+    const link = this.#links.get(address) ?? {
+      admin: pgbouncerConnection(this.#machine, server, 'pgbouncer'),
+    };
+    this.#links.set(address, link);
+    if (link.reading === undefined) {
+      const answered = new AbortController();
+      link.reading = readUsage(name, link.admin)
+        .then((usage) => {
+          link.last = { usage, at: clock.now() };
+        })
+        .catch(() => undefined)
+        .finally(() => {
+          link.reading = undefined;
+          answered.abort();
+        });
+      await clock.wait(ANSWER_MS, answered.signal);
+    }
+    return link.last && clock.now() - link.last.at < SILENT_MS ? [link.last.usage] : [];
+  }
+}

@@ -1,0 +1,72 @@
+/** Says which of this machine's pools keep their clients waiting, and why. Pure. */
+import type { PoolShortage, StarvedPool } from '../../protocol/machine-services.ts';
+import {
+  type Allotment,
+  allotmentsOf,
+  isAtLimit,
+  mostOf,
+  type SizingFacts,
+  takenBy,
+} from './pool-sizes.ts';
+import { type PoolUsage, sum } from './usage.ts';
+
+/** Longer than it takes to move connections between machines. */
+const STARVED_SECONDS = 5;
+const MOST_POOLS = 5;
+const MOST_HOLDERS = 3;
+
+export function starvedPools(facts: SizingFacts): StarvedPool[] {
+  const all = allotmentsOf(facts);
+  return all
+    .filter(({ machine }) => machine === facts.own)
+    .flatMap((allotment) =>
+      allotment.pools
+        .filter(({ waitSeconds, isPaused }) => waitSeconds >= STARVED_SECONDS && !isPaused)
+        .map((pool) => {
+          const { database, role, waiting, waitSeconds, servers } = pool;
+          const cause = causeOf(facts, all, allotment, pool);
+          return { database, role, waiting, waitSeconds, servers, ...cause };
+        }),
+    )
+    .sort((one, other) => other.waitSeconds - one.waitSeconds)
+    .slice(0, MOST_POOLS);
+}
+
+function causeOf(
+  facts: SizingFacts,
+  all: readonly Allotment[],
+  own: Allotment,
+  pool: PoolUsage,
+): Pick<StarvedPool, 'cause' | 'why'> {
+  if (!isAtLimit(facts, own, pool))
+    return { cause: 'login', why: 'PgBouncer cannot open a server connection' };
+  const most = mostOf(facts, own.entry, pool);
+  if (pool.servers >= most) return { cause: 'size', why: `its size is ${most}` };
+  const holders = all
+    .filter((one) => takenBy(one) > 0)
+    .toSorted((one, other) => takenBy(other) - takenBy(one))
+    .slice(0, MOST_HOLDERS)
+    .map(holderText);
+  const why = `max_connections and the direct clients leave ${facts.budget} connections for all pools, and ${holders.join(', ')}`;
+  return { cause: 'budget', why };
+}
+
+function holderText(one: Allotment): string {
+  const { machine, entry, pools, servers } = one;
+  const roles = pools.filter(({ active }) => active > 0).map(({ role }) => role);
+  const name = `${entry.name} on ${machine}`;
+  return takenBy(one) > 2 * servers
+    ? `${name} keeps ${takenBy(one)} although it uses ${servers}`
+    : `${name} has ${servers}${roles.length > 0 ? ` (${roles.join(', ')})` : ''}`;
+}
+
+/** The sizes in the settings do not fit, or there are more busy pools than connections. */
+export function shortageOf(facts: SizingFacts): PoolShortage | undefined {
+  const { budget, entries, size = 0 } = facts;
+  const chosen = entries.map((one) => (one.name === one.dbname ? (one.size ?? 0) : 0));
+  const busy = allotmentsOf(facts)
+    .filter(({ entry }) => entry.size === undefined)
+    .flatMap(({ claims }) => claims.filter(({ demand }) => demand > 0));
+  const needed = Math.max(size, sum(chosen) + busy.length);
+  return needed > budget ? { needed, share: budget } : undefined;
+}

@@ -1,0 +1,77 @@
+/** Renews the pools that have become unusable, without being asked. */
+import { clock } from '../../base/clock.ts';
+import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import { sqlState } from '../../postgres/sql/session.ts';
+import type { PoolName } from '../../protocol/machine-services.ts';
+import { identifier } from '../postgres/sql.ts';
+import type { Catalog } from './catalog.ts';
+import { QUERY_MS, show } from './connection.ts';
+import { reconnect } from './reconnect.ts';
+import { SpoiltPools } from './spoilt-pools.ts';
+import { type Disconnection, StalePasswords, toDisconnect } from './stale-passwords.ts';
+import type { PoolUsage } from './usage.ts';
+
+export class PoolUpkeep {
+  readonly #admin: PoolerConnection;
+  readonly #log: (line: string) => void;
+  readonly #spoilt = new SpoiltPools();
+  readonly #passwords = new StalePasswords();
+
+  constructor(admin: PoolerConnection, log: (line: string) => void) {
+    this.#admin = admin;
+    this.#log = log;
+  }
+
+  get stalePasswords(): PoolName[] {
+    return this.#passwords.pools;
+  }
+
+  /** @param pools those of the applications */
+  async step(pools: readonly PoolUsage[], catalog: Catalog): Promise<void> {
+    const hasServers = pools.some(({ servers }) => servers > 0);
+    const servers = hasServers ? await show(this.#admin, 'SERVERS') : [];
+    const changed = this.#passwords.changedRoles(catalog.salts);
+    if (changed.length + this.stalePasswords.length > 0) {
+      const clients = await show(this.#admin, 'CLIENTS');
+      this.#passwords.follow(changed, { clients, servers });
+      // A session's client keeps its server connection. Any other first gets one step to log in by itself.
+      const due = this.stalePasswords.filter(({ database, role }) => {
+        const pool = pools.find((one) => one.database === database && one.role === role);
+        return pool && !pool.isSession && !pool.isPaused && !changed.includes(role);
+      });
+      for (const one of toDisconnect(due, clients)) await this.#disconnect(one);
+    }
+    const spoilt = [
+      ...this.#spoilt.afterDumps(pools, servers),
+      ...this.#spoilt.afterErrors(catalog, clock.now()),
+    ];
+    for (const { database, why } of spoilt) {
+      const isShared = pools.some((one) => one.database === database && !one.isSession);
+      // A pool with a stale password could not replace its connections.
+      if (!isShared || this.stalePasswords.some((one) => one.database === database)) continue;
+      await reconnect(this.#admin, [database]);
+      this.#log(`renewed PgBouncer's connections to ${database}, because ${why}`);
+    }
+  }
+
+  async #disconnect({ database, role, id }: Disconnection): Promise<void> {
+    const ask = (command: string): Promise<unknown> => this.#admin.query(command, QUERY_MS);
+    const whom = id === undefined ? 'the idle clients' : 'an idle client';
+    this.#log(
+      `disconnecting ${whom} of ${role} in ${database}: the role's password was set, and PgBouncer needs a new login`,
+    );
+    if (id !== undefined) {
+      await ask(`KILL_CLIENT ${id}`).catch((error: unknown) => {
+        // The client may have left.
+        if (sqlState(error) === null) throw error;
+      });
+      return;
+    }
+    try {
+      await ask(`KILL ${identifier(database)}`);
+    } finally {
+      // KILL also pauses the database.
+      await ask(`RESUME ${identifier(database)}`);
+    }
+  }
+}
