@@ -78,6 +78,7 @@ const ADMITTED = [
       '/way-back',
       '/report',
       '/site/commits',
+      '/site/drill',
       '/recovery/report',
       '/recovery/hold',
       '/recovery/release',
@@ -85,7 +86,7 @@ const ADMITTED = [
     ['database', 'removed'],
   ],
   [['/own-settings', '/edit-settings', '/site/version'], ['database']],
-  [['/site'], ['other-site']],
+  [['/site', '/site/compare'], ['other-site']],
 ] as const;
 
 it('has an expectation for every route', () => {

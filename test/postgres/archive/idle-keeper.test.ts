@@ -32,6 +32,7 @@ it('checks the archive after an HA cycle, after a new mark and while a file wait
     clock,
     log: (_level: string, text: string) => expect.soft(text).toBe(''),
     options: { name: 'db1' },
+    configuration: { settings: {} },
     places: { wal, dataDir: wal, stateDir: wal },
     session: { query: async () => [{ archive_mode: 'on' }] },
   } as unknown as Parts);
