@@ -40,6 +40,7 @@ export function withConfirmedWrites(session: Session): Session {
     leaseRemaining: (leaseId) => store.leaseRemaining(leaseId),
     ...(store.failovers && { failovers: store.failovers }),
     readConfigHistory: () => store.readConfigHistory(),
+    recordConfig: async (...change) => await store.recordConfig?.(...change),
     replaceConfig: (values, revision, author) =>
       confirmed(
         session,
