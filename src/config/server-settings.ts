@@ -78,13 +78,14 @@ export function serverSettings(
 }
 
 /**
- * The WAL of a drill is thrown away, whoever has set archive_command.
+ * The WAL of a drill is thrown away, whoever has set archive_command. Its sessions are read-only unless they opt out,
+ * so that a driver which looks for the primary passes over the site, and production commits nothing there.
  * @param hasBackups archive_mode then stays on, because a change would need a restart
  */
 export function inDrill(server: ServerSettings, hasBackups: boolean): ServerSettings {
   const discarding = <T extends Pick<RoleSettings, 'parameters'>>(one: T): T => ({
     ...one,
-    parameters: { ...one.parameters, archive_command: 'true' },
+    parameters: { ...one.parameters, archive_command: 'true', default_transaction_read_only: 'on' },
   });
   const { byRole, standbyLeader } = server;
   return {

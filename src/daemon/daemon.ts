@@ -209,6 +209,7 @@ export class Daemon {
     });
     this.#backups = this.#newBackups();
     this.#poolerLoader = this.#newPoolerLoader();
+    this.#policy.onDrill = () => this.#poolerLoader.poolers?.followReadOnly();
     [this.#tokens, this.#fullDisk] = [this.#newTokens(), this.#newFullDisk()];
     this.#replacements = this.#newReplacements();
     [this.#requirements, this.#health] = [this.#newRequirements(), this.#newHealth(machines)];
@@ -327,7 +328,11 @@ export class Daemon {
         peerTls: () => this.#credentials.access.peers.tls,
         proxyHolds: (address) => this.#loginHold.hasProxyAt(address),
         backends: () => this.#postgres.diagnostics.backends(),
-        readOnly: () => this.#fullDisk.readOnly,
+        // A pooler would otherwise remember the read-only sessions of a drill after a real promotion.
+        readOnly: () =>
+          this.#policy.server.drill === 'open'
+            ? { isOn: true, isApplied: true }
+            : this.#fullDisk.readOnly,
         logins: () => this.#postgres.diagnostics.logins(),
       },
       this.#etcd,

@@ -76,6 +76,8 @@ export class Policy implements PolicySource {
   #announced: Promise<void> | null = null;
   /** Called when `/config` has changed. The HA cycle waits briefly for the promise that it may return. */
   onDynamicChange: () => Promise<void> | null = () => null;
+  /** Called when settings have been applied during a drill. */
+  onDrill: () => void = () => undefined;
 
   constructor(config: Config, log: Log) {
     this.#config = config;
@@ -285,6 +287,7 @@ export class Policy implements PolicySource {
       ? { ...effective.server, admittedNetworks: admittedNetworks(this.#restriction, hosts) }
       : effective.server;
     this.#scripts = effective.scripts;
+    if (this.#server.drill === 'open') this.onDrill();
     return JSON.stringify([this.#settings, this.#server]) !== before;
   }
 }

@@ -53,7 +53,7 @@ export async function beginDrill(sites: Sites, force: boolean): Promise<void> {
   const lines = [
     `This is a drill: ${name} stays the primary site, and ${scope} archives no WAL and takes no backups.`,
     `Until it ends, ${scope} receives nothing from ${name}, and what you write here will be discarded.`,
-    `Keep production's applications away from ${scope}. One whose settings name both sites writes here if it tries ${scope} first or finds no primary at ${name}.`,
+    "Sessions here are read-only unless they opt in, so that production's applications pass over this site.",
     ...(await blockingLines(session)),
   ];
   const apply = async (): Promise<void> => {
@@ -63,5 +63,8 @@ export async function beginDrill(sites: Sites, force: boolean): Promise<void> {
       throw new CtlError("this site's role has changed meanwhile; see tenurectl doctor");
   };
   await changeRole(session, null, force, { lines, apply });
+  terminal.say(
+    "To write here, connect with PGOPTIONS='-c default_transaction_read_only=off', or set that for a test role.",
+  );
   terminal.say('To end the drill, run here: tenurectl rejoin-site');
 }

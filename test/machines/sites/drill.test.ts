@@ -41,6 +41,7 @@ describe('a drill', () => {
       const server = serverWith({ ...config, postgresql });
       expect(server.archiveDefaults).toEqual({ archive_mode: 'on' });
       expect(server.byRole?.primary.parameters.archive_command).toBe('true');
+      expect(server.parameters.default_transaction_read_only).toBe('on');
     }
   });
 
@@ -51,6 +52,7 @@ describe('a drill', () => {
     for (const before of [returned, stopped]) {
       const server = serverWith(take([COMMANDS.promote], before, silence).state.config);
       expect(server.drill).toBeUndefined();
+      expect(server.parameters.default_transaction_read_only).toBeUndefined();
       expect(server.archiveDefaults?.archive_command).toContain('--stanza=shop');
     }
   });

@@ -1,10 +1,13 @@
 /** Which site is the primary one. Two machines share a repository, and each test begins with shop as the primary site. */
-import { globSync, writeFileSync } from 'node:fs';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { parse } from 'yaml';
 import { guarantee, Lab, waitFor } from '../../support/lab/index.ts';
 import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
+import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
-import { found, succeeded, type TestMachine } from '../site.ts';
+import { found, PORTS, succeeded, type TestMachine } from '../site.ts';
 import { NO_SCHEDULE } from '../storage.ts';
 import { fromGuide, remediesAt, siteFindings } from './guide.ts';
 import { isWritable, twoSites, valuesOn } from './two-sites.ts';
@@ -21,6 +24,30 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
   const stored = (pattern: string) => globSync(pattern, { cwd: repository }).sort();
   const insert = (machine: TestMachine, note: string) =>
     valuesOn(machine, `INSERT INTO t VALUES ('${note}')`);
+  /** From db1, to the first of the machines that libpq takes for a primary. */
+  const insertThrough = (hosts: readonly TestMachine[], note: string) => {
+    const host = hosts.map(({ address }) => address).join();
+    const target = `host=${host} port=${PORTS.postgres} dbname=postgres sslmode=require target_session_attrs=read-write`;
+    const { superuser } = parse(readFileSync(db1.layout.passwords, 'utf8'));
+    return run([...db1.enter, 'psql', target, '-c', `INSERT INTO t VALUES ('${note}')`], {
+      env: { PGUSER: userInfo().username, PGPASSWORD: superuser },
+    });
+  };
+  const insertAsTester = () =>
+    run(
+      [
+        'psql',
+        '-h',
+        dr1.layout.sockets,
+        '-p',
+        `${PORTS.postgres}`,
+        '-d',
+        'postgres',
+        '-c',
+        "INSERT INTO t VALUES ('drill')",
+      ],
+      { env: { PGUSER: userInfo().username, PGOPTIONS: '-c default_transaction_read_only=off' } },
+    );
   const notes = (machine: TestMachine) => valuesOn(machine, 'SELECT note FROM t ORDER BY note');
   const walFile = async (machine: TestMachine) =>
     String((await valuesOn(machine, 'SELECT pg_walfile_name(pg_switch_wal())'))[0]);
@@ -73,7 +100,7 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     expect(succeeded(await dr1.run('connection', '--driver', 'libpq'))).toContain(
       `@${db1.address}:`,
     );
-    await insert(dr1, 'drill');
+    await insertAsTester();
     const last = await walFile(dr1);
     await expect
       .poll(() => valuesOn(dr1, 'SELECT last_archived_wal FROM pg_stat_archiver'), POLL)
@@ -86,7 +113,7 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     await dr1.powerOff();
     await dr1.powerOn();
     await becomes(dr1, true);
-    await insert(dr1, 'drill');
+    await insertAsTester();
     await walFile(dr1);
     await link.mend();
     for (const machine of [db1, dr1])
@@ -94,7 +121,8 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     expect((await dr1.doctor()).findings.filter(({ severity }) => severity === 'error')).toEqual(
       [],
     );
-    await insert(db1, 'during the drill');
+    await expect(insert(dr1, 'astray')).rejects.toThrow('read-only transaction');
+    await insertThrough([dr1, db1], 'during the drill');
 
     const [remedy = []] = await remediesAt(dr1);
     fromGuide('rejoin-site', heading).check(succeeded(await dr1.tenurectl([...remedy, '--force'])));
@@ -115,6 +143,7 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     expect(db1.logs()).toContain('the move of the primary site was interrupted');
     await guarantee('two writers', async () => expect(await isWritable(db1)).toBe(false));
     expect(await notes(dr1)).toContain('before the move');
+    await insert(dr1, 'after the move');
     // A restore finds the latest timeline by counting up, so the drill must have left no number out.
     const timeline = await timelineOf(dr1);
     await expect.poll(() => stored('archive/shop/*/*.history').length, POLL).toBe(timeline - 1);
