@@ -111,8 +111,12 @@ export async function promoteSite(sites: Sites, options: PromoteOptions): Promis
       : writableRefusal(sites, still, role === 'standby');
   };
   await changeRole(session, null, options.force, { lines, apply });
-  const when = known?.other ? `To let ${name} follow this site` : `When ${name} is back`;
-  session.terminal.say(`${when}, run there: tenurectl rejoin-site`);
+  // After a mistaken promotion, rejoin-site there would discard the applications' commits.
+  session.terminal.say(
+    known?.other
+      ? `To let ${name} follow this site, run there: tenurectl rejoin-site`
+      : `When ${name} is back, run tenurectl doctor. It shows what only each site has, and how to keep either.`,
+  );
 }
 
 function stopLines(name: string, writes: boolean, found: Exchange | null): string[] {
