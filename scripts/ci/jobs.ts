@@ -91,7 +91,11 @@ export const JOBS: readonly Job[] = [
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
     chaos(`chaos-${mode}`, `chaos -- --mode ${mode} --seed 20 --minutes 0.5`),
   ),
-  chaos('chaos-machines', 'chaos -- --machines --seed 1 --minutes 3', true),
+  chaos(
+    'chaos-machines',
+    'chaos -- --machines --seed 1 --minutes 3 --logs .ci/logs/chaos-machines',
+    true,
+  ),
   job('site', 'npm run docs:site', { inputs: PAGES, atOnce: 3 }),
   job('install', 'npm run test:install', {
     files: find('test/e2e/install/*.test.ts'),

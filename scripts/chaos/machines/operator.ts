@@ -3,7 +3,7 @@ import type { Finding } from '../../../src/protocol/health.ts';
 import type { Machine, Outcome } from '../../../test/e2e/containers/machines.ts';
 import { pause, waitFor, within } from '../../../test/support/lab/wait.ts';
 import { announcedLoss } from './ledger.ts';
-import { COMMANDS, PATIENCE_MS, type Scene } from './scene.ts';
+import { COMMANDS, PATIENCE_MS, RESTORE, type Scene, UPGRADE } from './scene.ts';
 import { resubscribe, SLOT, unsubscribe } from './subscriber.ts';
 
 /** Holds the process id of the shell that runs the operator's command. */
@@ -19,6 +19,11 @@ const ADVICE =
   /(?:run|with) (?:sudo )?tenurectl ((?:upgrade|backup restore --in-place) --finish|restart --rolling(?: --pending)?)/;
 /** The commands that may promote another member without a switchover. */
 const PROMOTES = /tenurectl (--strict )?(recover|failover)\b|--rollback --force/;
+/** What the plan of `recover` says if the machine that kept the data for a rollback is lost. */
+const ENDED_BY_RECOVERY = [
+  [UPGRADE, /The major upgrade (is finished, and cannot|or its rollback is given up)/],
+  [RESTORE, /The restore in place is finished, and cannot/],
+] as const;
 const CONSUMER_WARNING = new RegExp(`[Ll]ogical (consumer|slot)|\\b${SLOT}\\b`);
 
 export interface Attempt {
@@ -72,6 +77,8 @@ export class Operator {
       this.#scene.subscriberWarned = true;
     for (const [id, command] of Object.entries(COMMANDS))
       if (code === 0 && line.includes(`${command} --finish`)) this.#scene.intended.delete(id);
+    for (const [id, text] of ENDED_BY_RECOVERY)
+      if (text.test(output)) this.#scene.intended.delete(id);
     return outcome;
   }
 
