@@ -1,19 +1,30 @@
 /** The logical slots that a change of the primary would lose, and the wait for the copies of new ones. */
+import { isObject } from '../base/objects.ts';
 import { pollUntil } from '../base/wait.ts';
 import { mayLead } from '../core/election/candidacy.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
-import { isLasting } from '../core/slots/consumer-slots.ts';
+import { memberNamed } from '../core/situation.ts';
+import { isLasting, TABLE_SYNC } from '../core/slots/consumer-slots.ts';
 import { slotsLackedBy } from '../core/slots/lost-slots.ts';
 import { isSynchronous } from '../core/sync/eligibility.ts';
 import type { Session } from '../procedures/session.ts';
 import { knownLogicalSlots } from './sites/logical-slots.ts';
+import { configOf } from './sites/site.ts';
 
 /** Covers the restarts of several standbys, which take turns. */
 const COPIES = { limitMs: 90_000, everyMs: 250 };
 
-const loses = (action: string, slot: string): string =>
-  `the ${action} loses the logical slot ${slot}, whose consumer then needs a new snapshot`;
+function loses(action: string, slot: string): string {
+  return TABLE_SYNC.test(slot)
+    ? `the ${action} interrupts a subscription's initial copy of a table and loses its slot ${slot}; the copy starts again, or stalls for good if it had all rows, so let it finish first`
+    : `the ${action} loses the logical slot ${slot}, whose consumer then needs a new snapshot`;
+}
+
+function keepsSlots(view: ClusterView): boolean {
+  const { tenure } = configOf(view);
+  return isObject(tenure) && /^(true|on|yes|1)$/i.test(String(tenure.keep_logical_slots));
+}
 
 /** A switchover that would lose any other slot is refused. */
 export function aboutUnprotectedSlots(view: ClusterView, candidates: readonly Member[]): string[] {
@@ -22,7 +33,24 @@ export function aboutUnprotectedSlots(view: ClusterView, candidates: readonly Me
   return otherSlots
     .filter((name) => !consumerSlots.includes(name))
     .filter((name) => candidates.some(({ tenure }) => !tenure?.usableSlots?.includes(name)))
-    .map((name) => loses('switchover', name) + (isLasting(name) ? advice : ''));
+    .map(
+      (name) => loses('switchover', name) + (isLasting(name) && !keepsSlots(view) ? advice : ''),
+    );
+}
+
+/** A candidate has a logical slot that the primary lacks, and that Tenure does not drop because it is no copy. */
+export function aboutReturningSlots(view: ClusterView, candidates: readonly Member[]): string[] {
+  const present = memberNamed(view, view.leader?.name ?? '')?.tenure?.usableSlots;
+  if (present === undefined) return [];
+  const wanted = [...present, ...knownLogicalSlots(view), ...(view.status.logical?.lost ?? [])];
+  return candidates.flatMap(({ name, tenure }) =>
+    (tenure?.usableSlots ?? [])
+      .filter((slot) => !wanted.includes(slot))
+      .map(
+        (slot) =>
+          `${name} has the logical slot ${slot}, which the primary lacks; unless a consumer needs it, drop it there before it appears on the new primary`,
+      ),
+  );
 }
 
 /** For a manual failover, which no slot holds up. */

@@ -15,7 +15,7 @@ import {
   lackWarning,
   unloggedWarning,
 } from '../protocol/inventory.ts';
-import { aboutUnprotectedSlots } from './switchover-slots.ts';
+import { aboutReturningSlots, aboutUnprotectedSlots } from './switchover-slots.ts';
 
 /** For the HA cycle in which a member publishes what it has just found. */
 const PUBLISHED_MS = 3000;
@@ -64,13 +64,12 @@ export async function switchoverWarnings(
     );
   // A standby's catalogs list the unlogged tables too, but may lag.
   const leaderFirst = [...reports.filter(({ member }) => leads(member)), ...candidates];
+  const members = candidates.map(({ member }) => member);
   const warnings = [
     ...candidates.flatMap(aboutSoftware),
     ...aboutUnlogged(leaderFirst),
-    ...aboutUnprotectedSlots(
-      view,
-      candidates.map(({ member }) => member),
-    ),
+    ...aboutUnprotectedSlots(view, members),
+    ...aboutReturningSlots(view, members),
   ];
   return { lines: warnings.map((warning) => `Warning: ${warning}.`), changesRanking };
 }

@@ -56,7 +56,7 @@ import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { restartpointOn } from './replication/restartpoint.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
-import { awaitSlotCopies, consumerSlots } from './replication/slot-sync.ts';
+import { awaitSlotCopies, protectedSlots, slotsAfterShutdown } from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { imageLacks } from './requirements/packages.ts';
@@ -305,8 +305,12 @@ export class LocalPostgres implements Postgres {
     await prepareStop(this.#parts, how);
   }
 
-  async consumerSlots(): Promise<readonly string[]> {
-    return await consumerSlots(this.#parts);
+  async protectedSlots(): Promise<Readonly<Record<string, string>>> {
+    return await protectedSlots(this.#parts);
+  }
+
+  async logicalSlotsOnDisk(): Promise<readonly string[] | null> {
+    return await slotsAfterShutdown(this.#parts);
   }
 
   async awaitSlotCopies(

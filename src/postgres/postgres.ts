@@ -266,8 +266,11 @@ export interface Postgres {
   /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
   prepareStop?(how: StopPreparation): Promise<void>;
 
-  /** The logical slots that `tenure.keep_logical_slots` protects at this moment. Never rejects. */
-  consumerSlots?(): Promise<readonly string[]>;
+  /** The logical slots that the standbys are to copy at this moment, each with its `SlotFacts.definition`. Never rejects. */
+  protectedSlots?(): Promise<Readonly<Record<string, string>>>;
+
+  /** The names of the logical slots after a clean shutdown. Null: unknown. Never rejects. */
+  logicalSlotsOnDisk?(): Promise<readonly string[] | null>;
 
   /**
    * Waits until a candidate has a usable copy of every failover or copied slot, and returns the candidates that do.

@@ -6,8 +6,8 @@ import { type Keys, memberName } from './codec/keys.ts';
 import type { Change } from './keyvalue.ts';
 
 const POSITIONS = /"(?:xlog_location|replay_lsn|receive_lsn)":\s*\d+,?\s*/g;
-/** In `/status`. Until the standbys have copied a new slot, a failover loses it. */
-const CONSUMER_SLOTS = /"consumer_slots":\s*\[[^\]]*/;
+/** In `/status`. Until the standbys have copied a new or changed slot, a failover loses it. */
+const CONSUMER_SLOTS = /"consumer_slots":\s*\[[^\]]*|"definitions":\s*\{[^}]*/g;
 
 export class Hints {
   readonly #keys: Keys;
@@ -37,7 +37,7 @@ export class Hints {
   #isRelevant({ key, value }: Change): boolean {
     if (key === this.#keys.status) {
       const before = this.#consumerSlots;
-      this.#consumerSlots = value?.match(CONSUMER_SLOTS)?.[0];
+      this.#consumerSlots = value?.match(CONSUMER_SLOTS)?.join();
       return before !== this.#consumerSlots;
     }
     if (key === this.#keys.optime) return false;

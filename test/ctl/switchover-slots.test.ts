@@ -42,3 +42,21 @@ it('requests a switchover only once the candidate has copied a protected slot', 
   }, 10_000);
   expect(await said).not.toContain('loses');
 });
+
+it('names an initial copy, and advises no setting that is on', async () => {
+  const scene = await sceneWith({ other_slots: ['invalid', 'pg_16395_sync_16388_7301'] });
+  await scene.change('config', { tenure: { keep_logical_slots: true } });
+  const said = await scene.said('switchover', '--force');
+  expect(said).toMatch(
+    /loses the logical slot invalid.*\n.*initial copy.*pg_16395_sync_16388_7301/,
+  );
+  expect(said).not.toContain('keep_logical_slots');
+});
+
+it('names a slot that only the candidate has', async () => {
+  const scene = await sceneWith({ lost: ['wanted'] });
+  await scene.change('members/n1', usable());
+  await scene.change('members/n2', usable('old', 'wanted'));
+  const said = await scene.said('switchover', '--force', '--candidate', 'n2');
+  expect(said.match(/(?<=n2 has the logical slot )\w+/g)).toEqual(['old']);
+});

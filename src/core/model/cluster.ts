@@ -172,6 +172,8 @@ export interface LogicalStatus {
   readonly consumerSlots?: readonly string[];
   /** The slots outside `slots` that an earlier primary had and this one lacks. Absent: none. */
   readonly lost?: readonly string[];
+  /** `SlotFacts.definition` of the slots that the standbys copy, by slot name. Absent: none, or an earlier release. */
+  readonly definitions?: Readonly<Record<string, string>>;
 }
 
 /** `status`: the leader's last published LSN and slot positions. */

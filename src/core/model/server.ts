@@ -99,6 +99,10 @@ export interface SlotFacts {
   readonly lost?: true;
   /** Absent: not a logical slot that the daemon manages. */
   readonly mark?: SlotMark;
+  /** This server has listed the consumer's slot in `/status` as the primary. It is a copy on a standby, even without a mark. */
+  readonly listed?: true;
+  /** Logical only: its database, plugin and `two_phase`, which a copy must share. The text is only compared. */
+  readonly definition?: string;
   readonly failover?: true;
   /** On a standby, PostgreSQL's worker maintains the slot. The flag stays after a promotion. */
   readonly synced?: true;

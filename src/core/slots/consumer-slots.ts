@@ -1,12 +1,15 @@
 /**
  * The logical slots that consumers create. With `tenure.keep_logical_slots` the primary lists them in `/status`, and
  * the standbys copy them like entries of `slots`. They stay the consumers' own: the primary neither creates nor drops
- * one, and gives it no mark, so that no release takes it for a removed entry.
+ * one, and gives it no mark, so that no release takes it for a removed entry. It only notes that it has listed it.
  */
 import type { KeptSlot, Settings } from '../model/settings.ts';
 
-/** A subscriber creates these for the initial copy of a table, and again if one is missing. */
-export const TABLE_SYNC = /^pg_\d+_sync_\d+/;
+/**
+ * The slot for the initial copy of a table, with the OIDs of the subscription and the table. It is inactive while the
+ * rows are copied. The subscriber replaces a missing one only by starting again before it has all rows.
+ */
+export const TABLE_SYNC = /^pg_(\d+)_sync_(\d+)/;
 /** The name of the slot, the publication and the subscription of `tenurectl import`. */
 export const IMPORT_NAME = /^tenure_import_[\da-f]{12}$/;
 /** The slot from which the source of a reversible import follows the cluster. It lasts. */

@@ -15,7 +15,7 @@ import { type Situation, situation as situationOf, upstreamOf } from '../situati
 import { isUnresponsive } from '../sync/absence.ts';
 import { parseRequirement, union } from '../sync/quorum.ts';
 import { senderOf } from '../sync/standbys.ts';
-import { slotsOutsideConfig } from './lost-slots.ts';
+import { isBeingCreated, slotsOutsideConfig } from './lost-slots.ts';
 import { keepsCopies } from './ownership.ts';
 
 /** In asynchronous mode, consumers wait this long for the candidates to connect to a new primary. */
@@ -105,11 +105,12 @@ export function logicalStatus(observation: Observation): LogicalStatus | null {
   const before = cluster.value.status.logical ?? null;
   if (!postgres.sql.known) return before;
   const sql = postgres.sql.value;
-  const failoverSlots = failoverNames(cluster.value, sql);
+  const created = sql.slots.filter((slot) => !isBeingCreated(slot));
+  const failoverSlots = failoverNames(cluster.value, { ...sql, slots: created });
   const forks = sql.slots.flatMap(({ name, forkLsn }) =>
     forkLsn === undefined ? [] : [[name, forkLsn] as const],
   );
-  const outside = slotsOutsideConfig(observation, before ?? undefined, sql);
+  const outside = slotsOutsideConfig(observation, cluster.value, sql);
   if (failoverSlots.length + forks.length + Object.keys(outside).length === 0) return null;
   const inForce = (slot: string): boolean => sql.standbySlots?.includes(slot) === true;
   const members = cluster.value.members.map(({ name }) => name);

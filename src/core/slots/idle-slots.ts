@@ -3,6 +3,7 @@ import type { ClusterView } from '../model/cluster.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
+import { isLasting } from './consumer-slots.ts';
 
 /** A slot that retains less is harmless, and its consumer may be about to return. */
 export const IDLE_SLOT_BYTES = 1024 ** 3;
@@ -22,8 +23,11 @@ export function idleSlots(
     const behind = (status.slots[name] ?? end) - (confirmedLsn ?? 0);
     const isCopy = mark === 'safe' || (failover && currentLsn === null);
     if (!idle || (isCopy && behind < IDLE_SLOT_BYTES)) return [];
+    const remedy = isLasting(name)
+      ? `if it is no longer needed on this server, drop it (SELECT pg_drop_replication_slot('${name}'))`
+      : 'an initial copy may still be using it; see tenurectl doctor';
     return [
-      `inactive replication slot ${name} retains more than 1 GB of WAL (from ${formatLsn(restartLsn)}) and can fill the disk; if it is no longer needed on this server, drop it (SELECT pg_drop_replication_slot('${name}'))`,
+      `inactive replication slot ${name} retains more than 1 GB of WAL (from ${formatLsn(restartLsn)}) and can fill the disk; ${remedy}`,
     ];
   });
 }

@@ -8,7 +8,8 @@ import { isIgnored } from './ownership.ts';
 export const DETECTS_CONFLICTS = 160_000;
 export const HAS_FAILOVER_SLOTS = 170_000;
 export const NOT_VERIFIED = 'the primary may have removed catalog rows that the copy needs';
-export const LEFT_OVER = 'the primary no longer has the slot of which it is a copy';
+export const LEFT_OVER = 'the primary no longer has a valid slot of that name';
+export const OUTDATED = "it no longer matches the primary's slot in database, plugin or two_phase";
 
 export interface SlotRow {
   readonly name: string;
@@ -20,6 +21,10 @@ export interface SlotRow {
   readonly failover: boolean;
   readonly synced: boolean;
   readonly temporary: boolean;
+  /** A subscription enables it after its initial copy. No function sets it on a standby. */
+  readonly twoPhase?: boolean;
+  /** See `SlotFacts.listed`. */
+  readonly listed?: boolean;
   /** See `SlotFacts.forkLsn`. */
   readonly forkLsn?: number | null;
   readonly catalogXmin: number | null;
@@ -39,7 +44,7 @@ export interface ServerSlots {
 
 export type SlotAction =
   | { readonly do: 'nothing' | 'adopt' | 'copy' }
-  /** A promoted copy becomes the consumer's own slot, and loses its mark. */
+  /** The primary notes that it has listed a consumer's slot. A promoted copy also loses its mark. */
   | { readonly do: 'release' }
   /** PostgreSQL's worker has yet to make a usable copy. */
   | { readonly do: 'synchronize' }
@@ -100,7 +105,11 @@ export function planSlot(
   if (action.do !== 'drop') return action;
   // A stale failover slot stops the synchronization of all slots, so ignore_slots does not protect it.
   const stale = (own?.failover && source?.failover) || task.leftovers?.includes(name);
-  return own && task.mayDrop && (stale || !isIgnored(own, task.ignore)) ? action : NOTHING;
+  // Nor does it protect a copy that is to be replaced.
+  const isReplaced = task.role === 'copies' && source && (own?.mark || own?.listed);
+  const isKept = task.slots.some((slot) => slot.name === name);
+  if (own === undefined || !task.mayDrop) return NOTHING;
+  return stale || (isReplaced && isKept) || !isIgnored(own, task.ignore) ? action : NOTHING;
 }
 
 /** On a standby, where the slot or the primary's slot of that name is a failover slot. */
@@ -123,11 +132,11 @@ function forFailoverSlot(...[name, task, local, primary]: Parameters<typeof plan
 
 /** A slot that PostgreSQL does not synchronize, although it or the primary's slot is a failover slot. */
 function besideSource(own: SlotRow, source: SlotRow, task: LogicalSlotsTask): SlotAction {
-  if (!own.failover && own.mark === null)
+  if (!own.failover && own.mark === null && !own.listed)
     return warning(
       'has the name of a failover slot on the primary, which stops slot synchronization; drop it on this standby',
     );
-  const same = (['failover', 'database', 'plugin'] as const).every(
+  const same = (['failover', 'database', 'plugin', 'twoPhase'] as const).every(
     (key) => own[key] === source[key],
   );
   if (task.role === 'copies' && task.mayCascade && same && !own.lost && isUsable(source))
@@ -187,7 +196,7 @@ function onPrimary(slot: KeptSlot, task: LogicalSlotsTask, local: ServerSlots): 
       : { do: 'report', level: 'error', why: `is unsafe to use: ${NOT_VERIFIED}` };
   if (own.mark === 'original' || own.confirmedLsn === null) return NOTHING;
   if (isListed) return { do: 'adopt' };
-  return own.mark === null ? NOTHING : { do: 'release' };
+  return own.mark === null && own.listed ? NOTHING : { do: 'release' };
 }
 
 function onStandby(
@@ -200,8 +209,8 @@ function onStandby(
   const usable = isCopyable(source, slot) && !isBeyondWal(source, primary);
   if (own === undefined) return usable ? { do: 'copy' } : NOTHING;
   const isSame = matches(own, usable && source ? source : slot);
-  if (own.mark !== null && usable && !isSame)
-    return { do: 'drop', level: 'info', why: "it no longer matches the primary's slot" };
+  const isOutdated = isSame ? own.twoPhase !== source?.twoPhase : own.mark !== null || own.listed;
+  if (usable && isOutdated) return { do: 'drop', level: 'info', why: OUTDATED };
   if (!isSame) return mismatch(own);
   if (own.lost) return { do: 'drop', level: 'warning', why: 'PostgreSQL has invalidated the copy' };
   if (primary !== null && !usable) return warning(NOT_ADVANCED);

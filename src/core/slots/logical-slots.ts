@@ -1,14 +1,17 @@
 /** Which permanent logical slots a member keeps, and which copies must not survive its promotion. */
 
+import type { LogicalStatus } from '../model/cluster.ts';
 import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Observation, SlotFacts, SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
+import type { KeptSlot } from '../model/settings.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
-import { keptSlots } from './consumer-slots.ts';
+import { isLasting, keptSlots } from './consumer-slots.ts';
 import { failoverNames, streamsFromLeader } from './failover-slots.ts';
-import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
+import { DETECTS_CONFLICTS, NOT_VERIFIED, OUTDATED } from './logical-plan.ts';
+import { definitionIn } from './lost-slots.ts';
 import { isRemoved, keepsCopies } from './ownership.ts';
 
 export { keepsCopies };
@@ -19,7 +22,7 @@ const ANSWERS_SOON = ['running', 'starting', 'restarting'];
 export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTask | null {
   const { observation, cluster, otherLeader } = situation;
   const { ignoreSlots: ignore, paused, keepsConsumerSlots } = observation.settings;
-  const slots = keptSlots(observation.settings);
+  const slots = [...keptSlots(observation.settings), ...initialCopies(situation, sql)];
   const watched = watchedSlots(situation, sql);
   const count = slots.length + watched.length;
   if (count === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
@@ -30,18 +33,22 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
   const isUnwanted = ({ name, type, active, mark }: SlotFacts): boolean => {
     if (type !== 'logical' || active || !(mark || observation.settings.dropUnknownSlots))
       return false;
+    // The slot of an initial copy is inactive although it is in use.
+    if (role === 'primary' && !mark && !isLasting(name)) return false;
     // A consumer's slot on the primary has no mark, or still that of a copy. Only a removed entry is dropped there.
     if (keepsConsumerSlots && role === 'primary')
       return mark === 'original' && isRemoved(name, cluster);
     return slots.some((slot) => slot.name === name) ? role === 'none' : isRemoved(name, cluster);
   };
-  const unwanted = sql.slots.filter(isUnwanted).map(({ name }) => name);
+  const leftovers = paused ? [] : leftoverCopies(situation, sql);
+  const unwanted = sql.slots
+    .filter((slot) => isUnwanted(slot) || leftovers.includes(slot.name))
+    .map(({ name }) => name);
   if (unwanted.length + watched.length === 0 && (slots.length === 0 || role === 'none'))
     return null;
   const primary =
     otherLeader && !observation.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
-  const leftovers = leftoverCopies(situation, sql);
   // On the first timeline no leader change can have lost a slot.
   const asks = role === 'primary' && sql.timeline !== 1;
   const others = cluster.members
@@ -69,12 +76,30 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
 
 /** See {@link LogicalSlotsTask.leftovers}. After a promotion, such a copy would pass for a consumer's slot. */
 export function leftoverCopies({ observation, cluster }: Situation, sql: SqlFacts): string[] {
-  const { keepsConsumerSlots, consumerSlots = [], paused } = observation.settings;
-  if (!keepsConsumerSlots || paused || !sql.inRecovery || !cluster.status.optime) return [];
+  const { keepsConsumerSlots, consumerSlots = [], ignoreSlots } = observation.settings;
+  const { optime } = cluster.status;
+  if (!keepsConsumerSlots || !sql.inRecovery || !optime) return [];
+  const { primary, otherSlots = [], lost = [] } = cluster.status.logical ?? {};
+  // A former primary also has the slots that nobody has copied, and keeps them until their loss is settled.
+  const uncopied = primary === observation.name ? [...otherSlots, ...lost] : lost;
+  const isCopy = ({ name, mark, listed, confirmedLsn }: SlotFacts): boolean => {
+    // This `/status` may be older than the slot, as after a recovery of etcd.
+    if ((confirmedLsn ?? 0) > optime) return false;
+    // The entry may have been moved to `ignore_slots`, which the worker can tell.
+    if (mark === 'original') return ignoreSlots.length === 0;
+    return mark !== undefined || (listed === true && !uncopied.includes(name));
+  };
   return sql.slots
-    .filter(({ mark, failover, active }) => mark && mark !== 'original' && !failover && !active)
+    .filter((slot) => !slot.failover && !slot.active && isCopy(slot))
     .map(({ name }) => name)
     .filter((name) => !consumerSlots.includes(name) && isRemoved(name, cluster));
+}
+
+/** On the primary: the listed slots that no standby copies, so that it can tell later that they were dropped. */
+function initialCopies({ observation, cluster }: Situation, sql: SqlFacts): KeptSlot[] {
+  if (!observation.settings.keepsConsumerSlots || sql.inRecovery) return [];
+  const names = cluster.status.logical?.otherSlots ?? [];
+  return names.filter((name) => !isLasting(name)).map((name) => ({ name }));
 }
 
 function watchedSlots({ observation, cluster }: Situation, sql: SqlFacts): readonly string[] {
@@ -138,7 +163,9 @@ export function unsafeCopies(
   );
   const unsafe: Record<string, string> = {};
   // PostgreSQL refuses to drop a synced slot on a standby. forks.ts reports it instead.
-  for (const { name, mark, confirmedLsn } of sql.slots.filter(({ synced }) => !synced)) {
+  for (const slot of sql.slots.filter(({ synced }) => !synced)) {
+    const { name, mark, confirmedLsn } = slot;
+    if (isOutdated(slot, cluster.status.logical, observation.name)) unsafe[name] = OUTDATED;
     if (mark === undefined || (mark === 'original' && !followed)) continue;
     const confirmed = Math.max(confirmedLsn ?? 0, cluster.status.slots[name] ?? 0);
     const verified = mark === 'safe' && observation.settings.useSlots;
@@ -148,4 +175,13 @@ export function unsafeCopies(
     else if (!verified && sql.serverVersion < DETECTS_CONFLICTS) unsafe[name] = NOT_VERIFIED;
   }
   return unsafe;
+}
+
+/** The member was off while the slot was changed or replaced, or has not compared it since. */
+function isOutdated(slot: SlotFacts, status: LogicalStatus | undefined, member: string): boolean {
+  // The last primary's own slot may be newer than what it has published.
+  if (status === undefined || status.primary === member || !(slot.mark || slot.listed))
+    return false;
+  const published = definitionIn(status, slot.name);
+  return published !== undefined && published !== slot.definition;
 }

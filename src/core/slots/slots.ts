@@ -19,7 +19,7 @@ import { isSynchronous } from '../sync/eligibility.ts';
 import { failoverSettings, logicalStatus, settingsAtPromotion } from './failover-slots.ts';
 import { forkChanges } from './forks.ts';
 import { failsafeTask, leftoverCopies, logicalTask, unsafeCopies } from './logical-slots.ts';
-import { slotsOfPrimary } from './lost-slots.ts';
+import { isBeingCreated, slotsOfPrimary } from './lost-slots.ts';
 import { isIgnored, isRemoved, keepsLeaderSlots } from './ownership.ts';
 
 type SlotsStep = Step & { do: 'slots' } & LogicalSlotsChange;
@@ -66,7 +66,9 @@ export function wantedSlots(situation: Situation): SlotsStep | null {
   const logical = logicalTask(situation, sql);
   const failover = failoverSettings(situation, sql);
   const configures = failover !== null || observation.postgres.failoverSettings;
-  if (steps === 0 && logical === null && !configures) return null;
+  // Without a task, the worker forgets a copy that was due.
+  const forgets = observation.postgres.copyableSlots !== undefined;
+  if (steps === 0 && logical === null && !configures && !forgets) return null;
   return {
     do: 'slots',
     create,
@@ -390,6 +392,30 @@ export function slotsStatus(observation: Observation): SlotsStatus {
     ...(permanentSlots.length > 0 && { permanentSlots }),
     ...(logical && { logical }),
   };
+}
+
+/**
+ * The slots in `/status` when the primary releases the leader key. Consumers create and drop slots until the shutdown,
+ * which may be minutes after the observation.
+ * @param onDisk the logical slots of the stopped server; null: unknown
+ */
+export function slotsAtShutdown(
+  observation: Observation,
+  onDisk: readonly string[] | null,
+): SlotsStatus {
+  const { postgres } = observation;
+  if (onDisk === null || !postgres.sql.known) return slotsStatus(observation);
+  const { slots: observed, currentLsn } = postgres.sql.value;
+  const remaining = observed.filter(
+    (slot) => slot.type === 'physical' || (onDisk.includes(slot.name) && !isBeingCreated(slot)),
+  );
+  const added = onDisk
+    .filter((name) => !remaining.some((slot) => slot.name === name))
+    .map((name): SlotFacts => {
+      return { name, type: 'logical', active: false, restartLsn: null, confirmedLsn: currentLsn };
+    });
+  const value = { ...postgres.sql.value, slots: [...remaining, ...added] };
+  return slotsStatus({ ...observation, postgres: { ...postgres, sql: { known: true, value } } });
 }
 
 /** Whether `/status` lacks a logical slot, which a new leader would create again, or a change to `logical`. */

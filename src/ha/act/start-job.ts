@@ -15,7 +15,7 @@ import { promotionMarginMs } from '../../core/model/timing.ts';
 import { STILL_STARTING } from '../../core/operations/restart-reinit.ts';
 import { commitsNeed, writesNeed } from '../../core/operations/stop-blocks-writes.ts';
 import { isDownAfterFailedJob, memberNamed, upstreamOf } from '../../core/situation.ts';
-import { slotsStatus } from '../../core/slots/slots.ts';
+import { slotsAtShutdown } from '../../core/slots/slots.ts';
 import type { Fence } from '../../fence/fence.ts';
 import type { Scripts } from '../../postgres/exec/scripts.ts';
 import {
@@ -341,7 +341,7 @@ export class JobStarter {
           systemIdentifier: observation.postgres.sql.known
             ? observation.postgres.sql.value.systemIdentifier
             : '',
-          kept: slotsStatus(observation),
+          kept: (onDisk) => slotsAtShutdown(observation, onDisk),
           log,
         },
         progress,

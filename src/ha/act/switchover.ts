@@ -75,8 +75,11 @@ export interface SwitchoverOptions {
   readonly pausePoolers?: ((cancelled: AbortSignal) => Promise<void>) | undefined;
   /** A server with another system identifier does not count as a candidate. */
   readonly systemIdentifier: string;
-  /** The slots to keep in `/status`. A Patroni successor at once drops member slots that are not listed there. */
-  readonly kept: Omit<StatusContent, 'optime'>;
+  /**
+   * The slots to keep in `/status`. A Patroni successor at once drops member slots that are not listed there.
+   * @param onDisk the logical slots after the shutdown; null: unknown
+   */
+  readonly kept: (onDisk: readonly string[] | null) => Omit<StatusContent, 'optime'>;
   readonly log: Log;
 }
 
@@ -88,7 +91,7 @@ export async function switchOver(given: SwitchoverOptions, progress: Progress): 
   const asking = new AbortController();
   try {
     reportStage(progress, 'before-stop');
-    const slots = given.canWait ? await given.postgres.consumerSlots?.() : undefined;
+    const slots = given.canWait ? await given.postgres.protectedSlots?.() : undefined;
     const ready =
       given.canWait && given.postgres.awaitSlotCopies
         ? await given.postgres.awaitSlotCopies(given.candidates, () => refuseIfCancelled(given))
@@ -166,14 +169,16 @@ function refuseIfCancelled({ whyCancelled }: SwitchoverOptions): void {
   if (why) throw new NotBegun(`cancelled because ${why}; nothing was stopped`);
 }
 
-/** @throws NotBegun a consumer has created a slot during the preparation, so no candidate has a copy */
+/** @throws NotBegun a consumer has created or changed a slot during the preparation, so no candidate has a copy */
 async function refuseIfNewSlot(
   { postgres }: SwitchoverOptions,
-  known: readonly string[],
+  known: Readonly<Record<string, string>>,
 ): Promise<void> {
-  const added = (await postgres.consumerSlots?.())?.find((name) => !known.includes(name));
-  if (added !== undefined)
-    throw new NotBegun(`logical slot ${added} was just created; nothing was stopped: try again`);
+  for (const [name, definition] of Object.entries((await postgres.protectedSlots?.()) ?? {})) {
+    if (known[name] === definition) continue;
+    const event = Object.hasOwn(known, name) ? 'changed' : 'created';
+    throw new NotBegun(`logical slot ${name} was just ${event}; nothing was stopped: try again`);
+  }
 }
 
 async function stopAndRelease(
@@ -328,13 +333,14 @@ async function release(
   const waiting = (): void =>
     progress(`waiting for a candidate to receive WAL up to ${formatLsn(end.lsn)}`);
   waiting();
+  const onDisk = options.postgres.logicalSlotsOnDisk?.();
   const holder = await firstHolder(options, end, stopped, waiting);
   if (holder === null && options.candidates.length > 0) {
     throw new PostgresError(
       `no switchover candidate (${options.candidates.map((candidate) => candidate.name).join(', ')}) received the shutdown checkpoint at ${formatLsn(end.lsn)}: each is down or has stopped receiving WAL; keeping the lease`,
     );
   }
-  const { slots, ...retained } = options.kept;
+  const { slots, ...retained } = options.kept((await onDisk) ?? null);
   const own = slotName(options.name);
   const status = {
     optime: end.lsn,

@@ -1,6 +1,7 @@
 /** Replication slots that are unusable, or retain WAL for a consumer that is not connected. */
 
 import { SITE_SLOT, slotName } from '../../core/model/names.ts';
+import { isLasting } from '../../core/slots/consumer-slots.ts';
 import { IDLE_SLOT_BYTES } from '../../core/slots/idle-slots.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
 import { SLOT_WAS_LOST, UNUSABLE_LOGICAL_SLOT } from '../../protocol/problem-texts.ts';
@@ -16,6 +17,7 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
+import { releaseInitialCopy, repeatInitialCopy } from './initial-copies.ts';
 import { checkLogicalSlots, finishImport, followsPrimary, replaceSlot } from './logical-slots.ts';
 import { checkSlotCount } from './replication-limits.ts';
 
@@ -63,7 +65,7 @@ function remedyFor(facts: Facts, member: string, problem: string): Step[] | null
   // The leader forgets the loss when an HA cycle finds a slot of that name.
   const loopWaitMs = diagnosticsOf(facts, member)?.policy.timing.loopWaitMs ?? 10_000;
   return [
-    ...replaceSlot(facts, member, { name, failover: false }, false),
+    ...(repeatInitialCopy(name) ?? replaceSlot(facts, member, { name, failover: false }, false)),
     step(
       `Only if ${name} is no longer needed, clear the error with a temporary slot of that name`,
       psql(facts, member, [
@@ -96,14 +98,16 @@ function* checkSlot(
   { name, type, lost, retainedBytes }: SlotStatus,
   freeBytes = Number.POSITIVE_INFINITY,
 ): Results {
+  const isLogicalOnPrimary = type === 'logical' && !statusOf(facts, member)?.server?.inRecovery;
   const expected =
     // A site that has just stopped still has this slot, although its configuration no longer asks for it.
     (name === SITE_SLOT && facts.otherSite !== undefined) ||
     ownerOf(facts, name) !== undefined ||
+    // The slot of an initial copy is inactive until all rows are copied.
+    (isLogicalOnPrimary && !isLasting(name)) ||
     followsPrimary(facts, member, name) ||
     diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
   const remedy = releaseSlot(facts, member, name);
-  const isLogicalOnPrimary = type === 'logical' && !statusOf(facts, member)?.server?.inRecovery;
   const reported = `${member}: ${UNUSABLE_LOGICAL_SLOT} ${name} is invalidated`;
   if (facts.status.known && facts.status.value.problems.includes(reported)) return;
   if (lost)
@@ -157,6 +161,7 @@ export function releaseSlot(facts: Facts, member: string, name: string): Step[] 
     ];
   const finish = finishImport(facts, member, name);
   if (finish !== null) return [finish];
+  if (!isLasting(name)) return releaseInitialCopy(facts, member, name);
   const expected = diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
   const active = statusOf(facts, member)?.server?.slots?.some(
     (one) => one.name === name && one.active,

@@ -6,13 +6,13 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Places } from '../options.ts';
 import { readState, slotsOnDisk } from '../replication/slot-files.ts';
+import { isLogical } from '../replication/slot-state.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { controlledSettings } from './commandline.ts';
 
 type Values = Readonly<Record<string, string>>;
 
-/** Offsets in a slot's state file, which are the same in all supported versions. */
-const DATABASE_AT = 80;
+/** An offset in a slot's state file, which is the same in all supported versions. */
 const PERSISTENCY_AT = 84;
 /** replorigin_checkpoint has a magic number, one entry for each origin, and a checksum. */
 const ORIGINS = { frameBytes: 8, entryBytes: 16 };
@@ -26,7 +26,7 @@ export async function readHeldValues(places: Places): Promise<Values> {
   const file = await stat(join(dataDir, 'pg_logical/replorigin_checkpoint')).catch(() => null);
   const version = await dataVersion(places);
   // From version 19 on, a logical slot works with wal_level = replica.
-  const needsLogical = version < 19 && slots.some((state) => state.readUInt32LE(DATABASE_AT) !== 0);
+  const needsLogical = version < 19 && slots.some(isLogical);
   // From version 18 on, the origins have a setting of their own.
   const origins =
     file !== null && version < 18

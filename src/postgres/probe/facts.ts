@@ -8,8 +8,8 @@ import { isRecoverySetting } from '../conf/conftext.ts';
 import { PostgresError } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { slotList } from '../replication/failover-settings.ts';
-import { FORK_SQL, MARK_SQL } from '../replication/slot-files.ts';
-import { ACTIVITY, SENDERS, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
+import { FORK_SQL, LISTED_SQL, MARK_SQL } from '../replication/slot-files.ts';
+import { ACTIVITY, SENDERS, SLOT_DEFINITION, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
 
 export const TIME = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`;
@@ -65,7 +65,7 @@ export const FACTS_SQL = `SELECT json_build_object(
       'active', active, 'restart', restart_lsn::text, 'confirmed', confirmed_flush_lsn::text,
       'holds', xmin IS NOT NULL, 'lost', coalesce(wal_status = 'lost', false), 'mark', ${MARK_SQL},
       'failover', ${slotFlag('failover')}, 'synced', ${slotFlag('synced')}, 'temporary', temporary,
-      'fork', ${FORK_SQL})
+      'fork', ${FORK_SQL}, 'listed', ${LISTED_SQL}, 'definition', ${SLOT_DEFINITION})
       ORDER BY slot_name), '[]')
       FROM ${SLOTS} s),
   'follows', pg_is_in_recovery() AND current_setting('primary_conninfo') <> '',
@@ -138,6 +138,8 @@ interface Document {
     readonly synced?: boolean;
     readonly temporary?: boolean;
     readonly fork?: number | null;
+    readonly listed?: boolean;
+    readonly definition?: string | null;
   }[];
   readonly follows: boolean;
   readonly restores?: boolean;
@@ -252,6 +254,8 @@ function slotOf(slot: Document['slots'][number]): SlotFacts {
     ...(slot.synced && { synced: true as const }),
     ...(slot.temporary && { temporary: true as const }),
     ...(slot.fork != null && { forkLsn: slot.fork }),
+    ...(slot.listed && { listed: true as const }),
+    ...(slot.definition && { definition: slot.definition }),
     ...(slot.lost && { lost: true as const }),
     ...(slot.mark && { mark: SLOT_MARKS.find((mark) => mark === slot.mark) ?? 'unverified' }),
   };

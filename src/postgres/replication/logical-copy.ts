@@ -5,6 +5,7 @@ import type { PostgresFacts, Upstream } from '../../core/model/model.ts';
 import { isCopyable, isUsable, type SlotRow } from '../../core/slots/logical-plan.ts';
 import { type Parts, readControl } from '../parts.ts';
 import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
+import { DueCopies } from './due-copies.ts';
 import { forSlot, primarySlots, QUERY_MS } from './logical-queries.ts';
 import {
   installCopy,
@@ -17,10 +18,6 @@ import {
 import { slotFlags, withSynced } from './slot-state.ts';
 import { syncObstacle, usableSlots } from './slot-sync.ts';
 import { SlotWal, type WalRequest } from './slot-wal.ts';
-
-/** Between two restarts for one slot: four times as long each time, up to a day, ms. */
-const FIRST_BACKOFF_MS = 60_000;
-const LONGEST_BACKOFF_MS = 86_400_000;
 
 /** How long fetching WAL may delay a start, and a restart that was made for the copy, ms. */
 const START_DELAY_MS = 10_000;
@@ -37,17 +34,16 @@ export class SlotCopier {
   /** A trial ends when the number changes. */
   #starts = 0;
   /** Slots that a trial has shown to be copyable. */
-  readonly #ready = new Map<string, { readonly primary: Upstream; readonly since: number }>();
-  readonly #backoff = new Map<string, { readonly ms: number; readonly until: number }>();
+  readonly #due: DueCopies;
 
   constructor(parts: Parts) {
     this.#parts = parts;
     this.#wal = new SlotWal(parts);
+    this.#due = new DueCopies(parts.clock);
   }
 
   get copyable(): PostgresFacts['copyableSlots'] {
-    const [first] = this.#ready.values();
-    return first && { names: [...this.#ready.keys()], since: first.since };
+    return this.#due.copyable;
   }
 
   /**
@@ -61,8 +57,7 @@ export class SlotCopier {
     primary: Upstream,
     how: UpstreamQueryOptions,
   ): Promise<void> {
-    const { clock } = this.#parts;
-    const [now, starts] = [clock.now(), this.#starts];
+    const starts = this.#starts;
     // A clone or rewind may follow a stop.
     const check = async (): Promise<void> => {
       how.signal?.throwIfAborted();
@@ -70,13 +65,10 @@ export class SlotCopier {
         throw new PostgresError('PostgreSQL was stopped');
     };
     try {
-      const backoff = this.#backoff.get(name);
-      if (backoff !== undefined && now < backoff.until)
-        throw new PostgresError(
-          `this standby was restarted for it less than ${backoff.ms / 60_000} min ago`,
-        );
+      const why = this.#due.whyNotYet(name, source?.twoPhase);
+      if (why !== null) throw new PostgresError(why);
       if (source !== null) await this.#fetch(source, { primary, how, check });
-      this.#ready.set(name, { primary, since: this.#ready.get(name)?.since ?? clock.now() });
+      this.#due.add(name, primary, source?.twoPhase);
     } catch (error) {
       this.cancel(name);
       throw error;
@@ -84,7 +76,7 @@ export class SlotCopier {
   }
 
   cancel(name: string): void {
-    this.#ready.delete(name);
+    this.#due.cancel(name);
   }
 
   /** No copy is due, so WAL that was fetched for one is not needed. Never rejects. */
@@ -94,20 +86,13 @@ export class SlotCopier {
 
   /** Forgets the slots that are no longer configured. */
   retain(names: readonly string[]): void {
-    for (const map of [this.#ready, this.#backoff])
-      for (const name of map.keys()) if (!names.includes(name)) map.delete(name);
+    this.#due.retain(names);
   }
 
   /** Never rejects: the standby starts without the slots that cannot be copied. */
   async beforeStandbyStart(upstream: Upstream | null, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#parts;
-    const [planned] = this.#ready.values();
-    for (const name of this.#ready.keys()) {
-      const last = this.#backoff.get(name);
-      const ms = last ? Math.min(4 * last.ms, LONGEST_BACKOFF_MS) : FIRST_BACKOFF_MS;
-      this.#backoff.set(name, { ms, until: clock.now() + ms });
-    }
-    this.#ready.clear();
+    const planned = this.#due.start();
     this.#starts += 1;
     const deadline = clock.now() + (planned ? RESTART_DELAY_MS : START_DELAY_MS);
     const check = async (): Promise<void> => {
@@ -115,13 +100,13 @@ export class SlotCopier {
       if (clock.now() >= deadline)
         throw new PostgresError('the rest of its WAL is fetched while the standby runs');
     };
-    const how = { keepMs: QUERY_MS, waitForLogin: planned !== undefined, signal };
+    const how = { keepMs: QUERY_MS, waitForLogin: planned !== null, signal };
     try {
       if (this.#setting('wal_level') !== 'logical') return await this.#removeCopies();
       await this.#prepareSettings();
       await this.#assignKeeper(upstream);
       const mayCascade = this.#parts.configuration.settings.failoverCopies === 'daemon';
-      const primary = planned?.primary ?? (mayCascade ? this.primary : null);
+      const primary = planned ?? (mayCascade ? this.primary : null);
       if (upstream !== null) await this.#copyMissing({ primary: primary ?? upstream, how, check });
     } catch (error) {
       log(planned ? 'warning' : 'info', `could not copy logical slots: ${messageOf(error)}`);

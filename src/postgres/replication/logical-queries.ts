@@ -7,7 +7,7 @@ import type { Parts } from '../parts.ts';
 import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { ACTIVITY, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
-import { FORK_SQL, MARK_FILE, MARK_SQL } from './slot-files.ts';
+import { FORK_SQL, LISTED_SQL, MARK_FILE, MARK_SQL } from './slot-files.ts';
 
 export const QUERY_MS = 2000;
 
@@ -31,7 +31,7 @@ export interface SlotsAnswer extends ServerSlots {
   readonly systemIdentifier: string;
 }
 
-function slotsSql(mark: string, fork = 'NULL'): string {
+function slotsSql(mark: string, fork = 'NULL', listed = 'false'): string {
   return `SELECT json_build_object('version', current_setting('server_version_num')::int,
     'inRecovery', pg_is_in_recovery(), 'walLevel', current_setting('wal_level'),
     'standbySlots', coalesce(current_setting('synchronized_standby_slots', true), ''),
@@ -41,7 +41,7 @@ function slotsSql(mark: string, fork = 'NULL'): string {
       'database', database, 'plugin', plugin, 'active', active,
       'lost', coalesce(wal_status = 'lost', false),
       'failover', ${slotFlag('failover')}, 'synced', ${slotFlag('synced')},
-      'temporary', temporary, 'forkLsn', ${fork},
+      'twoPhase', ${slotFlag('two_phase')}, 'temporary', temporary, 'forkLsn', ${fork}, 'listed', ${listed},
       'catalogXmin', catalog_xmin::text::bigint, 'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn,
       'mark', ${mark})), '[]') FROM pg_replication_slots s),
     'endLsn', ${WAL_END} - '0/0'::pg_lsn)::text AS answer`;
@@ -53,7 +53,7 @@ function parseSlots(answer: string | null | undefined): SlotsAnswer {
 }
 
 export async function localSlots(session: Session): Promise<SlotsAnswer> {
-  const [row] = await session.query(slotsSql(MARK_SQL, FORK_SQL), QUERY_MS);
+  const [row] = await session.query(slotsSql(MARK_SQL, FORK_SQL, LISTED_SQL), QUERY_MS);
   return parseSlots(row?.answer);
 }
 

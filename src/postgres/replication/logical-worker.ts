@@ -39,7 +39,7 @@ import {
   requestedLsn,
   type SlotsAnswer,
 } from './logical-queries.ts';
-import { writeFork, writeMark } from './slot-files.ts';
+import { writeFork, writeListed, writeMark } from './slot-files.ts';
 import { hasTemporaryCopy, LOG_SNAPSHOT, syncObstacle, wakeSync } from './slot-sync.ts';
 
 /** Least time between two rounds, ms. */
@@ -107,7 +107,10 @@ export class LogicalSlotsWorker {
         this.#configure(change.failover),
       );
     this.#next = change.logical ?? null;
-    if (this.#next === null) void this.copier.discardWal();
+    if (this.#next === null) {
+      this.copier.retain([]);
+      void this.copier.discardWal();
+    }
     if (!this.#running) void this.#run();
   }
 
@@ -272,6 +275,7 @@ export class LogicalSlotsWorker {
         await writeMark(this.#parts.places.dataDir, name, 'original');
         break;
       case 'release':
+        await writeListed(this.#parts.places.dataDir, name);
         await writeMark(this.#parts.places.dataDir, name, null);
         break;
       case 'create': {

@@ -4,7 +4,7 @@ import { chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/
 import { join } from 'node:path';
 import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
 import type { SlotMark } from '../../core/model/server.ts';
-import { slotFlags } from './slot-state.ts';
+import { isLogical, slotFlags } from './slot-state.ts';
 
 /** It lives in the slot's directory, so that it disappears with the slot and no backup contains it. */
 export const MARK_FILE = 'tenure';
@@ -12,6 +12,13 @@ export const MARK_FILE = 'tenure';
 /** The mark, for a row of `pg_replication_slots`. */
 export const MARK_SQL = `CASE WHEN slot_type = 'logical'
   THEN pg_read_file('pg_replslot/' || slot_name || '/${MARK_FILE}', 0, 16, true) END`;
+
+/** An empty file for `SlotFacts.listed`. It is no mark, because earlier releases drop a marked slot on the primary. */
+const LISTED_FILE = 'tenure.listed';
+
+/** `SlotFacts.listed`, for a row of `pg_replication_slots`. */
+export const LISTED_SQL = `CASE WHEN slot_type = 'logical'
+  THEN pg_read_file('pg_replslot/' || slot_name || '/${LISTED_FILE}', 0, 1, true) END IS NOT NULL`;
 
 /** Holds `SlotFacts.forkLsn` in decimal. The operator clears the error by emptying it, which SQL can do. */
 export const FORK_FILE = 'tenure.fork';
@@ -28,6 +35,12 @@ export async function slotsOnDisk(dataDir: string): Promise<readonly string[]> {
   return (await readdir(pathOf(dataDir))).filter((name) => !name.includes('.'));
 }
 
+export async function logicalSlotsOnDisk(dataDir: string): Promise<readonly string[]> {
+  const names = await slotsOnDisk(dataDir);
+  const states = await Promise.all(names.map((name) => readState(dataDir, name)));
+  return names.filter((_name, index) => isLogical(states[index]));
+}
+
 export async function writeMark(
   dataDir: string,
   name: string,
@@ -36,6 +49,10 @@ export async function writeMark(
   const path = pathOf(dataDir, name, MARK_FILE);
   if (mark === null) await rm(path, { force: true });
   else await writeAtomically(path, mark, await fileMode(dataDir));
+}
+
+export async function writeListed(dataDir: string, name: string): Promise<void> {
+  await writeAtomically(pathOf(dataDir, name, LISTED_FILE), '', await fileMode(dataDir));
 }
 
 export async function writeFork(dataDir: string, name: string, lsn: number | null): Promise<void> {

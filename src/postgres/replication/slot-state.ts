@@ -10,6 +10,13 @@ const VERSION = 5;
 const SIZE = 200;
 const AT = { checksum: 4, version: 8, synced: 193, failover: 194 } as const;
 
+/** The OID of the slot's database is at this offset in every supported version. */
+const DATABASE_AT = 80;
+
+export function isLogical(state: Buffer | undefined): boolean {
+  return state !== undefined && state.readUInt32LE(DATABASE_AT) !== 0;
+}
+
 export interface SlotFlags {
   readonly failover: boolean;
   readonly synced: boolean;

@@ -1,6 +1,7 @@
 /** Supports PostgreSQL's slot synchronization worker, and checks its results. */
 
 import { escapeLiteral } from 'pg';
+import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { identify, signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
@@ -9,9 +10,10 @@ import { tryLogin } from '../diagnostics/logins.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
 import { withOwnSession } from '../sql/local-session.ts';
-import { ACTIVITY, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
+import { ACTIVITY, SLOT_DEFINITION, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 import { IS_USABLE, QUERY_MS } from './logical-queries.ts';
+import { logicalSlotsOnDisk } from './slot-files.ts';
 
 /** Covers two restarts of the worker, which the postmaster delays by up to 10 s each. */
 const COPIES_MS = 25_000;
@@ -22,17 +24,23 @@ const SYNC_WORKER = `${ACTIVITY} a WHERE backend_type = 'slotsync worker'`;
 /** A slot's catalog_xmin advances only at such a record, and a temporary copy waits for that. */
 export const LOG_SNAPSHOT = 'SELECT pg_log_standby_snapshot()';
 
-/** @param copied the slots to consider besides failover slots */
+/**
+ * Lists the names of failover slots. The name of a copied slot is followed by its definition, which a copy must share.
+ * @param copied the slots to consider besides failover slots
+ */
 function usableSql(copied: readonly string[], withFailover = true): string {
   // A query of failover slots alone needs no privilege to read files.
   const isCopied =
     copied.length === 0
       ? 'false'
       : `slot_name IN (${copied.map(escapeLiteral).join(', ')}) AND ${IS_USABLE}`;
-  return `SELECT string_agg(slot_name, ',') AS answer FROM ${SLOTS} s WHERE CASE WHEN ${slotFlag('failover')}
+  const entry = `slot_name || CASE WHEN ${slotFlag('failover')} THEN '' ELSE ' ' || ${SLOT_DEFINITION} END`;
+  return `SELECT string_agg(${entry}, ',') AS answer FROM ${SLOTS} s WHERE CASE WHEN ${slotFlag('failover')}
     THEN ${withFailover} AND NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND confirmed_flush_lsn IS NOT NULL
     ELSE ${isCopied} END`;
 }
+
+const nameIn = (entry: string): string => entry.replace(/ .*/, '');
 
 /**
  * A worker that waits for a lost primary notices neither a reload nor, in some minor versions, a promotion, which then
@@ -84,7 +92,7 @@ export async function syncObstacle(
   return refusals.find((why) => why !== null) ?? null;
 }
 
-/** The failover slots and `copied` slots that would survive a promotion of that member. Null: it does not answer. */
+/** The failover slots and `copied` slots that would survive a promotion of that member, as `usableSql` lists them. Null: it does not answer. */
 export async function usableSlots(
   { upstreams }: Parts,
   member: Upstream,
@@ -96,12 +104,29 @@ export async function usableSlots(
   );
 }
 
-/** See {@link Postgres.consumerSlots}. A primary that cannot answer must still be able to step down. */
-export async function consumerSlots({ configuration, session }: Parts): Promise<readonly string[]> {
-  if (!configuration.settings.keepsConsumerSlots) return [];
-  const sql = `SELECT slot_name FROM ${SLOTS} WHERE NOT temporary AND confirmed_flush_lsn IS NOT NULL`;
+/** See {@link Postgres.protectedSlots}. A primary that cannot answer must still be able to step down. */
+export async function protectedSlots({
+  configuration,
+  session,
+}: Parts): Promise<Readonly<Record<string, string>>> {
+  const { keepsConsumerSlots, copiedSlots = [] } = configuration.settings;
+  if (!keepsConsumerSlots && copiedSlots.length === 0) return {};
+  const isProtected = (name: string): boolean =>
+    (keepsConsumerSlots && isLasting(name)) || copiedSlots.some((slot) => slot.name === name);
+  const sql = `SELECT slot_name, ${SLOT_DEFINITION} AS definition FROM ${SLOTS} s
+    WHERE NOT temporary AND confirmed_flush_lsn IS NOT NULL`;
   const rows = await session.query(sql, QUERY_MS).catch(() => []);
-  return rows.flatMap(({ slot_name }) => slot_name ?? []).filter(isLasting);
+  const slots = rows.map((row) => [row.slot_name ?? '', row.definition ?? ''] as const);
+  return Object.fromEntries(slots.filter(([name]) => isProtected(name)));
+}
+
+/** See {@link Postgres.logicalSlotsOnDisk}. The cluster has no primary meanwhile, so a slow disk is not awaited. */
+export async function slotsAfterShutdown({
+  clock,
+  places,
+}: Parts): Promise<readonly string[] | null> {
+  const names = logicalSlotsOnDisk(places.dataDir);
+  return await within(clock, QUERY_MS, 'pg_replslot', names).catch(() => null);
 }
 
 /** See {@link Postgres.awaitSlotCopies}. */
@@ -112,7 +137,7 @@ export async function awaitSlotCopies(
 ): Promise<readonly Upstream[]> {
   const { clock, configuration, log } = parts;
   // The settings do not name a slot that is newer than the last HA cycle.
-  const present = await consumerSlots(parts);
+  const present = Object.keys(await protectedSlots(parts));
   const configured = [
     ...(configuration.settings.copiedSlots ?? []).map(({ name }) => name),
     ...present,
@@ -130,7 +155,7 @@ export async function awaitSlotCopies(
         .catch(() => []);
       return row?.answer?.split(',') ?? [];
     };
-    const copied = configured.length > 0 ? await ownSlots(false) : [];
+    const copied = configured.length > 0 ? (await ownSlots(false)).map(nameIn) : [];
     for (let first = true; ; first = false) {
       const slots = await ownSlots(synchronizes);
       const found = await Promise.all(
@@ -141,7 +166,7 @@ export async function awaitSlotCopies(
       );
       const ready = candidates.filter((_member, index) => missing[index]?.length === 0);
       if (ready.length > 0) return ready;
-      const what = `${candidates[0]?.name} has no usable copy of logical slot ${missing[0]?.join(', ')}`;
+      const what = `${candidates[0]?.name} has no usable copy of logical slot ${missing[0]?.map(nameIn).join(', ')}`;
       if (clock.now() >= deadline)
         throw new NotBegun(
           `${what}; nothing was stopped: let the consumer catch up or restart that standby (see tenurectl doctor), or give up the slot with tenurectl failover`,

@@ -7,7 +7,10 @@ export const ACTIVITY = 'pg_stat_get_activity(NULL)';
 export const SENDERS = 'pg_stat_get_wal_senders()';
 export const SLOTS = 'pg_get_replication_slots()';
 
-/** A column of the slot `s` that exists from PostgreSQL 17 on, and is false before. */
-export function slotFlag(column: 'failover' | 'synced'): string {
+/** A column of the slot `s` that older versions of PostgreSQL lack, and that is false there. */
+export function slotFlag(column: 'failover' | 'synced' | 'two_phase'): string {
   return `(slot_type = 'logical' AND to_jsonb(s) @> '{"${column}":true}')`;
 }
+
+/** See `SlotFacts.definition`. Null for a physical slot `s`. */
+export const SLOT_DEFINITION = `datoid || ' ' || plugin || CASE WHEN ${slotFlag('two_phase')} THEN ' two_phase' ELSE '' END`;

@@ -78,6 +78,7 @@ export function encodeStatus(status: StatusContent): string {
       other_slots: status.logical.otherSlots,
       consumer_slots: status.logical.consumerSlots,
       lost: status.logical.lost,
+      definitions: status.logical.definitions,
     },
   });
 }
@@ -117,6 +118,9 @@ function decodeLogical(fields: Readonly<Record<string, unknown>>, report: Report
   const otherSlots = decodeNames(fields.other_slots, report, 'other_slots');
   const consumerSlots = decodeNames(fields.consumer_slots, report, 'consumer_slots');
   const lost = decodeNames(fields.lost, report, 'lost');
+  const definitions = Object.entries(isObject(fields.definitions) ? fields.definitions : {}).filter(
+    (entry): entry is [string, string] => typeof entry[1] === 'string',
+  );
   return {
     primary: typeof fields.primary === 'string' ? fields.primary : '',
     failoverSlots: decodeNames(fields.failover_slots, report, 'failover_slots'),
@@ -126,6 +130,7 @@ function decodeLogical(fields: Readonly<Record<string, unknown>>, report: Report
     ...(otherSlots.length > 0 && { otherSlots }),
     ...(consumerSlots.length > 0 && { consumerSlots }),
     ...(lost.length > 0 && { lost }),
+    ...(definitions.length > 0 && { definitions: Object.fromEntries(definitions) }),
   };
 }
 

@@ -1,12 +1,13 @@
 /** The slots that consumers create: which of them the primary lists, and what the members do with them. */
 import { expect, it } from 'vitest';
 import type { LogicalStatus } from '../../../src/core/model/cluster.ts';
-import type { SlotFacts } from '../../../src/core/model/model.ts';
+import type { ClusterView, SlotFacts } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import { situation } from '../../../src/core/situation.ts';
 import {
   firstSlots,
   hasUnpublishedSlot,
+  slotsAtShutdown,
   slotsStatus,
   wantedSlots,
 } from '../../../src/core/slots/slots.ts';
@@ -35,11 +36,14 @@ interface Scene {
   readonly settings?: Partial<Settings>;
   readonly logical?: LogicalStatus;
   readonly optime?: number | null;
+  readonly timelines?: ClusterView['timelines'];
 }
 
-function seenBy(role: 'primary' | 'standby', { slots, settings, logical, optime = 100 }: Scene) {
+function seenBy(role: 'primary' | 'standby', scene: Scene) {
+  const { slots, settings, logical, optime = 100, timelines } = scene;
   const value = given.cluster({
-    status: { optime, slots: {}, retainSlots: [], ...(logical && { logical }) },
+    status: { optime, slots: {}, retainSlots: [], modRevision: 10, ...(logical && { logical }) },
+    ...(timelines && { timelines }),
   });
   const sql =
     role === 'primary'
@@ -99,8 +103,101 @@ it.each<[string, Partial<Scene>, string[] | undefined]>([
   ['that the primary lists', { settings: { consumerSlots: ['feed'] } }, undefined],
   ['that its consumer has dropped', {}, ['feed']],
   ['while /status is missing', { optime: null }, undefined],
-  ['in a pause', { settings: { paused: true } }, undefined],
+  ['that was dropped in a pause', { settings: { paused: true } }, ['feed']],
 ])('a promotion with the copy of a slot %s', (_what, scene, dropped) => {
   const [step] = firstSlots(seenBy('standby', { slots: [{ ...SLOT, mark: 'safe' }], ...scene }));
   expect(step?.leftovers).toEqual(dropped);
+});
+
+const SYNC = 'pg_16395_sync_16388_7301';
+const UNCOPIED = { ...BEFORE, consumerSlots: [] };
+
+it.each<[string, Partial<SlotFacts>, Partial<Scene>, string[] | undefined]>([
+  ['that was dropped on its successor', { listed: true }, {}, ['feed']],
+  ['that is newer than /status', { listed: true }, { optime: 15 }, undefined],
+  ['that it never listed', {}, {}, undefined],
+  [
+    'that its successor has lost',
+    { listed: true },
+    { logical: { ...UNCOPIED, lost: ['feed'] } },
+    undefined,
+  ],
+  ['that it still lists', { listed: true }, { logical: { ...UNCOPIED, primary: 'n2' } }, undefined],
+  ['whose entry was removed', { mark: 'original' }, {}, ['feed']],
+])('a former primary with a slot %s', (_what, slot, scene, dropped) => {
+  const seen = seenBy('standby', { slots: [{ ...SLOT, ...slot }], ...scene });
+  expect(firstSlots(seen)[0]?.leftovers).toEqual(dropped);
+  expect(wantedSlots(seen)?.logical?.leftovers).toEqual(dropped);
+});
+
+it.each([{}, { failover: true }] as const)(
+  'a slot with %j whose creation waits is not listed, and ends no loss',
+  (kind) => {
+    const slots = [{ ...SLOT, ...kind, confirmedLsn: null }];
+    expect(listed({ slots })).toBeUndefined();
+    expect(listed({ slots, logical: { ...BEFORE, primary: 'n2' } })?.lost).toEqual(['feed']);
+  },
+);
+
+it.each<[string, Scene]>([
+  [
+    'of an initial copy',
+    { slots: [], logical: { ...UNCOPIED, primary: 'n2', otherSlots: [SYNC] } },
+  ],
+  [
+    'under a primary that never wrote /status',
+    {
+      slots: [],
+      logical: BEFORE,
+      timelines: {
+        claims: [
+          [2, 'n2'],
+          [3, 'n1'],
+        ],
+        modRevision: 11,
+      },
+    },
+  ],
+])('the primary reports the loss of a slot %s', (_what, scene) => {
+  expect(listed(scene)?.lost).toEqual(scene.logical?.otherSlots);
+});
+
+it('reports an unverified copy that was promoted as lost before PostgreSQL 16, where it is dropped', () => {
+  const { observation } = seenBy('primary', { slots: [], logical: { ...BEFORE, primary: 'n2' } });
+  const lostOn = (serverVersion: number) => {
+    const sql = given.primarySql({ serverVersion, slots: [{ ...SLOT, mark: 'unverified' }] });
+    return slotsStatus({ ...observation, postgres: given.running(sql) }).logical?.lost;
+  };
+  expect([150_000, 160_000].map(lostOn)).toEqual([['feed'], undefined]);
+});
+
+it('drop_unknown_slots spares the slot of an initial copy', () => {
+  const { observation, cluster } = seenBy('primary', { slots: [SLOT, { ...SLOT, name: SYNC }] });
+  const settings = given.settings({ dropUnknownSlots: true });
+  const step = wantedSlots(situation({ ...observation, settings }, cluster));
+  expect(step?.logical?.unwanted).toEqual(['feed']);
+});
+
+it('the release of the leader key lists the slots that the stopped server has', () => {
+  const { observation } = seenBy('primary', { slots: [SLOT], logical: BEFORE });
+  const lists = (onDisk: string[] | null) => slotsAtShutdown(observation, onDisk).logical;
+  expect(lists(['late'])).toMatchObject({ otherSlots: ['late'], consumerSlots: ['late'] });
+  expect(lists([])).toBeUndefined();
+  expect(lists(null)?.otherSlots).toEqual(['feed']);
+});
+
+it('a promotion drops a copy that lacks the two_phase which the primary has published', () => {
+  const definition = '5 pgoutput two_phase';
+  const { observation } = seenBy('primary', { slots: [{ ...SLOT, definition }] });
+  const text = encodeStatus({ optime: 100, ...slotsStatus(observation) });
+  const status = decodeStatus(text, undefined, expect.unreachable, expect.unreachable);
+  expect(hasUnpublishedSlot(observation, given.cluster({ status }))).toBe(false);
+  const discards = (own: string, logical = status.logical ?? BEFORE): boolean => {
+    const slots = [{ ...SLOT, mark: 'safe', definition: own } as const];
+    const seen = seenBy('standby', { slots, logical, settings: { consumerSlots: ['feed'] } });
+    return firstSlots(seen)[0]?.discard?.feed !== undefined;
+  };
+  expect([discards('5 pgoutput'), discards(definition)]).toEqual([true, false]);
+  // An earlier release publishes no definition.
+  expect(discards('5 pgoutput', BEFORE)).toBe(false);
 });

@@ -111,7 +111,7 @@ it.each<[string, Partial<LogicalStatus>, Partial<SlotFacts>[], Partial<LogicalSt
     'slots without copies',
     { failoverSlots: [] },
     [{ name: 'plain' }, { name: 'listed' }, { name: 'pg_1_sync_2_3' }, { temporary: true }],
-    { otherSlots: ['plain'] },
+    { otherSlots: ['plain', 'pg_1_sync_2_3'] },
   ],
 ])('what the primary n2 publishes about %s', (_what, before, slots, expected) => {
   const { failover: _, ...plain } = SLOT;

@@ -65,7 +65,8 @@ it.each<[string, Row, Task, string]>([
   ['an unknown failover slot', { failover: true }, UNKNOWN, 'nothing'],
   ['an ignored slot', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'app' }] }, 'nothing'],
   ['a slot not ignored', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'x' }] }, 'drop'],
-  ["a consumer's slot", {}, CONSUMERS, 'nothing'],
+  ["a consumer's new slot", {}, CONSUMERS, 'release'],
+  ["a consumer's slot", { listed: true }, CONSUMERS, 'nothing'],
   ["a consumer's slot that is missing", null, CONSUMERS, 'nothing'],
   ["the copy of a consumer's slot", { mark: 'safe' }, CONSUMERS, 'release'],
   ['a task from before the promotion', {}, { role: 'none', unwanted: ['cdc'] }, 'nothing'],
@@ -110,6 +111,15 @@ it.each<[string, Row, Row, Task, string]>([
     { ...UNKNOWN, leftovers: ['cdc'], ignore: [MATCHER] },
     'drop',
   ],
+  [
+    "a former primary's slot that was replaced",
+    { listed: true },
+    { plugin: 'x' },
+    CONSUMERS,
+    'drop',
+  ],
+  ['a copy without two_phase', { mark: 'safe' }, { twoPhase: true }, {}, 'drop'],
+  ['the same in ignore_slots', { mark: 'safe' }, { twoPhase: true }, { ignore: [MATCHER] }, 'drop'],
   ['the last slot left', { mark: 'original' }, null, NO_COPIES, 'nothing'],
 ])('on a standby: %s', (_what, own, source, change, action) => {
   const task: LogicalSlotsTask = { ...TASK, role: 'copies', ...change };

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { examine } from '../../../src/health/examine.ts';
 import type { LogicalSlotFacts } from '../../../src/protocol/diagnostics.ts';
+import { SLOT_WAS_LOST } from '../../../src/protocol/problem-texts.ts';
 import { factsWith, known } from './facts.ts';
 
 type Slot = Partial<LogicalSlotFacts['slots'][number]>;
@@ -78,3 +79,25 @@ it.each<[Slot, boolean, string[]]>([
     expect(findings.map(({ id }) => id)).toEqual(ids);
   },
 );
+
+const SYNC = 'pg_16395_sync_16388_7301';
+
+function remediesForInactive(name: string, retainedBytes: number): string {
+  const slots = [{ name, type: 'logical' as const, active: false, retainedBytes, lost: false }];
+  const { findings } = examine(factsWith({ primary: { server: { slots } } }));
+  return JSON.stringify(findings.flatMap(({ remedy }) => remedy));
+}
+
+it.each([
+  [SYNC, /srsubid = 16395 AND srrelid = 16388.*pg_drop_replication_slot\S+ WHERE NOT EXISTS/],
+  ['tenure_import_0123456789ab', /^(?!.*pg_drop_).*--cleanup/],
+])('reports %s only if it retains much WAL, and drops no running copy', (name, remedy) => {
+  expect(remediesForInactive(name, 1024)).toBe('[]');
+  expect(remediesForInactive(name, 2 ** 31)).toMatch(remedy);
+});
+
+it('tells how to repeat an initial copy whose slot was lost', () => {
+  const problems = [`n1: logical slot ${SYNC} ${SLOT_WAS_LOST}`];
+  const { findings } = examine(factsWith({ status: { problems } }));
+  expect(JSON.stringify(findings)).toMatch(/srrelid = 16388.*state f.*clear the error/);
+});

@@ -24,7 +24,7 @@ class Scene {
   resign: () => Promise<boolean> = async () => true;
   restartpoint: () => Promise<void> = async () => undefined;
   walBytes = 0;
-  consumerSlots: string[] = [];
+  protectedSlots: Record<string, string> = {};
   cleanEnd = true;
   /** The LSN of every streaming standby before the stop. */
   written = 0;
@@ -42,7 +42,7 @@ class Scene {
         this.done.push('checkpoint');
         await this.checkpoint();
       },
-      consumerSlots: async () => [...this.consumerSlots],
+      protectedSlots: async () => ({ ...this.protectedSlots }),
       walSinceCheckpoint: async () => this.walBytes,
       restartpointOn: async ({ name }: Upstream) => {
         this.done.push(`restartpoint ${name}`);
@@ -101,7 +101,7 @@ class Scene {
         stopTimeoutMs: 60_000,
         beforeStop: async () => undefined,
         systemIdentifier: given.SYSTEM,
-        kept: { slots: { n1: 8000, n2: 7000 }, retainSlots: ['n2', 'n4'] },
+        kept: () => ({ slots: { n1: 8000, n2: 7000 }, retainSlots: ['n2', 'n4'] }),
         log: () => undefined,
         ...change,
       },
@@ -159,13 +159,18 @@ describe('a switchover of a busy primary', () => {
 });
 
 describe('a switchover', () => {
-  it('stops nothing if a consumer has created a slot during the preparation', async () => {
+  it.each([
+    ['created', 'feed'],
+    ['changed', 'known'],
+  ])('stops nothing if a consumer has %s a slot during the preparation', async (event, name) => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn;
-    scene.consumerSlots = ['known'];
-    const pausePoolers = async (): Promise<void> => void scene.consumerSlots.push('feed');
+    scene.protectedSlots = { known: '5 pgoutput' };
+    const pausePoolers = async (): Promise<void> => {
+      scene.protectedSlots[name] = '5 pgoutput two_phase';
+    };
     await expect(scene.run({ canWait: true, pausePoolers })).rejects.toThrow(
-      'slot feed was just created',
+      `slot ${name} was just ${event}`,
     );
     expect(scene.done).toEqual(['checkpoint']);
   });
