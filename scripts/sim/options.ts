@@ -161,6 +161,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
   takeover: YES_OR_NO,
   timeouts: YES_OR_NO,
   standbyCluster: YES_OR_NO,
+  slots: YES_OR_NO,
 };
 
 function modesOf(text: string): Partial<Modes> {

@@ -3,6 +3,7 @@
 import type { FaultKind } from './fault-kinds.ts';
 import { generate, type Modes, SAMPLE_MODES, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
+import { slotSchedule } from './slots/schedules.ts';
 import { TwoSites } from './standby-cluster/two-sites.ts';
 import { survivorSchedule } from './survivor-schedules.ts';
 import { swarm } from './swarm.ts';
@@ -52,6 +53,7 @@ export function scheduleOf(batch: Batch, seed: string): Schedule {
   if (batch.takeovers === true) return takeoverSchedule(seed, nodes);
   if (batch.survivors === true) return survivorSchedule(seed, nodes);
   if (batch.swarm === true) return swarm(seed, nodes);
+  if (modes?.slots === true) return slotSchedule(seed, nodes, kinds, modes);
   const turn = batch.sampleShare === true ? Number(/\d+$/.exec(seed)?.[0]) % 6 : null;
   if (turn === 3) return survivorSchedule(seed, nodes, SAMPLE_MODES);
   return generate(seed, nodes, kinds, turn === 0 ? SAMPLE_MODES : modes);

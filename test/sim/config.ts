@@ -53,6 +53,7 @@ export function configOf(
   const mayRemove = !(modes.keepsData === true && usePgRewind);
   const tenure = {
     ...(modes.takeover && { takeover_after: '1s' }),
+    ...(modes.slots && { keep_logical_slots: true }),
     ...(modes.timeouts && { standby_timeout: '2s', hang_timeout: '10s' }),
     ...(tags?.[name]?.zone !== undefined && { synchronous_cross_zone: true }),
   };

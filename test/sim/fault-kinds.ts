@@ -1,5 +1,8 @@
 /** What can happen in a schedule, how often, and for how long. */
+import type { SlotFaultKind } from './slots/consumers.ts';
+
 export type FaultKind =
+  | SlotFaultKind
   | 'kill postmaster'
   | 'stop postmaster'
   | 'stop hangs'

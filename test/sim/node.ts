@@ -18,6 +18,8 @@ import { SimPostgres } from './postgres/local.ts';
 import { PrePromote } from './postgres/pre-promote.ts';
 import { Server } from './postgres/server.ts';
 import { DaemonProcess, SimClock } from './process.ts';
+import type { SlotChecks } from './slots/checks.ts';
+import { SlotPostgres } from './slots/postgres.ts';
 import { StoreClient } from './store-client.ts';
 import type { MemberTags } from './tags.ts';
 import { SimWatchdog } from './watchdog.ts';
@@ -45,6 +47,8 @@ export interface NodeOptions {
   readonly narrow: boolean;
   readonly unguarded?: boolean;
   readonly watchdog?: Setup | null;
+  /** Absent: the daemon maintains no logical slots. */
+  readonly slots?: SlotChecks | undefined;
 }
 
 interface Daemon extends Api {
@@ -356,7 +360,10 @@ export class Node implements Machine {
       clock,
       onShot: (why) => told(why),
     });
-    const postgres = new SimPostgres(world, this, process, clock, policy.server);
+    const { slots } = this.#options;
+    const postgres = slots
+      ? new SlotPostgres(slots, world, this, process, clock, policy.server)
+      : new SimPostgres(world, this, process, clock, policy.server);
     const ttlMs = (): number => policy.settings.ttlMs;
     const onChange = (why: string): void => runtime.hint(why);
     const runtime = new Runtime({

@@ -17,6 +17,7 @@ import { ask, type FaultTarget } from './faults/target.ts';
 import { EmptyWorld } from './making.ts';
 import { Node } from './node.ts';
 import { type Fault, nodeNames, type Schedule } from './schedule.ts';
+import { Consumers } from './slots/consumers.ts';
 import { StoreTruth } from './store-truth.ts';
 import type { Machine, TrapEvent, World } from './world.ts';
 
@@ -54,6 +55,8 @@ const LEAST_MS = 120_000;
 const MOST_EVENTS = 600_000;
 /** Longest pause between two tries of an agent whose work failed (core/model/timing.ts), ms. */
 const LONGEST_BACKOFF_MS = 60_000;
+/** A standby's second and third restart for the same logical slot wait this long together, ms. */
+const SLOT_COPIES_MS = 300_000;
 
 const HANGS: ReadonlySet<string> = new Set<FaultKind>(['server hangs', 'disk hangs']);
 
@@ -64,6 +67,7 @@ export class Simulation {
   readonly #truth: StoreTruth;
   readonly #checks: Checks;
   readonly #clients: Clients;
+  readonly #consumers: Consumers | undefined;
   readonly #hangs: Hangs;
   readonly #wellness: Wellness;
   readonly #backups = new Backups();
@@ -104,6 +108,9 @@ export class Simulation {
     this.#truth = new StoreTruth(world);
     this.#checks = new Checks(world, nodes, this.#truth, schedule.modes, recording);
     witness = this.#checks;
+    const violate = (kind: string, text: string): void => this.#checks.violate(kind, text);
+    if (schedule.modes.slots)
+      this.#consumers = new Consumers({ world, nodes, truth: this.#truth, violate });
     for (const name of nodeNames(schedule.nodes)) {
       nodes.push(
         new Node(world, name, {
@@ -112,11 +119,12 @@ export class Simulation {
           narrow: schedule.narrow.includes(name),
           unguarded: schedule.modes.unguarded === true,
           watchdog: schedule.modes.watchdog ? (schedule.modes.device ?? 'tight') : null,
+          slots: this.#consumers?.checks,
         }),
       );
     }
     this.#clients = new Clients(scheduler, nodes, random('clients'));
-    this.#wellness = new Wellness({ world, nodes, truth: this.#truth });
+    this.#wellness = new Wellness({ world, nodes, truth: this.#truth }, this.#consumers?.checks);
     this.#hangs = new Hangs({
       world,
       nodes,
@@ -126,10 +134,11 @@ export class Simulation {
       hangTimeout: schedule.modes.timeouts === true,
       calm: () => this.#lasting === 0 && scheduler.now - this.#disturbedAt > CALM_MS,
       disturbed: (name) => this.#checks.losses.disturbed(name),
-      violate: (kind, text) => this.#checks.violate(kind, text),
+      violate,
     });
     const { ttl, loop_wait } = schedule.timing;
     this.#deadline = schedule.quietAt + (3 * ttl + 10 * loop_wait) * 1000 + LONGEST_BACKOFF_MS;
+    if (schedule.modes.slots) this.#deadline += SLOT_COPIES_MS;
   }
 
   async run(): Promise<Outcome> {
@@ -146,6 +155,7 @@ export class Simulation {
     new Outages(watched).begin(this.#schedule);
     new Survivors(watched, this.#schedule).begin();
     this.#clients.begin(this.#schedule.writers);
+    this.#consumers?.begin();
     scheduler.at(this.#schedule.quietAt, () => this.#quiet());
     try {
       await scheduler.run(() => this.#over());
@@ -277,6 +287,7 @@ export class Simulation {
       world: this.#world,
       nodes: this.#nodes,
       hangs: this.#hangs,
+      consumers: this.#consumers,
       synchronous: this.#checks.promises.on,
       leader: () => this.#leader(),
       put: (key, value) => this.#put(keys[key], JSON.parse(value) as Record<string, unknown>),

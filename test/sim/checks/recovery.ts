@@ -5,6 +5,7 @@
 import { parseRequirement } from '../../../src/core/sync/quorum.ts';
 import { isPrimary } from '../clients.ts';
 import type { Node } from '../node.ts';
+import type { SlotChecks } from '../slots/checks.ts';
 import type { StoreTruth } from '../store-truth.ts';
 import { sourceOf } from './tags.ts';
 import type { Watched } from './watched.ts';
@@ -14,8 +15,10 @@ const ANSWERED_MS = 2000;
 
 export class Wellness {
   readonly #options: Omit<Watched, 'violate'>;
+  readonly #slots: SlotChecks | undefined;
 
-  constructor(options: Omit<Watched, 'violate'>) {
+  constructor(options: Omit<Watched, 'violate'>, slots?: SlotChecks) {
+    this.#slots = slots;
     this.#options = options;
   }
 
@@ -36,6 +39,7 @@ export class Wellness {
       if (server.replay.paused) return [`${name} does not replay`];
       return notStreaming(node, this.#sourceOf(node, leader), leader);
     });
+    lame.push(...(this.#slots?.ailments() ?? []));
     if (lame.length > 0) return lame.join(', ');
     if (this.#waitsByDesign(leader)) return this.#unconfirmed(leader).join(', ');
     return [...this.#unconfirmed(leader), ...this.#unanswered(leader), ...this.#unsaid()].join(

@@ -2,6 +2,7 @@
 
 import type { Node } from '../node.ts';
 import type { Fault } from '../schedule.ts';
+import { SLOT_FAULTS } from '../slots/consumers.ts';
 import { STORE } from '../world.ts';
 import {
   breakBootstrap,
@@ -56,6 +57,7 @@ function chosen({ nodes, leader, world }: FaultTarget, { who, amount }: Fault): 
 type Apply = (target: FaultTarget, node: Node, fault: Fault) => Undo | undefined;
 
 const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
+  ...SLOT_FAULTS,
   'kill postmaster': (_target, node, { amount }) => {
     node.server.killPostmaster(amount < 0.4 ? 1 + Math.floor(amount * 10) : 0);
     return undefined;

@@ -1,6 +1,7 @@
 /** What faults have to do with: requests to a daemon, and links that are cut. */
 import type { NewLocalRequest } from '../../../src/ha/requests.ts';
 import type { Node } from '../node.ts';
+import type { Consumers } from '../slots/consumers.ts';
 import type { TrapEvent, World } from '../world.ts';
 import type { Hangs } from './hangs.ts';
 import type { Backups } from './restores.ts';
@@ -26,6 +27,8 @@ export interface FaultTarget {
   /** Calls back once, a moment after this next happens anywhere. */
   trap(event: TrapEvent, afterMs: number, call: (node: Node) => void): () => void;
   readonly hangs: Hangs;
+  /** Absent without `Modes.slots`. */
+  readonly consumers?: Consumers | undefined;
   /** A data directory was destroyed on purpose. */
   diskLost(node: Node): void;
 }

@@ -6,6 +6,7 @@ import type { NodeRecord } from '../../../src/core/model/node-record.ts';
 import { readSetting } from '../../../src/postgres/conf/conftext.ts';
 import { SYNC_SAVE_DELAY_MS } from '../../../src/state/sync.ts';
 import type { SavedSync, WrittenSync } from '../../../src/store/reset/restored.ts';
+import type { LogicalSlot } from '../slots/slot.ts';
 import { type History, Wal } from './wal.ts';
 
 export interface ControlData {
@@ -63,6 +64,7 @@ export class Disk {
   redo = { lsn: 0, at: 0 };
   /** restart_lsn of each replication slot. */
   slots = new Map<string, number>();
+  readonly logicalSlots = new Map<string, LogicalSlot>();
   /** postgresql.conf, of what matters here; empty: none was written. */
   conf = '';
   /** The truth about it: in pieces, by what. Only the simulator knows; the agent has its marker. */
@@ -99,6 +101,7 @@ export class Disk {
     this.standbySignal = false;
     this.upstream = null;
     this.slots = new Map();
+    this.logicalSlots.clear();
     this.walFrom = 0;
     this.firstWal = 0;
     this.slotless = true;

@@ -6,6 +6,7 @@
 import type { SqlFacts } from '../../../src/core/model/model.ts';
 import { slotName } from '../../../src/core/model/names.ts';
 import { type Postgres, PostgresError } from '../../../src/postgres/postgres.ts';
+import { logicalFacts } from '../slots/slot.ts';
 import type { Machine } from '../world.ts';
 
 /** wal_keep_size, bytes: what clients write in 15 to 60 s. The agent asks for 128 MB, of servers that write more. */
@@ -73,7 +74,7 @@ export function slotFacts(machine: Machine): SqlFacts['slots'] {
   const slots: SqlFacts['slots'][number][] = [];
   for (const [name, restartLsn] of machine.disk.slots)
     slots.push({ name, type: 'physical', active: active.includes(name), restartLsn });
-  return slots;
+  return machine.disk.logicalSlots.size === 0 ? slots : [...slots, ...logicalFacts(machine)];
 }
 
 function activeSlots({ server }: Machine): readonly string[] {

@@ -231,6 +231,7 @@ export async function rewindDirectory(
   Object.assign(disk, { journal, config, incarnation });
   disk.histories = new Map(theirs.histories);
   disk.slots = new Map();
+  disk.logicalSlots.clear();
   // Recovery starts at the last common checkpoint, so no new slot can retain older WAL.
   disk.redo = { lsn: Math.min(redo, shared ?? 0), at: world.scheduler.now };
   // The target also has no WAL that its source lacks. See
