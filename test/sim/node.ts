@@ -21,7 +21,7 @@ import { DaemonProcess, SimClock } from './process.ts';
 import type { SlotChecks } from './slots/checks.ts';
 import { SlotPostgres } from './slots/postgres.ts';
 import { StoreClient } from './store-client.ts';
-import type { MemberTags } from './tags.ts';
+import { type MemberTags, neverLeads } from './tags.ts';
 import { SimWatchdog } from './watchdog.ts';
 import type { Setup } from './watchdog-setups.ts';
 import { WatchedStore } from './watched-store.ts';
@@ -211,6 +211,8 @@ export class Node implements Machine {
 
   /** The configuration file is changed, and SIGHUP sent. */
   retag(tags: MemberTags): void {
+    // A member that never leads has kept no slots for the others, so it answers for their WAL only from now on.
+    if (neverLeads(this) && !neverLeads({ tags })) this.disk.slotless = true;
     this.#config = { ...this.#config, tags };
     this.taggedAt = this.#world.scheduler.now;
     this.#world.witness.note(this.name, `tagged ${JSON.stringify(tags)}`);

@@ -4,8 +4,10 @@ import type { Memory } from '../model/memory.ts';
 import type { JobKind, JobState, Observation, PostmasterProcess } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 
-/** An exit later than this after the start is not part of a crash loop. */
+/** After an exit later than this after the start, the standby is started again without a backoff. */
 const EARLY_MS = 60_000;
+/** A standby that has run for this long is worth waiting for when it exits, because its next run may be as long. */
+const BRIEF_MS = 10_000;
 const REPAIRS: readonly JobKind[] = ['clone', 'reinitialize', 'rewind'];
 
 /** @param unplanned this cycle found an exit that the daemon did not cause */
@@ -19,10 +21,16 @@ export function rememberEarlyExits(
   const outcome = job?.outcome ?? null;
   if (job !== null && outcome === null) return before;
   const started = job?.role === 'standby' && outcome?.ok === true;
-  const early = started && now - outcome.endedAt < EARLY_MS;
-  if (unplanned) return early ? { count: (before?.count ?? 0) + 1, at: now } : null;
+  const ranMs = started ? now - outcome.endedAt : Number.POSITIVE_INFINITY;
+  if (unplanned) {
+    if (ranMs >= EARLY_MS) return null;
+    const brief = ranMs < BRIEF_MS ? (before?.brief ?? 0) + 1 : 0;
+    return { count: (before?.count ?? 0) + 1, brief, at: now };
+  }
   const repaired = job !== null && REPAIRS.includes(job.kind) && outcome?.ok === true;
-  return repaired || (kind === 'alive' && !early) ? null : before;
+  if (before === null || repaired) return null;
+  if (kind !== 'alive' || ranMs < BRIEF_MS) return before;
+  return ranMs < EARLY_MS ? { ...before, brief: 0 } : null;
 }
 
 /** The remaining backoff; null if the next start is due. After the first exit, the standby is started at once. */

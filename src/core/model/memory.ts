@@ -123,7 +123,12 @@ interface HealthMemory {
    * How many times in a row the local standby exited by itself shortly after starting, and when it last did. Null once
    * it has kept running for a minute.
    */
-  readonly earlyEnds: { readonly count: number; readonly at: number } | null;
+  readonly earlyEnds: {
+    readonly count: number;
+    /** How many of the latest runs lasted only seconds. It is 0 once the present run has lasted longer. */
+    readonly brief?: number;
+    readonly at: number;
+  } | null;
   /** Pid of the checkpointer; null from a crash until PostgreSQL answers again. */
   readonly checkpointer?: number | null;
   readonly unplannedStop?: UnplannedStop | null;

@@ -7,7 +7,7 @@ import { describeStreamObstacle, type StreamObstacle } from '../model/stream-obs
 import type { Situation } from '../situation.ts';
 import { includesName } from '../sync/quorum.ts';
 
-/** This many consecutive exits, each shortly after a start, are a crash loop. */
+/** This many consecutive exits, each within seconds of a start, are a crash loop. */
 const CRASH_LOOP_EXITS = 2;
 /** A standby with little free space can still stream into recycled segments, so it has this long to try. */
 const DISK_FULL_MS = 1000;
@@ -27,7 +27,7 @@ export function streamObstacle({ postgres, memory, now }: Standby): StreamObstac
   if (sql?.inRecovery === false) return null;
   if (postgres.walDiskFull && now - (memory.notStreamingSince ?? now) >= DISK_FULL_MS)
     return 'disk-full';
-  if ((memory.earlyEnds?.count ?? 0) >= CRASH_LOOP_EXITS) return 'crash-loop';
+  if ((memory.earlyEnds?.brief ?? 0) >= CRASH_LOOP_EXITS) return 'crash-loop';
   if (sql === null || memory.detached === undefined) return null;
   const heldBack = sql.replayPaused || (sql.applyDelayMs ?? 0) > CONNECT_SOON_MS;
   const waits = heldBack && hasMoreToReplay(memory.replay, now, sql);

@@ -17,7 +17,7 @@ export interface StandbyProgress {
   /** When the standby could last confirm commits. The wait for it counts from then. */
   readonly streamingAt: number;
   readonly gone?: true;
-  /** The standby reconnected `at`, too recently to restart the wait. `lostAt` is its earlier `streamingAt`. */
+  /** The standby reconnected after `at`, too recently to restart the wait. `lostAt` is its earlier `streamingAt`. */
   readonly returned?: { readonly at: number; readonly lostAt: number };
   /** Time of its last reply, by its own clock. */
   readonly repliedAt?: string;
@@ -275,18 +275,20 @@ function progressOf(
       ...(caughtUp && { caughtUp }),
       ...(repliedAt !== undefined && { repliedAt }),
       ...(repliedAfter !== undefined && { repliedAfter }),
-      ...recentReturn(last, now),
+      ...recentReturn(last, before.lookedAt ?? now, now),
       ...replayBehind(last, now, replayLsn ?? bestReplayLsn, bestReplayLsn),
     };
   }
   return found;
 }
 
+/** @param missedAt the previous query. The standby may have streamed since then, which is seconds ago after a slow cycle. */
 function recentReturn(
   last: StandbyProgress | undefined,
+  missedAt: number,
   now: number,
 ): Pick<StandbyProgress, 'returned'> {
-  const returned = last?.gone ? { at: now, lostAt: last.streamingAt } : last?.returned;
+  const returned = last?.gone ? { at: missedAt, lostAt: last.streamingAt } : last?.returned;
   return returned !== undefined && now - returned.at < STABLE_MS ? { returned } : {};
 }
 

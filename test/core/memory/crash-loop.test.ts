@@ -44,7 +44,15 @@ const after = (lasted: readonly number[], last = job): Memory['earlyEnds'] => {
 
 describe('exits shortly after a start', () => {
   it('are counted while consecutive', () => {
-    expect(after([500, 500, 500])).toEqual({ count: 3, at: 1500 });
+    expect(after([500, 500, 500])).toEqual({ count: 3, brief: 3, at: 1500 });
+  });
+
+  it('are a crash loop only while the runs last seconds', () => {
+    expect(after([500, 43_000])).toMatchObject({ count: 2, brief: 0 });
+    const looping = given.memory({ earlyEnds: { count: 2, brief: 2, at: 0 } });
+    const briefAt = (now: number) =>
+      remember(looping, look(now, up, job('start', 1000))).earlyEnds?.brief;
+    expect([briefAt(10_999), briefAt(11_000)]).toEqual([2, 0]);
   });
 
   it('are forgotten once the server has run for a while, however it exits', () => {

@@ -118,8 +118,13 @@ it.each([
   ['delayed with nothing to replay', detached(0, { applyDelayMs: 60_000, replayLsn: 5000 }), null],
   ['blocked', detached(5000, blocked), null],
   ['out of space', full(1000), 'disk-full'],
-  ['crashed once', detached(0, {}, [], { earlyEnds: { count: 1, at: NOW } }), null],
-  ['crashing', detached(0, {}, [], { earlyEnds: { count: 2, at: NOW } }), 'crash-loop'],
+  ['crashed once', detached(0, {}, [], { earlyEnds: { count: 1, brief: 1, at: NOW } }), null],
+  [
+    'crashing now and then',
+    detached(0, {}, [], { earlyEnds: { count: 5, brief: 0, at: NOW } }),
+    null,
+  ],
+  ['crashing', detached(0, {}, [], { earlyEnds: { count: 2, brief: 2, at: NOW } }), 'crash-loop'],
 ])('publishes for a standby that is %s', (_what, seen, obstacle) => {
   expect(streamObstacle(seen)).toBe(obstacle);
 });

@@ -317,6 +317,8 @@ export class Losses {
       node.disk.hangs === null &&
       // Whoever cannot be promoted has given the key back.
       !node.disk.full &&
+      // Its member key says for a while longer that the disk is full.
+      elected - node.disk.roomSince > STEADY_MS &&
       elected - Math.max(node.server.since, node.server.wentOnAt) > STEADY_MS &&
       now - (this.#disturbedAt.get(node.name) ?? Number.NEGATIVE_INFINITY) > STEADY_MS &&
       network.connectedFor(node.name, asking.name, connectedMs) &&

@@ -1,7 +1,7 @@
 /**
  * Whether members find the WAL that they need at their leader. Nobody is away for member_slots_ttl here, so only a
- * leader that never had it, as its data directory was copied from a newer one, may lack it: then PostgreSQL offers no
- * other way than another copy.
+ * leader that never kept it may lack it: its data directory was copied from a newer one, or it had the nofailover tag.
+ * Then PostgreSQL offers no other way than another copy.
  */
 
 import type { Machine } from '../world.ts';

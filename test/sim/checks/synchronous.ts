@@ -209,7 +209,7 @@ export class SynchronousPromises {
     const back = this.#nodes.find(
       ({
         name,
-        server: { replication, replay, hung, wentOnAt },
+        server: { replication, replay, hung, wentOnAt, keepsCrashing },
         disk: { hangs },
         frozen,
         thawedAt,
@@ -227,6 +227,7 @@ export class SynchronousPromises {
         thawedAt < recently &&
         // Nor who could confirm nothing, though it was connected.
         !hung &&
+        !keepsCrashing &&
         hangs === null &&
         wentOnAt < recently &&
         // standby_timeout counts from the last confirmation, which a held walsender delays.

@@ -58,7 +58,7 @@ export class Disk {
   walFrom = 0;
   /** The same at this data directory's creation and at its first slot. A frozen daemon creates no slots. */
   firstWal = 0;
-  /** No slot has been made here yet. */
+  /** No slot has been made here yet, or since the member may lead. */
   slotless = true;
   /** Where the latest checkpoint began that recycled any: a new slot keeps what came after it. */
   redo = { lsn: 0, at: 0 };

@@ -19,6 +19,8 @@ const SENDERS_MS = 400;
 const HANG_LOOK_MS = 200;
 /** Recovery reads more than it waits for the disk. */
 const MOST_SLOWNESS = 4;
+/** The 10 s of a crash loop (docs/design/guarantees.md), and the time that the daemon takes to see a start end, ms. */
+const BRIEF_RUN_MS = 10_500;
 
 export class Server {
   readonly #world: World;
@@ -59,6 +61,8 @@ export class Server {
   readonly #backlog = new Backlog();
   #clientsUntil = Number.POSITIVE_INFINITY;
   #onEnd: (why: string) => void = () => undefined;
+  /** How many of the latest runs in a row ended within seconds, without a request. */
+  #briefRuns = 0;
 
   constructor(world: World, machine: () => Machine) {
     this.#world = world;
@@ -87,6 +91,15 @@ export class Server {
     const machine = this.#machine();
     const running = machine.up && !machine.frozen && !this.stopped && !this.deaf;
     return running && this.stopping === null && (this.state === 'standby' || this.serves);
+  }
+
+  /** No leader waits for such a standby. */
+  get keepsCrashing(): boolean {
+    return this.#briefRuns >= 2 && (!this.alive || this.#isYoung());
+  }
+
+  #isYoung(): boolean {
+    return this.#world.scheduler.now - this.since < BRIEF_RUN_MS;
   }
 
   get hung(): boolean {
@@ -394,6 +407,7 @@ export class Server {
     this.replay.serverEnded();
     this.commits.cancel();
     this.#dropFollowers();
+    this.#briefRuns = this.stopping === null && this.#isYoung() ? this.#briefRuns + 1 : 0;
     this.#enter('down');
     this.generation += 1;
     this.stopping = null;
