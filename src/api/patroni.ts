@@ -127,6 +127,7 @@ function tenureFields(snapshot: Snapshot): Fields {
     ...(snapshot.cloneError && { clone_error: snapshot.cloneError }),
     ...receivingFields(snapshot),
     ...(isDiskStalled(snapshot) && { disk_stalled: true }),
+    ...loginField(snapshot),
     ...claimedField(snapshot),
     ...newStoreField(snapshot),
     ...syncField(snapshot),
@@ -172,6 +173,12 @@ function receivingFields({ postgres }: Snapshot): Fields {
 /** The limit is short, so that a leader whose disk stalled at the same time learns of this before its `hang_timeout`. */
 function isDiskStalled({ postgres, settings, now }: Snapshot): boolean {
   return postgres !== null && diskPendingMs(postgres, now) >= hungAfterMs(settings) / 4;
+}
+
+/** A leader whose own logins fail gives way only to a member that reports this. */
+function loginField({ postgres, now }: Snapshot): Fields {
+  const workedAt = postgres?.loginWorkedAt;
+  return workedAt === undefined ? {} : { login_worked_ms: Math.max(0, Math.ceil(now - workedAt)) };
 }
 
 function jobFields(job: JobState, now: number): Fields {

@@ -218,6 +218,7 @@ const StatusBody = z.object({
     .object({
       receiving: z.boolean().optional(),
       disk_stalled: z.boolean().optional(),
+      login_worked_ms: z.number().nonnegative().optional().catch(undefined),
       replay: z.enum(REPLAY_OBSTACLES).optional().catch(undefined),
     })
     .optional(),
@@ -312,6 +313,7 @@ function answerOf(name: string, json: unknown): Answer {
       tags: parseTags(tags ?? {}),
       watchdogFailed: watchdog_failed === true,
       ...(tenure?.disk_stalled && { diskStalled: true }),
+      ...(tenure?.login_worked_ms !== undefined && { loginWorkedMs: tenure.login_worked_ms }),
       receiving: tenure?.receiving ?? replication_state === 'streaming',
       ...(replay && { replay }),
     },

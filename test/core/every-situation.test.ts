@@ -30,7 +30,7 @@ function* situations(): Generator<Observation> {
   const memory = given.memory({ notStreamingSince: 0, detached });
   yield given.replica({ memory, postgres: given.running(paused) });
   yield given.replica({ memory, postgres: given.running(paused, { walDiskFull: true }) });
-  const brokenLogins = { part: 'shared-memory', error: '', forMs: 60_000 } as const;
+  const brokenLogins = { part: 'shared-memory', error: '', forMs: 60_000, triedAt: 0 } as const;
   yield given.replica({ postgres: given.running(given.standbySql(), { brokenLogins }) });
   yield given.replica({
     settings: given.settings({ logicalSlots: [{ name: 'a', database: 'b', plugin: 'c' }] }),

@@ -78,6 +78,8 @@ export type FaultKind =
   | 'step fails at promotion'
   | 'machines starve'
   | 'hangs unheard'
+  | 'logins fail'
+  | 'all logins fail'
   | 'promisers restart'
   | 'changeover'
   | 'tags changed';
@@ -224,8 +226,14 @@ const STRAY: Weighted = { kind: 'promoted by hand', weight: 5, lasts: [5, 7] };
 /** Only where it is asked for, because the checks' time limits assume machines of ordinary speed. */
 const STARVED: Weighted = { kind: 'machines starve', weight: 5, lasts: [2, 5] };
 
+/** Only where they are asked for, so that each seed keeps its schedule. */
+const LOGINS: readonly Weighted[] = [
+  { kind: 'logins fail', weight: 5, lasts: [1, 5] },
+  { kind: 'all logins fail', weight: 5, lasts: [2, 8] },
+];
+
 const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];
-export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY, STRAY, STARVED];
+export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY, STRAY, STARVED, ...LOGINS];
 
 export const FAULT_KINDS: readonly FaultKind[] = ALL.map(({ kind }) => kind);
 /** What happens without being asked for. */

@@ -53,6 +53,10 @@ export const nodeStatus = (): z.ZodType =>
         .number()
         .optional()
         .describe('The time since PostgreSQL last failed to answer the daemon in time.'),
+      login_worked_ms: z
+        .number()
+        .optional()
+        .describe("The time since the daemon's latest new login to PostgreSQL, if that worked."),
       unarchived_files: z
         .number()
         .optional()

@@ -7,6 +7,7 @@ import { whyPromotionHangs } from '../election/own-obstacle.ts';
 import { failoverPossible } from '../election/successors.ts';
 import { failedElectionsFactor } from '../memory/slow-cluster.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
+import { LOGIN_PROBE_MS } from '../model/broken-logins.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
 import { describeBrokenLogins, lastingBrokenLogins } from '../operations/broken-logins.ts';
@@ -22,6 +23,7 @@ import {
 import { anotherCanBePromoted } from './failed-promotion.ts';
 import { killAndResign, mayStillPromote } from './pending-promotion.ts';
 import { awaitsDisk } from './stalled-disks.ts';
+import { failsBesideWorkingCandidate } from './working-logins.ts';
 
 /** A data directory that cannot be read for this long is given up. */
 const UNREADABLE_MS = 5000;
@@ -32,6 +34,8 @@ const PLANNED_MS = 120_000;
 const PLANNED: readonly (JobKind | undefined)[] = ['handover', 'restart', 'start'];
 /** How soon to check that the killed processes are gone. */
 const SOON_MS = 250;
+/** Within this time a healthy candidate has tried a login, and the leader has tried its own once more. */
+const CANDIDATE_LOGIN_MS = 2 * LOGIN_PROBE_MS;
 
 /** These rules also apply during the daemon's shutdown: on such a disk a stop never finishes, and the key would stay. */
 export const failedDiskRules: readonly Rule[] = [diskHangs, unreadable];
@@ -94,13 +98,17 @@ function hung(situation: Situation): Decision | null {
 
 /** The same for a server that no client can log in to. One with damaged files keeps its sessions: it may not start again. */
 function admitsNobody(situation: Situation): Decision | null {
-  const broken = situation.ours ? lastingBrokenLogins(situation.observation) : null;
+  const { observation, ours, cluster } = situation;
+  const broken = ours ? lastingBrokenLogins(observation) : null;
   if (broken === null) return null;
   const why = `PostgreSQL is broken: ${describeBrokenLogins(broken)}`;
-  return (
-    failOver(situation, why) ??
-    (broken.part === 'shared-memory' ? restartInPlace(situation, why) : null)
-  );
+  if (failsBesideWorkingCandidate(observation)) return failOver(situation, why);
+  const awaitsCandidate =
+    broken.forMs < CANDIDATE_LOGIN_MS &&
+    failoverPossible(cluster, observation.name, observation.settings);
+  return broken.part === 'shared-memory' && !awaitsCandidate
+    ? restartInPlace(situation, why)
+    : null;
 }
 
 function failOver(situation: Situation, why: string): Decision | null {
@@ -201,6 +209,8 @@ function stuck(situation: Situation): Decision | null {
   const { observation, ours, cluster } = situation;
   if (!ours || observation.settings.paused || runsAsPrimary(situation)) return null;
   const job = runningJob(observation);
+  // A daemon that has lost its session cannot log in either. `admitsNobody` decides whether a failover would help.
+  if (job === null && observation.postgres.brokenLogins) return null;
   const planned = PLANNED.includes(job?.kind) || isDownAfterFailedJob(observation);
   const startMs = observation.settings.primaryStartTimeoutMs || (planned ? PLANNED_MS : 0);
   if (downMs(situation) < startMs + STUCK_MS) return null;

@@ -5,8 +5,9 @@ import { rememberPeerReports } from '../dcs-reset/peer-reports.ts';
 import { rememberUnmetShutdownLsn } from '../election/shutdown-lsn.ts';
 import { rememberSenders } from '../leader/stale-walsenders.ts';
 import { isStalledWithoutSuccessor } from '../leader/stalled-disks.ts';
+import { rememberFailingLogins, rememberWorkingLogins } from '../leader/working-logins.ts';
 import type { Memory } from '../model/memory.ts';
-import type { Member, Observation, SqlFacts } from '../model/model.ts';
+import type { Observation, SqlFacts } from '../model/model.ts';
 import { formerLeases, type NodeRecord } from '../model/node-record.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { rememberDivergence } from '../replica/compare-wal.ts';
@@ -110,7 +111,6 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
   const moved = lastLeader?.name !== before.lastLeader?.name;
   const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
   const busy = cycle.job?.outcome === null;
-  const own = cluster.known ? memberNamed(cluster.value, cycle.name) : null;
   const members = rememberMembers(before.members, cluster, now, cycle.ttlMs ?? 30_000);
   return {
     startedAt: before.startedAt,
@@ -124,6 +124,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     told: before.told,
     failedNameChanges: before.failedNameChanges,
     stalledWithoutSuccessorAt: before.stalledWithoutSuccessorAt,
+    workingLogins: rememberFailingLogins(before.workingLogins, cycle),
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
@@ -132,8 +133,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     ...rememberElection(before, cycle),
     winner: rememberWinner(before.winner, cycle),
     held,
-    memberSince: memberSince(before, now, own),
-    memberLeaseId: own?.leaseId ?? null,
+    ...rememberOwnKey(before, cycle),
     owner: rememberOwner(before.owner, before.claim, cycle),
     claim: rememberReservation(before.claim, cycle, replaced ? 0 : before.store.claimed),
     parted: remainingDivergence(before.parted, cycle),
@@ -205,7 +205,17 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
     source: remoteSource(observation),
   };
   const stall = isStalledWithoutSuccessor(observation) && { stalledWithoutSuccessorAt: now };
-  return { ...earlier, ...stall, standbyCluster, parted, told, leaderAnswers, streamAttempts };
+  const workingLogins = rememberWorkingLogins(observation);
+  return {
+    ...earlier,
+    ...stall,
+    standbyCluster,
+    parted,
+    told,
+    leaderAnswers,
+    streamAttempts,
+    workingLogins,
+  };
 }
 
 /**
@@ -243,7 +253,12 @@ function lapsed(
  * Restarts after an etcd outage, which this key may have outlived while those of other members expired. Also restarts
  * on a new lease: the key may have been missing between two cycles, and others may still be.
  */
-function memberSince(before: Memory, now: number, own: Member | null): number | null {
-  if (own === null) return null;
-  return own.leaseId === before.memberLeaseId ? (before.memberSince ?? now) : now;
+function rememberOwnKey(
+  before: Memory,
+  { cluster, name, now }: CycleObservation,
+): Pick<Memory, 'memberSince' | 'memberLeaseId'> {
+  const own = cluster.known ? memberNamed(cluster.value, name) : null;
+  if (own === null) return { memberSince: null, memberLeaseId: null };
+  const isSame = own.leaseId === before.memberLeaseId;
+  return { memberSince: isSame ? (before.memberSince ?? now) : now, memberLeaseId: own.leaseId };
 }

@@ -6,6 +6,7 @@ import type { Received } from '../memory/received.ts';
 import type { Replay } from '../memory/replay.ts';
 import type { DiskUnresponsiveness, ServerUnresponsiveness } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
+import type { WorkingLogins } from './broken-logins.ts';
 import type {
   FormerMembers,
   LastLeader,
@@ -138,6 +139,8 @@ interface HealthMemory {
   readonly diskSilence: DiskUnresponsiveness;
   /** When this leader's disk was last stalled while no other member could take over. */
   readonly stalledWithoutSuccessorAt?: number | undefined;
+  /** Present while this member leads and its new logins fail. */
+  readonly workingLogins?: WorkingLogins | undefined;
 }
 
 interface JobMemory {

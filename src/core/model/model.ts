@@ -51,6 +51,8 @@ export interface PeerFacts {
     readonly watchdogFailed: boolean;
     /** A request to the peer's data disk has been pending for seconds. */
     readonly diskStalled?: true;
+    /** How long ago the peer's latest new login began. Absent: it failed, or the peer's version does not report it. */
+    readonly loginWorkedMs?: number;
     /** The peer has or may restart a walreceiver, so it could still acknowledge commits to a former leader. */
     readonly receiving: boolean;
     /** Absent if the peer has replayed all its WAL and nothing holds replay back. */

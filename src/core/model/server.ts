@@ -177,6 +177,8 @@ export interface PostgresFacts {
   readonly silent?: string;
   /** Absent: the latest new login worked, or its failure need not affect other clients. */
   readonly brokenLogins?: BrokenLogins;
+  /** When the latest new login began. Absent: it failed for any reason, or none has been tried. */
+  readonly loginWorkedAt?: number;
   /** Since when a read or write of the data disk has been pending. Absent if none is. */
   readonly diskPendingSince?: number;
   readonly sql: Known<SqlFacts>;

@@ -1,22 +1,18 @@
 /** When a server that admits no new login counts as hung, and the restart of such a standby. */
 import { hungAfterMs } from '../memory/unresponsive.ts';
-import { type BrokenLogins, LOGIN_PROBE_MS } from '../model/broken-logins.ts';
+import type { BrokenLogins } from '../model/broken-logins.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { decision, runningJob, type Situation } from '../situation.ts';
 import { withdraw } from '../sync/leave-sync.ts';
 
 const SOON_MS = 250;
 
-/**
- * Null: logins work, or have not failed for long enough. A missing library or a damaged catalog may be common to all
- * members, so the standbys first get the time to find and publish it (rule S11).
- */
+/** Null: logins work, or have not failed for long enough. */
 export function lastingBrokenLogins(observation: Observation): BrokenLogins | null {
   const { postgres, settings } = observation;
   const broken = postgres.brokenLogins;
   if (broken === undefined || settings.paused || runningJob(observation) !== null) return null;
-  const limitMs = hungAfterMs(settings) + (broken.part === 'files' ? LOGIN_PROBE_MS : 0);
-  return broken.forMs >= limitMs ? broken : null;
+  return broken.forMs >= hungAfterMs(settings) ? broken : null;
 }
 
 export function describeBrokenLogins({ error, forMs }: BrokenLogins): string {

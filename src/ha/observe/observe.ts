@@ -207,6 +207,8 @@ function needsPeers(
   wallNow: number,
 ): boolean {
   const { leader, failover } = cluster;
+  // A member key shows neither when a login last worked, nor whether its daemon tries any.
+  if (memory.workingLogins !== undefined) return true;
   // A key from a previous run or from before an outage may come from an etcd backup; others may have led since.
   const doubtful = hasLapsed({ memory, lease }) || !lease.holdsLeaderKey;
   if (leader?.name === name && doubtful && (!sql.known || sql.value.inRecovery)) return true;

@@ -33,6 +33,7 @@ import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { HangWatch } from './hang-watch.ts';
 import { InstalledBinaries } from './installed-binaries.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
+import { LocalLoginTrial } from './login-trial.ts';
 import { LoginWatch } from './login-watch.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
@@ -120,7 +121,7 @@ export class ServerProbe {
   /** @param wake asks for an HA cycle */
   constructor(parts: Parts, wake: (why: string) => void) {
     this.#parts = parts;
-    this.#logins = new LoginWatch(parts, wake);
+    this.#logins = new LoginWatch(parts, new LocalLoginTrial(parts), wake);
     this.#receivedWal = new ReceivedWal(parts);
     this.#diskProbe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
     this.#hangWatch = new HangWatch(parts, this.#diskProbe, wake);
@@ -168,7 +169,6 @@ export class ServerProbe {
     if (answer.facts.known) this.#standbyWatch.set(!primary);
     if (!stopped || disk.marker !== null) this.#walSearch = null;
     if (alive !== null) this.#logins.follow(alive);
-    const brokenLogins = postmaster.kind === 'alive' && this.#logins.broken;
     const binaries =
       postmaster.kind === 'alive' &&
       answer.facts.known &&
@@ -181,7 +181,7 @@ export class ServerProbe {
       orphans: orphans.length,
       ready: slowPrimary ? 'accepting' : answer.ready,
       ...(silent === null ? {} : { silent }),
-      ...(brokenLogins && { brokenLogins }),
+      ...(postmaster.kind === 'alive' && this.#logins.facts),
       ...pending,
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
       ...(gateClosed && { doorShut: true }),

@@ -154,6 +154,27 @@ it(
 );
 
 it(
+  'keeps a primary through a fault in the catalog that one standby has not replayed, and through its repair',
+  async () => {
+    const primary = await settled();
+    const [session, behind] = [await connect(primary), await connect(standbyOf(primary))];
+    await behind.query('SELECT pg_wal_replay_pause()');
+    await session.query("ALTER ROLE ALL SET session_preload_libraries = 'missing'");
+    try {
+      await outlasts(primary, '58P01', session);
+      expect(await failedLogin(primary)).toHaveProperty('broken', 'files');
+    } finally {
+      await behind.query('SELECT pg_wal_replay_resume()');
+      await session.query('ALTER ROLE ALL RESET session_preload_libraries');
+    }
+    await clears(primary, 'failover.logins-fail');
+    expect((await settled()).name).toBe(primary.name);
+    await session.query('SELECT');
+  },
+  TEST_MS,
+);
+
+it(
   'keeps a primary whose standbys admit no login either, and leaves it once one of them does',
   async () => {
     const old = await settled();

@@ -6,6 +6,7 @@ import { failsafeVariants } from './failsafe.ts';
 import { foundVariants } from './found.ts';
 import { guardVariants } from './guard.ts';
 import { hangVariants } from './hangs.ts';
+import { loginVariants } from './logins.ts';
 import { rareVariants } from './rare.ts';
 import { slotVariants } from './slots.ts';
 import { synchronousVariants } from './synchronous.ts';
@@ -21,6 +22,7 @@ export const catalogue: readonly Variant[] = [
   ...failsafeVariants,
   ...synchronousVariants,
   ...hangVariants,
+  ...loginVariants,
   ...slotVariants,
   ...tagVariants,
   ...rareVariants,

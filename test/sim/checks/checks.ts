@@ -14,6 +14,7 @@ import type { StoreTruth } from '../store-truth.ts';
 import { type Machine, STORE, type Witness, type World } from '../world.ts';
 import { CancelledWaits } from './cancelled.ts';
 import { GuardedWrites } from './guarded-writes.ts';
+import { needlessKill } from './logins.ts';
 import { canTell, isWanted, Losses } from './losses.ts';
 import { KeptWal } from './retained-wal.ts';
 import { SynchronousPromises } from './synchronous.ts';
@@ -368,6 +369,8 @@ export class Checks implements Witness {
         `${machine.name} decided ${decision.rule}, then differently for the same observation`,
       );
     this.#fresh(machine, observation);
+    const needless = needlessKill(machine, decision, observation);
+    if (needless !== null) this.violate('needless kill', needless);
     if (decision.rule === 'follow.lost-way') this.#hadItsChance(machine);
   }
 

@@ -314,6 +314,7 @@ export class Losses {
       node.server.state === 'standby' &&
       node.server.stopping === null &&
       !node.server.deaf &&
+      !node.server.logins.troubled &&
       node.disk.hangs === null &&
       // Whoever cannot be promoted has given the key back.
       !node.disk.full &&

@@ -18,6 +18,7 @@ import {
   hinderPromotion,
   leaveToWatchdog,
 } from './hindrances.ts';
+import { breakAllLogins, breakLogins } from './logins.ts';
 import { promoteByHand } from './manual-promotions.ts';
 import {
   cancelWaits,
@@ -159,6 +160,8 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   },
   'step fails at promotion': failStep,
   'hangs unheard': hangUnheard,
+  'logins fail': breakLogins,
+  'all logins fail': breakAllLogins,
   'promisers restart': restartPromisers,
   'cut from store': (target, { name }) => cut(target, [[STORE, name]]),
   'cut to store': (target, { name }) => cut(target, [[name, STORE]]),

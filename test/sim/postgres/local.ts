@@ -23,6 +23,7 @@ import { stillAfter } from '../waiting.ts';
 import type { Machine, World } from '../world.ts';
 import { abandoned } from './disk.ts';
 import { senderOf } from './facts.ts';
+import { watchLogins } from './logins.ts';
 import { ASK_MS, SimLooker } from './probe.ts';
 import { promote } from './promotion.ts';
 import { changeSlots } from './recycling.ts';
@@ -41,6 +42,7 @@ export class SimPostgres implements Postgres {
   /** The server that this daemon has suspended or adopted. */
   readonly #suspended = { generation: -1 };
   readonly #looker: SimLooker;
+  readonly #withLogins: ReturnType<typeof watchLogins>;
   readonly #listeners: HintListener[] = [];
   readonly #queue: SerialQueue;
   #working = false;
@@ -64,6 +66,9 @@ export class SimPostgres implements Postgres {
     this.#queue = new SerialQueue(clock);
     this.#chance = world.random(`hands ${machine.name}`);
     this.#looker = new SimLooker(machine, clock, this.#chance);
+    this.#withLogins = watchLogins(machine, clock, (why) => {
+      for (const listener of this.#listeners) listener(why);
+    });
     machine.server.onEnd = (why) => {
       world.scheduler.after(this.#chance.between(1, 5), () =>
         process.deliver(() => {
@@ -98,7 +103,7 @@ export class SimPostgres implements Postgres {
 
   async observe({ searchWalEnd }: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     this.#tidy();
-    return this.#looker.look({ searchWalEnd, working: this.#working });
+    return this.#withLogins(await this.#looker.look({ searchWalEnd, working: this.#working }));
   }
 
   async activity(): Promise<Activity | null> {

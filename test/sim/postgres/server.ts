@@ -6,6 +6,7 @@
 import type { Machine, World } from '../world.ts';
 import { Backlog } from './backlog.ts';
 import { Commits } from './commits.ts';
+import { Logins } from './logins.ts';
 import { Replay } from './replay.ts';
 import { Replication } from './replication.ts';
 import { END_OF_RECOVERY_RECORD, historyAtEnd, newestTimeline, SHUTDOWN_RECORD } from './wal.ts';
@@ -28,6 +29,7 @@ export class Server {
   readonly replication: Replication;
   readonly replay: Replay;
   readonly commits: Commits;
+  readonly logins: Logins;
   state: ServerState = 'down';
   /** Another for every postmaster. */
   generation = 0;
@@ -69,6 +71,7 @@ export class Server {
     this.#machine = machine;
     this.replication = new Replication(world, machine, this);
     this.replay = new Replay(world, machine);
+    this.logins = new Logins(machine);
     this.commits = new Commits({
       world,
       machine,

@@ -9,6 +9,7 @@ const MOST_SCHEDULES = 40;
 it.each<[string, FaultKind]>([
   ['busy.source-gone', 'source falls'],
   ['campaign.pre-promote', 'promotion hindered'],
+  ['follow.logins-fail', 'logins fail'],
   ['follow.raise', 'setting raised'],
   ['join.bootstrap-failed', 'bootstrap breaks'],
   ['join.lost-directory', 'directory lost'],
