@@ -201,6 +201,7 @@ async function replaceConfig(
     ...(view.otherSite
       ? (await import('./sites/edit-warnings.ts')).siteRoleWarnings(change, view)
       : []),
+    ...(await import('./config/failover-warnings.ts')).failoverWarnings(change),
     ...(view.adoption
       ? (await import('./config/adoption-warnings.ts')).lostServerWarnings(change)
       : []),

@@ -1,4 +1,4 @@
-/** What a switchover would cost the data: software that a candidate lacks, unlogged tables and logical slots. */
+/** What a switchover would cost: software and settings that a candidate lacks, unlogged tables and logical slots. */
 
 import { messageOf } from '../base/errors.ts';
 import { pollUntil } from '../base/wait.ts';
@@ -15,6 +15,7 @@ import {
   lackWarning,
   unloggedWarning,
 } from '../protocol/inventory.ts';
+import { aboutSettings } from './switchover-settings.ts';
 import { aboutReturningSlots, aboutUnprotectedSlots } from './switchover-slots.ts';
 
 /** For the HA cycle in which a member publishes what it has just found. */
@@ -67,6 +68,7 @@ export async function switchoverWarnings(
   const members = candidates.map(({ member }) => member);
   const warnings = [
     ...candidates.flatMap(aboutSoftware),
+    ...(await aboutSettings(session, view, reports)),
     ...aboutUnlogged(leaderFirst),
     ...aboutUnprotectedSlots(view, members),
     ...aboutReturningSlots(view, members),

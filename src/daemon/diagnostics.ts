@@ -17,6 +17,7 @@ import {
   type TlsInForce,
   watchdogOptions,
 } from '../config/index.ts';
+import { sharedDelayKeys } from '../config/shared-delay.ts';
 import { effectiveTiming, wantedTiming } from '../config/timing.ts';
 import type { Known } from '../core/model/known.ts';
 import { slotName } from '../core/model/names.ts';
@@ -159,6 +160,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
     localParameters: Object.keys(config.postgresql.parameters ?? {}).filter(
       (name) => !isControlled(name),
     ),
+    sharedDelayKeys: sharedDelayKeys(policy.lastConfig),
     logicalSlots: [...(settings.logicalSlots ?? [])],
     ...(settings.useSlots && { keepsConsumerSlots: settings.keepsConsumerSlots === true }),
     expectedSlots: [

@@ -32,6 +32,8 @@ const policy = () =>
     /** Its own file names a backup repository. Earlier releases do not report it. */
     localBackup: z.boolean().optional(),
     localParameters: names(),
+    /** The keys of the dynamic configuration that set recovery_min_apply_delay. Earlier releases do not report them. */
+    sharedDelayKeys: names().optional(),
     /** The slots of present and recent members, and those that `slots` or `ignore_slots` name. */
     expectedSlots: names(),
     /** The logical entries of `slots`. Earlier releases do not report them. */
@@ -81,8 +83,14 @@ const setting = () =>
     value: z.string(),
     alterSystem: z.boolean(),
     needsRestart: z.boolean(),
-    /** Set in `parameters_primary` or `parameters_replica`, so it differs on purpose. */
+    /** It is set for a role, as in `parameters_primary`, so its present values differ on purpose. */
     byRole: z.boolean(),
+    /** It is a path or a command, which may differ between machines on purpose. */
+    perMachine: z.boolean().optional(),
+    /** The hash of a hidden value. Its name makes a report hide it too. */
+    credentialHash: z.string().optional(),
+    /** The hash of its value in `parameters_primary`. */
+    credentialHashAsPrimary: z.string().optional(),
   });
 
 const access = () =>
@@ -306,6 +314,16 @@ const backupUse = () =>
     secondProblem: known(text()).optional(),
   });
 
+const rewind = () =>
+  z.object({
+    installed: z.boolean(),
+    roleExists: z.boolean(),
+    /** The functions that pg_rewind calls and the rewind user may not execute. */
+    deniedFunctions: names(),
+    /** Why the password file in use cannot be written. */
+    pgpassProblem: z.string().optional(),
+  });
+
 export function diagnosticsSchema() {
   const certificates = z.array(certificate());
   const mismatch = z.object({ database: z.string(), recorded: z.string(), actual: z.string() });
@@ -324,6 +342,8 @@ export function diagnosticsSchema() {
     certificates,
     postgresCertificates: known(certificates),
     settings: known(z.record(z.string(), setting())),
+    /** Apart from these, a setting that `settings` lacks has its default. Absent: an earlier release reports a fixed list. */
+    unreportedSettings: names().optional(),
     /** Older daemons omit it. */
     commitSettings: known(commitSettings()).optional(),
     failedReads: known(failedReads().nullable()).optional(),
@@ -335,16 +355,7 @@ export function diagnosticsSchema() {
     /** Earlier releases report neither. */
     ownLogin: known(ownLogin()).optional(),
     ownRoles: known(ownRoles()).optional(),
-    rewind: known(
-      z.object({
-        installed: z.boolean(),
-        roleExists: z.boolean(),
-        /** The functions that pg_rewind calls and the rewind user may not execute. */
-        deniedFunctions: names(),
-        /** Why the password file in use cannot be written. */
-        pgpassProblem: z.string().optional(),
-      }),
-    ),
+    rewind: known(rewind()),
     /** What a rewind and a clone need of its machine. Older daemons omit this field and the next two. */
     copies: known(copies()).optional(),
     /** Present if the server answered the login for these diagnostics with an error. */

@@ -53,3 +53,23 @@ it.each([
   const warnings = dynamicWarnings({}, after).map(withParameterHint);
   expect(warnings.map((line) => line.includes('takes -p'))).toEqual([hinted]);
 });
+
+it('says where tags belong', () => {
+  expect(dynamicWarnings({}, { tags: { nofailover: true } }).map(withParameterHint)).toEqual([
+    expect.stringMatching(/no effect; tags belong in each member's own file$/),
+  ]);
+});
+
+it.each<[string[], string | null]>([
+  [['postgresql.parameters.recovery_min_apply_delay=1h'], 'delays every standby'],
+  [['postgresql.recovery_conf.recovery_min_apply_delay=500'], 'delays every standby'],
+  [['postgresql.parameters.recovery_min_apply_delay=0s'], null],
+  [['pause=true'], 'turns off automatic failover'],
+  [['maximum_lag_on_failover=0', 'synchronous_mode=off'], 'no automatic failover'],
+  [['maximum_lag_on_failover=0', 'synchronous_mode=quorum'], null],
+])('warns once if %j hinders a failover', async (pairs, text) => {
+  const scene = await Scene.of();
+  await scene.run('edit-config', '--force', ...pairs.flatMap((pair) => ['-s', pair]));
+  expect(await scene.said('edit-config', '--force', '-p', 'work_mem=9MB')).toContain('changed');
+  expect(scene.person.warnings).toEqual(text === null ? [] : [expect.stringContaining(text)]);
+});

@@ -28,6 +28,8 @@ export function shadowWarnings({ before, after }: ConfigChange, parse: ParseRule
 
 /** `-s` stores a parameter's name as an unknown key, at the top or directly under `postgresql`. */
 export function withParameterHint(warning: string): string {
+  if (warning.startsWith('tags is unknown and'))
+    return `${warning}; tags belong in each member's own file`;
   return /^(\w+ is unknown and|postgresql\.\w+) has no effect/.test(warning)
     ? `${warning}; a PostgreSQL parameter takes -p NAME=VALUE`
     : warning;

@@ -18,7 +18,19 @@ import {
   step,
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
-import { literal, removeOverrides, restartPending, setParameter, tenurectl } from '../remedies.ts';
+import {
+  editConfig,
+  removeOverrides,
+  restartPending,
+  setParameter,
+  tenurectl,
+} from '../remedies.ts';
+import {
+  describeDifference,
+  isShown,
+  type SettingDifference,
+  settingDifferences,
+} from '../setting-differences.ts';
 import { checkCommits, hasWeakCommits } from './commits.ts';
 import { checkReads } from './reads.ts';
 
@@ -43,8 +55,6 @@ export const STANDBY_LIMITS: readonly string[] = [
   'max_locks_per_transaction',
 ];
 const DURABILITY: readonly string[] = ['fsync', 'full_page_writes', 'synchronous_commit'];
-/** The rewind and timing checks judge these. */
-const NOT_COMPARED: readonly string[] = ['data_checksums', 'recovery_min_apply_delay'];
 
 export function* checkSettings(facts: Facts): Results {
   const members = (yield* need(null, facts.status))?.members ?? [];
@@ -66,10 +76,11 @@ export function* checkSettings(facts: Facts): Results {
   yield* checkCommits(facts, diagnostics);
   yield* checkReads(facts, diagnostics);
   for (const member of diagnostics) {
-    const settings = yield* need(member.name, member.settings);
-    if (settings === null) continue;
+    if ((yield* need(member.name, member.settings)) === null) continue;
     reference ??= member;
-    for (const entry of Object.entries(settings)) yield* compare(facts, reference, member, entry);
+    if (member === reference) continue;
+    for (const difference of settingDifferences(reference, member))
+      yield* compare(facts, reference, member, difference);
   }
   yield* checkSupported(diagnostics);
 }
@@ -150,26 +161,16 @@ function* compare(
   facts: Facts,
   reference: Diagnostics,
   member: Diagnostics,
-  [parameter, own]: [string, ServerSetting],
+  difference: SettingDifference,
 ): Results {
   const { name } = member;
-  const other = reference.settings.known ? reference.settings.value[parameter] : undefined;
-  if (
-    other === undefined ||
-    other.value === own.value ||
-    own.byRole ||
-    other.byRole ||
-    NOT_COMPARED.includes(parameter) ||
-    (parameter === 'synchronous_commit' &&
-      [member, reference].some((one) => hasWeakCommits(facts, one)))
-  )
-    return;
+  const { parameter, primary: other, standby: own } = difference;
+  if (isJudgedElsewhere(facts, [member, reference], difference)) return;
+  const isLower = Number(own?.value) < Number(other?.value);
   const tooLow =
-    STANDBY_LIMITS.includes(parameter) &&
-    reference.name === leaderOf(facts) &&
-    Number(own.value) < Number(other.value);
+    STANDBY_LIMITS.includes(parameter) && reference.name === leaderOf(facts) && isLower;
   if (!tooLow && !mayBePrimary(facts, name)) return;
-  const problem = `${parameter} is ${literal(own.value)} on ${name} and ${literal(other.value)} on ${reference.name}.`;
+  const problem = `${describeDifference(difference, reference.name, name)}.`;
   if (parameter === 'server_version_num')
     return yield {
       id: 'settings.version-differs',
@@ -180,30 +181,13 @@ function* compare(
       remedy: [
         step(
           'Install the same minor version on both, then restart the older one',
-          tenurectl(facts, 'restart', [
-            Number(own.value) < Number(other.value) ? name : reference.name,
-          ]),
+          tenurectl(facts, 'restart', [isLower ? name : reference.name]),
         ),
       ],
     };
   const pending = [name, reference.name].filter(
-    (one) => own.needsRestart && statusOf(facts, one)?.pendingRestart,
+    (one) => (own ?? other)?.needsRestart && statusOf(facts, one)?.pendingRestart,
   );
-  // The primary's value wins, unless it is unsafe, the primary alone overrides the shared one, or most members differ.
-  const having = (value: string): number =>
-    facts.members.filter((one) => settingOf(diagnosticsOf(facts, one.name), parameter) === value)
-      .length;
-  const outnumbered = !tooLow && having(own.value) > having(other.value);
-  const overrides = (one: Diagnostics): Step[] => removeOverrides(facts, one, parameter);
-  const primaryDeviates = DURABILITY.includes(parameter)
-    ? other.value === 'off'
-    : outnumbered || (overrides(reference).length > 0 && overrides(member).length === 0);
-  const [deviant, value] = primaryDeviates ? [reference, own.value] : [member, other.value];
-  const change = [
-    setParameter(facts, parameter, value),
-    ...overrides(deviant),
-    ...(own.needsRestart ? [restartPending(facts, deviant.name)] : []),
-  ];
   yield {
     id: 'settings.differ',
     subject: parameter,
@@ -214,6 +198,76 @@ function* compare(
       ? 'A standby stops replaying WAL when this is lower than on the primary.'
       : `A failover to ${name} changes how the database behaves.`,
     // Setting a value could undo a change that is being rolled out.
-    remedy: pending.length > 0 ? pending.map((one) => restartPending(facts, one)) : change,
+    remedy:
+      pending.length > 0
+        ? pending.map((one) => restartPending(facts, one))
+        : equalize(facts, reference, member, difference, tooLow),
   };
+}
+
+/** The checks of commits and of the archive report these, with a better remedy. */
+function isJudgedElsewhere(
+  facts: Facts,
+  members: readonly Diagnostics[],
+  { parameter, standby }: SettingDifference,
+): boolean {
+  if (parameter === 'synchronous_commit') return members.some((one) => hasWeakCommits(facts, one));
+  return ['archive_mode', 'archive_command'].includes(parameter) && standby === undefined;
+}
+
+/** The steps that give both members the same value. */
+function equalize(
+  facts: Facts,
+  reference: Diagnostics,
+  member: Diagnostics,
+  difference: SettingDifference,
+  tooLow: boolean,
+): Step[] {
+  const { parameter, primary: other, standby: own } = difference;
+  const overrides = (one: Diagnostics): Step[] => removeOverrides(facts, one, parameter);
+  const restart = (one: Diagnostics): Step[] =>
+    (own ?? other)?.needsRestart ? [restartPending(facts, one.name)] : [];
+  if (other === undefined) {
+    const inFiles = `Remove ${parameter} from the PostgreSQL configuration files of ${member.name}, and reload`;
+    const removal = overrides(member);
+    return [...(removal.length > 0 ? removal : [step(inFiles)]), ...restart(member)];
+  }
+  // No command is printed, because it would have to show the value, or could remove the only copy of a secret.
+  if (!isShown(difference)) {
+    const source = other.alterSystem ? `ALTER SYSTEM on ${reference.name}` : reference.name;
+    const where = 'in its own file if it is a secret or a path, and otherwise with edit-config';
+    return [step(`Give ${member.name} the value of ${parameter} from ${source}: ${where}`)];
+  }
+  const having = ({ value }: ServerSetting): number =>
+    facts.members.filter((one) => settingOf(diagnosticsOf(facts, one.name), parameter) === value)
+      .length;
+  const primaryDeviates = (standby: ServerSetting): boolean => {
+    if (DURABILITY.includes(parameter)) return other.value === 'off';
+    // The applications run with what ALTER SYSTEM has set on the primary, and may rely on it.
+    if (other.alterSystem) return false;
+    const isOutnumbered = !tooLow && having(standby) > having(other);
+    return isOutnumbered || (overrides(reference).length > 0 && overrides(member).length === 0);
+  };
+  if (own !== undefined && primaryDeviates(own))
+    return [
+      setParameter(facts, parameter, own.value),
+      ...overrides(reference),
+      ...restart(reference),
+    ];
+  return [
+    shareValue(facts, parameter, other.value),
+    ...overrides(member),
+    ...(other.alterSystem ? overrides(reference) : []),
+    ...restart(member),
+  ];
+}
+
+/** A standby refuses serializable transactions, so only a primary may have that default. */
+function shareValue(facts: Facts, parameter: string, value: string): Step {
+  if (parameter !== 'default_transaction_isolation' || value !== 'serializable')
+    return setParameter(facts, parameter, value);
+  return step(
+    `Set ${parameter} for whichever member is the primary`,
+    editConfig(facts, `postgresql.parameters_primary.${parameter}=${value}`),
+  );
 }

@@ -1,4 +1,5 @@
 /** Time settings that contradict each other. */
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
   type Facts,
@@ -6,6 +7,7 @@ import {
   mayBePrimary,
   need,
   type Results,
+  settingOf,
   step,
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
@@ -18,7 +20,8 @@ export const TIMING_FINDINGS: FindingKinds = {
 };
 
 export function* checkTiming(facts: Facts): Results {
-  for (const member of yield* diagnosed(facts)) {
+  const members = yield* diagnosed(facts);
+  for (const member of members) {
     const {
       name,
       policy: { timing, timingAdjustments, watchdogConflict },
@@ -43,8 +46,7 @@ export function* checkTiming(facts: Facts): Results {
           ),
         ],
       };
-    if (!mayBePrimary(facts, name)) continue;
-    if (watchdogConflict !== null)
+    if (watchdogConflict !== null && mayBePrimary(facts, name))
       yield {
         id: 'timing.watchdog',
         severity: 'error',
@@ -53,16 +55,48 @@ export function* checkTiming(facts: Facts): Results {
         impact: `${name} cannot be the leader.`,
         remedy: [step('Raise ttl', editConfig(facts))],
       };
-    const delay = (yield* need(name, member.settings))?.recovery_min_apply_delay?.value ?? '0';
-    if (delay !== '0' && name !== leaderOf(facts))
-      yield {
-        id: 'timing.delayed-candidate',
-        severity: 'warning',
-        member: name,
-        problem: `recovery_min_apply_delay is ${delay}, but ${name} may be promoted.`,
-        impact:
-          'It is promoted when no other standby can be, which replays the delayed WAL and ends the delayed copy.',
-        remedy: [editLocalFile(facts, name, 'set tags.nofailover to true')],
-      };
+  }
+  yield* checkDelays(facts, members);
+}
+
+const delayOf = (member: Diagnostics): string | undefined =>
+  settingOf(member, 'recovery_min_apply_delay');
+
+function* checkDelays(facts: Facts, members: readonly Diagnostics[]): Results {
+  const standbys = members.filter(({ name }) => name !== leaderOf(facts));
+  const candidates = standbys.filter(({ name }) => mayBePrimary(facts, name));
+  for (const { name, settings } of candidates) yield* need(name, settings);
+  const isDelayed = (member: Diagnostics): boolean => (delayOf(member) ?? '0') !== '0';
+  const shared = [...new Set(members.flatMap(({ policy }) => policy.sharedDelayKeys ?? []))];
+  if (shared.length > 0 && standbys.some(isDelayed))
+    return yield {
+      id: 'timing.delayed-candidate',
+      severity: 'warning',
+      member: null,
+      problem: `The dynamic configuration delays every standby with ${shared.join(' and ')}.`,
+      impact:
+        'A failover must first replay the delayed WAL, and the other standbys do not stream from the new primary until their delay has passed.',
+      remedy: [
+        step(
+          'Remove the delay, which lets the standbys replay all their WAL',
+          editConfig(facts, ...shared.map((key) => `${key}=null`)),
+        ),
+      ],
+    };
+  // The tag on the last candidate would end automatic failover.
+  const hasOther = candidates.some((member) => delayOf(member) === '0');
+  const removal =
+    'remove recovery_min_apply_delay, because no undelayed standby could take over (use edit-config if show-config has it)';
+  for (const member of candidates.filter(isDelayed)) {
+    const { name } = member;
+    yield {
+      id: 'timing.delayed-candidate',
+      severity: 'warning',
+      member: name,
+      problem: `recovery_min_apply_delay is ${delayOf(member)}, but ${name} may be promoted.`,
+      impact:
+        'It is promoted when no other standby can be, which replays the delayed WAL and ends the delayed copy.',
+      remedy: [editLocalFile(facts, name, hasOther ? 'set tags.nofailover to true' : removal)],
+    };
   }
 }

@@ -19,17 +19,3 @@ const SQL = `SELECT
 export function readCommitSettings(select: Select): Promise<CommitSettingFacts> {
   return select(SQL);
 }
-
-/** The server's own value, if a setting of the daemon's role or database hides it from the session. */
-export async function readHiddenCommitSetting(
-  select: Select,
-): Promise<{ readonly value?: string; readonly alterSystem?: boolean }> {
-  const { hidden } = await select<{ hidden: { value: string; alterSystem: boolean } | null }>(`
-    SELECT CASE WHEN source IN ('global', 'database', 'user', 'database user') THEN (
-      SELECT json_build_object('value', coalesce(${canonical('f.setting')}, 'on'),
-        'alterSystem', coalesce(f.sourcefile LIKE '%/postgresql.auto.conf', false))
-      FROM (SELECT) one LEFT JOIN pg_file_settings f ON lower(f.name) = 'synchronous_commit' AND f.error IS NULL
-      ORDER BY seqno DESC LIMIT 1) END AS hidden
-    FROM pg_settings WHERE name = 'synchronous_commit'`);
-  return hidden ?? {};
-}

@@ -3,7 +3,7 @@
 import { attempt } from '../../base/attempt.ts';
 import { staggered } from '../../base/staggered.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
-import type { Diagnostics } from '../../protocol/diagnostics.ts';
+import type { Diagnostics, LoginAttempt } from '../../protocol/diagnostics.ts';
 import type { RefusedCheck } from '../../protocol/refusals.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Credentials } from '../options.ts';
@@ -18,13 +18,8 @@ import { tryLogin } from './logins.ts';
 import { NamedCollations, readMismatches } from './named-collations.ts';
 import { readOwnLogin, readOwnRoles } from './own-roles.ts';
 import { diagnosticsSession } from './query.ts';
-import {
-  readArchive,
-  readCertificates,
-  readCollations,
-  readRewind,
-  readSettings,
-} from './server-facts.ts';
+import { readArchive, readCertificates, readCollations, readRewind } from './server-facts.ts';
+import { readSettings, unreportedSettings } from './settings.ts';
 import { tryStandbyReads } from './standby-reads.ts';
 
 const LIMIT_MS = 4500;
@@ -44,6 +39,7 @@ export type Logins = Readonly<Record<'databases' | 'roles', readonly string[]>>;
 type ServerDiagnostics = Pick<
   Diagnostics,
   | 'settings'
+  | 'unreportedSettings'
   | 'commitSettings'
   | 'failedReads'
   | 'hba'
@@ -62,6 +58,19 @@ type ServerDiagnostics = Pick<
 >;
 
 const byWhat = (one: RefusedCheck, other: RefusedCheck): number => (one.what < other.what ? -1 : 1);
+
+function tryLogins(
+  { clock, options }: Parts,
+  others: readonly Upstream[],
+): Promise<LoginAttempt[]> {
+  const inTurn = staggered(clock, SPREAD_MS / (2 * others.length));
+  return Promise.all(
+    others.flatMap((other) => [
+      inTurn(() => tryLogin(options, other, 'replication')),
+      inTurn(() => tryLogin(options, other, 'rewind')),
+    ]),
+  );
+}
 
 export class DiagnosticsReader {
   readonly #parts: Parts;
@@ -92,9 +101,9 @@ export class DiagnosticsReader {
     poolerUsers: readonly Credentials[],
   ): Promise<ServerDiagnostics> {
     const parts = this.#parts;
-    const inTurn = staggered(parts.clock, SPREAD_MS / (2 * others.length));
     const { select, loginError, close } = diagnosticsSession(parts);
     const refusals: RefusedCheck[] = [];
+    const unreported = unreportedSettings(parts);
     const part = <T>(name: string, read: () => Promise<T>): Promise<Known<T>> =>
       this.#part(name, () =>
         read().catch((error: unknown) => {
@@ -122,7 +131,7 @@ export class DiagnosticsReader {
     ] = await Promise.all([
       this.#part('own login', () => readOwnLogin(parts)),
       this.#part('own roles', () => readOwnRoles(parts, select, poolerUsers)),
-      part('settings', () => readSettings(parts, select)),
+      part('settings', () => readSettings(parts, select, unreported)),
       part('commit settings', () => readCommitSettings(select)),
       part('reads', () => tryStandbyReads(parts, select)),
       part('pg_hba', () => readHba(parts, select)),
@@ -131,14 +140,7 @@ export class DiagnosticsReader {
       part('named collations', () => this.#namedCollations.read(select)),
       part('archive', () => readArchive(parts, select, this.#archive)),
       part('certificates', () => readCertificates(parts, select)),
-      part('logins', () =>
-        Promise.all(
-          others.flatMap((other) => [
-            inTurn(() => tryLogin(parts.options, other, 'replication')),
-            inTurn(() => tryLogin(parts.options, other, 'rewind')),
-          ]),
-        ),
-      ),
+      part('logins', () => tryLogins(parts, others)),
       part('logical slots', () => readLogicalSlots(parts, select, others)),
       part('files', () => readCopyFacts(parts)),
       loginError(),
@@ -149,6 +151,7 @@ export class DiagnosticsReader {
       ownLogin,
       ownRoles,
       settings,
+      unreportedSettings: unreported,
       commitSettings,
       failedReads,
       hba,

@@ -1,4 +1,4 @@
-/** The local server's settings, rewind prerequisites, collations, archive state and certificates. */
+/** The local server's rewind prerequisites, collations, archive state and certificates. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { escapeLiteral } from 'pg';
@@ -11,54 +11,18 @@ import type {
   CertificateDates,
   CollationFacts,
   RewindFacts,
-  ServerSetting,
 } from '../../protocol/diagnostics.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import { timelineOf } from '../archive/wal-files.ts';
 import type { Parts } from '../parts.ts';
 import { pgpassProblem } from '../sql/pgpass-place.ts';
 import { readHistory } from '../wal/history.ts';
-import { readHiddenCommitSetting } from './commit-settings.ts';
 import type { Select } from './query.ts';
-
-/** Listed by name, because other settings hold passwords or differ between machines by nature. */
-const SETTINGS: readonly string[] = `
-  max_connections max_wal_senders max_replication_slots max_worker_processes max_prepared_transactions
-  max_locks_per_transaction track_commit_timestamp wal_level wal_log_hints data_checksums full_page_writes
-  fsync synchronous_commit wal_keep_size max_slot_wal_keep_size max_wal_size checkpoint_timeout
-  archive_library archive_timeout ssl password_encryption shared_preload_libraries shared_buffers work_mem
-  maintenance_work_mem effective_cache_size random_page_cost autovacuum TimeZone DateStyle
-  standard_conforming_strings default_transaction_read_only recovery_min_apply_delay server_version_num
-`
-  .trim()
-  .split(/\s+/);
 
 const VERSION = "current_setting('server_version_num')::int / 10000 AS version";
 
 const array = (values: readonly string[]): string =>
   `ARRAY[${values.map(escapeLiteral).join(', ')}]::text[]`;
-
-export async function readSettings(
-  { configuration }: Parts,
-  select: Select,
-): Promise<Record<string, ServerSetting>> {
-  const { byRole } = configuration.settings;
-  // No check should propose a value that applies only while the disk is full.
-  const temporary = configuration.temporary.parameters('standby');
-  const names = SETTINGS.filter((name) => !(name in temporary));
-  const perRole = Object.keys({ ...byRole?.primary.parameters, ...byRole?.replica.parameters });
-  const { settings } = await select<{ settings: Record<string, ServerSetting> }>(`
-    SELECT json_object_agg(lower(name), json_build_object('value', current_setting(name),
-      'alterSystem', coalesce(sourcefile LIKE '%/postgresql.auto.conf', false),
-      'needsRestart', context = 'postmaster', 'byRole', lower(name) = ANY (${array(perRole)}))) AS settings
-    FROM pg_settings WHERE name = ANY (${array(names)})`);
-  const commit = settings.synchronous_commit;
-  if (commit === undefined) return settings;
-  return {
-    ...settings,
-    synchronous_commit: { ...commit, ...(await readHiddenCommitSetting(select)) },
-  };
-}
 
 export async function readRewind({ options, tools }: Parts, select: Select): Promise<RewindFacts> {
   const { username, password } = options.rewind ?? options.superuser;

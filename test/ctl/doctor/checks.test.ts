@@ -16,6 +16,7 @@ import { ADVICE, CHANGES_NOTHING } from '../../health/typed-remedies.ts';
 import {
   type Changes,
   CLIENTS,
+  diagnostics,
   endpoint,
   factsWith,
   known,
@@ -359,6 +360,44 @@ const TABLE: Record<string, readonly Row[]> = {
       'Undo ALTER SYSTEM on n1',
     ],
     [
+      'ALTER SYSTEM on the primary, whose value is kept',
+      { n1: settings({ work_mem: setting('1MB', { alterSystem: true }) }) },
+      'warning settings.differ n2',
+      'work_mem="1MB"',
+    ],
+    [
+      'any setting that only the primary has',
+      {
+        both: { unreportedSettings: [] },
+        n1: settings({ jit: setting('off', { alterSystem: true }) }),
+      },
+      'warning settings.differ n2',
+      'RESET "jit"',
+    ],
+    [
+      'a value that would make reads fail on a standby',
+      {
+        both: { unreportedSettings: [] },
+        n1: settings({
+          default_transaction_isolation: setting('serializable', { alterSystem: true }),
+        }),
+      },
+      'warning settings.differ n2',
+      '-s postgresql.parameters_primary.default_transaction_isolation=serializable',
+    ],
+    ['a setting that an earlier release does not report', { n1: settings({ jit: off }) }, ''],
+    [
+      'a hidden value',
+      {
+        both: { unreportedSettings: [] },
+        n1: settings({
+          'app.key': setting('(hidden)', { alterSystem: true, credentialHash: 'a' }),
+        }),
+      },
+      'warning settings.differ n2',
+      'Give n2 the value of app.key from ALTER SYSTEM on n1',
+    ],
+    [
       'unsafe primary',
       { n1: settings({ fsync: off }), n2: settings({ fsync: setting('on') }) },
       'warning settings.differ n2',
@@ -562,6 +601,17 @@ const TABLE: Record<string, readonly Row[]> = {
       'delay',
       { n2: settings({ recovery_min_apply_delay: setting('1h') }) },
       'warning timing.delayed-candidate n2',
+      'remove recovery_min_apply_delay, because no undelayed standby',
+    ],
+    [
+      'delay for all, also after they were tagged',
+      {
+        both: { policy: { sharedDelayKeys: ['postgresql.parameters.recovery_min_apply_delay'] } },
+        n2: settings({ recovery_min_apply_delay: setting('1h') }),
+        standby: nofailover,
+      },
+      'warning timing.delayed-candidate',
+      '-s postgresql.parameters.recovery_min_apply_delay=null',
     ],
     [
       'delay, tagged',
@@ -651,6 +701,17 @@ it.each([
 ])('reports %s from the cluster status', (id, problem) => {
   const { findings } = examine(factsWith({ status: { problems: [problem] } }));
   expect(findings).toMatchObject([{ id, severity: 'error', member: 'n1' }]);
+});
+
+it('advises the nofailover tag for a delayed standby if another one can take over', () => {
+  const delay = (value: string) => settings({ recovery_min_apply_delay: setting(value) });
+  const facts = factsWith({ n2: delay('1h') });
+  const n3 = { ...diagnostics('n3'), settings: known(delay('0').settings.value) };
+  const members = [...facts.members, { name: 'n3', diagnostics: known(n3) }];
+  const found = examine({ ...facts, members }).findings.filter(({ id }) => id.startsWith('timing'));
+  expect(found).toMatchObject([
+    { member: 'n2', remedy: [{ text: expect.stringContaining('set tags.nofailover') }] },
+  ]);
 });
 
 function commandsOf(changes: Changes): string[] {

@@ -168,6 +168,57 @@ it(
 );
 
 it(
+  'names each setting that the new primary would not have, as does the plan of a switchover',
+  async () => {
+    // The daemon's own sessions override the first two, and pg_settings lacks the application's.
+    const shown = {
+      default_transaction_isolation: 'serializable',
+      statement_timeout: '7min',
+      log_min_duration_statement: '3s',
+      tcp_keepalives_count: '4',
+    };
+    const names = [...Object.keys(shown), 'app.signing'].sort();
+    for (const [name, value] of Object.entries(shown))
+      await n2.query(`ALTER SYSTEM SET ${name} = '${value}'`);
+    appendFileSync(join(n2.dataDir, 'postgresql.auto.conf'), "app.signing = 'hunter2'\n");
+    await n2.query('SELECT pg_reload_conf()');
+    const differing = async () =>
+      (await doctor()).findings.filter(({ id }) => id === 'settings.differ');
+    const subjects = async () => (await differing()).map(({ subject }) => subject).sort();
+    await expect.poll(subjects, { timeout: DEADLINE_MS }).toEqual(names);
+    const plan = (await ctl('switchover', '--dry-run')).stdout;
+    for (const name of names) expect(plan).toContain(`Warning: ${name} is `);
+    const report = await doctor();
+    expect(plan + JSON.stringify(report)).not.toContain('hunter2');
+
+    await typeRemedies(report, 'settings.differ');
+    await expect.poll(subjects, { timeout: DEADLINE_MS }).toEqual(['app.signing']);
+    const inForce = `SELECT current_setting('default_transaction_isolation') AS isolation,
+      current_setting('log_min_duration_statement') AS logged`;
+    expect(await n2.query(inForce)).toEqual([{ isolation: 'serializable', logged: '3s' }]);
+    // A standby would refuse every read with that isolation level.
+    expect(await n1.query(inForce)).toEqual([{ isolation: 'read committed', logged: '3s' }]);
+    await n2.query('ALTER SYSTEM RESET app.signing');
+    const removed = Object.fromEntries(Object.keys(shown).map((name) => [name, null]));
+    await patchConfig({ postgresql: { parameters: removed, parameters_primary: null } });
+    await finds([]);
+  },
+  TEST_MS,
+);
+
+it(
+  'removes a delay that edit-config has given to every standby, with a warning',
+  async () => {
+    const { stderr } = await ctl('edit-config', '--force', '-p', 'recovery_min_apply_delay=1h');
+    expect(stderr).toContain('recovery_min_apply_delay delays every standby');
+    await repairs(['timing.delayed-candidate']);
+    expect((await ctl('show-config')).stdout).not.toContain('recovery_min_apply_delay');
+    await finds([]);
+  },
+  TEST_MS,
+);
+
+it(
   'prints commands that correct the dynamic configuration',
   async () => {
     // The next test but one ends it, when it is old enough.
@@ -229,8 +280,7 @@ it(
       () =>
         n1.configure({
           restapi: { authentication },
-          postgresql: { authentication: ACCOUNTS },
-          tags: { nofailover: true },
+          postgresql: { ...delayed(), authentication: ACCOUNTS },
         }),
     );
 
@@ -239,10 +289,7 @@ it(
       cwd: lab.path('tls'),
     })`openssl x509 -req -days -1 -in node.csr -out ${authorities} -CA ca.pem -CAkey ca.key -set_serial 1`;
     const trusts = (ssl_ca_file?: string) => ({ parameters: { ssl_ca_file } });
-    reconfigure(n1, {
-      tags: { nofailover: undefined },
-      postgresql: { ...delayed(), ...trusts(authorities) },
-    });
+    reconfigure(n1, { postgresql: trusts(authorities) });
     await repairs(['certificates.expired'], () => copyFileSync(authority.file, authorities));
     reconfigure(n1, { postgresql: trusts() });
 

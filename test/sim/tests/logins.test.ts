@@ -31,12 +31,9 @@ describe.each<Modes['synchronous']>(['off', 'quorum'])('synchronous_mode %s', (s
   }
 
   // The members' trials are seconds apart by then, so that either may be the first to notice the repair.
-  it.each([71_500, 73_500])(
-    'keeps the primary through a repair after %i ms',
-    async (ms) => {
-      expect(await play(fault('all logins fail', ms))).toMatchObject({ promotions: 0 });
-    },
-  );
+  it.each([71_500, 73_500])('keeps the primary through a repair after %i ms', async (ms) => {
+    expect(await play(fault('all logins fail', ms))).toMatchObject({ promotions: 0 });
+  });
 
   it('keeps it beside standbys of an earlier release', async () => {
     const shared = fault('all logins fail', 50_000, { amount: 0.1 });
