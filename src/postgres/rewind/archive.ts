@@ -14,6 +14,7 @@ import { runOrThrow } from '../exec/run.ts';
 import { localToolLimits } from '../exec/tool-progress.ts';
 import { ctlTimeout, type Parts, readControl, toolFor } from '../parts.ts';
 import { dataVersion } from '../sql/connect.ts';
+import { recoveryTimeline } from '../wal/controlfile.ts';
 
 /** A setting as PostgreSQL resolves it, whichever configuration file has it. @throws PostgresError */
 export async function effectiveSetting(parts: Parts, name: string): Promise<string> {
@@ -57,15 +58,16 @@ export async function withRestoreCommand<T>(
 
 /**
  * pg_rewind replaces archive_status with the source's. The source archives its own WAL, so those files become
- * .done, as streamed WAL does. So do segments of earlier timelines without a status: they may be incomplete or
- * hold discarded records, and a later checkpoint would queue them for the archive.
+ * .done, as streamed WAL does. So do segments of other timelines without a status: they may be incomplete or
+ * hold discarded records, and a later checkpoint would queue them for the archive. The discarded timeline can have a
+ * higher number than the source's, as after a drill.
  * @param archiveMode with `always`, a standby archives the source's WAL as well
  */
 export async function resetArchiveStatus(parts: Parts, archiveMode: string): Promise<void> {
   const { places, options } = parts;
   const folder = join(places.wal, 'archive_status');
   if (!(await exists(folder))) return;
-  const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+  const current = recoveryTimeline(await readControl(parts, places.dataDir, ctlTimeout(options)));
   const statuses = new Set(await readdir(folder));
   const mode = await fileMode(places.dataDir);
   for (const name of await readdir(places.wal)) {
@@ -73,7 +75,7 @@ export async function resetArchiveStatus(parts: Parts, archiveMode: string): Pro
     const timeline = /^([0-9A-F]{8})[0-9A-F]{16}$/.exec(name)?.[1];
     if (statuses.has(`${name}.ready`)) {
       if (archiveMode !== 'always') await rename(join(folder, `${name}.ready`), done);
-    } else if (timeline !== undefined && Number.parseInt(timeline, 16) < control.timeline) {
+    } else if (timeline !== undefined && Number.parseInt(timeline, 16) !== current) {
       await writeFile(done, '', { mode });
     }
   }
