@@ -30,6 +30,8 @@ function restoreOf(facts: Facts): Restore {
   const archive = leader?.server?.archive ?? null;
   if (leader?.role === 'standby_leader')
     return unknown('a standby cluster is backed up at its primary site');
+  if (facts.otherSite?.known && facts.otherSite.value.role === 'drill')
+    return unknown('this site is in a drill, and only the primary site is backed up');
   if (backup !== undefined) {
     const first = fromRepository(backup, archive, facts.now);
     const second = backup.second && fromRepository(backup.second, archive, facts.now);

@@ -3,6 +3,7 @@ import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import type { Facts } from '../../src/health/facts.ts';
 import type { BackupStatus, RecoveryStatus } from '../../src/protocol/backup-status.ts';
 import type { VoterStatus } from '../../src/protocol/cluster-status.ts';
+import type { OtherSite } from '../../src/protocol/other-site.ts';
 import { NO_REPORT_YET } from '../../src/protocol/problem-texts.ts';
 import {
   type Changes,
@@ -225,6 +226,7 @@ it.each<[text: string, until: string | null, Changes]>([
   ['nothing: there is no backup yet', null, backups({ last: null }, { windows: [] })],
   ['nothing: no backups are set up', null, archiving('off')],
   ['unknown: WAL is archived', null, {}],
+  ['unknown: this site is in a drill', null, { facts: { otherSite: known({ role: 'drill', why: null } as OtherSite) } }],
   ['unknown: no primary', null, { primary: { server: null } }],
 ])('a restore: %s', (text, restorableUntil, changes) => {
   expect(summarize(factsWith(changes))).toMatchObject({
