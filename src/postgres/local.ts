@@ -56,7 +56,12 @@ import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { restartpointOn } from './replication/restartpoint.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
-import { awaitSlotCopies, protectedSlots, slotsAfterShutdown } from './replication/slot-sync.ts';
+import {
+  awaitDroppedCopies,
+  awaitSlotCopies,
+  protectedSlots,
+  slotsAfterShutdown,
+} from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { imageLacks } from './requirements/packages.ts';
@@ -317,7 +322,9 @@ export class LocalPostgres implements Postgres {
     candidates: readonly Upstream[],
     onWait: () => void,
   ): Promise<readonly Upstream[]> {
-    return await awaitSlotCopies(this.#parts, candidates, onWait);
+    const ready = await awaitSlotCopies(this.#parts, candidates, onWait);
+    await awaitDroppedCopies(this.#parts, ready, onWait);
+    return ready;
   }
 
   async archiver(): Promise<ArchiverFacts | null> {

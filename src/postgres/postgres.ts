@@ -274,6 +274,7 @@ export interface Postgres {
 
   /**
    * Waits until a candidate has a usable copy of every failover or copied slot, and returns the candidates that do.
+   * They also get time to drop their copies of failover slots that were dropped.
    * @param onWait may throw to end the wait
    * @throws NotBegun none has in time
    */

@@ -48,6 +48,8 @@ export type SlotAction =
   | { readonly do: 'release' }
   /** PostgreSQL's worker has yet to make a usable copy. */
   | { readonly do: 'synchronize' }
+  /** PostgreSQL's worker has yet to drop its copy, and may sleep for 30 s. */
+  | { readonly do: 'wake' }
   /** The slot skips changes, which has to be known after the WAL has passed its position too. */
   | { readonly do: 'flag' }
   /** The consumer may have been ahead of a fork. */
@@ -119,7 +121,8 @@ function forFailoverSlot(...[name, task, local, primary]: Parameters<typeof plan
   if (own === undefined || own.temporary)
     return task.role === 'copies' && source && isUsable(source) ? { do: 'synchronize' } : NOTHING;
   // In a cascade a synced slot would retain WAL for ever, and only a restart can hand it to the daemon.
-  if (own.synced) return task.cascades && primary !== null ? { do: 'copy' } : NOTHING;
+  if (own.synced && task.cascades && primary !== null) return { do: 'copy' };
+  if (own.synced) return primary !== null && source === undefined ? { do: 'wake' } : NOTHING;
   if (own.active) return NOTHING;
   if (source !== undefined) return besideSource(own, source, task);
   if (task.unwanted.includes(name) && own.mark !== null && !task.watched?.includes(name))

@@ -271,6 +271,9 @@ export class LogicalSlotsWorker {
       case 'synchronize':
         await wakeSync(this.#session);
         return notReady({ name }, 'PostgreSQL has not made a usable copy; see tenurectl doctor');
+      case 'wake':
+        await wakeSync(this.#session);
+        break;
       case 'adopt':
         await writeMark(this.#parts.places.dataDir, name, 'original');
         break;

@@ -4,8 +4,10 @@ import { escapeLiteral } from 'pg';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { identify, signalProcess } from '../../base/proc.ts';
+import { pollUntil } from '../../base/wait.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { isLasting } from '../../core/slots/consumer-slots.ts';
+import { HAS_FAILOVER_SLOTS } from '../../core/slots/logical-plan.ts';
 import { tryLogin } from '../diagnostics/logins.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
@@ -178,4 +180,40 @@ export async function awaitSlotCopies(
       await clock.wait(POLL_MS);
     }
   });
+}
+
+/**
+ * A promotion would bring a dropped failover slot back if PostgreSQL's worker had not dropped the copy yet. Nothing else
+ * can drop it on a standby. The slot does less harm than a refused switchover, so the wait ends with a warning.
+ */
+export async function awaitDroppedCopies(
+  { clock, configuration, log, session, upstreams }: Parts,
+  candidates: readonly Upstream[],
+  onWait: () => void,
+): Promise<void> {
+  if (!configuration.settings.failoverCopies || (await configuration.userSyncsSlots()) === false)
+    return;
+  const ownSql = `SELECT (SELECT string_agg(slot_name, ',') FROM ${SLOTS}) AS names
+    WHERE current_setting('server_version_num')::int >= ${HAS_FAILOVER_SLOTS}`;
+  const copiesSql = `SELECT string_agg(slot_name, ',') AS answer FROM ${SLOTS} WHERE synced AND NOT temporary`;
+  const leftovers = async (): Promise<string> => {
+    const [own] = await session.query(ownSql, QUERY_MS).catch(() => []);
+    if (own === undefined) return '';
+    const answers = await Promise.all(
+      candidates.map((one) => upstreams.select(one, copiesSql, QUERY_MS, ASKING).catch(() => null)),
+    );
+    const copies = new Set(answers.flatMap((answer) => answer?.split(',') ?? []));
+    return [...copies].filter((name) => !own.names?.split(',').includes(name)).join(', ');
+  };
+  const first = await leftovers();
+  if (first === '') return;
+  log('info', `the switchover waits: a candidate still has a copy of the dropped slot ${first}`);
+  const look = async (): Promise<string> => {
+    onWait();
+    return await leftovers();
+  };
+  const limits = { limitMs: COPIES_MS, everyMs: POLL_MS };
+  const last = await pollUntil(clock, limits, look, (names) => names === '');
+  if (last !== '')
+    log('warning', `the switchover may bring back the dropped slot ${last}; if so, drop it again`);
 }

@@ -86,6 +86,7 @@ it.each<[string, Row, Row, Task, string]>([
   ['a failover slot as the source', null, FAILOVER, {}, 'synchronize'],
   ['a source that became a failover slot', { mark: 'safe' }, FAILOVER, {}, 'drop'],
   ['a synced slot', SYNCED, FAILOVER, {}, 'nothing'],
+  ['a synced slot that was dropped', SYNCED, null, {}, 'wake'],
   ['a temporary copy', { ...SYNCED, temporary: true }, FAILOVER, {}, 'synchronize'],
   ['a synced slot in a cascade', SYNCED, FAILOVER, { cascades: true }, 'copy'],
   ["the daemon's copy in a cascade", FAILOVER, FAILOVER, { mayCascade: true }, 'advance'],

@@ -145,6 +145,36 @@ describe(
       await consumersCatchUp();
     });
 
+    it('waits in a switchover until the candidate has dropped its copy of a dropped slot', async () => {
+      const [primary, standby] = await settled();
+      await primary.query(
+        "SELECT pg_create_logical_replication_slot('brief', 'pgoutput', failover => true)",
+      );
+      const copies = async () => {
+        await primary.query(`SELECT pg_log_standby_snapshot(),
+          pg_replication_slot_advance('brief', pg_current_wal_lsn())`);
+        return await standby.query(COPIES);
+      };
+      await expect.poll(copies, POLL).toContainEqual({ slot_name: 'brief' });
+      // An idle worker sleeps for up to 30 s.
+      const [worker] = await standby.query(
+        "SELECT pid FROM pg_stat_activity WHERE backend_type = 'slotsync worker'",
+      );
+      process.kill(worker?.pid, 'SIGSTOP');
+      const wake = async (): Promise<void> => {
+        try {
+          await expect.poll(() => saidBy(primary), POLL).toContain('the dropped slot brief');
+        } finally {
+          process.kill(worker?.pid, 'SIGCONT');
+        }
+      };
+      await primary.query("SELECT pg_drop_replication_slot('brief')");
+      await Promise.all([switchOver(primary, standby), wake()]);
+      const brief = "SELECT FROM pg_replication_slots WHERE slot_name = 'brief'";
+      expect(await standby.query(brief)).toEqual([]);
+      await consumersCatchUp();
+    });
+
     it('sends no row that a power loss takes away, and goes on while that member is off', async () => {
       const [primary] = await settled();
       await commitInIsolation(primary, writer.table);
