@@ -42,8 +42,9 @@ function elect(
       since: 0,
       wentOnAt: 0,
       replication: { advance: () => {} },
+      logins: { troubled: false },
     },
-    disk: { wal: wal.copy(), hangs: null, full: false },
+    disk: { wal: wal.copy(), hangs: null, full: false, roomSince: 0 },
     patroni: null,
     daemon: { process: { runs: true, startedAt: 0, resumedAt: 0 } },
   })) as unknown as readonly [Node, Node];
