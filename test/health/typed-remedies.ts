@@ -15,7 +15,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     failover.zone-no-candidate hba.invalid hba.key-ignored hba.replication-rejected hba.rewind-rejected hba.rules-differ
     rewind.disabled rewind.no-full-page-writes rewind.no-hints rewind.no-privileges settings.differ
     settings.pending-restart slots.idle slots.near-limit timing.contradictory timing.delayed-candidate
-    transactions.prepared`),
+    timing.delayed-standbys transactions.prepared`),
   'test/e2e/cluster/broken-logins.real.test.ts': ids(
     'failover.logins-fail rewind.inaccessible-files',
   ),

@@ -16,6 +16,7 @@ import { editConfig, editLocalFile } from '../remedies.ts';
 export const TIMING_FINDINGS: FindingKinds = {
   'timing.contradictory': { cluster: true, followsConfiguration: true },
   'timing.delayed-candidate': { followsConfiguration: true },
+  'timing.delayed-standbys': { cluster: true, followsConfiguration: true },
   'timing.watchdog': { followsConfiguration: true },
 };
 
@@ -70,7 +71,7 @@ function* checkDelays(facts: Facts, members: readonly Diagnostics[]): Results {
   const shared = [...new Set(members.flatMap(({ policy }) => policy.sharedDelayKeys ?? []))];
   if (shared.length > 0 && standbys.some(isDelayed))
     return yield {
-      id: 'timing.delayed-candidate',
+      id: 'timing.delayed-standbys',
       severity: 'warning',
       member: null,
       problem: `The dynamic configuration delays every standby with ${shared.join(' and ')}.`,

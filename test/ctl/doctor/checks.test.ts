@@ -610,7 +610,7 @@ const TABLE: Record<string, readonly Row[]> = {
         n2: settings({ recovery_min_apply_delay: setting('1h') }),
         standby: nofailover,
       },
-      'warning timing.delayed-candidate',
+      'warning timing.delayed-standbys',
       '-s postgresql.parameters.recovery_min_apply_delay=null',
     ],
     [

@@ -211,7 +211,7 @@ it(
   async () => {
     const { stderr } = await ctl('edit-config', '--force', '-p', 'recovery_min_apply_delay=1h');
     expect(stderr).toContain('recovery_min_apply_delay delays every standby');
-    await repairs(['timing.delayed-candidate']);
+    await repairs(['timing.delayed-standbys']);
     expect((await ctl('show-config')).stdout).not.toContain('recovery_min_apply_delay');
     await finds([]);
   },
