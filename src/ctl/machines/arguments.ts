@@ -85,11 +85,17 @@ export type ListingOptions = RootOption & { readonly format: Format };
 
 export const DRIVERS = [
   'libpq',
+  'pg_dump',
   'sqlalchemy',
+  'django',
+  'asyncpg',
   'rails',
   'jdbc',
+  'pgx',
   'node-postgres',
+  'postgres.js',
   'tenure-client',
+  'url',
 ] as const;
 export type Driver = (typeof DRIVERS)[number];
 

@@ -2,15 +2,21 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
+import { join } from 'node:path';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { DRIVERS } from '../../../src/ctl/machines/arguments.ts';
 import { haproxyProcesses } from '../../../src/machines/haproxy/restart.ts';
-import { Lab } from '../../support/lab/index.ts';
+import { askHaproxy } from '../../../src/machines/haproxy/socket.ts';
+import { BACKENDS } from '../../../src/machines/haproxy/template.ts';
+import { binDir, Lab } from '../../support/lab/index.ts';
+import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
+import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
-import { askWith, dropPackets, HAS_DRIVERS, type TriedDriver } from './drivers.ts';
+import { compileClients, HAS_DRIVERS, NEEDED } from './clients.ts';
+import { deadPorts } from './dead-ports.ts';
+import { APP, Applications, CHOOSING, MONITOR, POOLED, SINGLE_HOST } from './printed.ts';
 
 const SOON = { timeout: 60_000, interval: 500 };
 const CLIENT_PORTS = [PORTS.primary, PORTS.replicas, PORTS.pgbouncer, PORTS.postgres];
@@ -24,7 +30,7 @@ const REJECTED = [
   /pg_hba.conf rejects/,
 ].map((text) => expect.stringMatching(text));
 const NAME = 'db.shop.test';
-const APP = { user: "o'app@shop", database: 'a b/c?d&e+%', password: 'secret' };
+const WITH_DRIVERS = needs(HAS_DRIVERS && (await canCreateNamespaces()), `namespaces, ${NEEDED}`);
 
 let lab: Lab;
 let token: string;
@@ -177,75 +183,151 @@ describe('the list of client networks', { timeout: 240_000 }, () => {
   });
 });
 
+/** db2 prints the settings, so a driver that takes one host gets that machine. */
+const applications = () => new Applications(lab, db2);
+
+describe('the printed settings', { timeout: 600_000 }, () => {
+  beforeAll(async () => {
+    const [user, database] = [APP.user, APP.database].map(pg.escapeIdentifier);
+    await db1.values(`CREATE ROLE ${user} LOGIN PASSWORD '${APP.password}'`);
+    await db1.values(`CREATE DATABASE ${database} OWNER ${user}`);
+    await db1.values(`CREATE ROLE ${MONITOR} LOGIN PASSWORD '${APP.password}' IN ROLE pg_monitor`);
+    if (HAS_DRIVERS) await compileClients(lab);
+  }, 180_000);
+
+  it('follow a switchover, in which no client of PgBouncer fails', WITH_DRIVERS, async () => {
+    const running = applications();
+    try {
+      await running.start([], [...CHOOSING, ...SINGLE_HOST, 'postgres.js 3', 'tenure-client']);
+      await running.start(['--direct'], CHOOSING);
+      await running.start(['--pgbouncer'], [...POOLED, 'postgres.js 3']);
+      // node-postgres does not decode every character of a URL's path.
+      await running.start(['--dbname', 'postgres'], ['the plain URL in node-postgres']);
+      await running.startExporter();
+      await running.expectAnswersFrom(db1);
+      const before = running.failures('--pgbouncer');
+      succeeded(await db1.ctl('switchover', '--candidate', 'db2', '--force'));
+      await running.expectAnswersFrom(db2);
+      expect(running.failures('--pgbouncer')).toEqual(before);
+    } finally {
+      await running.end();
+    }
+  });
+
+  it('lead pg_dump past PgBouncer, whose clients keep their search_path', async () => {
+    const refused = await db2.run('connection', '--driver', 'pg_dump', '--pgbouncer');
+    expect(refused).toEqual({ code: 1, text: expect.stringContaining('leave out --pgbouncer') });
+    const { pg_dump: url, libpq: pooled } = await applications().printed(['--pgbouncer']);
+    const tool = (name: string, ...args: string[]) =>
+      run([join(binDir(), name), ...args], { env: { PGPASSWORD: APP.password } });
+    const ask = (sql: string) =>
+      expect.poll(() => tool('psql', '-XAtwc', sql, pooled), { ...SOON, message: sql });
+    await ask('CREATE TABLE IF NOT EXISTS orders AS SELECT 7 AS id').toBeTruthy();
+    const dump = join(lab.path('dumps'), 'shop');
+    await tool('pg_dump', '--format=directory', '--jobs=2', '--file', dump, '--dbname', url);
+    await tool('pg_restore', '--clean', '--jobs=2', '--dbname', url, dump);
+    await ask('TABLE orders').toBe('7\n');
+  });
+
+  it('make reads that fall back to the primary read-only', WITH_DRIVERS, async () => {
+    const flags = ['--direct', '--replicas', '--host', await primaryAddress()];
+    await applications().expectToConnect(
+      flags,
+      [...CHOOSING, ...SINGLE_HOST.filter((one) => one !== 'node-postgres')],
+      'f|on',
+    );
+  });
+
+  // PgBouncer can complete a login without a server, so its clients may stay on that machine.
+  it(
+    'pass over a first machine that is cut off',
+    WITH_DRIVERS,
+    async ({ annotate, onTestFinished }) => {
+      const servers = BACKENDS.flatMap((backend) =>
+        ['m1', 'm2', 'm3'].map((one) => `${backend}/${one}`),
+      );
+      const setAll = (state: string) =>
+        askHaproxy(
+          db1.layout,
+          servers.map((one) => `set server ${one} state ${state}`),
+        );
+      onTestFinished(async () => void (await setAll('ready')));
+      await setAll('maint');
+      await askHaproxy(
+        db1.layout,
+        servers.map((one) => `shutdown sessions server ${one}`),
+      );
+      await annotate(await applications().expectToConnect([], CHOOSING, 'f|off'));
+      await annotate(await applications().expectToConnect(['--replicas'], CHOOSING, 't|on'));
+      expect(await outcome(CLOUD, db1, PORTS.primary)).toEqual(REJECTED[0]);
+    },
+  );
+});
+
+async function primaryAddress(): Promise<string> {
+  return String(await db2.values('SELECT host(inet_server_addr())', PORTS.primary));
+}
+
 describe('with the first machine off', { timeout: 600_000 }, () => {
   it('the list and the certificate hold on the new primary', async () => {
-    await db1.values(
-      `CREATE ROLE ${pg.escapeIdentifier(APP.user)} LOGIN PASSWORD '${APP.password}'`,
-    );
-    await db1.values(`CREATE DATABASE ${pg.escapeIdentifier(APP.database)}`);
-    succeeded(await db1.ctl('switchover', '--candidate', 'db3', '--force'));
+    succeeded(await db2.ctl('switchover', '--candidate', 'db3', '--force'));
     await db1.powerOff();
     await expectPorts(CLOUD, db2, ADMITTED);
     await expectPorts(OUTSIDE, db3, REJECTED);
   });
 
-  const printed = async (driver: TriedDriver, ...flags: string[]) =>
-    succeeded(
-      await db2.run(
-        'connection',
-        '--driver',
-        driver,
-        '-U',
-        APP.user,
-        '--dbname',
-        APP.database,
-        ...flags,
-      ),
-    ).trim();
-
-  /** Beyond 3 s, only what a loaded machine also needs for a host that answers is allowed. */
-  async function timeOf(driver: TriedDriver, flags: string[], more = {}): Promise<string> {
-    const text = await printed(driver, ...flags);
-    const expected = `${APP.user}|${APP.database}|${flags.includes('--replicas') ? 't' : 'f'}`;
-    const running = ['--host', db3.address, ...(driver === 'tenure-client' ? ['--direct'] : [])];
-    let measured = 0;
-    const attempt = async () => {
-      const { answer, ms } = await askWith(lab, driver, text, { ...APP, ...more });
-      const usual =
-        ms < 3000 ? 0 : (await askWith(lab, driver, await printed(driver, ...running), APP)).ms;
-      measured = ms;
-      return { answer, inTime: ms - usual < 3000 };
-    };
-    await expect
-      .poll(attempt, { ...SOON, message: text })
-      .toEqual({ answer: expected, inTime: true });
-    return `${[driver, ...flags].join(' ')}: ${measured} ms`;
+  async function whileFirstIs(state: 'off' | 'hung', work: () => Promise<void>): Promise<void> {
+    const listeners = await deadPorts(lab, state, db1.address, CLIENT_PORTS);
+    await work().finally(() => listeners.end('SIGTERM', 10_000));
   }
 
-  it(
-    'the printed settings connect in each driver',
-    needs(HAS_DRIVERS, 'SQLAlchemy, psycopg2, a JDK and the JDBC driver'),
-    async ({ annotate, onTestFinished }) => {
-      const dropping = await dropPackets(lab, db1.address, CLIENT_PORTS);
-      onTestFinished(async () => {
-        await dropping.end('SIGTERM', 10_000);
-      });
-      const proxied = [[], ['--replicas'], ['--pgbouncer']];
-      for (const driver of ['libpq', 'sqlalchemy', 'jdbc'] as const)
-        for (const flags of [...proxied, ['--direct'], ['--direct', '--replicas']])
-          await annotate(await timeOf(driver, flags));
-      for (const flags of proxied) await timeOf('node-postgres', flags);
+  it('the printed settings connect in each driver', WITH_DRIVERS, ({ annotate }) =>
+    whileFirstIs('off', async () => {
+      const connect = async (...args: Parameters<Applications['expectToConnect']>) =>
+        annotate(await applications().expectToConnect(...args));
+      await connect([], [...CHOOSING, 'tenure-client'], 'f|off');
+      await connect(['--replicas'], [...CHOOSING, ...SINGLE_HOST], 't|on');
+      await connect(['--pgbouncer'], POOLED, 'f|off');
+      await connect(['--direct'], CHOOSING, 'f|off');
+      await connect(['--direct', '--replicas'], CHOOSING, 't|on');
+    }),
+  );
 
-      await expect
-        .poll(() => printed('libpq', '--host', NAME), SOON)
-        .toContain(`on db3 does not name ${NAME}`);
+  it(
+    'they pass over a hung proxy, and fail in time if there is no other',
+    WITH_DRIVERS,
+    ({ annotate }) =>
+      whileFirstIs('hung', async () => {
+        await annotate(await applications().expectToConnect([], CHOOSING, 'f|off'));
+        const all = [...CHOOSING, 'postgres.js 3', 'node-postgres', 'lib/pq'] as const;
+        await annotate(
+          await applications().expectToGiveUp(['--host', db1.address, '--long-statements'], all),
+        );
+      }),
+  );
+
+  it('they try each address of a DNS name', WITH_DRIVERS, ({ annotate }) =>
+    whileFirstIs('off', async () => {
+      const printed = async () =>
+        (await db2.run('connection', '--driver', 'libpq', '--host', NAME)).text;
+      await expect.poll(printed, SOON).toContain(`on db3 does not name ${NAME}`);
       await set(db2, `tenure.dns_names=[${NAME}]`);
       await expectPorts(CLOUD, db2, ADMITTED, NAME);
-      const dns = { name: NAME, addresses: [db1.address, db3.address, db2.address] };
-      for (const driver of DRIVERS.filter((one) => one !== 'rails'))
-        await annotate(`with a DNS name, ${await timeOf(driver, [], { dns })}`);
-      await timeOf('jdbc', ['--host', NAME], { dns: { ...dns, addresses: [db2.address] } });
-    },
+      const named = (...machines: TestMachine[]) =>
+        new Applications(lab, db2, machines.map(({ address }) => `${address} ${NAME}\n`).join(''));
+      const all = [
+        ...CHOOSING,
+        'postgres.js 3',
+        'node-postgres',
+        'tenure-client',
+        'lib/pq',
+      ] as const;
+      const running = named(db1, db3, db2);
+      await annotate(await running.expectToConnect([], all, 'f|off'));
+      await running.startExporter();
+      await running.expectAnswersFrom(db3).finally(() => running.end());
+      await named(db2).expectToConnect(['--host', NAME], ['JDBC', 'asyncpg'], 'f|off');
+    }),
   );
 
   it('it catches up with an empty list and a new name when it returns', async () => {

@@ -8,9 +8,9 @@ const text = (more = {}) =>
   DRIVER_SETTINGS.rails.text({ ...TARGET, caFile: '/ca.crt', ...more } as unknown as Target);
 const settings = (more = {}) => parse(text(more), { version: '1.1' }).production;
 
-it('lets the driver try every host', () => {
+it('limits the wait for each host', () => {
   expect(settings()).toMatchObject({ host: '10.0.0.11,fd00::12', tcp_user_timeout: '10000' });
-  expect(settings()).not.toHaveProperty('connect_timeout');
+  expect(settings().connect_timeout).toBe('2');
 });
 
 it('turns prepared statements off only for PgBouncer', () => {

@@ -7,12 +7,18 @@ import { clientsCa } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import { type ConnectionOptions, DRIVERS } from '../arguments.ts';
-import { ANSWER_LIMIT_NOTE, DRIVER_SETTINGS, libpq } from './drivers.ts';
+import { DRIVER_SETTINGS } from './drivers.ts';
+import { ANSWER_SECONDS } from './parameters.ts';
 import { certificateProblem } from './served-certificate.ts';
-import { type Target, targetOf } from './target.ts';
+import { targetOf } from './target.ts';
+import { libpq } from './urls.ts';
 
-const NO_DIRECT_ROUTE =
-  'node-postgres cannot choose among servers; for the direct route, use tenure-client';
+const ANSWER_LIMIT_NOTE = `JDBC and postgres.js give up on a statement after ${ANSWER_SECONDS} s, and libpq and asyncpg on a COPY that is blocked for 10 s.
+For migrations, reports and bulk loads, print the settings with --long-statements.`;
+const POOLED_NOTE = `For LISTEN, session locks, temporary tables, migrations and pg_dump, leave out --pgbouncer.
+After a migration, run tenurectl renew-pools.`;
+const NO_LAG_LIMIT_NOTE =
+  'Note: the direct route also reads from a standby that is far behind, because tenure.maximum_lag_on_reads holds only in the proxies.';
 
 export async function printConnection(
   terminal: Terminal,
@@ -20,8 +26,7 @@ export async function printConnection(
   options: ConnectionOptions,
 ): Promise<void> {
   const { machine } = cluster;
-  const { driver, direct, pgbouncer } = options;
-  if (direct && driver === 'node-postgres') throw new Error(NO_DIRECT_ROUTE);
+  const { driver, pgbouncer } = options;
   if (pgbouncer && driver === 'tenure-client')
     throw new Error('tenure-client connects directly to PostgreSQL; leave out --pgbouncer');
   if (pgbouncer && !machine.cluster.pgbouncer)
@@ -29,13 +34,17 @@ export async function printConnection(
   const snapshot = await cluster.read();
   const target = targetOf(machine, snapshot, options);
   const other = snapshot.registry.site?.other;
-  if (other && target.direct && driver === 'node-postgres')
-    throw new Error(`${NO_DIRECT_ROUTE}, or name the proxy of one site with --host`);
+  const settings = driver && DRIVER_SETTINGS[driver];
+  const obstacle = settings?.obstacle?.(target);
+  if (obstacle) throw new Error(obstacle);
   if (other && !target.direct)
     terminal.warn(
       `Warning: these settings find the primary only while it is not at ${other.scope}.`,
     );
-  terminal.say(driver ? DRIVER_SETTINGS[driver].text(target) : overview(machine, snapshot, target));
+  terminal.say(settings ? settings.text(target) : overview(machine, snapshot, options));
+  if (settings?.note) terminal.warn(`Note: ${settings.note}`);
+  if (target.direct && target.replicas && driver !== 'tenure-client')
+    terminal.warn(NO_LAG_LIMIT_NOTE);
   if (driver && !target.direct && proxiesAreClosed(snapshot.view))
     terminal.warn(`Warning: clients may connect from ${clientsOf(snapshot)}.`);
   if (machine.cluster.former?.own_certificate && !pgbouncer)
@@ -55,17 +64,21 @@ export async function printConnection(
   for (const warning of (await Promise.all(checks)).flat()) terminal.warn(warning);
 }
 
-function overview({ layout, cluster }: Machine, snapshot: Snapshot, target: Target): string {
+function overview(machine: Machine, snapshot: Snapshot, options: ConnectionOptions): string {
+  const { layout, cluster } = machine;
+  const target = targetOf(machine, snapshot, options);
+  const dumps = target.direct
+    ? target
+    : targetOf(machine, snapshot, { ...options, pgbouncer: false, replicas: false });
   const sections = DRIVERS.map((driver) => {
-    const { title, text } = DRIVER_SETTINGS[driver];
-    const body = target.direct && driver === 'node-postgres' ? NO_DIRECT_ROUTE : text(target);
-    return `${title}:\n${body.replace(/^/gm, '  ')}\n\n`;
+    const { title, text, obstacle, note } = DRIVER_SETTINGS[driver];
+    const own = driver === 'pg_dump' ? dumps : target;
+    const body = obstacle?.(own) ?? [text(own), note ?? []].flat().join('\n');
+    return `${title}:\n${body.replace(/^(?=.)/gm, '  ')}\n\n`;
   });
   const notes = [
     target.longStatements ? '' : `${ANSWER_LIMIT_NOTE}\n`,
-    target.pooled
-      ? `For LISTEN, session locks, temporary tables and migrations, leave out --pgbouncer.\n`
-      : '',
+    target.pooled ? `${POOLED_NOTE}\n` : '',
   ];
   return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : clientsCa(layout)}, and the password: in PGPASSWORD, or for JDBC in the property password.
 ${notes.join('')}Clients may connect from ${clientsOf(snapshot)}.`;

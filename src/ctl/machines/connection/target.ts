@@ -20,8 +20,10 @@ export interface Target {
   readonly port: number;
   /** The driver must find the server of the right role itself. */
   readonly direct: boolean;
+  /** The route is direct because `hosts` are at two sites. */
+  readonly bothSites?: boolean;
   readonly replicas: boolean;
-  /** `port` is PgBouncer's. */
+  /** `port` is PgBouncer's. Drivers must then name no prepared statement, because a machine's PgBouncer may be older than 1.21. */
   readonly pooled?: boolean;
   /** No limit may end a healthy statement, even if a lost machine is then noticed late. */
   readonly longStatements?: boolean;
@@ -101,6 +103,7 @@ export function targetOf(
     single: hosts === addresses && hosts.includes(address) ? address : first,
     port: direct ? ports.postgres : proxyPort,
     direct,
+    bothSites: other !== undefined,
     replicas,
     pooled: pgbouncer,
     longStatements: options.longStatements === true,
