@@ -108,6 +108,7 @@ export const JOBS: readonly Job[] = [
   ...['9ce8cb05', 'a3019844', 'db05fb03'].map((commit) =>
     containers(`upgrade-${commit}`, `--from ${commit} tutorial`, 'tutorial.release'),
   ),
+  containers('upgrade-sites', '--from db05fb03 tutorial', 'upgrade-sites'),
   ...Object.entries({
     start: 'getting-started|backups',
     monitoring: 'monitoring',
@@ -118,8 +119,9 @@ export const JOBS: readonly Job[] = [
   containers('tutorial-12', '--debian 12 tutorial', 'tutorial', 'getting-started'),
   containers('tutorial-unstable', '--debian unstable-19 tutorial', 'tutorial', 'getting-started'),
   containers('applications', 'applications', 'applications'),
+  containers('sites', 'sites', 'sites'),
   containers('hosts', 'hosts', 'hosts'),
-  containers('images', '--no-tutorial tests', '!(tutorial*|hosts|adoption|applications)'),
+  containers('images', '--no-tutorial tests', '!(tutorial*|hosts|adoption|applications|*sites)'),
   ...Object.entries({
     guide: 'Autobase with the guide',
     'lost-primaries': 'Autobase with lost primaries',

@@ -6,6 +6,7 @@
 #   hosts        the tests of containers that are whole machines; ARGS: which files
 #   adoption     the tests that adopt a running Patroni cluster; ARGS: which files
 #   applications Redmine, a job queue and pg_recvlogical on the tutorial's cluster
+#   sites        the journey of two sites
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   run IMAGES FILE   a Node.js script beside the containers; ARGS: its options. IMAGES is machine, benchmark, chaos
@@ -15,7 +16,8 @@
 #                PostgreSQL, which may come from experimental. For adoption also 12-MAJOR, with conda-forge's PostgreSQL.
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
-#   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one
+#   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one.
+#                upgrade-sites needs db05fb03.
 # Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FILE the reason is in
 # FILE.unavailable. Installs what is missing from Debian
 # (docker.io, debootstrap, docker-compose). Images and packages stay in a cache: see cache.sh and images.sh.
@@ -23,7 +25,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 . scripts/env/images.sh
 usage() {
-  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications] [postgres N] [ARGS FOR VITEST]
+  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications | sites] [postgres N] [ARGS FOR VITEST]
        containers.sh [--buildkit] [--debian N] run machine|benchmark|chaos|patroni|hosts|compose FILE [ARGS]" >&2
   exit 2
 }
@@ -36,7 +38,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) debian_release=${2:?--debian needs 12, 13 or unstable-MAJOR}; shift 2; continue ;;
-    tests | tutorial | hosts | adoption | applications) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | hosts | adoption | applications | sites) tasks="$tasks $1"; shift; continue ;;
     run)
       case ${2:-} in machine | benchmark | chaos | patroni | hosts | compose) ;; *) usage ;; esac
       [ -z "$tasks" ] && [ -f "${3:-}" ] || usage
@@ -143,6 +145,7 @@ prepare_applications() {
   machine=applications
   image_on machine applications $here/applications.Dockerfile --build-arg NODE="$node" --build-arg NEWER="$(debian_with 18)"
 }
+prepare_sites() { prepare_machine; }
 prepare_run() { "prepare_$script_images"; }
 prepare_tutorial() {
   prepare_machine
@@ -182,7 +185,7 @@ beside_containers() {
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-
 }
 run_vitest() { beside_containers vitest run --configLoader native --project containers "$@"; }
-run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
+run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' --exclude='**/*sites.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
 # The given files, or else those named like the task.
 run_files() {
   case ${1:--} in -*) set -- "$here/$task" "$@" ;; esac

@@ -2,6 +2,7 @@
 import { execa } from 'execa';
 import { waitFor } from '../../support/lab/index.ts';
 import { told } from './composed.ts';
+import { Terminal } from './terminal.ts';
 
 /** Reserved for documentation (RFC 5737), so that an engine's route to it hides no real network. */
 const SUBNET = '198.51.100.';
@@ -125,6 +126,12 @@ export class Machine {
     return output;
   }
 
+  /** Starts a command line in a terminal of `dba`, where it can ask questions and be interrupted. */
+  open(line: string): Terminal {
+    const inside = ['docker', 'exec', '-i', '-u', 'dba', '-w', '/home/dba', this.#container];
+    return new Terminal(inside, line);
+  }
+
   async upload(file: string): Promise<void> {
     await docker('cp', file, `${this.#container}:/home/dba/`);
   }
@@ -207,11 +214,11 @@ export class Machines {
     for (const one of booted) if (one.status === 'rejected') throw one.reason;
   }
 
-  /** Boots a new machine, in place of the one with that name if there is one. */
+  /** Boots a new machine, in place of the one with that name if there is one. dr1, of a second site, is at .111. */
   async bootNew(name: string): Promise<Machine> {
     await this.discard(name);
     const number = Number(name.slice('db'.length));
-    const address = `${this.subnet}${10 + number}`;
+    const address = `${this.subnet}${(name.startsWith('dr') ? 110 : 10) + number}`;
     const system: System = this.#system ?? {
       image: told('TENURE_TEST_MACHINE'),
       flags: [],

@@ -33,15 +33,18 @@ export class Tutorial {
     this.#machines = machines;
   }
 
-  #steps(heading: string, page = 'getting-started'): Step[] {
+  /** The commands under a heading, with the addresses of these machines. */
+  steps(heading: string, page = 'getting-started'): Step[] {
     const text = readFileSync(join(CHECKOUT, `docs/guide/${page}.md`), 'utf8');
-    return stepsUnder(text.replaceAll('10.0.0.', this.#machines.subnet), heading);
+    const { subnet } = this.#machines;
+    const here = text.replaceAll('10.0.0.', subnet).replaceAll('10.0.1.', `${subnet}1`);
+    return stepsUnder(here, heading);
   }
 
   /** The page shows the installation once, for every machine. */
   async install(machines = this.#machines.all): Promise<void> {
     const major = process.env.TENURE_TEST_POSTGRES;
-    for (const step of this.#steps('Install the packages')) {
+    for (const step of this.steps('Install the packages')) {
       const command = step.command.replace(' postgresql ', major ? ` postgresql-${major} ` : '$&');
       await Promise.all(
         machines.map(({ name }) => this.#type({ ...step, command, machine: name })),
@@ -58,7 +61,7 @@ export class Tutorial {
     page?: string,
     adapt = (command: string): string | Promise<string> => command,
   ): Promise<void> {
-    for (const shown of this.#steps(heading, page)) {
+    for (const shown of this.steps(heading, page)) {
       const step = { ...shown, command: await adapt(shown.command) };
       if (!REPORTS.test(step.command)) await this.#type(step);
       else await waitFor(step.command, 150_000, () => this.#type(step), 1000);
@@ -67,11 +70,16 @@ export class Tutorial {
 
   /** Types a section on another machine than its prompts name. */
   async followOn({ name }: Machine, heading: string, page: string): Promise<void> {
-    for (const step of this.#steps(heading, page)) await this.#type({ ...step, machine: name });
+    for (const step of this.steps(heading, page)) await this.#type({ ...step, machine: name });
   }
 
   async #type(step: Step): Promise<true> {
     const output = await this.#machines.get(step.machine).run(fill(step.command, this.values));
+    return this.check(step, output);
+  }
+
+  /** Compares the output of a command with the page, and keeps its values. */
+  check(step: Step, output: string): true {
     this.transcript.push(`${step.machine}$ ${step.command}\n${output}`);
     const values = match(step, withoutOldEtcd(output).replace(OCCASIONAL, ''));
     if (values === undefined) {

@@ -1,4 +1,4 @@
-/** The journey on systemd machines types the manual by heading. This test finds a section that it leaves out. */
+/** The journeys on systemd machines type the manual by heading. This test finds a section that they leave out. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -6,16 +6,19 @@ import { stepsUnder } from './transcript.ts';
 
 /**
  * These do not apply to the tutorial's cluster: they need a mounted data directory, an external etcd, or a second shared
- * mount. second-repository.real.test.ts runs the last one's command.
+ * mount. second-repository.real.test.ts runs the third one's command, and discarded.real.test.ts types the last.
  */
 const OTHER_CLUSTERS = [
   'If the data directory cannot be renamed',
   'Replacing your own etcd',
   'A second repository',
+  'Without backups',
 ];
 
 const read = (file: string) => readFileSync(join(import.meta.dirname, file), 'utf8');
-const tests = globSync('journey/*.ts', { cwd: import.meta.dirname }).map(read);
+const tests = globSync(['journey/*.ts', 'sites/*.ts', 'sites.*.ts'], {
+  cwd: import.meta.dirname,
+}).map(read);
 const quotes = (test: string, text: string) =>
   test.includes(`'${text}'`) || test.includes(`"${text}"`);
 
@@ -27,6 +30,8 @@ it.each([
   'monitoring',
   'troubleshooting',
   'doctor',
+  'second-site',
+  'discarded-commits',
 ])('every block of commands in %s.md is typed', (name) => {
   const page = read(`../../../docs/guide/${name}.md`);
   const headingsWith = (block: RegExp) =>
