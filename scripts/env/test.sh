@@ -23,7 +23,10 @@ else
   export TENURE_LAB_NEWER_PGBOUNCER_DIR="${TENURE_LAB_NEWER_PGBOUNCER_DIR:-$(sh scripts/env/newer-pgbouncer.sh)}"
   export TENURE_LAB_OTHER_HAPROXY_DIRS="${TENURE_LAB_OTHER_HAPROXY_DIRS:-$(sh scripts/env/other-haproxies.sh)}"
   export TENURE_LAB_RCLONE="${TENURE_LAB_RCLONE:-$(sh scripts/env/rclone.sh)}"
-  export TENURE_LAB_DRIVERS_DIR="${TENURE_LAB_DRIVERS_DIR:-$(sh scripts/env/drivers.sh)}"
+  # The drivers take minutes to fetch, so a job gets them only if it names a test of the connections.
+  case ${TENURE_TEST_PART:-all}:$* in all:* | *connection*)
+    export TENURE_LAB_DRIVERS_DIR="${TENURE_LAB_DRIVERS_DIR:-$(sh scripts/env/drivers.sh)}" ;;
+  esac
 fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
