@@ -226,7 +226,11 @@ it.each<[text: string, until: string | null, Changes]>([
   ['nothing: there is no backup yet', null, backups({ last: null }, { windows: [] })],
   ['nothing: no backups are set up', null, archiving('off')],
   ['unknown: WAL is archived', null, {}],
-  ['unknown: this site is in a drill', null, { facts: { otherSite: known({ role: 'drill', why: null } as OtherSite) } }],
+  [
+    'unknown: this site is in a drill',
+    null,
+    { facts: { otherSite: known({ role: 'drill', why: null } as OtherSite) } },
+  ],
   ['unknown: no primary', null, { primary: { server: null } }],
 ])('a restore: %s', (text, restorableUntil, changes) => {
   expect(summarize(factsWith(changes))).toMatchObject({
