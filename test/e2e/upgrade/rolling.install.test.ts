@@ -22,8 +22,8 @@ import { everyRow } from '../cluster/rows.ts';
 const RELEASES = process.env.TENURE_TEST_PREVIOUS;
 if (!RELEASES) throw new Error('run this file with `npm run test:upgrade`');
 
-/** The daemons of the releases before it give `tenurectl report` only their status. */
-const WITH_REPORTS = 'a3019844';
+/** The daemons of the releases before these give `tenurectl report` only their status. */
+const WITH_REPORTS = ['a3019844', 'db05fb03'];
 const DEADLINE_MS = 60_000;
 const daemonOf = (release: string): string[] => [join(release, 'bin/tenure')];
 const stateDir = (node: Node): string => `${node.dataDir}.tenure`;
@@ -132,7 +132,7 @@ it.each(CASES)(
     for (const { name } of [first, second])
       expect(report[`members/${name}/decisions.jsonl`]).toContain('"observation"');
     expect(report[`members/${third.name}/api/patroni.json`]).toContain('"rule"');
-    if (release === WITH_REPORTS)
+    if (WITH_REPORTS.includes(release))
       expect(report[`members/${third.name}/decisions.jsonl`]).toContain('"observation"');
     else
       expect(report['README.txt']).toContain(
