@@ -55,7 +55,7 @@ describe('the manual', () => {
     expect(links.filter(isBroken)).toEqual([]);
   });
 
-  it('has every page listed in its table of pages', () => {
+  it('has every page listed in its contents', () => {
     const listed = links
       .filter(({ file }) => file === 'docs/README.md')
       .map(({ target }) => target);
