@@ -33,9 +33,13 @@ export class Tutorial {
     this.#machines = machines;
   }
 
-  /** The commands under a heading, with the addresses of these machines. */
+  /**
+   * The commands under a heading, with the addresses of these machines.
+   * @param page the name of a guide, or of another page with its folder, such as `incidents/etcd-down`
+   */
   steps(heading: string, page = 'getting-started'): Step[] {
-    const text = readFileSync(join(CHECKOUT, `docs/guide/${page}.md`), 'utf8');
+    const path = page.includes('/') ? page : `guide/${page}`;
+    const text = readFileSync(join(CHECKOUT, `docs/${path}.md`), 'utf8');
     const { subnet } = this.#machines;
     const here = text.replaceAll('10.0.0.', subnet).replaceAll('10.0.1.', `${subnet}1`);
     return stepsUnder(here, heading);
