@@ -8,7 +8,8 @@ import { OFFSET, siteIn, type TestMachine } from '../../test/machines/site.ts';
 import { CHECKOUT, type Lab, pause } from '../../test/support/lab/index.ts';
 import { memory, usage } from './proc.ts';
 import type { LabTurn } from './rounds.ts';
-import { figure, type Row, type Target } from './rows.ts';
+import { figure, type Row } from './rows.ts';
+import type { Target } from './target.ts';
 
 /** The first collections are over by then. */
 const CALM_MS = 75_000;

@@ -2,7 +2,8 @@
 import pg from 'pg';
 import { createCluster } from '../../src/client/index.ts';
 import { PostgresServer, withLab } from '../../test/support/lab/index.ts';
-import { figure, type Row, type Target } from './rows.ts';
+import { figure, type Row } from './rows.ts';
+import type { Target } from './target.ts';
 
 const ROUND_MS = 200;
 const WARM_UP_MS = 500;

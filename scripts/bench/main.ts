@@ -4,11 +4,11 @@
  */
 import { messageOf } from '../../src/base/errors.ts';
 import { mustBeWritable } from '../lib/output.ts';
-import { BadOption, parseOptions, selectRows, usage } from './options.ts';
+import { BadOption, parseOptions, usage } from './options.ts';
 import { PRESETS } from './presets.ts';
 import { conditions, markdown, misses, phaseTables } from './report.ts';
 import { Run } from './rounds.ts';
-import { nameOf } from './rows.ts';
+import { nameOf, rowNames, selectRows } from './rows.ts';
 
 const EXIT = { failed: 1, badOption: 2, noRatio: 3, stopped: 130 } as const;
 
@@ -20,7 +20,7 @@ async function main(args: string[]): Promise<number> {
     return EXIT.badOption;
   }
   const { target } = await preset.load();
-  const help = usage(name === 'lab' ? 'bench' : `bench:${name}`, preset, target.rows);
+  const help = usage(name === 'lab' ? 'bench' : `bench:${name}`, preset, rowNames(target.rows));
   try {
     const options = parseOptions(preset, args);
     const rows = selectRows(target.rows, options.rows);

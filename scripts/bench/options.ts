@@ -1,7 +1,6 @@
 /** The command line of every benchmark. */
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../src/base/errors.ts';
-import { nameOf, type Row, type Target } from './rows.ts';
 
 export class BadOption extends Error {
   override readonly name = 'BadOption';
@@ -39,8 +38,8 @@ type Defaults = Readonly<Partial<Record<Name, string>>>;
 const COMMON: readonly Name[] = ['json', 'check', 'help'];
 const DEFAULTS: Defaults = { rounds: '3', load: '15', logins: '50' };
 
-export interface Preset {
-  load(): Promise<{ readonly target: Target }>;
+/** The options that one benchmark accepts. */
+export interface Syntax {
   /** Its options, besides the common ones. */
   readonly takes: readonly Name[];
   readonly defaults?: Defaults;
@@ -53,13 +52,13 @@ export interface Preset {
 export type Options = Readonly<ReturnType<typeof parseOptions>>;
 
 /** @throws BadOption */
-export function parseOptions(preset: Preset, args: readonly string[]) {
-  const given = read(preset, args);
-  const defaults = { ...DEFAULTS, ...preset.defaults };
+export function parseOptions(syntax: Syntax, args: readonly string[]) {
+  const given = read(syntax, args);
+  const defaults = { ...DEFAULTS, ...syntax.defaults };
   const number = (name: 'rounds' | 'databases' | 'idle' | 'load' | 'logins'): number =>
     numberIn(name, given[name] ?? defaults[name], 0);
   const sizes = (given.mb ?? defaults.mb)?.split(',') ?? [];
-  if (preset.oneSize && sizes.length > 1) throw refusal('mb', sizes.join(), 'one size');
+  if (syntax.oneSize && sizes.length > 1) throw refusal('mb', sizes.join(), 'one size');
   if (number('load') < 10) throw refusal('load', number('load'), 'at least 10');
   if (given.daemon?.[2] !== undefined) throw refusal('daemon', given.daemon.length, 'one or two');
   return {
@@ -74,7 +73,7 @@ export function parseOptions(preset: Preset, args: readonly string[]) {
   };
 }
 
-function read({ takes, positional }: Preset, args: readonly string[]) {
+function read({ takes, positional }: Syntax, args: readonly string[]) {
   try {
     const allowPositionals = positional !== undefined;
     const { values, positionals } = parseArgs({ args, options: OPTIONS, allowPositionals });
@@ -100,27 +99,13 @@ export function numberIn(name: string, given: string | undefined, fallback: numb
   throw refusal(name, `"${given}"`, 'a whole number greater than 0');
 }
 
-function rowNames(rows: readonly Row[]): string {
-  return [...rows.map(nameOf), ...new Set(rows.flatMap(({ group }) => group ?? []))].join(', ');
-}
-
-/** The named rows, in the target's order. @throws BadOption */
-export function selectRows(rows: readonly Row[], names?: readonly string[]): readonly Row[] {
-  if (names === undefined) return rows;
-  const has = (row: Row, name: string): boolean =>
-    row.group === name || Object.hasOwn(row.figures, name);
-  const unknown = names.filter((name) => !rows.some((row) => has(row, name)));
-  if (unknown.length > 0) throw refusal('rows', unknown.join(', '), rowNames(rows));
-  return rows.filter((row) => names.some((name) => has(row, name)));
-}
-
-export function usage(script: string, preset: Preset, rows: readonly Row[]): string {
-  const defaults = { ...DEFAULTS, ...preset.defaults };
-  const lines = [...preset.takes, ...COMMON].map((name) => {
+export function usage(script: string, syntax: Syntax, rowNames: string): string {
+  const defaults = { ...DEFAULTS, ...syntax.defaults };
+  const lines = [...syntax.takes, ...COMMON].map((name) => {
     const { value, help } = OPTIONS[name];
     const usual = defaults[name] === undefined ? '' : ` (default ${defaults[name]})`;
     return `  ${`--${name} ${value}`.padEnd(24)}${help}${usual}`;
   });
-  const named = preset.takes.includes('rows') ? [`rows: ${rowNames(rows)}`] : [];
+  const named = syntax.takes.includes('rows') ? [`rows: ${rowNames}`] : [];
   return [`usage: npm run ${script} -- [OPTIONS]`, ...lines, ...named].join('\n');
 }

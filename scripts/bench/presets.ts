@@ -1,5 +1,10 @@
 /** The npm scripts: `bench` is the preset `lab`, and `bench:NAME` is the preset NAME. */
-import type { Preset } from './options.ts';
+import type { Syntax } from './options.ts';
+import type { Target } from './target.ts';
+
+export interface Preset extends Syntax {
+  load(): Promise<{ readonly target: Target }>;
+}
 
 const maintenance = (rows: string, mb: string): Preset => ({
   load: () => import('./maintenance/target.ts'),

@@ -1,7 +1,6 @@
-/** What a benchmark consists of: a target is what is measured on, and a row is what is measured. */
-import type { Options } from './options.ts';
+/** The rows of a benchmark's table. A row is one thing that is measured. */
+import { type Options, refusal } from './options.ts';
 import type { RoundLog } from './phases.ts';
-import type { Run } from './rounds.ts';
 
 export type Unit = 's' | 'ms' | '1/s' | '%' | 'MB' | '1/min' | '';
 
@@ -71,8 +70,16 @@ export const nameOf = ({ figures }: Row): string => Object.keys(figures)[0] ?? '
 
 export const once = (): number => 1;
 
-export interface Target<Input = never> {
-  readonly rows: readonly Row<Input>[];
-  /** Sets up what the selected rows need, and passes each to `run.repeat`. */
-  play(run: Run, rows: readonly Row<Input>[]): Promise<void>;
+export function rowNames(rows: readonly Row[]): string {
+  return [...rows.map(nameOf), ...new Set(rows.flatMap(({ group }) => group ?? []))].join(', ');
+}
+
+/** The named rows, in the target's order. @throws BadOption */
+export function selectRows(rows: readonly Row[], names?: readonly string[]): readonly Row[] {
+  if (names === undefined) return rows;
+  const has = (row: Row, name: string): boolean =>
+    row.group === name || Object.hasOwn(row.figures, name);
+  const unknown = names.filter((name) => !rows.some((row) => has(row, name)));
+  if (unknown.length > 0) throw refusal('rows', unknown.join(', '), rowNames(rows));
+  return rows.filter((row) => names.some((name) => has(row, name)));
 }

@@ -111,8 +111,8 @@ describe('the architecture', () => {
     expect(users).toEqual(['cli.ts']);
   });
 
-  it('has no import cycle', () => {
-    expect(cycles(files('src'))).toEqual([]);
+  it.each(['src', 'scripts/bench'])('has no import cycle in %s', (folder) => {
+    expect(cycles(files(folder))).toEqual([]);
   });
 
   it('has a client that needs no library but pg and cockatiel', () => {

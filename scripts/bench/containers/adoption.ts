@@ -3,7 +3,8 @@ import { FormerCluster } from '../../../test/e2e/containers/former-cluster.ts';
 import { Tutorial } from '../../../test/e2e/containers/tutorial.ts';
 import { query, waitFor } from '../../../test/support/lab/index.ts';
 import { timeOutage, withWriter } from '../outage.ts';
-import { figure, type Row, type Target } from '../rows.ts';
+import { figure, type Row } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { usingMachines } from './machines.ts';
 
 const MB_PER_SCALE = 15;

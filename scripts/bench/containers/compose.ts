@@ -1,6 +1,7 @@
 /** docker-compose.yml: the write outage through HAProxy when the primary loses its power. */
 import { Composed } from '../../../test/e2e/containers/composed.ts';
-import { figure, type Row, type Target, TENURE } from '../rows.ts';
+import { figure, type Row, TENURE } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { powerLoss } from './machines.ts';
 
 const row: Row<Composed> = {

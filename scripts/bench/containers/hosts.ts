@@ -8,7 +8,8 @@ import {
 import type { Machines } from '../../../test/e2e/containers/machines.ts';
 import { Tutorial } from '../../../test/e2e/containers/tutorial.ts';
 import { secondsOf } from '../outage.ts';
-import { figure, once, type Row, type Target, TENURE } from '../rows.ts';
+import { figure, once, type Row, TENURE } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { powerLoss, usingMachines } from './machines.ts';
 
 const PASSWORD = `${EXEC} awk '/^superuser:/ { print $2 }' /etc/tenure/passwords.yml`;

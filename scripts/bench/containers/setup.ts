@@ -4,7 +4,8 @@ import { loginAt, moveEtcdLeader, Tutorial } from '../../../test/e2e/containers/
 import { query, waitFor } from '../../../test/support/lab/index.ts';
 import { secondsOf } from '../outage.ts';
 import type { Run } from '../rounds.ts';
-import { figure, type Outcome, type Row, type Target } from '../rows.ts';
+import { figure, type Outcome, type Row } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { powerLoss, usingMachines } from './machines.ts';
 
 const ETCD_LEADERS = [

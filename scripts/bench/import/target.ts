@@ -15,7 +15,8 @@ import {
 import { refusal } from '../options.ts';
 import { parseStat, procFile, sum, usage } from '../proc.ts';
 import type { Run } from '../rounds.ts';
-import { figure, type Outcome, type Row, type Target } from '../rows.ts';
+import { figure, type Outcome, type Row } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { fillPostgres, fillSqlite, writeUntilClosed } from './sources.ts';
 
 const METHODS = ['dump', 'logical', 'sqlite'];

@@ -1,6 +1,7 @@
 /** The lab: one or two daemons with the same configuration, on loopback and on machines in network namespaces. */
 import { hasNamespaces } from '../../../test/support/lab/network.ts';
-import { isPatroni, nameOf, type Row, type Target } from '../rows.ts';
+import { isPatroni, nameOf, type Row } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { bootstrap } from './bootstrap.ts';
 import { findDaemons, hasQuorumMode } from './daemons.ts';
 import { health } from './health.ts';

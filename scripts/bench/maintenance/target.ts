@@ -15,7 +15,8 @@ import {
   SteadyWriter,
 } from '../../../test/support/lab/index.ts';
 import { lostRows, timeOutage } from '../outage.ts';
-import { figure, type Row, type Target } from '../rows.ts';
+import { figure, type Row } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { fill, type SizeTurn } from './data.ts';
 import { reinit } from './reinit.ts';
 import { restoreCopy } from './restore-copy.ts';

@@ -11,7 +11,8 @@ import { Network } from '../../../test/support/lab/network.ts';
 import { type FaultName, inject } from '../../chaos/faults.ts';
 import { waitForVoters } from '../../lib/takeover.ts';
 import { timeOutage } from '../outage.ts';
-import { figure, type Row, type Target, TENURE } from '../rows.ts';
+import { figure, type Row, TENURE } from '../rows.ts';
+import type { Target } from '../target.ts';
 import { plainSession, ROUTES, type Routes, type Session, startRoutes } from './routes.ts';
 
 const DEADLINE_MS = 60_000;

@@ -1,8 +1,8 @@
 /** The benchmarks' driver: rounds in turns, the table, goals, and the write outage. */
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { type Preset, parseOptions } from '../../../scripts/bench/options.ts';
+import { parseOptions } from '../../../scripts/bench/options.ts';
 import { timeOutage } from '../../../scripts/bench/outage.ts';
-import { PRESETS } from '../../../scripts/bench/presets.ts';
+import { PRESETS, type Preset } from '../../../scripts/bench/presets.ts';
 import { json, markdown, misses } from '../../../scripts/bench/report.ts';
 import { Run } from '../../../scripts/bench/rounds.ts';
 import { type Figure, figure, type Row, type Turn } from '../../../scripts/bench/rows.ts';

@@ -7,15 +7,10 @@ import { requestsBetween } from '../../../scripts/bench/etcd-metrics.ts';
 import { findDaemons, parseDaemon } from '../../../scripts/bench/lab/daemons.ts';
 import { readWrk } from '../../../scripts/bench/lab/health.ts';
 import { abortedClients } from '../../../scripts/bench/lab/pgbench.ts';
-import {
-  BadOption,
-  type Preset,
-  parseOptions,
-  selectRows,
-} from '../../../scripts/bench/options.ts';
-import { PRESETS } from '../../../scripts/bench/presets.ts';
+import { BadOption, parseOptions } from '../../../scripts/bench/options.ts';
+import { PRESETS, type Preset } from '../../../scripts/bench/presets.ts';
 import { countChildren, memory, parseStat, usage } from '../../../scripts/bench/proc.ts';
-import { nameOf } from '../../../scripts/bench/rows.ts';
+import { nameOf, selectRows } from '../../../scripts/bench/rows.ts';
 import { CHECKOUT, commandWith } from '../../support/lab/index.ts';
 
 /** Reads a preset's name and its options. */
