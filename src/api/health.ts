@@ -46,7 +46,7 @@ const RULES: readonly Rule[] = [
   },
   // An unresponsive PostgreSQL counts as `unknown`, not as running (C-3.3).
   { matches: contains('health'), passes: (s) => servingPostgres(s) !== null, tagged: true },
-  { matches: () => true, passes: isSynchronous, tagged: true },
+  { matches: () => true, passes: passesSyncCheck, tagged: true },
 ];
 
 /**
@@ -123,7 +123,7 @@ function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
 }
 
 /** The checks that depend on `/sync`. Their paths must match exactly (C-3.2, step 7). */
-function isSynchronous(snapshot: Snapshot, query: URLSearchParams, path: string): boolean {
+function passesSyncCheck(snapshot: Snapshot, query: URLSearchParams, path: string): boolean {
   const view = cachedView(snapshot);
   if (view === null) return false;
   const role = syncRole(snapshot, view, snapshot.name);

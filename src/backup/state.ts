@@ -1,6 +1,7 @@
 /** The value of `tenure/backup` in etcd, and its transitions. Times are epoch ms. Pure. */
 import * as z from 'zod';
 import { recoveryStatus } from '../protocol/backup-schema.ts';
+import type { RecoveryStatus } from '../protocol/backup-status.ts';
 
 export const BACKUP_TYPES = ['full', 'diff', 'incr'] as const;
 export type BackupType = (typeof BACKUP_TYPES)[number];
@@ -91,7 +92,7 @@ export const stateSchema = z.object({
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
   /** A value that this release cannot read must not invalidate the rest. */
-  recovery: recoveryStatus().optional().catch(undefined),
+  recovery: (recoveryStatus() as z.ZodType<RecoveryStatus>).optional().catch(undefined),
   job: job.nullable(),
   results: z.object({
     backup: result.optional(),

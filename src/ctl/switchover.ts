@@ -91,7 +91,7 @@ export async function wishOf(
 ): Promise<Wish> {
   const { clock, terminal } = session;
   const switching = action === 'switchover';
-  const leader = switching ? await leaderOf(session, view, force, given.leader) : null;
+  const leader = switching ? await confirmedLeader(session, view, force, given.leader) : null;
   const candidate = await candidateOf(session, view, { action, force, ...given });
   if (!switching) {
     // Ignoring the schedule would cause an immediate failover.
@@ -107,7 +107,7 @@ export async function wishOf(
   return { action, leader, candidate, scheduledAt };
 }
 
-async function leaderOf(
+async function confirmedLeader(
   { scope, terminal }: Session,
   view: ClusterView,
   force: boolean,

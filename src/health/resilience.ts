@@ -2,7 +2,12 @@
 
 import { sudo } from '../base/system-commands.ts';
 import { parseTags } from '../core/model/tags.ts';
-import type { ClusterStatus, MemberStatus, VoterStatus } from '../protocol/cluster-status.ts';
+import {
+  type ClusterStatus,
+  hasSynchronousState,
+  type MemberStatus,
+  type VoterStatus,
+} from '../protocol/cluster-status.ts';
 import type { Finding, HealthSummary } from '../protocol/health.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { knowsCommitSettings, WEAK_COMMIT_IDS } from './checks/commits.ts';
@@ -55,9 +60,6 @@ export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resili
   );
 }
 
-const isSynchronous = ({ replication }: MemberStatus): boolean =>
-  replication?.syncState === 'sync' || replication?.syncState === 'quorum';
-
 function withoutLeader(status: ClusterStatus, leader: MemberStatus): Resilience | null {
   const { name, host } = leader;
   if (status.paused) return no(name, 'it is paused, so there is no automatic failover');
@@ -73,10 +75,10 @@ function withoutLeader(status: ClusterStatus, leader: MemberStatus): Resilience 
   if (candidates.every((one) => one.host === host))
     return no(name, 'every failover candidate runs on the same machine');
   // The election needs the answer of a standby that may be the only one with a commit.
-  const beside = standbys.find((one) => one.host === host && isSynchronous(one));
+  const beside = standbys.find((one) => one.host === host && hasSynchronousState(one));
   if (beside) return no(name, `the synchronous standby ${beside.name} runs on the same machine`);
   if (leader.role === 'standby_leader') return null;
-  if (status.synchronousMode === 'off' && standbys.some(isSynchronous))
+  if (status.synchronousMode === 'off' && standbys.some(hasSynchronousState))
     return unknown('commits wait for synchronous_standby_names, which Tenure does not manage here');
   return status.synchronousModeStrict ? inStrictMode(status, leader, standbys) : null;
 }
@@ -188,7 +190,7 @@ function lostCommits(
   if (leader.role === 'standby_leader') return ', as a standby cluster';
   const loses = (why: string): string => `, but could lose the latest commits: ${why}`;
   if (status.synchronousMode === 'off') return loses('replication is asynchronous');
-  if (!status.members.some(isSynchronous)) return loses('no standby is synchronous');
+  if (!status.members.some(hasSynchronousState)) return loses('no standby is synchronous');
   const weak = findings.find(({ id }) => WEAK_COMMIT_IDS.includes(id));
   if (weak) return loses(weak.problem.replace(/\.$/, ''));
   if (!knowsCommitSettings(facts)) return ', but synchronous_commit has not been checked yet';

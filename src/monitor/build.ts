@@ -41,7 +41,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
       ...votersOf(collected),
     },
     ...silencesOf(collected),
-    leader: leaderOf(collected),
+    leader: leaderAndLease(collected),
     ttlMs: snapshot.settings.ttlMs,
     paused: snapshot.paused,
     ...modesOf(snapshot),
@@ -158,7 +158,7 @@ function isoTime({ wallMs, snapshot }: Collected, at: number | null): string | n
   return at === null ? null : new Date(wallMs - (snapshot.now - at)).toISOString();
 }
 
-function leaderOf({
+function leaderAndLease({
   snapshot: { cluster, now },
   members,
   leaseExpiresAt,

@@ -2,11 +2,12 @@
 
 import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
-import type {
-  ClusterState,
-  ClusterStatus,
-  FaultId,
-  MemberStatus,
+import {
+  type ClusterState,
+  type ClusterStatus,
+  type FaultId,
+  hasSynchronousState,
+  type MemberStatus,
 } from '../protocol/cluster-status.ts';
 import {
   ARCHIVE_COMMAND,
@@ -139,15 +140,11 @@ function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Pro
     yield ['failover.no-primary', `the leader ${leader.name} has no member key`];
   else if (awaitsPromotion(holder))
     yield ['failover.no-primary', `the leader ${leader.name} is in recovery`];
-  else if (holder.server && status.synchronousMode !== 'off' && !members.some(isSynchronous))
+  else if (holder.server && status.synchronousMode !== 'off' && !members.some(hasSynchronousState))
     yield [
       'failover.no-synchronous-standby',
       'synchronous_mode is enabled, but no standby is synchronous',
     ];
-}
-
-function isSynchronous({ replication }: MemberStatus): boolean {
-  return replication?.syncState === 'sync' || replication?.syncState === 'quorum';
 }
 
 function* logicalSlotProblems(
@@ -201,7 +198,7 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
     yield key && waitsForDelay(key)
       ? ['note', `${name} streams again once it has replayed its delayed WAL`]
       : ['failover.not-streaming', `${name}: the standby is not streaming`];
-  const commitsWait = isSynchronous(member) ? whyCommitsWait(collected, member) : null;
+  const commitsWait = hasSynchronousState(member) ? whyCommitsWait(collected, member) : null;
   if (commitsWait !== null) yield ['failover.commits-wait', `${name}: ${commitsWait}`];
   if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];
   const seconds = Math.round(replication.lagSeconds ?? 0);

@@ -1,41 +1,68 @@
 /** Schemas of the health checks' results. */
 import { z } from 'zod';
-import type { ClusterHealth } from './health.ts';
 import type { Parsed } from './parsed.ts';
 
-export const trackedFinding = () =>
+export const step = () =>
+  z.object({
+    text: z.string(),
+    /** A shell command. Null: the step is manual. */
+    command: z.string().nullable(),
+  });
+
+export const finding = () =>
   z.object({
     id: z.string(),
     severity: z.enum(['error', 'warning']),
+    /** Null: the cluster or etcd. */
     member: z.string().nullable(),
+    /** Tells apart findings with the same id and member, such as a slot's name. It holds no measurement. */
     subject: z.string().optional(),
     problem: z.string(),
     impact: z.string(),
-    remedy: z.array(z.object({ text: z.string(), command: z.string().nullable() })),
+    remedy: z.array(step()),
+  });
+
+/** A finding that the cluster follows over time. Its id, member and subject identify it. */
+export const trackedFinding = () =>
+  finding().extend({
     since: z.string().refine((text) => !Number.isNaN(Date.parse(text))),
     silenced: z.object({ reason: z.string(), until: z.string() }).optional(),
+    /** The planned maintenance that explains it. */
     maintenance: z.string().optional(),
+    /** It comes from the checks that run rarely. */
     costly: z.boolean().optional(),
+    /** Its check lacks facts now, so it is shown as it was last found. */
     unverified: z.boolean().optional(),
   });
 
-export const clusterHealth = (): z.ZodType<ClusterHealth> =>
+export const healthSummary = () =>
   z.object({
+    /** Whether writes would continue after the loss of any one machine. Null: unknown. */
+    survivesMachineLoss: z.boolean().nullable(),
+    /** That answer as a sentence, with its reason. */
+    resilience: z.string(),
+    /** The latest time that a restore could reach. Null: unknown, or there is no backup. */
+    restorableUntil: z.string().nullable(),
+    /** That answer as a sentence. */
+    restore: z.string(),
+  });
+
+export const clusterHealth = () =>
+  z.object({
+    /** The worst of the findings that are neither silenced nor explained by maintenance. */
     level: z.enum(['ok', 'maintenance', 'unknown', 'warning', 'error']),
     checkedAt: z.string().nullable(),
-    summary: z.object({
-      survivesMachineLoss: z.boolean().nullable(),
-      resilience: z.string(),
-      restorableUntil: z.string().nullable(),
-      restore: z.string(),
-    }),
+    summary: healthSummary(),
+    /** Errors first. */
     findings: z.array(trackedFinding()),
+    /** One sentence for each piece of planned maintenance. */
     maintenance: z.array(z.string()),
     unchecked: z.array(
       z.object({
         member: z.string().nullable(),
         checks: z.array(z.string()),
         reason: z.string(),
+        /** The check cannot judge this setup. Any other entry keeps the level from being `ok`. */
         permanent: z.literal(true).optional(),
       }),
     ),

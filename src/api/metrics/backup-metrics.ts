@@ -1,5 +1,6 @@
 /** The backup metrics. Every daemon with `tenure.backup` reports them for the whole cluster. */
-import { type BackupStatus, FAULT_KINDS } from '../../protocol/backup-status.ts';
+import { FAULT_KINDS } from '../../protocol/backup-schema.ts';
+import type { BackupStatus } from '../../protocol/backup-status.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Metric, number } from './exposition.ts';
 

@@ -1,11 +1,16 @@
 /** The metrics that are views of the cluster status. */
 
-import type { ClusterStatus, MemberStatus, SlotStatus } from '../../protocol/cluster-status.ts';
+import {
+  type ClusterStatus,
+  hasSynchronousState,
+  type MemberStatus,
+  type SlotStatus,
+} from '../../protocol/cluster-status.ts';
 import {
   CLUSTER_STATES,
   isAnswering,
   isPrimaryHealthy,
-  leaderOf,
+  leaderStatusOf,
   standbysOf,
 } from '../monitoring/members.ts';
 import { BACKUP_METRICS } from './backup-metrics.ts';
@@ -120,10 +125,9 @@ export const CLUSTER_METRICS: readonly Metric<ClusterStatus>[] = [
     type: 'gauge',
     help: 'Members whose sync_state on the primary is sync or quorum; omitted while the leader does not answer.',
     samples: (status) => {
-      const leader = leaderOf(status);
+      const leader = leaderStatusOf(status);
       if (leader === null || !isAnswering(leader)) return [];
-      const states = standbysOf(status).map(({ replication }) => replication?.syncState);
-      return number(states.filter((state) => state === 'sync' || state === 'quorum').length);
+      return number(standbysOf(status).filter(hasSynchronousState).length);
     },
   },
   {

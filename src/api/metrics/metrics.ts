@@ -68,7 +68,7 @@ function epochSeconds(text: string | null): number {
   return Number.isFinite(whole) ? Number(`${whole}${fraction}`) : 0;
 }
 
-function isSynchronous(snapshot: Snapshot, role: 'sync_standby' | 'quorum_standby'): boolean {
+function hasSyncRole(snapshot: Snapshot, role: 'sync_standby' | 'quorum_standby'): boolean {
   const view = cachedView(snapshot);
   if (view === null || asked(snapshot)?.inRecovery !== true) return false;
   return syncRole(snapshot, view, snapshot.name) === role;
@@ -134,13 +134,13 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
     name: 'patroni_sync_standby',
     type: 'gauge',
     help: '1 on a synchronous standby.',
-    samples: (s) => flag(isSynchronous(s, 'sync_standby')),
+    samples: (s) => flag(hasSyncRole(s, 'sync_standby')),
   },
   {
     name: 'patroni_quorum_standby',
     type: 'gauge',
     help: '1 on a standby that counts for the quorum.',
-    samples: (s) => flag(isSynchronous(s, 'quorum_standby')),
+    samples: (s) => flag(hasSyncRole(s, 'quorum_standby')),
   },
   {
     name: 'patroni_xlog_received_location',

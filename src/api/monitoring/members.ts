@@ -11,7 +11,7 @@ export const CLUSTER_STATES = [
 ] as const satisfies readonly ClusterState[];
 
 /** The holder of the leader key. Its PostgreSQL may be down or not yet promoted. */
-export function leaderOf({ leader, members }: ClusterStatus): MemberStatus | null {
+export function leaderStatusOf({ leader, members }: ClusterStatus): MemberStatus | null {
   return members.find(({ name }) => name === leader?.name) ?? null;
 }
 
@@ -20,7 +20,7 @@ export function standbysOf({ leader, members }: ClusterStatus): MemberStatus[] {
 }
 
 export function isPrimaryHealthy(status: ClusterStatus): boolean {
-  const leader = leaderOf(status);
+  const leader = leaderStatusOf(status);
   return (
     leader?.health.healthy === true &&
     (leader.role === 'standby_leader' || leader.server?.inRecovery !== true)

@@ -5,8 +5,6 @@
 import { z } from 'zod';
 import { clusterState, failoverRecord } from '../../protocol/status-schemas.ts';
 
-export type Body<Make extends () => z.ZodType> = z.output<ReturnType<Make>>;
-
 export const FAILOVER_KINDS = ['failover', 'switchover', 'unknown'] as const;
 
 const text = (): z.ZodNullable<z.ZodString> => z.string().nullable();

@@ -2,29 +2,29 @@
 
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import { totalMs } from '../../protocol/failover-record.ts';
+import type { Parsed } from '../../protocol/parsed.ts';
 import type { Pool, PoolerReport } from '../../protocol/poolers.ts';
-import { isAnswering, isPrimaryHealthy, leaderOf, standbysOf } from './members.ts';
+import { isAnswering, isPrimaryHealthy, leaderStatusOf, standbysOf } from './members.ts';
 import type * as schemas from './schemas.ts';
-import type { Body } from './schemas.ts';
 
 /** Unhealthy means that no healthy primary is known. */
-export function overallHealth(status: ClusterStatus): Body<typeof schemas.overallHealth> {
+export function overallHealth(status: ClusterStatus): Parsed<typeof schemas.overallHealth> {
   if (!isPrimaryHealthy(status)) return 'unhealthy';
   const settled = status.state === 'healthy' || status.state === 'failover_complete';
   return settled && status.members.every(({ health }) => health.healthy) ? 'healthy' : 'degraded';
 }
 
-function envelope(status: ClusterStatus): Body<typeof schemas.envelope> {
+function envelope(status: ClusterStatus): Parsed<typeof schemas.envelope> {
   const { scope, source, problems, collectedAt } = status;
   return { scope, source, problems, timestamp: collectedAt };
 }
 
-function identity({ name, health, stale }: MemberStatus): Body<typeof schemas.identity> {
+function identity({ name, health, stale }: MemberStatus): Parsed<typeof schemas.identity> {
   return { name, healthy: health.healthy, stale };
 }
 
-export function databaseHealth(status: ClusterStatus): Body<typeof schemas.databaseHealth> {
-  const leader = leaderOf(status);
+export function databaseHealth(status: ClusterStatus): Parsed<typeof schemas.databaseHealth> {
+  const leader = leaderStatusOf(status);
   const master = leader && {
     ...identity(leader),
     in_recovery: leader.server?.inRecovery ?? null,
@@ -46,8 +46,8 @@ export function databaseHealth(status: ClusterStatus): Body<typeof schemas.datab
   };
 }
 
-export function replicationLag(status: ClusterStatus): Body<typeof schemas.replicationLag> {
-  const leader = leaderOf(status);
+export function replicationLag(status: ClusterStatus): Parsed<typeof schemas.replicationLag> {
+  const leader = leaderStatusOf(status);
   return {
     primary: leader && { ...identity(leader), wal_lsn: leader.server?.lsn ?? null },
     replicas: standbysOf(status).map((member) => {
@@ -69,7 +69,7 @@ export function replicationLag(status: ClusterStatus): Body<typeof schemas.repli
   };
 }
 
-function pool(one: Pool): Body<typeof schemas.pool> {
+function pool(one: Pool): Parsed<typeof schemas.pool> {
   return {
     database: one.database,
     user: one.user,
@@ -86,7 +86,7 @@ function pool(one: Pool): Body<typeof schemas.pool> {
 export function connections(
   status: ClusterStatus,
   poolers: readonly PoolerReport<readonly Pool[]>[] = [],
-): Body<typeof schemas.connections> {
+): Parsed<typeof schemas.connections> {
   return {
     nodes: status.members.map((member) => ({
       ...identity(member),
@@ -106,13 +106,13 @@ export function connections(
   };
 }
 
-function node(member: MemberStatus): Body<typeof schemas.node> {
+function node(member: MemberStatus): Parsed<typeof schemas.node> {
   const { name, host, port, role, state, timeline, health, stale } = member;
   return { name, host, port, role, state, timeline, ...health, stale };
 }
 
-export function failoverHealth(status: ClusterStatus): Body<typeof schemas.failoverHealth> {
-  const leader = leaderOf(status);
+export function failoverHealth(status: ClusterStatus): Parsed<typeof schemas.failoverHealth> {
+  const leader = leaderStatusOf(status);
   return {
     status: overallHealth(status),
     state: status.state,
@@ -129,7 +129,7 @@ export function failoverHealth(status: ClusterStatus): Body<typeof schemas.failo
   };
 }
 
-export function failoverStatus(status: ClusterStatus): Body<typeof schemas.failoverStatus> {
+export function failoverStatus(status: ClusterStatus): Parsed<typeof schemas.failoverStatus> {
   const { paused, synchronousMode, failoverCandidate, etcd, failovers } = status;
   return {
     ...failoverHealth(status),
@@ -144,12 +144,12 @@ export function failoverStatus(status: ClusterStatus): Body<typeof schemas.failo
 export function failoverHistory(
   status: ClusterStatus,
   { limit, kind }: { readonly limit?: number | undefined; readonly kind?: string | undefined },
-): Body<typeof schemas.failoverHistory> {
+): Parsed<typeof schemas.failoverHistory> {
   const matching = status.failovers.filter((record) => kind === undefined || record.kind === kind);
   return { history: matching.slice(0, limit), total: matching.length, ...envelope(status) };
 }
 
-export function failoverMetrics(status: ClusterStatus): Body<typeof schemas.failoverMetrics> {
+export function failoverMetrics(status: ClusterStatus): Parsed<typeof schemas.failoverMetrics> {
   const { totals, state, etcd } = status;
   const standbys = standbysOf(status);
   const failovers = status.failovers.filter(({ kind }) => kind === 'failover');

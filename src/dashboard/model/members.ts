@@ -51,7 +51,8 @@ export function maintenanceMarks({ drained, outdated, pendingRestart }: MemberSt
   return marks;
 }
 
-export function isSynchronous({ replication }: MemberStatus): boolean {
+/** The same as in protocol/cluster-status.ts, from which the dashboard may import only types. */
+export function hasSynchronousState({ replication }: MemberStatus): boolean {
   return replication?.syncState === 'sync' || replication?.syncState === 'quorum';
 }
 

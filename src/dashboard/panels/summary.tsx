@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import type { ArchiveStatus, ClusterStatus } from '../../protocol/cluster-status.ts';
 import { ago, count, duration, label, seconds, UNKNOWN } from '../model/format.ts';
-import { isSynchronous, isWorking } from '../model/members.ts';
+import { hasSynchronousState, isWorking } from '../model/members.ts';
 
 interface FigureProps {
   readonly name: string;
@@ -42,7 +42,7 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
   const healthy = members.filter(isWorking).length;
   const away = members.filter((member) => member.drained && !isWorking(member)).length;
   const streaming = members.filter(({ state }) => state === 'streaming');
-  const synchronous = streaming.filter(isSynchronous).length;
+  const synchronous = streaming.filter(hasSynchronousState).length;
   return (
     <dl class="summary full">
       <Figure

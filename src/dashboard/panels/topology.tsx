@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { UNKNOWN } from '../model/format.ts';
-import { isSynchronous } from '../model/members.ts';
+import { hasSynchronousState } from '../model/members.ts';
 import { type Branch, replicationTrees } from '../model/topology.ts';
 import { Panel } from '../widgets/panel.tsx';
 import { MemberCard } from './member-card.tsx';
@@ -18,7 +18,7 @@ function Tree({ branch, status }: { branch: Branch; status: ClusterStatus }): VN
             <li key={standby.member.name}>
               <span
                 class="link"
-                data-synchronous={isSynchronous(standby.member)}
+                data-synchronous={hasSynchronousState(standby.member)}
                 data-stale={standby.member.stale !== null}
               >
                 <span>{standby.member.replication?.syncState ?? UNKNOWN}</span>

@@ -74,7 +74,7 @@ export class TakeoverWatches {
     this.#lastRead = read;
     const wanted = wantedWatch(name, cluster, settings);
     const text = wanted === null ? '' : JSON.stringify(wanted);
-    this.standbys.set(wanted?.target === null ? standbysOf(name, cluster, wanted) : []);
+    this.standbys.set(wanted?.target === null ? standbysToWatch(name, cluster, wanted) : []);
     if (text === this.#wanted) return;
     this.#stopOwn();
     this.#wanted = text;
@@ -171,7 +171,7 @@ function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wa
   return target && { ...common, target: { ...target, standby: slotName(name) } };
 }
 
-function standbysOf(
+function standbysToWatch(
   leader: string,
   { members }: ClusterView,
   { afterMs, hangMs }: Wanted,

@@ -45,14 +45,14 @@ export function hasWeakCommits(facts: Facts, member: Diagnostics): boolean {
   // The value of parameters_replica ends with a promotion.
   const ends = settings.known && settings.value[PARAMETER]?.byRole && name !== leaderOf(facts);
   return (
-    isSynchronous(facts) &&
+    isInSynchronousMode(facts) &&
     mayBePrimary(facts, name) &&
     !ends &&
     isWeak(settingOf(member, PARAMETER))
   );
 }
 
-const isSynchronous = ({ status }: Facts): boolean =>
+const isInSynchronousMode = ({ status }: Facts): boolean =>
   status.known && status.value.synchronousMode !== 'off';
 
 /** @param members the leader's diagnostics first */
@@ -68,7 +68,7 @@ export function* checkCommits(facts: Facts, members: readonly Diagnostics[]): Re
   if (!source || !found) return;
   const primary = leader ?? source.name;
   for (const one of found.subscriptions) yield* checkSubscription(facts, primary, one);
-  if (isSynchronous(facts))
+  if (isInSynchronousMode(facts))
     for (const one of found.defaults) yield weakDefault(facts, primary, one);
 }
 
@@ -127,7 +127,7 @@ function* checkSubscription(
   // An import ends at a failover, and compares the rows.
   if (!facts.status.known || facts.members.length < 2 || IMPORT_NAME.test(name)) return;
   const waits =
-    isSynchronous(facts) ||
+    isInSynchronousMode(facts) ||
     facts.status.value.members.some(({ replication }) =>
       ['sync', 'quorum'].includes(replication?.syncState ?? ''),
     );

@@ -45,7 +45,7 @@ function tightest(
 }
 
 /** Stopped and cascading members count too: they may stream from the primary at any time. */
-function standbysOf(facts: Facts, primary: string): readonly string[] {
+function standbysThatMayStream(facts: Facts, primary: string): readonly string[] {
   return facts.members
     .map(({ name }) => name)
     .filter((name) => name !== primary && !parseTags(statusOf(facts, name)?.tags ?? {}).nostream);
@@ -88,7 +88,7 @@ function describe(facts: Facts, setting: string, demand: Demand): string {
 export function* checkWalSenders(facts: Facts): Results {
   const demand = tightest(facts, (member, { maxSenders }) => ({
     max: maxSenders,
-    forMembers: standbysOf(facts, member).length,
+    forMembers: standbysThatMayStream(facts, member).length,
     forOthers: servers(facts, member).reduce((sum, server) => sum + consumersOf(facts, server), 0),
   }));
   if (demand === null) return;
@@ -115,7 +115,7 @@ export function* checkSlotCount(facts: Facts): Results {
     const present = servers(facts, member).flatMap((server) => slotsBesidesMembers(facts, server));
     return {
       max: maxSlots,
-      forMembers: standbysOf(facts, member).length,
+      forMembers: standbysThatMayStream(facts, member).length,
       forOthers: new Set([...configured, ...present].map(({ name }) => name)).size,
     };
   });

@@ -41,7 +41,7 @@ const act = (why: string, action: Action, state?: State): Next => ({
 });
 const wait = (why: string): Next => ({ kind: 'wait', why: `Waiting ${why}` });
 
-export function leaderOf({ machines }: Facts, daemon: Daemon): string | undefined {
+export function leadingMachine({ machines }: Facts, daemon: Daemon): string | undefined {
   return machines.find(({ report }) => report?.daemon === daemon && report.health?.leads)?.name;
 }
 
@@ -53,7 +53,7 @@ export function unreadiness(facts: Facts): string[] {
     if (report.obstacle !== null) return `on ${name}, ${report.obstacle}`;
     return report.health.leads || report.streams ? [] : `${name} does not stream`;
   });
-  return leaderOf(facts, 'former') ? problems : ['the cluster has no leader', ...problems];
+  return leadingMachine(facts, 'former') ? problems : ['the cluster has no leader', ...problems];
 }
 
 export function nextOfAdoption(facts: Facts, state: State): Next {
@@ -80,7 +80,7 @@ function beforeSwitch(facts: Facts, state: State): Next {
     return act(`Resuming ${nameOf(facts)}`, { do: 'abort' }, { abortedFor: problem });
   if (!state.pausedFormer)
     return act(`Pausing ${nameOf(facts)}`, { do: 'pauseFormer' }, { pausedFormer: true });
-  const primary = leaderOf(facts, 'former') ?? '';
+  const primary = leadingMachine(facts, 'former') ?? '';
   return awaitPause(facts, 'former') ?? act('Replacing the daemons', { do: 'switch', primary });
 }
 
@@ -105,14 +105,14 @@ export function nextOfRollback(facts: Facts, state: State): Next {
     return act('Pausing Tenure', { do: 'pauseNew' });
   const last = order.at(-1) ?? '';
   if (phase !== 'returning') {
-    const primary = leaderOf(facts, 'new') ?? (phase === 'switching' ? last : undefined);
+    const primary = leadingMachine(facts, 'new') ?? (phase === 'switching' ? last : undefined);
     if (primary === undefined)
       return wait('for a leader; tenurectl resume lets the members elect one');
     return awaitPause(facts, 'new') ?? act('Replacing the daemons', { do: 'return', primary });
   }
   // Patroni's /sync is outdated, so it could elect a standby that lacks commits.
   const startsPrimary =
-    facts.product === 'Patroni' && !leaderOf(facts, 'former') && !state.startedPrimary;
+    facts.product === 'Patroni' && !leadingMachine(facts, 'former') && !state.startedPrimary;
   return (
     awaitDaemons(facts, 'former') ??
     (startsPrimary
@@ -146,7 +146,7 @@ export function formerIsInCharge(found: WithoutPhase): boolean {
 /** After a switchover, the former primary must run again before the pause. */
 function isComplete(facts: Facts): boolean {
   return (
-    leaderOf(facts, 'new') !== undefined &&
+    leadingMachine(facts, 'new') !== undefined &&
     facts.machines.every(({ report }) => report?.health?.role !== 'not running')
   );
 }
@@ -165,7 +165,7 @@ function awaitDaemons(facts: Facts, to: Daemon): Next | null {
     machines,
     adoption: { order, done },
   } = facts;
-  if (done.includes(leaderOf(facts, to) ?? '')) return null;
+  if (done.includes(leadingMachine(facts, to) ?? '')) return null;
   const pending = order
     .flatMap((name) => machines.filter((one) => one.name === name))
     .filter(({ name, report }) => !done.includes(name) || !report?.health);
@@ -187,7 +187,7 @@ function awaitHealth(facts: Facts, daemon: Daemon): Next {
   // A cancelled adoption has changed no daemon.
   if (facts.adoption.order.length === 0)
     return { kind: 'done', why: `${manager} still manages the cluster` };
-  const leader = leaderOf(facts, daemon);
+  const leader = leadingMachine(facts, daemon);
   if (leader === undefined) return wait('for a leader');
   for (const { name, report } of facts.machines) {
     if (report === null) continue;

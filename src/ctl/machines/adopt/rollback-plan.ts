@@ -8,7 +8,7 @@ import type { Snapshot } from '../../../machines/cluster.ts';
 import type { Plan } from '../../../procedures/procedure.ts';
 import { replicationOf } from '../../unused-features.ts';
 import { type Context, configOf } from './actions.ts';
-import { type Facts, leaderOf, type State } from './next-step.ts';
+import { type Facts, leadingMachine, type State } from './next-step.ts';
 import { nameOf } from './plan-text.ts';
 import { slotProblems } from './rollback-slots.ts';
 import { adoptedConfig } from './settings.ts';
@@ -35,7 +35,7 @@ export async function planRollback(context: Context, facts: Observed): Promise<P
       `this is now a standby cluster, which ${nameOf(facts)} would promote; run tenurectl promote-cluster first`,
     );
   const reports = await askWayBack(machine, snapshot);
-  const leader = leaderOf(facts, 'new');
+  const leader = leadingMachine(facts, 'new');
   // Patroni trusts the leader that its /sync names, and does not always correct that key.
   const switchesOver =
     product === 'Patroni' &&

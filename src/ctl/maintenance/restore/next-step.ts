@@ -145,7 +145,7 @@ function* keeperLines(facts: Facts, last: RestoreSwitch): Generator<string> {
   yield `To return to them, ${start}run: ${RESTORE_COMMAND} --rollback`;
 }
 
-function standbysOf({ members, leader }: Facts, last: RestoreSwitch): Facts['members'] {
+function standbysNotWaiting({ members, leader }: Facts, last: RestoreSwitch): Facts['members'] {
   const waiting = last.finished ? [] : last.waiting;
   return members.filter((member) => member !== leader && !waiting.includes(member.name));
 }
@@ -154,7 +154,7 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
   const { leader, view } = facts;
   const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
   if (why !== null) return wait(`Waiting for the primary: ${why}`);
-  const standbys = standbysOf(facts, last);
+  const standbys = standbysNotWaiting(facts, last);
   const pending = standbys.filter(
     ({ name, live, error }) =>
       error === null && (whyUnready(facts, name) !== null || (live.timeline ?? 0) < last.timeline),
@@ -174,7 +174,7 @@ function waitForMembers(facts: Facts, last: RestoreSwitch): RestoreStep | null {
 }
 
 function* memberLines(facts: Facts, last: RestoreSwitch): Generator<string> {
-  const standbys = standbysOf(facts, last).map(({ name }) => name);
+  const standbys = standbysNotWaiting(facts, last).map(({ name }) => name);
   const followed = standbys.length > 0 ? `followed by ${standbys.join(', ')}` : 'without a standby';
   yield `${facts.leader?.name} is the primary, ${followed}.`;
   if (!last.finished) for (const name of last.waiting) yield `${name} is cloned after --finish.`;

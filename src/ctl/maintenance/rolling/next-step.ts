@@ -23,8 +23,8 @@ import {
   lagsOnPurpose,
   leaderLowers,
   participants,
+  participatingStandbys,
   pendingOn,
-  standbysOf,
   whyInPlace,
 } from './order.ts';
 import {
@@ -136,7 +136,7 @@ function endOfTurn(facts: Facts, leader: LiveMember, state: State, turn: Turn): 
 /** A standby reports no pending restart for a lowered limit, because Tenure keeps it at the primary's value. */
 function afterLowering(cluster: LiveCluster, { live }: LiveMember): Partial<State> {
   return {
-    postmasters: postmastersOf(standbysOf(cluster), 'a lowered limit'),
+    postmasters: postmastersOf(participatingStandbys(cluster), 'a lowered limit'),
     loweredAt: live.xlog?.location ?? live.xlog?.replayed_location ?? 0,
   };
 }
@@ -213,7 +213,7 @@ function chooseTurn(cluster: LiveCluster, leader: LiveMember, state: State): Tur
   });
   const [standby] = dueStandbys(cluster, state);
   if (standby !== undefined) return turn('restart', standby);
-  const behind = standbysOf(cluster).find(
+  const behind = participatingStandbys(cluster).find(
     (member) => !lagsOnPurpose(member) && replayedBy(cluster, member.name) < state.loweredAt,
   );
   if (behind !== undefined) {

@@ -39,7 +39,7 @@ export function participants(cluster: LiveCluster): readonly LiveMember[] {
   return cluster.members.filter(({ name }) => !isLeftOut(cluster, name));
 }
 
-export function standbysOf(cluster: LiveCluster): readonly LiveMember[] {
+export function participatingStandbys(cluster: LiveCluster): readonly LiveMember[] {
   return participants(cluster).filter((member) => member !== cluster.leader);
 }
 
@@ -99,7 +99,7 @@ export function dueStandbys(cluster: LiveCluster, state: State): readonly LiveMe
       ? -1
       : 2 * Number(cluster.members.some(({ tags }) => tags.replicatefrom === name)) +
         Number(isSynchronous(name, cluster.view));
-  return standbysOf(cluster)
+  return participatingStandbys(cluster)
     .filter((member) => dueFor(cluster, state, member).length > 0)
     .sort((a, b) => weight(a) - weight(b));
 }
@@ -111,9 +111,9 @@ export function lagsOnPurpose({ tenure, tags }: LiveMember): boolean {
 
 /** The standbys that can become synchronous. The member key's tags are not used, because they have `nosync` around a restart. */
 export function synchronousCapable(cluster: LiveCluster): readonly LiveMember[] {
-  return standbysOf(cluster).filter(({ live }) => {
+  return participatingStandbys(cluster).filter(({ live }) => {
     const { nosync, nostream, replicatefrom } = parseTags(live.tags ?? {});
-    const cascades = standbysOf(cluster).some(({ name }) => name === replicatefrom);
+    const cascades = participatingStandbys(cluster).some(({ name }) => name === replicatefrom);
     return !nosync && !nostream && !cascades;
   });
 }
@@ -122,7 +122,9 @@ export function synchronousCapable(cluster: LiveCluster): readonly LiveMember[] 
 export function whyInPlace(cluster: LiveCluster, state: State): string | null {
   if (leaderLowers(cluster, state)) return 'a limit is lowered';
   if (state.candidate === cluster.leader?.name) return 'there has been a switchover already';
-  const standbys = cluster.view.sync?.leader ? synchronousCapable(cluster) : standbysOf(cluster);
+  const standbys = cluster.view.sync?.leader
+    ? synchronousCapable(cluster)
+    : participatingStandbys(cluster);
   const able = standbys.some((member) => !staysOutOfRace(member.tags) && !lagsOnPurpose(member));
   return able ? null : 'no standby can take over';
 }

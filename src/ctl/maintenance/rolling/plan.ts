@@ -14,7 +14,7 @@ import {
   isLeftOut,
   leaderLowers,
   participants,
-  standbysOf,
+  participatingStandbys,
   synchronousCapable,
   whyInPlace,
 } from './order.ts';
@@ -79,7 +79,7 @@ function stepsOf(cluster: LiveCluster, leader: LiveMember, state: State): string
       `Switch over to ${candidate}, and restart ${leader.name} as a standby (${reasons(leader)})`,
     ];
   }
-  const last = leaderLowers(cluster, state) ? standbysOf(cluster) : [];
+  const last = leaderLowers(cluster, state) ? participatingStandbys(cluster) : [];
   return [
     ...first,
     `Restart the leader ${leader.name} without a switchover, because ${inPlace} (${reasons(leader)})`,
@@ -89,7 +89,7 @@ function stepsOf(cluster: LiveCluster, leader: LiveMember, state: State): string
 
 function warningsOf(cluster: LiveCluster, leader: LiveMember, state: State): string[] {
   const { view } = cluster;
-  const standbys = standbysOf(cluster);
+  const standbys = participatingStandbys(cluster);
   const restarted = leaderLowers(cluster, state) ? standbys : dueStandbys(cluster, state);
   const values = view.config.kind === 'valid' ? view.config.values : {};
   const strict =
