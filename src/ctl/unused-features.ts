@@ -42,7 +42,7 @@ export function failoverOffer(dynamic: Tree): string {
   const isAsynchronous = replicationOf(dynamic) === 'asynchronous';
   const cost = isAsynchronous ? 'each commit waits for one standby, and ' : '';
   return `If the primary's machine is lost, a failover takes up to ${ttl} s${isAsynchronous ? ', and can lose the last commits' : ''}.
-In quorum mode with takeover it takes about 2 s, and loses no commit.
+In quorum mode with takeover it takes about 2 s, and loses no commit that waited for a standby.
 In return, ${cost}a primary that is unreachable for a second is replaced. To turn it on:
   ${TAKEOVER}${checksNote(dynamic)}`;
 }
