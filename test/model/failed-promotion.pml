@@ -3,8 +3,11 @@
  * Any member may win next, also a former primary. A promotion that seemed to fail may have succeeded.
  * Optionally define BUG as one of the names below.
  */
+/* A winner promotes before it has set synchronous_standby_names: a commit is lost. */
 #define NO_NAMES       1
+/* The former primary returns whatever /sync says: a commit is lost. */
 #define NO_VOTES       2
+/* A winner from outside /sync lists only itself: no member can follow it if it is lost. */
 #define FORGET_MEMBERS 3
 #ifndef BUG
 #define BUG 0

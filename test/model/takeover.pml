@@ -3,16 +3,27 @@
  * There is no clock: a standby may suspect A at any time, and A never learns that it was replaced.
  * Define QUORUM_MODE as 0 or 1, and optionally BUG as one of the names below.
  */
+/* A standby votes while its WAL receiver runs. */
 #define NO_CUT          1
+/* The receiver is stopped, but primary_conninfo stays. */
 #define CUT_NOT_ON_DISK 2
+/* The vote is one unconditional put, which can arrive after its withdrawal. */
 #define NO_INTENT       3
+/* A daemon follows the leader although its vote exists. */
 #define NO_HOLD         4
+/* A vote reports less WAL than the standby has flushed. */
 #define LOW_LSN         5
+/* The winner's transaction does not compare the votes. */
 #define NO_VOTE_COMPARE 6
+/* The winner's transaction does not compare /sync. */
 #define NO_SYNC_COMPARE 7
+/* `quorum` votes suffice instead of `quorum + 1`. */
 #define TOO_FEW_VOTES   8
+/* The vote of a standby outside /sync counts. */
 #define OUTSIDER_COUNTS 9
+/* A voter fetches missing WAL from the old primary. */
 #define FORWARD_FROM_A  10
+/* A candidate counts the source's LSN as its own before the WAL has arrived. */
 #define EARLY_ACQUIRE   11
 #ifndef BUG
 #define BUG 0
