@@ -4,7 +4,7 @@ import { isObject, valueAt } from '../../base/objects.ts';
 import type { Tree } from '../../config/merge.ts';
 import { hasWithheld, withheld } from '../../config/withheld-secrets.ts';
 import { isDrill, SLOT_KEYS } from '../../core/model/settings.ts';
-import { withDrill } from '../../machines/sites/settings.ts';
+import { withDrill } from '../../machines/sites/link-keys.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { ConfigVersion } from '../../protocol/config-history.ts';
 import { configAt } from './history.ts';

@@ -11,7 +11,7 @@ import { nextEtcdChange } from '../../machines/etcd/membership.ts';
 import { hostPort, httpsUrl, type Layout, localAddress } from '../../machines/layout.ts';
 import { isStandby, remoteSql, type Sql } from '../../machines/postgres/sql.ts';
 import { statusOf } from '../../machines/protocol.ts';
-import { leadsBy } from '../../machines/sites/record.ts';
+import { mayHavePrimary } from '../../machines/sites/record.ts';
 import { findProgram, output } from '../../machines/system/programs.ts';
 import { HttpMemberApi } from '../../peers/member-api.ts';
 import { stateOf } from '../../peers/member-status.ts';
@@ -87,7 +87,7 @@ export const confirmsCommits: Condition = ({ machine: { name } }, { view }) => {
   const zones = JSON.stringify(values.tenure ?? {}).includes('synchronous_cross_zone');
   const tags = view.members.find((one) => one.name === name)?.tags;
   const expected =
-    leadsBy(view) &&
+    mayHavePrimary(view) &&
     values.synchronous_mode === 'quorum' &&
     !zones &&
     !tags?.nosync &&
@@ -155,13 +155,13 @@ export const proxyReachesPrimary: Condition = async ({ machine }, { view }) => {
   if (status?.configRevision === 0) return 'tenure-machine has not applied /config yet';
   const problem = status?.problems.find((one) => one.includes(RESTRICT_CLIENTS));
   if (problem !== undefined) return problem;
-  if (leadsBy(view) === false) return null;
+  if (mayHavePrimary(view) === false) return null;
   const sql = await remoteSql(machine, localAddress(machine.address), machine.ports.primary);
   return await whyNotPrimary('HAProxy', sql);
 };
 
 export const poolerReachesPrimary: Condition = async ({ machine }, { view }) => {
-  if (!machine.cluster.pgbouncer || leadsBy(view) === false) return null;
+  if (!machine.cluster.pgbouncer || mayHavePrimary(view) === false) return null;
   const sql = await remoteSql(machine, machine.address, machine.ports.pgbouncer);
   const why = await whyNotPrimary('PgBouncer', sql);
   return why && [why, ...((await statusOf(machine, machine.address))?.problems ?? [])].join('; ');
@@ -183,7 +183,7 @@ export async function report(terminal: Terminal, cluster: Cluster): Promise<void
   const snapshot = await cluster.read();
   const leads = snapshot.view.leader?.name === name;
   const standby = cluster.machine.read_only ? 'a read-only standby' : 'a streaming standby';
-  const leader = leadsBy(snapshot.view) === false ? 'the standby leader' : 'the primary';
+  const leader = mayHavePrimary(snapshot.view) === false ? 'the standby leader' : 'the primary';
   const role = witness ? 'a witness' : leads ? leader : standby;
   terminal.say(`\n${name} is ${role} of cluster ${scope}.\n${etcdSummary(snapshot)}`);
   if (snapshot.registry.adoption?.phase === 'joining')

@@ -22,7 +22,7 @@ export interface Sites {
   readonly site: Site;
 }
 
-/** Null: the session is not that of a machine of `init` or `join`. */
+/** Runs `work` with this machine's access to etcd. Null: the command does not run on a machine of `init` or `join`. */
 export async function onMachine<T>(
   { machineFile, scope }: Session,
   work: (cluster: Cluster) => Promise<T>,
@@ -57,8 +57,9 @@ export async function exchange({ cluster }: Pick<Sites, 'cluster'>): Promise<Exc
 }
 
 /**
- * @param command for the history of the configuration
- * @param before read before the other site was asked
+ * Changes this site's role, and records the change in the history of the configuration.
+ * @param command the name under which the history shows it
+ * @param before the state of etcd from before the other site was asked
  * @returns false if the table of roles does not allow the transition now
  */
 export async function takeTransition(
@@ -72,15 +73,17 @@ export async function takeTransition(
   if (!taken?.transition) return false;
   const key = keysOfMachine(cluster.machine).config;
   const now = await cluster.read().catch(() => null);
-  const [former = null, written] = [before, now].map((one) =>
-    one?.kvs.find((stored) => stored.key === key),
-  );
+  const former = before.kvs.find((stored) => stored.key === key) ?? null;
+  const written = now?.kvs.find((stored) => stored.key === key);
   if (written?.value === JSON.stringify(taken.state.config))
     await session.store.recordConfig?.(former, written, commandAuthor(command));
   return true;
 }
 
-/** Through the REST API, whose password both sites share. @param first the machine to ask before the others */
+/**
+ * Opens a session with the other site through its REST API, whose password both sites share.
+ * @param first the machine to ask before the others
+ */
 export async function otherSession(
   { session: { clock, terminal }, cluster, site }: Sites,
   first?: string,

@@ -54,7 +54,11 @@ export async function promoteCluster(session: Session, force: boolean): Promise<
   await changeRole(session, null, force);
 }
 
-/** @param section null promotes. @param plan its `apply` writes the change, in place of a request to a daemon */
+/**
+ * Shows the plan, asks for confirmation, changes `standby_cluster`, and waits until the leader has its new role.
+ * @param section the new `standby_cluster`; null promotes the cluster
+ * @param plan further lines to show. If it has `apply`, that writes the change, and no daemon is asked to.
+ */
 export async function changeRole(
   session: Session,
   section: Section | null,
@@ -66,7 +70,8 @@ export async function changeRole(
   const { verb, noun } = change;
   const view = await store.read();
   const [leader] = membersOf(view, 'leader');
-  // While rejoin-site clones a site, it has no leader, and its members start with their former data once it is promoted.
+  // A site has no leader while rejoin-site clones it. It can still be promoted: its members then start with their
+  // former data.
   const isCloned = change === PROMOTE && view.otherSite?.copy !== undefined;
   const asked = leader ?? (isCloned ? view.members[0] : undefined);
   if (asked === undefined) throw new CtlError(`Cluster has no leader, ${noun} is not possible`);

@@ -17,7 +17,10 @@ import { blockingLines } from './promote.ts';
 
 const ANSWER_MS = 10_000;
 
-/** Any member may become the primary during the drill, and one of an earlier release would archive. */
+/**
+ * Checks every machine, because any member may become the primary during the drill. A member of 0.5.0 would archive the
+ * drill's WAL.
+ */
 async function machineObstacles(machine: Machine, { registry, view }: Snapshot): Promise<string[]> {
   const answers = registry.machines.map(async ({ name, address, witness }): Promise<string[]> => {
     if (witness) return [];

@@ -1,7 +1,7 @@
 /** The warnings of `edit-config` about a change of a linked site's role. Pure. */
 import type { ClusterView } from '../../core/model/model.ts';
 import { asksForStandbyCluster, isDrill } from '../../core/model/settings.ts';
-import { isFollowing } from '../../machines/sites/settings.ts';
+import { isFollowing } from '../../machines/sites/link-keys.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
 
 export function siteRoleWarnings(

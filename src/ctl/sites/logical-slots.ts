@@ -15,7 +15,7 @@ export function configuredLogicalSlots(view: ClusterView): readonly string[] {
   );
 }
 
-/** Also those that the last primary has published. */
+/** The configured logical slots, and those that the last primary has published in `/status`. */
 export function knownLogicalSlots(view: ClusterView): readonly string[] {
   return union(configuredLogicalSlots(view), slotsOfPrimary(view.status.logical));
 }

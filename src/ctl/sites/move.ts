@@ -1,9 +1,9 @@
 /** `switchover-site` between the sites of `init --standby-of`. It finds the direction and the options itself. */
 import { pollUntil } from '../../base/wait.ts';
 import { SITE_SLOT } from '../../core/model/names.ts';
+import { followingSection } from '../../machines/sites/link-keys.ts';
 import { describeSite } from '../../machines/sites/report.ts';
 import { changeSite } from '../../machines/sites/role-store.ts';
-import { followingSection } from '../../machines/sites/settings.ts';
 import { targetOf } from '../../machines/sites/unfinished-move.ts';
 import type { Exchange } from '../../machines/sites/watch.ts';
 import { CtlError } from '../../procedures/errors.ts';
@@ -20,7 +20,8 @@ export async function moveSite(
 ): Promise<void> {
   const { session, cluster, site } = sites;
   const { scope, terminal, clock } = session;
-  // The target gets the last changes of passwords and settings while the source still leads.
+  // Wait until the target has the last changes of passwords and settings. It takes them only while the source is the
+  // primary site.
   const isSettled = ({ status }: Exchange): boolean =>
     status.current || status.state !== 'streaming';
   const found = await pollUntil(clock, AGREEMENT, () => exchange(sites), isSettled);
@@ -51,7 +52,8 @@ export async function moveSite(
   terminal.say(
     'Applications find the primary at the target only with the settings that tenurectl connection prints for both sites.',
   );
-  // The record outlives a move that tenure-machine ends, so that an operator who repeats the command does not move back.
+  // `moveTo` stays recorded if tenure-machine ends an interrupted move. An operator who then repeats the command
+  // confirms that move, instead of starting one in the opposite direction.
   const record = async (moveTo: string | undefined): Promise<void> => {
     if (!options.resume) await changeSite(cluster, (before) => ({ ...before, moveTo }));
   };

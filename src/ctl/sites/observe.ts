@@ -22,7 +22,7 @@ export type Sessions = Readonly<Record<keyof Sites, Session>>;
 
 /** @throws CtlError an etcd cannot be read */
 export async function observeSites(sessions: Sessions): Promise<Sites> {
-  // The target first: the interlock in `promote` needs a revision of the source that is no older.
+  // The target is read first. `promote` in switchover-site.ts relies on the source's revision being at least as recent.
   const target = await observeSite(sessions.target, 'the target');
   return { target, source: await observeSite(sessions.source, 'the source') };
 }

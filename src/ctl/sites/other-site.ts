@@ -6,7 +6,10 @@ import type { Session } from '../../procedures/session.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
 import { leaderFirst } from '../member-selection.ts';
 
-/** As it is now or, away from the machines, as a daemon last saw it. Undefined: the cluster has no other site. */
+/**
+ * The state of the link. On a machine it is measured now, and elsewhere it is what a daemon saw last. Undefined: the
+ * cluster has no other site.
+ */
 export async function otherSiteOf(
   session: Session,
   view: ClusterView | null,

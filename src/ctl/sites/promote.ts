@@ -7,11 +7,11 @@ import { synchronousModeOf } from '../../core/model/settings.ts';
 import { splitText } from '../../health/checks/sites.ts';
 import { megabytes } from '../../health/facts.ts';
 import { compareSites } from '../../machines/sites/inspect.ts';
+import { STOPPED_SECTION } from '../../machines/sites/link-keys.ts';
 import { findOtherPrimary } from '../../machines/sites/other-primary.ts';
 import { heardFrom } from '../../machines/sites/report.ts';
 import { roleAt } from '../../machines/sites/role-store.ts';
 import { COMMANDS } from '../../machines/sites/roles.ts';
-import { STOPPED_SECTION } from '../../machines/sites/settings.ts';
 import type { Exchange } from '../../machines/sites/watch.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
@@ -53,7 +53,7 @@ export function lossLines({ status, own }: Pick<Exchange, 'status' | 'own'>): st
   ];
 }
 
-/** What a promotion means for commits at a site with a single machine. */
+/** Warns that commits will wait after the promotion if the site has a single member and strict synchronous mode. */
 export async function blockingLines({ store }: Session): Promise<string[]> {
   const view = await store.read();
   const { synchronous_mode: mode, synchronous_mode_strict: strict } = configOf(view);
@@ -97,21 +97,25 @@ export async function promoteSite(sites: Sites, options: PromoteOptions): Promis
     if (writes) await stopWritableSite(sites, known?.other?.speaker);
     // A site that answers and has no primary right now could elect one at any moment.
     else if (known?.other?.leads) await stopIdleSite(sites, known.other.speaker);
-    // The question may have been open for long. With --force, a silent site is not waited for twice.
     const before = await cluster.read();
-    const isCurrent = options.force && !known?.other;
-    const [now, still] =
-      isCurrent && !writes
-        ? [known, null]
-        : await Promise.all([exchange(sites).catch(() => null), otherPrimary(sites)]);
-    const heard = { other: now?.other ? heardFrom(now.other) : null, otherWrites: still !== null };
+    // The operator may have taken long to confirm, so the other site is asked again. With --force no time has
+    // passed, and a site that has just failed to answer would only delay the promotion.
+    const asksAgain = !options.force || Boolean(known?.other) || writes;
+    const [latest, writer] = asksAgain
+      ? await Promise.all([exchange(sites).catch(() => null), otherPrimary(sites)])
+      : [known, null];
+    const heard = {
+      other: latest?.other ? heardFrom(latest.other) : null,
+      otherWrites: writer !== null,
+    };
     if (await takeTransition(sites, COMMANDS.promote, 'promote-cluster', before, heard)) return;
-    throw still === null
+    throw writer === null
       ? new CtlError("this site's role has changed meanwhile; see tenurectl doctor")
-      : writableRefusal(sites, still, role === 'standby');
+      : writableRefusal(sites, writer, role === 'standby');
   };
   await changeRole(session, null, options.force, { lines, apply });
-  // After a mistaken promotion, rejoin-site there would discard the applications' commits.
+  // If the other site did not answer, it may still serve the applications, and rejoin-site there would discard their
+  // commits. The advice is then to compare the sites first.
   session.terminal.say(
     known?.other
       ? `To let ${name} follow this site, run there: tenurectl rejoin-site`
@@ -164,7 +168,10 @@ async function stopWritableSite(sites: Sites, speaker: string | undefined): Prom
     );
 }
 
-/** A failure is no obstacle: that site then stops once it hears of the promotion. */
+/**
+ * Stops a primary site that has no primary right now. A failure is only a warning, because that site also stops once it
+ * hears of the promotion.
+ */
 async function stopIdleSite(sites: Sites, speaker: string): Promise<void> {
   // It may have elected a primary while the question was open. The transition then refuses.
   if ((await otherPrimary(sites)) !== null) return;

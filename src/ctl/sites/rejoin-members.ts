@@ -1,4 +1,7 @@
-/** Asks each member of a site what only it has. A former primary whose daemon is off may have more than the leader. */
+/**
+ * Asks each member of a site for WAL that only it has. A former primary whose daemon is off may have more than the
+ * leader.
+ */
 import { messageOf } from '../../base/errors.ts';
 import { requestPeer } from '../../machines/protocol.ts';
 import { reportSchema } from '../../machines/recovery/report.ts';
@@ -12,7 +15,7 @@ import { furtherWal, type MemberWal } from './rejoin-plan.ts';
 const COMMITS_MS = 30 * 60_000;
 const REPORT_MS = 30_000;
 
-/** Null: they could not be read. */
+/** Counts the commits in these stretches of a machine's WAL. Null: they could not be read. */
 export function askCommits(
   machine: Machine,
   address: string,
@@ -24,8 +27,10 @@ export function askCommits(
 }
 
 /**
- * The members beside the leader that have, or may have, WAL of their own. tenure-machine reads it from the files.
- * @param leader this site's; null if it does not run
+ * Finds the members other than the leader that have, or may have, WAL of their own. tenure-machine reads that from the
+ * files, so the member's daemon and PostgreSQL need not run.
+ * @param leader this site's leader; null if it does not run
+ * @param primary the other site's primary
  */
 export async function askMembers(
   machine: Machine,

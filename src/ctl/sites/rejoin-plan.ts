@@ -36,15 +36,18 @@ export type MemberWal = { readonly name: string } & (
   | { readonly kind: 'further'; readonly wal: Stretch; readonly commits: Commits | null }
 );
 
-/** The end of a member's WAL that neither server has. It begins at 0 if neither knows that timeline. Null: there is none. */
+/**
+ * The last part of a member's WAL, which neither this site's leader nor the other site's primary has. That part begins
+ * at 0 if neither server knows the member's timeline. Null: there is no such part.
+ */
 export function furtherWal(data: Data, leader: Server | null, primary: Server): Stretch | null {
   const { system, timeline, lsn } = data;
   // After a major upgrade no position can be compared, and the plan says that all data are replaced.
   if (system !== primary.system) return null;
   const ours = leader?.system === system ? stretchOn(leader, timeline) : undefined;
   const theirs = stretchOn(primary, timeline);
-  // Both sites may have given this number to a timeline of their own.
-  const isShared = theirs !== undefined && theirs.from === (ours ?? theirs).from;
+  // Each site may have begun a timeline with this number. It is the same timeline only if it begins at the same LSN.
+  const isShared = theirs !== undefined && (ours === undefined || ours.from === theirs.from);
   // The member may have streamed on since the primary's position was read.
   if (isShared && timeline === primary.timeline) return null;
   const from = Math.max(isShared ? theirs.to : 0, ours?.to ?? 0);
@@ -56,7 +59,7 @@ export interface Situation {
   readonly other: string;
   /** Null: this site's leader does not run. */
   readonly relation: Relation | null;
-  /** Those in the leader's diverged WAL. Null: they could not be read. */
+  /** The commits in the leader's diverged WAL. Null: they could not be read. */
   readonly commits: Commits | null;
   readonly members: readonly MemberWal[];
   readonly clones: boolean;
@@ -68,25 +71,32 @@ export interface Situation {
 }
 
 export function planLines(situation: Situation): string[] {
-  const { scope, other, relation, clones, members } = situation;
-  const state = situation.drill
-    ? [`This ends the drill. All that was written at ${scope} since it began will be discarded.`]
-    : relation === null
-      ? [`${scope} has no running leader.`]
-      : relation.kind === 'follows'
-        ? []
-        : [`${scope} ${relation.why}.`, ...commitLines(situation)];
+  const members = situation.drill ? [] : situation.members.flatMap(memberLines);
+  return [...stateLines(situation), ...members, actionLine(situation)];
+}
+
+function stateLines(situation: Situation): string[] {
+  const { scope, relation, drill } = situation;
+  if (drill)
+    return [
+      `This ends the drill. All that was written at ${scope} since it began will be discarded.`,
+    ];
+  if (relation === null) return [`${scope} has no running leader.`];
+  if (relation.kind === 'follows') return [];
+  return [`${scope} ${relation.why}.`, ...commitLines(situation)];
+}
+
+function actionLine(situation: Situation): string {
+  const { scope, other, relation, clones, members, drill } = situation;
   const cloning = situation.deleteFirst
     ? `deletes its data and clones them from ${other}. Until one has finished, this site may have no copy`
     : `is cloned from ${other}, one at a time. This site keeps a copy of its present data until a new one streams`;
-  const outcome =
-    members.length === 0 ? ', and loses nothing' : '. A member with WAL of its own is rewound';
-  const action = clones
-    ? `Each member of ${scope} ${cloning}.`
-    : relation?.kind === 'follows' && !situation.drill
-      ? `${scope} streams from ${other} again${outcome}.`
-      : `The members of ${scope} are rewound from ${other}. If that fails, each ${cloning}.`;
-  return [...state, ...(situation.drill ? [] : members).flatMap(memberLines), action];
+  if (clones) return `Each member of ${scope} ${cloning}.`;
+  if (drill || relation?.kind !== 'follows')
+    return `The members of ${scope} are rewound from ${other}. If that fails, each ${cloning}.`;
+  return members.length === 0
+    ? `${scope} streams from ${other} again, and loses nothing.`
+    : `${scope} streams from ${other} again. A member with WAL of its own is rewound.`;
 }
 
 const afterText = ({ from, timeline }: Stretch): string =>
@@ -143,7 +153,10 @@ export function absenceRefusals(members: readonly MemberWal[]): string[] {
   );
 }
 
-/** The question may have been open for long, and a member may have returned or gone meanwhile. Null: the plan holds. */
+/**
+ * The operator may have taken long to confirm the plan, and a member may have returned or gone meanwhile. Null: the
+ * plan still holds.
+ */
 export function changeSincePlan(
   planned: readonly MemberWal[],
   now: readonly MemberWal[],

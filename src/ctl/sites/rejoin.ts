@@ -8,10 +8,10 @@ import { type Cluster, keysOfMachine, type Snapshot } from '../../machines/clust
 import { requestPeer } from '../../machines/protocol.ts';
 import { siteAdmissionSchema } from '../../machines/sites/admission.ts';
 import { relationOf } from '../../machines/sites/link.ts';
+import { followingSection } from '../../machines/sites/link-keys.ts';
 import { describeSite, heardFrom, type Server } from '../../machines/sites/report.ts';
 import { changeSite, roleAt } from '../../machines/sites/role-store.ts';
 import { type Role, rejoin } from '../../machines/sites/roles.ts';
-import { followingSection } from '../../machines/sites/settings.ts';
 import { type State, stateOf } from '../../peers/member-status.ts';
 import { serverAdvice } from '../../postgres/requirements/packages.ts';
 import { CtlError } from '../../procedures/errors.ts';
@@ -65,7 +65,7 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const isOtherSystem =
     initialize.kind === 'initialized' && initialize.systemIdentifier !== primary.system;
   const clones = options.clone === true || isOtherSystem || relation?.kind === 'needs-clone';
-  // An interrupted run has started the work, or none is needed.
+  // The site follows already, either because an interrupted run has made it so or because nothing was wrong.
   const onlyWaits = own.following && !clones && relation?.kind !== 'diverged';
   // All that a drill has written is given up, so no member is asked what it has.
   const { drill } = site;
@@ -78,20 +78,10 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
       relation?.kind === 'diverged' && !drill
         ? await askCommits(machine, own.speaker, relation.own)
         : null;
-    const server = ['-h', machine.layout.sockets, '-p', String(machine.ports.postgres)];
-    const dump = `${shell(...asUser(machine.cluster.roles.superuser), 'pg_dumpall', ...server)} > ${scope}.sql`;
-    const situation = {
-      scope,
-      other: status.name,
-      relation,
-      commits,
-      members,
-      clones,
-      drill,
-      dump,
-    };
-    for (const line of planLines({ ...situation, deleteFirst: options.deleteFirst }))
-      terminal.say(line);
+    const { deleteFirst } = options;
+    const dump = dumpCommand(machine);
+    const situation = { scope, other: status.name, relation, commits, members, clones, drill };
+    for (const line of planLines({ ...situation, dump, deleteFirst })) terminal.say(line);
     refuseProblems(terminal, [
       // At a site that follows already, a returning member is rewound whatever this command does.
       ...(own.following || options.ignoreAbsent ? [] : absenceRefusals(members)),
@@ -106,9 +96,10 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   }
   if (own.role === 'drill') await stopDrill(sites, options.timeout);
   const section = followingSection(site.other, machine.ports.postgres);
+  // The start times of the servers that a clone is to replace. The set stays empty unless a clone is ordered.
   const former = new Set<string | undefined>();
   const clone = async (): Promise<void> => {
-    // This may be the only copy by now.
+    // Check the primary site again. If it was lost meanwhile, this site has the only copy of the data.
     if (primaryToFollow(await exchange(sites)).system !== source.system)
       throw new CtlError(`${status.name} has changed its data meanwhile; run the command again`);
     refuseProblems(terminal, await outdated());
@@ -118,10 +109,15 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   };
   if (clones) await clone();
   if (!own.following) await follow(sites, section);
-  // Only a plan that said so may delete the data.
+  // A failed rewind is followed by a clone only if the plan has announced that, because a clone replaces the data.
   const mayClone = !onlyWaits && (relation?.kind !== 'follows' || drill === true);
   await awaitStreaming(sites, former, mayClone ? clone : null, options.timeout);
   await reportEnd(sites, former.size > 0);
+}
+
+function dumpCommand({ layout, ports, cluster, scope }: Cluster['machine']): string {
+  const server = ['-h', layout.sockets, '-p', String(ports.postgres)];
+  return `${shell(...asUser(cluster.roles.superuser), 'pg_dumpall', ...server)} > ${scope}.sql`;
 }
 
 async function reportEnd({ session, cluster, site }: Sites, wasCloned: boolean): Promise<void> {
@@ -135,7 +131,8 @@ async function reportEnd({ session, cluster, site }: Sites, wasCloned: boolean):
 }
 
 /**
- * The question may have been open for long. Meanwhile a member may have returned, or the other site may have been lost.
+ * Checks the plan again after the confirmation, which may have taken long. Meanwhile a member may have returned with
+ * commits of its own, or the other site may have been lost.
  * @param planned null if the plan gives up whatever the members have
  */
 async function refuseUnplannedLoss(
@@ -205,7 +202,10 @@ async function awaitStreaming(
   if (refusal !== undefined) throw new CtlError(refusal);
 }
 
-/** For sites that no longer know each other's keys, as after a rotation while one was off. */
+/**
+ * Introduces the sites to each other again when they no longer know each other's keys, as after a rotation while one
+ * was off.
+ */
 async function renewLink(cluster: Cluster, target: string, token: string): Promise<void> {
   const snapshot = await cluster.read();
   const { registry } = snapshot;
@@ -219,7 +219,10 @@ async function renewLink(cluster: Cluster, target: string, token: string): Promi
   await changeSite(cluster, (site) => ({ ...site, other: report.description, term: 0 }));
 }
 
-/** A machine that is off finds out by itself, and keeps its data until the version is installed. */
+/**
+ * Names the machines that lack the primary site's PostgreSQL version. A machine that is off is left out: it checks that
+ * when it returns, and keeps its data until the version is installed.
+ */
 async function missingVersions(
   { machine }: Cluster,
   { registry }: Snapshot,
@@ -235,7 +238,7 @@ async function missingVersions(
   return (await Promise.all(checks)).flat();
 }
 
-/** The keys about the former data go in the same transaction. */
+/** Orders every member to clone the primary site. The same transaction deletes etcd's keys about the former data. */
 async function requestCopy(cluster: Cluster, source: Source, deleteFirst?: boolean): Promise<void> {
   const keys = keysOfMachine(cluster.machine);
   const id = randomUUID();
@@ -246,7 +249,7 @@ async function requestCopy(cluster: Cluster, source: Source, deleteFirst?: boole
       const { site, machines } = registry;
       if (!site || !acceptsNoWrites(roleAt(snapshot)))
         throw new CtlError('this site was promoted meanwhile');
-      // The leader has the most WAL, so its data go last.
+      // The leader has the most WAL, so its data are replaced last.
       const rank = (name: string): number => Number(name === view.leader?.name);
       const members = machines
         .flatMap(({ name, witness }) => (witness ? [] : name))

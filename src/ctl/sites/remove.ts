@@ -3,14 +3,10 @@ import { sharedBackup } from '../../config/cluster-backup.ts';
 import type { Tree } from '../../config/merge.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { daemonConfig } from '../../machines/recovery/local-server.ts';
+import { withDrill, withSiteSlot } from '../../machines/sites/link-keys.ts';
 import { changeConfig, roleAt, stateIn } from '../../machines/sites/role-store.ts';
 import { keepsStanza, roleOf, type SiteState } from '../../machines/sites/roles.ts';
-import {
-  defaultStanza,
-  withDrill,
-  withOwnStanza,
-  withSiteSlot,
-} from '../../machines/sites/settings.ts';
+import { defaultStanza, withOwnStanza } from '../../machines/sites/settings.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
 import { onMachine } from './access.ts';
@@ -20,7 +16,10 @@ export interface RemoveOptions {
   readonly keepStanza?: boolean;
 }
 
-/** Two sites that go on would archive two histories into one stanza, and restores would follow the later timeline. */
+/**
+ * Whether this site has to change to a stanza of its own. Two unlinked sites would otherwise archive two histories into
+ * one stanza, and a restore would follow whichever has the higher timeline.
+ */
 function leavesStanza(state: SiteState, { keepStanza }: RemoveOptions): boolean {
   const backup = sharedBackup(state.config);
   const isNamedAfterOther = backup?.stanza === defaultStanza(state.site.other.scope);
@@ -45,7 +44,8 @@ async function leaveLink(
   options: RemoveOptions,
 ): Promise<void> {
   const { terminal, scope, clock } = session;
-  let [stanza, leaves]: [string | undefined, boolean] = [undefined, false];
+  let stanza: string | undefined;
+  let leaves = false;
   await changeConfig(cluster, (config, site): Tree => {
     if (!site) return config;
     refuseDrill(roleOf({ config, site }));

@@ -143,9 +143,9 @@ export class SiteSwitchover {
   /** @throws CtlError the move cannot go on */
   #decide(sites: Sites): SiteStep {
     const step = nextStep(sites, this.#options.maxLag * 1024 ** 2);
-    const [before, now] = [this.#phase, phaseOf(sites)];
-    // Repeating a step would work against the operator who is backing out.
-    if (ORDER.indexOf(now) < ORDER.indexOf(before)) {
+    const now = phaseOf(sites);
+    // The move has gone backwards, so another operator is undoing it. Repeating the step would work against them.
+    if (ORDER.indexOf(now) < ORDER.indexOf(this.#phase)) {
       this.#phase = 'overridden';
       const cause = step.kind === 'stop' ? `; ${step.why}` : '';
       throw new CtlError(`another command changed standby_cluster during the move${cause}`);
@@ -188,8 +188,8 @@ function describe({ kind, why }: SiteStep): string {
 }
 
 /**
- * No transaction spans two etcds. Rewriting the source's configuration first raises its revision, so
- * of two commands that run in opposite directions, at most one passes both comparisons.
+ * No transaction spans two etcds, so the source's unchanged configuration is written first, which raises its revision.
+ * Of two commands that run in opposite directions, at most one then passes both comparisons of the revision.
  */
 async function promote(sessions: Sessions, { source, target }: Sites): Promise<boolean> {
   const { standby_cluster: _removed, ...promoted } = configOf(target.view);

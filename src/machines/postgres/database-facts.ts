@@ -9,7 +9,7 @@ import { localAddress } from '../layout.ts';
 import type { Offer } from '../protocol.ts';
 import { Refusal } from '../registry.ts';
 import { type Machine, readDocument } from '../settings.ts';
-import { leadsBy } from '../sites/record.ts';
+import { mayHavePrimary } from '../sites/record.ts';
 import { localSql, remoteSql, type Sql } from './sql.ts';
 
 const QUERY_MS = 5000;
@@ -36,7 +36,7 @@ export async function readDatabaseFacts(
   // HAProxy knows no primary until an adoption has switched, nor at a standby site.
   const [row] = formerManages(layout)
     ? []
-    : await (leadsBy(view) === false ? askLocal() : askPrimary()).catch(() => []);
+    : await (mayHavePrimary(view) === false ? askLocal() : askPrimary()).catch(() => []);
   if (row !== undefined) return { postgresVersion: Number(row[0]), databaseBytes: Number(row[1]) };
   if (upgrade?.phase === 'switched') return { postgresVersion: upgrade.target.version };
   const dataDir = (await readDocument(layout.tenure))?.getIn(['postgresql', 'data_dir']);

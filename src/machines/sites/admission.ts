@@ -1,4 +1,4 @@
-/** How the primary site answers a token's holder that wants to be its other site. */
+/** How the primary site admits a second site that presents a join token. */
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
 import { valueAt } from '../../base/objects.ts';
@@ -12,10 +12,10 @@ import { admissionSchema, statusOf } from '../protocol.ts';
 import { Refusal, type Registry, refuseClash, useToken } from '../registry.ts';
 import { COMMANDS, unfinished } from '../rotation/record.ts';
 import { passwordsSchema, readPasswords } from '../settings.ts';
-import { descriptionSchema, leadsBy, requestsOf } from './record.ts';
+import { withSiteSlot } from './link-keys.ts';
+import { descriptionSchema, mayHavePrimary, requestsOf } from './record.ts';
 import { type Report, reportSchema } from './report.ts';
 import { changeConfig, roleAt } from './role-store.ts';
-import { withSiteSlot } from './settings.ts';
 
 export const siteApplicationSchema = z.object({
   secret: z.string().max(64),
@@ -35,7 +35,7 @@ function* obstacles({ machine }: Cluster, snapshot: Snapshot): Generator<string>
   const { view, registry } = snapshot;
   const config = view.config.kind === 'valid' ? view.config.values : {};
   const rotation = unfinished(registry.rotation);
-  if (leadsBy(view) !== true || (roleAt(snapshot) ?? 'primary') !== 'primary')
+  if (mayHavePrimary(view) !== true || (roleAt(snapshot) ?? 'primary') !== 'primary')
     yield `${machine.scope} is not a primary site`;
   if (view.adoption === 'open') yield ADOPTION_OPEN;
   if (proxiesAreClosed(view))
@@ -86,7 +86,7 @@ export async function admitSite(
 ): Promise<z.infer<typeof siteAdmissionSchema>> {
   const { machine } = cluster;
   const before = await cluster.read();
-  // Whatever can fail comes before the token is used, and after it is checked.
+  // This call only checks the token. It is used up further down, after everything that can fail has been read.
   await withOtherSite(cluster, before, application);
   const [first] = application.site.machines;
   const applicant = first && { ...first, witness: false, request: '' };

@@ -1,4 +1,4 @@
-/** The state of the link as it is now, for commands. */
+/** Finds out the present state of the link between the sites, for the commands. */
 import { forkOf, type Stretch, stretchesAfter } from '../../postgres/wal/fork.ts';
 import type { OtherSite, OwnWal } from '../../protocol/other-site.ts';
 import { type Snapshot, withCluster } from '../cluster.ts';
@@ -10,7 +10,9 @@ import { speakerOf } from './report.ts';
 import { postToOtherSite } from './trust.ts';
 import { type Exchange, exchangeSchema } from './watch.ts';
 
-/** The speaker may first finish another request to a site that is silent. */
+/**
+ * This is long, because the machine that is asked may first have to finish a request to a site that does not answer.
+ */
 const ANSWER_MS = 20_000;
 /** `doctor` counts the commits in this much WAL. `rejoin-site` has no such limit. */
 const COUNT = { bytes: 512 * 1024 ** 2, ms: 5000 };
@@ -30,7 +32,10 @@ export function inspectOtherSite(machine: Machine): Promise<OtherSite> {
   });
 }
 
-/** What only the leader of each site has. Undefined: the sites have not split, or cannot be compared. */
+/**
+ * Measures the WAL that each site's leader has and the other lacks. Undefined: the sites have not split, or cannot be
+ * compared.
+ */
 export async function compareSites(
   machine: Machine,
   description: Description,
@@ -52,7 +57,7 @@ export async function compareSites(
   return { here: onlyHere, there: onlyThere };
 }
 
-/** A site on 0.5.0 does not count for the other one. */
+/** The commits are left out if there is too much WAL, or if the site cannot count them, as with release 0.5.0. */
 async function measure(
   stretches: readonly Stretch[],
   count: (stretches: readonly Stretch[]) => Promise<unknown>,

@@ -16,12 +16,18 @@ export type Relation =
 export const stretchOn = (server: Server, timeline: number): Stretch | undefined =>
   stretchesOf(server, server.lsn).find((one) => one.timeline === timeline);
 
-/** A receiver also reports that it streams in each attempt that the primary refuses for lack of WAL. */
+/**
+ * The position is checked too, because a WAL receiver briefly reports `streaming` even when the primary has removed the
+ * WAL that it asks for.
+ */
 export function streams(standby: Server, primary: Server): boolean {
   return standby.streamsOn === primary.timeline && standby.lsn >= primary.oldestLsn;
 }
 
-/** What the standby site's data need in order to follow the primary. `why` continues that site's name. */
+/**
+ * Says whether the standby site's data can follow the primary as they are. `why` is a clause whose subject is that
+ * site's name.
+ */
 export function relationOf(standby: Server, primary: Server): Relation {
   if (standby.system !== primary.system)
     return {
@@ -76,18 +82,19 @@ function verdictOf(own: Side, other: Side): Verdict {
 }
 
 /**
- * Remembers until when the standby site is known to have every commit. That is the time of the last one that it has
- * replayed, or of a reading of the primary's position that it has since received.
+ * Remembers the time until which the standby site is known to have every commit. There are two proofs of such a time:
+ * the last commit that the standby site has replayed, and a reading of the primary's position that it has reached
+ * since.
  */
 export class LinkJudge {
   #leads: boolean | undefined;
   #completeUntil: number | null = null;
   #received: number | null = null;
   #written: number | null = null;
-  /** The oldest reading that the standby site has not reached. */
+  /** The oldest reading of the primary's position that the standby site has not reached yet. */
   #awaited: Server | null = null;
 
-  /** @param other its report, or why there is none */
+  /** @param other the other site's report, or the reason why there is none */
   judge(own: Side, name: string, other: Side | string, now: number): OtherSite {
     const report = typeof other === 'string' ? null : other;
     let verdict: Verdict = report
@@ -132,11 +139,12 @@ export class LinkJudge {
     this.#received = standby?.lsn ?? this.#received;
     this.#written = reading?.lsn ?? this.#written;
     const isReceived = ({ lsn }: Server): boolean => lsn <= (this.#received ?? -1);
-    const reached = [this.#awaited, reading].flatMap((one) =>
-      one && isReceived(one) ? one.now : [],
-    );
-    const times = [this.#completeUntil, standby?.lastCommitAt].flatMap((one) => one ?? []);
-    if (reached.length + times.length > 0) this.#completeUntil = Math.max(...reached, ...times);
+    const times = [
+      this.#completeUntil,
+      standby?.lastCommitAt,
+      ...[this.#awaited, reading].map((one) => (one && isReceived(one) ? one.now : null)),
+    ].filter((time) => typeof time === 'number');
+    if (times.length > 0) this.#completeUntil = Math.max(...times);
     if (this.#awaited === null || isReceived(this.#awaited)) this.#awaited = reading;
   }
 }

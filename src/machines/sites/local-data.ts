@@ -50,7 +50,10 @@ export async function commitsIn(
 
 export const programsSchema = z.object({ version: z.int(), binDir: z.string().optional() });
 
-/** Looks where the daemon will: in `binDir`, beside the present version, and where the packages put it. */
+/**
+ * Whether that major version is installed. It searches the same places as the daemon: `binDir`, the folders beside the
+ * present version, and those of the packages.
+ */
 export async function hasVersion(
   layout: Layout,
   { version, binDir }: z.infer<typeof programsSchema>,
@@ -73,7 +76,10 @@ const DRILL_QUERY = `SELECT
   EXISTS (SELECT FROM pg_file_settings WHERE name = 'archive_library' AND applied AND setting <> ''),
   current_setting('max_logical_replication_workers') <> '0' AND EXISTS (SELECT FROM pg_subscription WHERE subenabled)`;
 
-/** The ways in which this machine's PostgreSQL would reach production in a drill, whatever the daemon sets. */
+/**
+ * Lists the settings with which this machine's PostgreSQL would affect production in a drill, and which the daemon
+ * cannot override.
+ */
 export async function drillObstacles(machine: Machine): Promise<string[]> {
   const [[command, library, subscribes] = []] = await (await localSql(machine))(DRILL_QUERY);
   const { name } = machine;

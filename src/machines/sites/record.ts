@@ -1,4 +1,7 @@
-/** The link to the other site: a part of the registry, of which each database machine keeps a copy in site.json. */
+/**
+ * The record of the link to the other site. It is part of the registry in etcd, and each database machine keeps a copy
+ * in site.json.
+ */
 import * as z from 'zod';
 import type { ClusterView } from '../../core/model/model.ts';
 import { asksForStandbyCluster } from '../../core/model/settings.ts';
@@ -7,7 +10,7 @@ import { addressSchema, NAME } from '../settings.ts';
 /** What a site tells the other one about itself. */
 export const descriptionSchema = z.object({
   scope: z.string().regex(NAME),
-  /** Its database machines. */
+  /** The site's database machines. Witnesses are left out. */
   machines: z.array(
     z.object({
       name: z.string().regex(NAME),
@@ -23,14 +26,14 @@ export const descriptionSchema = z.object({
 
 export const siteSchema = z.looseObject({
   other: descriptionSchema,
-  /** These fields and `/config` hold the site's role. Only roles.ts changes them. */
+  /** `leads`, the two terms, `drill` and `/config` together hold the site's role. Only roles.ts changes them. */
   leads: z.boolean(),
-  /** Grows with each promotion. Of two primary sites, the one with the lower term stops. */
+  /** The term grows with each promotion. Of two primary sites, the one with the lower term stops. */
   term: z.number(),
   otherTerm: z.number(),
-  /** The site was opened by `promote-cluster --drill`, and has not returned. */
+  /** `promote-cluster --drill` has opened this site, and the drill has not ended. */
   drill: z.literal(true).optional(),
-  /** The other site has not been seen to give way since this one was promoted. */
+  /** This site was promoted, and has not yet heard that the other site has stopped being a primary site. */
   contested: z.boolean().optional(),
   /** This site's name sorts first. That gives each site its own timeline numbers, and decides between equal terms. */
   isFirst: z.boolean().optional(),
@@ -38,7 +41,7 @@ export const siteSchema = z.looseObject({
   otherTimeline: z.number().optional(),
   /** The stamp of the other site's last report that this site has followed. */
   followed: z.string().optional(),
-  /** The role in which it did that. */
+  /** The role that this site had when it followed that report. */
   followedAs: z.string().optional(),
   /** A digest of each of the other site's settings, by which a change there is recognized. */
   settings: z.record(z.string(), z.string()),
@@ -60,8 +63,10 @@ export const siteSchema = z.looseObject({
 export type Description = z.infer<typeof descriptionSchema>;
 export type Site = z.infer<typeof siteSchema>;
 
-/** Whether `/config` lets this cluster have a primary, as it also does in a drill. Undefined: unknown. */
-export function leadsBy({ config }: ClusterView): boolean | undefined {
+/**
+ * Whether `/config` lets this cluster have a primary, which is also true in a drill. Undefined: `/config` is unknown.
+ */
+export function mayHavePrimary({ config }: ClusterView): boolean | undefined {
   return config.kind === 'valid'
     ? !asksForStandbyCluster(config.values.standby_cluster)
     : undefined;

@@ -11,7 +11,7 @@ import { readLocalSecrets } from '../secrets/files.ts';
 import { secretsSchema, versionOf } from '../secrets/secrets.ts';
 import { type Machine, passwordsSchema } from '../settings.ts';
 import { certificatesIn, generationOf } from '../tls/authority-files.ts';
-import { type Description, descriptionSchema, leadsBy } from './record.ts';
+import { type Description, descriptionSchema, mayHavePrimary } from './record.ts';
 import { stateIn } from './role-store.ts';
 import { type Claim, claimOf, offersSecrets, ROLES, roleIn } from './roles.ts';
 import { sharedSettings } from './settings.ts';
@@ -26,15 +26,15 @@ const serverSchema = z.object({
   inRecovery: z.boolean(),
   system: z.string(),
   version: z.int(),
-  /** Read before `lsn`. */
+  /** The server's clock. It is read before `lsn`, so every commit until this time lies before that position. */
   now: z.number(),
-  /** Written by a primary, received by a standby. */
+  /** The end of the WAL that a primary has written, or that a standby has received. */
   lsn: z.number(),
   /** Where the WAL in its pg_wal begins. */
   oldestLsn: z.number(),
   /** The timeline on which its WAL receiver streams. */
   streamsOn: z.int().nullable(),
-  /** Of the last commit that a standby has replayed. */
+  /** The time of the last commit that a standby has replayed. */
   lastCommitAt: z.number().nullable(),
   timeline: z.int(),
   history: z.array(z.object({ timeline: z.int(), switchLsn: z.number() })),
@@ -47,15 +47,16 @@ export const sideSchema = z.object({
   term: z.number(),
   /** It is a standby site that streams from the other one, or tries to. */
   following: z.boolean(),
-  /** Release 0.5.0 sends neither of these. */
+  /** Release 0.5.0 sends neither `role` nor `timeline`. */
   role: z.enum(ROLES).optional().catch(undefined),
   timeline: z.number().optional(),
-  /** The address of the machine that has the most to say. */
+  /** The address of the machine that speaks for the site. See {@link speakerOf}. */
   speaker: z.string(),
   /** Null: this machine does not run the leader. */
   server: serverSchema.nullable(),
-  /** Changes with everything that the other site has to follow. */
+  /** A digest of everything in this report that the other site has to follow. */
   stamp: z.string(),
+  /** The stamp of the other site's last report that this site has followed. */
   followed: z.string().optional(),
 });
 
@@ -63,9 +64,9 @@ export const reportSchema = sideSchema.extend({
   description: descriptionSchema,
   /** Absent: its `/config` is unknown. */
   settings: z.record(z.string(), z.unknown()).optional(),
-  /** Empty unless it is the primary site, because release 0.5.0 takes them in any role. */
+  /** Only the primary site sends its secrets, because release 0.5.0 would take them from a site in any role. */
   secrets: secretsSchema,
-  /** Only from the speaker of the primary site. `id` is that of their rotation. */
+  /** Only the speaker of the primary site sends them. `id` identifies the rotation that made them. */
   passwords: z.object({ id: z.int(), values: passwordsSchema }).optional(),
 });
 
@@ -73,12 +74,15 @@ export type Server = z.infer<typeof serverSchema>;
 export type Side = z.infer<typeof sideSchema>;
 export type Report = z.infer<typeof reportSchema>;
 
-/** A site on 0.5.0 names no timeline, so that of its leader stands in. */
+/** A site that runs 0.5.0 does not send its highest timeline, so its leader's timeline is used instead. */
 export function heardFrom({ leads, term, following, role, timeline, server }: Side): Claim {
   return { leads, term, following, role, timeline: timeline ?? server?.timeline };
 }
 
-/** The leader's machine, or else one that runs. It alone follows the other site, so that no older report wins. */
+/**
+ * The speaker is the leader's machine or, without a leader, any machine that runs a member. Only the speaker takes over
+ * changes from the other site, so that an older report cannot overwrite a newer one.
+ */
 export function speakerOf({ view, registry }: Snapshot, own: string): string {
   const names = [view.leader?.name, ...view.members.map(({ name }) => name)];
   const machines = names.flatMap(
@@ -116,7 +120,7 @@ function claimIn(snapshot: Snapshot): Claim {
   return { leads, term, following: role === 'standby', role };
 }
 
-/** This leaves out the server, which costs a login. */
+/** Builds this site's report with `server: null`. {@link readServer} supplies that field, which costs a login. */
 export async function reportOf(
   machine: Machine,
   snapshot: Snapshot,
@@ -159,7 +163,7 @@ const serverQuery = (timeline: number): string => `SELECT pg_is_in_recovery(),
   extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000,
   pg_read_file('pg_wal/' || lpad(upper(to_hex(${timeline})), 8, '0') || '.history', 0, 1000000, true)`;
 
-/** Null: this machine does not run the leader, or that does not answer. */
+/** Null: this machine does not run the leader, or its PostgreSQL does not answer. */
 export async function readServer(machine: Machine, { view }: Snapshot): Promise<Server | null> {
   const { name } = machine;
   const { timeline, role } = view.members.find((one) => one.name === name) ?? {};
@@ -169,10 +173,11 @@ export async function readServer(machine: Machine, { view }: Snapshot): Promise<
   if (row === undefined) return null;
   const [inRecovery, system, version, now, lsn, oldest, segmentBytes, streams, commit, history] =
     row;
-  // Just after a promotion, the member key has the former timeline.
-  if (!inRecovery && role !== 'primary' && leadsBy(view)) return null;
+  // Just after a promotion, the member key still has the former timeline, which would not fit this position.
+  if (!inRecovery && role !== 'primary' && mayHavePrimary(view)) return null;
   // Without its history, the server's WAL could not be compared. A standby fetches that file when it streams.
   if (history === null && timeline > 1) return null;
+  // `oldest` is the name of a WAL file without its timeline: the LSN's upper half, and the segment's number in it.
   const hex = (from: number): number => Number.parseInt(String(oldest).slice(from, from + 8), 16);
   return {
     name,

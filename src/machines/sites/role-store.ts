@@ -28,9 +28,9 @@ export function roleAt(snapshot: Snapshot): Role | null {
 }
 
 /**
- * Takes the first transition that applies. An answer of the other site counts only for the role in which this site
- * was before it asked, because a move may have ended meanwhile.
- * @param before read before the other site was asked
+ * Takes the first transition that applies. The other site's answer counts only if this site still has the role that it
+ * had before it asked, because a move may have ended meanwhile.
+ * @param before the state of etcd from before the other site was asked
  * @returns null if the role has changed since then, or is unknown
  */
 export async function changeRole(
@@ -51,10 +51,8 @@ export async function changeRole(
     const seen = { ...heard, scope, ownWrites, now: clock.wall().getTime() };
     const taken = take(transitions, state, seen);
     const { config, site } = taken.state;
-    const [newConfig, newRegistry] = [
-      JSON.stringify(config),
-      JSON.stringify({ ...registry, site }),
-    ];
+    const newConfig = JSON.stringify(config);
+    const newRegistry = JSON.stringify({ ...registry, site });
     const changesConfig = newConfig !== JSON.stringify(state.config);
     if (!changesConfig && newRegistry === JSON.stringify(registry)) return taken;
     const abandoned = taken.transition?.abandonsTimelines
@@ -65,11 +63,9 @@ export async function changeRole(
       [machinesKey(keys)]: newRegistry,
       ...Object.fromEntries(abandoned.map((key) => [key, null])),
     };
-    const [ofConfig, ofRegistry] = [
-      [keys.config, view.config.modRevision],
-      [machinesKey(keys), registryRevision],
-    ] as const;
-    // The key that certainly changes comes first, because it shows the outcome of a write without an answer.
+    const ofConfig = [keys.config, view.config.modRevision] as const;
+    const ofRegistry = [machinesKey(keys), registryRevision] as const;
+    // If etcd does not answer the write, the first key shows whether it took effect. That key must therefore change.
     const [first, second] = changesConfig ? [ofConfig, ofRegistry] : [ofRegistry, ofConfig];
     if (await cluster.etcd.replace(first[0], first[1], values, [second])) return taken;
   }

@@ -5,8 +5,8 @@
 import { isObject } from '../../base/objects.ts';
 import type { Tree } from '../../config/merge.ts';
 import { asksForStandbyCluster, isDrill } from '../../core/model/settings.ts';
+import { isFollowing, STOPPED_SECTION, withDrill } from './link-keys.ts';
 import type { Site } from './record.ts';
-import { isFollowing, STOPPED_SECTION, withDrill } from './settings.ts';
 
 /**
  * - `primary` accepts the applications' writes, and owns the stanza.
@@ -34,7 +34,7 @@ export interface Claim {
   readonly timeline?: number | undefined;
 }
 
-/** What was observed after the state was read. */
+/** What was observed of the two sites after the `SiteState` had been read. */
 export interface Observed {
   readonly scope: string;
   /** Null: the other site's tenure-machine does not answer. */
@@ -55,10 +55,15 @@ export function roleOf({ config, site }: SiteState): Role {
 }
 
 export function roleIn({ role, leads, following }: Claim): Role {
-  return role ?? (leads ? 'primary' : following ? 'standby' : 'stopped');
+  if (role !== undefined) return role;
+  // Release 0.5.0 does not send its role.
+  if (leads) return 'primary';
+  return following ? 'standby' : 'stopped';
 }
 
-/** Only the role `primary` claims to lead, so that no other role can stop a site of any release. */
+/**
+ * Only a site in the role `primary` claims to lead. A site in any other role therefore never makes the other one stop.
+ */
 export function claimOf(state: SiteState): Claim {
   const role = roleOf(state);
   return { leads: role === 'primary', term: state.site.term, following: role === 'standby', role };
@@ -68,8 +73,10 @@ export function claimOf(state: SiteState): Claim {
 export function isSuperseded(own: Site, other: Omit<Claim, 'following'>): boolean {
   if (!own.leads || !other.leads) return false;
   if (other.term !== own.term) return other.term > own.term;
-  // An edit at a site on 0.5.0 leaves equal terms, and that release never stops for an equal term.
-  return other.role === undefined || !own.isFirst;
+  // The terms are equal, as after an edit at a site that runs 0.5.0. That release never stops for an equal term, so
+  // this site has to. Between two later releases, the site whose name sorts first goes on.
+  const otherRunsOldRelease = other.role === undefined;
+  return otherRunsOldRelease || !own.isFirst;
 }
 
 /** Secrets, passwords and settings go from the primary site to a site that follows it, and no other way. */
@@ -90,16 +97,18 @@ export function withHeard(site: Site, { scope, other }: Pick<Observed, 'scope' |
 
 export interface Transition {
   readonly from: readonly Role[];
-  /** Absent: always. */
+  /** A further condition. Without one, the role alone decides. */
   readonly when?: (state: SiteState, seen: Observed) => boolean;
   readonly to: (state: SiteState, seen: Observed) => SiteState;
   /** The site gives up its own timelines, so etcd's keys about them are deleted too. */
   readonly abandonsTimelines?: true;
-  /** For the log of tenure-machine. */
+  /** The line that tenure-machine logs when it takes the transition. */
   readonly why?: string;
 }
 
-/** The time orders two promotions of which neither site has heard. */
+/**
+ * The new term is at least the present time, so that the later of two promotions wins even if the sites never spoke.
+ */
 function asPrimary({ config, site }: SiteState, { other, now }: Observed): SiteState {
   const { standby_cluster: _section, ...promoted } = withDrill(config, false);
   const term = Math.max(now, site.term + 1, site.otherTerm + 1);
@@ -158,20 +167,21 @@ export const AUTOMATIC = {
     to: asPrimary,
     why: 'this is now the primary site',
   },
-  // A move, an edit or the other site's promote-cluster has added the section.
+  // A move, an edit or the other site's promote-cluster has added `standby_cluster`, and the record has to follow.
   'confirm-demotion': {
     from: ['standby', 'stopped'],
     when: ({ site }) => site.leads,
     to: ({ config, site }) => ({ config, site: { ...site, leads: false } }),
   },
-  // The record and /config both mark a drill, so that the loss of either one is no promotion.
+  // The record and /config both mark a drill. If one mark is lost, it is restored instead of the site being promoted.
   'keep-drill': {
     from: ['drill'],
     when: ({ config, site }) => !site.drill || !isDrill(config),
     to: asDrill,
     why: 'this site is still in a drill; to end it, run tenurectl rejoin-site',
   },
-  // An edit has given the site its host again. A primary archives until it has shut down.
+  // An edit has made the site follow the other one again. The drill's settings stay until its primary has shut down,
+  // because that primary would otherwise archive the drill's WAL.
   'end-drill': {
     from: ['standby'],
     when: ({ config, site }, { ownWrites }) => (site.drill || isDrill(config)) && !ownWrites,
@@ -189,7 +199,9 @@ export const COMMANDS = {
     when: (_state, seen) => !seen.otherWrites || otherIs('drill', seen),
     to: asPrimary,
   },
-  /** `promote-cluster --drill`. A standby site would follow the drill, so the other site must lead. */
+  /**
+   * `promote-cluster --drill`. The other site must be the primary site, because a standby site would follow the drill.
+   */
   'begin-drill': {
     from: ['standby'],
     when: (_state, seen) => otherIs('primary', seen),
@@ -209,7 +221,7 @@ export const rejoin = (section: Tree): Transition => ({
 
 export interface Taken {
   readonly state: SiteState;
-  /** Null: none applies, and `state` has only what was heard. */
+  /** Null: no transition applies, and `state` differs only by what the other site has said. */
   readonly transition: Transition | null;
 }
 
@@ -229,8 +241,9 @@ export function isMoveUnfinished(own: Claim, other: Claim): boolean {
 
 /**
  * Whether `remove-site` leaves the shared stanza to this site. A site that was promoted without the other one's
- * knowledge gives it up, because the other one may still archive there.
- * @param isNamedAfterOther decides for a record of 0.5.0
+ * knowledge gives the stanza up, because the other site may still archive into it.
+ * @param isNamedAfterOther the stanza has the other site's name. This stands in for `contested`, which 0.5.0 did not
+ * record.
  */
 export function keepsStanza(state: SiteState, isNamedAfterOther: boolean): boolean {
   return roleOf(state) === 'primary' && !(state.site.contested ?? isNamedAfterOther);

@@ -14,7 +14,10 @@ import { askOtherSite, readSite } from './trust.ts';
 
 const RETRY_MS = 1000;
 
-/** Takes the automatic transition that applies, if any. @param before read before the other site was asked */
+/**
+ * Takes the automatic transition that applies, if there is one.
+ * @param before the state of etcd from before the other site was asked
+ */
 export async function settleRole(
   cluster: Cluster,
   before: Snapshot,
@@ -22,7 +25,8 @@ export async function settleRole(
   log: (line: string) => void,
 ): Promise<Taken | null> {
   const { site } = before.registry;
-  // The probe takes seconds, and only the judgement of an edit needs it.
+  // The search for a primary takes seconds. It is needed only if an edit has promoted this site and the other is
+  // silent.
   const isInDoubt = site && other === null && roleAt(before) === 'unconfirmed';
   const otherWrites = isInDoubt && (await findOtherPrimary(cluster.machine, site.other));
   const heard = { other: other && heardFrom(other), otherWrites: Boolean(otherWrites) };
@@ -31,7 +35,11 @@ export async function settleRole(
   return taken;
 }
 
-/** In failsafe mode a primary runs without etcd. Its daemon starts again, and then waits in {@link awaitOwnRole}. */
+/**
+ * Stops this machine's primary if the other site was promoted later and etcd is down here. Failsafe mode would keep it
+ * running, and the role cannot be changed in etcd. Afterwards the daemon starts again, and waits in {@link
+ * awaitOwnRole}.
+ */
 export async function stopWithoutEtcd(
   machine: Machine,
   log: (line: string) => void,
@@ -52,21 +60,24 @@ async function stopFor(cluster: Cluster, other: Side, log: (line: string) => voi
   if (roleAt(before) === 'primary') await settleRole(cluster, before, other, log);
 }
 
-/** Before the daemon starts, so that a site that comes back after a disaster does not accept a single write. Never rejects. */
+/**
+ * Holds the daemon's start back while the other site was promoted later and this one still has the role `primary`. A
+ * site that returns after a disaster then accepts no write at all. Never rejects.
+ */
 export async function awaitOwnRole(layout: Layout, log: (line: string) => void): Promise<void> {
   const site = await readSite(layout).catch(() => null);
   if (!site?.leads) return;
   const ask = async (): Promise<Side> => askOtherSite(await readMachine(layout), site.other, {});
   let other = await ask().catch(() => null);
-  for (let last = ''; other !== null && isSuperseded(site, other); ) {
+  let hasLogged = false;
+  while (other !== null && isSuperseded(site, other)) {
     const seen: Side = other;
-    const failure = await withCluster(layout, (one) => stopFor(one, seen, log)).then(
-      () => null,
-      messageOf,
-    );
-    if (failure === null) return;
-    if (last === '') log(`waiting: ${seen.scope} is the primary site, and ${failure}`);
-    last = failure;
+    try {
+      return await withCluster(layout, (one) => stopFor(one, seen, log));
+    } catch (error) {
+      if (!hasLogged) log(`waiting: ${seen.scope} is the primary site, and ${messageOf(error)}`);
+      hasLogged = true;
+    }
     await clock.wait(RETRY_MS);
     other = await ask().catch(() => seen);
   }

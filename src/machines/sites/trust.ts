@@ -1,6 +1,7 @@
 /**
- * How the sites trust each other. Only PostgreSQL's clients trust the other CA, through tls/sites.crt, so no machine of
- * one site can use the other's etcd. The machines identify each other by their keys, which excludes a removed one.
+ * How the sites trust each other. Only PostgreSQL's clients trust the other site's CA, through tls/sites.crt, so no
+ * machine of one site can use the other's etcd. A machine is also identified by its key, so a removed machine is
+ * refused although its certificate is still valid.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -24,7 +25,11 @@ export const ROOT_CERT_KEYS = ['superuser', 'replication', 'rewind'].map(
 export const readSite = (layout: Layout): Promise<Site | null> =>
   readJson(layout.site, siteSchema, 'ignore');
 
-/** Null: the other site was removed. @returns whether main.yml changed */
+/**
+ * Writes this machine's copy of the link, and the CAs that its PostgreSQL clients trust.
+ * @param site null if the other site was removed
+ * @returns whether main.yml changed
+ */
 export async function writeSiteFiles(layout: Layout, site: Site | null): Promise<boolean> {
   await (site === null ? removeIfThere(layout.site) : writeJson(layout.site, site));
   if (site === null && !(await exists(layout.sitesCert))) return false;
@@ -58,8 +63,8 @@ export async function postToOtherSite(
 }
 
 /**
- * Asks the other site's speaker, or else whichever machine answers first.
- * @param stamp lets that site see whether it has to ask back
+ * Asks the other site's speaker (see `speakerOf`), or else whichever of its machines answers first.
+ * @param stamp that of this site's report. If the other site has not followed that report yet, it asks for it at once.
  * @throws Error no machine has answered
  */
 export async function askOtherSite(

@@ -1,6 +1,7 @@
 /**
- * Ends a `switchover-site` whose command has died. It runs that command again, which promotes a site only on the
- * evidence of the shutdown checkpoint. Two such commands may run at once, in any directions, and at most one promotes.
+ * Ends a `switchover-site` whose command has died, by running that command again. The command promotes a site only if
+ * that site has the other's shutdown checkpoint. Two commands may run at once, even in opposite directions, and at most
+ * one of them promotes a site.
  */
 import { packageFile } from '../../base/assets.ts';
 import { clock } from '../../base/clock.ts';
@@ -9,7 +10,10 @@ import type { Layout } from '../layout.ts';
 import type { Side } from './report.ts';
 import { isMoveUnfinished } from './roles.ts';
 
-/** A living command promotes the target within about a second. The site that led last steps in first. */
+/**
+ * How long a site waits before it resumes the move. A command that still runs promotes the target within about a
+ * second. The former primary site waits less, so that the two sites do not step in together.
+ */
 const WAIT_MS = { source: 10_000, target: 30_000, most: 300_000 };
 const STALL_SECONDS = 60;
 const RUN_MS = 10 * 60_000;
@@ -20,7 +24,7 @@ export function targetOf(own: Side, other: Side, begun: string | undefined): str
   return begun ?? (ledHere ? other.scope : own.scope);
 }
 
-/** Decides when the move is taken up, and in which direction. Pure. */
+/** Decides when an interrupted move is resumed, and in which direction. Pure. */
 export class MoveSchedule {
   #since: number | null = null;
   #attempts = 0;

@@ -16,16 +16,17 @@ import type { RotationFollower } from '../rotation/follower.ts';
 import { merged } from '../secrets/secrets.ts';
 import { updateSecrets } from '../secrets/store.ts';
 import { LinkJudge } from './link.ts';
+import { followingSection, withSiteSlot } from './link-keys.ts';
 import type { Site } from './record.ts';
 import { type Report, readServer, reportOf, sideSchema } from './report.ts';
 import { changeConfig, changeSite, roleAt } from './role-store.ts';
 import { type Role, roleIn, roleOf, takesOver } from './roles.ts';
-import { digestsOf, followingSection, withChanges, withSiteSlot } from './settings.ts';
+import { digestsOf, withChanges } from './settings.ts';
 import { settleRole, stopWithoutEtcd } from './stop-writes.ts';
 import { askOtherSite, readSite, writeSiteFiles } from './trust.ts';
 import { MoveSchedule, resumeMove } from './unfinished-move.ts';
 
-/** The pauses between two requests. Another machine asks only in case the speaker's service is down. */
+/** The pauses between two requests. The other machines ask rarely, and only in case the speaker's service is down. */
 const PAUSE_MS = { least: 250, unanswered: 1000, speaker: 5000, others: 30_000 };
 
 /** The answer to `/site/status`. */
@@ -39,23 +40,26 @@ export type Exchange = z.infer<typeof exchangeSchema>;
 
 interface Context extends DutyContext {
   readonly rotation: Pick<RotationFollower, 'presentPasswords' | 'adoptPasswords'>;
-  /** Asks for a round. */
+  /** Starts a round of tenure-machine's duties soon. */
   wake(): void;
 }
 
 export class SiteWatch implements Duty {
   readonly name = 'follow the other site';
-  /** As of the last request. Undefined: there is no other site, or this machine is not the speaker. */
+  /** The result of the last request. Undefined: there is no other site, or this machine is not the speaker. */
   status: OtherSite | undefined;
   readonly #context: Context;
   readonly #judge = new LinkJudge();
   readonly #flight = new SingleFlight(() => this.#exchange());
-  /** The rounds follow it, because they alone change this machine's files. */
+  /**
+   * A report that {@link follow} has yet to apply. That happens in a round, because only rounds change this machine's
+   * files.
+   */
   #unfollowed: Report | null = null;
   #otherSpeaker: string | undefined;
   readonly #moves = new MoveSchedule();
   #isResumingMove = false;
-  /** Undefined: there is no other site. */
+  /** The stamp and the speaker of this site's last report. Undefined: there is no other site. */
   #stamp: string | undefined;
   #changed = new AbortController();
 
@@ -72,7 +76,10 @@ export class SiteWatch implements Duty {
     return this.#flight.run();
   }
 
-  /** Never rejects. The rounds report an etcd that cannot be read. */
+  /**
+   * Asks the other site again and again. It never rejects, and leaves it to the rounds to report that etcd cannot be
+   * read.
+   */
   async run(isFinished: () => boolean): Promise<void> {
     while (!isFinished()) {
       this.#changed = new AbortController();
@@ -89,7 +96,10 @@ export class SiteWatch implements Duty {
     }
   }
 
-  /** For the other site. @param stamp that of its own report */
+  /**
+   * Answers a request of the other site.
+   * @param stamp the stamp of that site's own report
+   */
   async answer(stamp: string | undefined): Promise<Report> {
     const cluster = this.#context.cluster();
     const snapshot = await cluster.read();
@@ -145,14 +155,14 @@ export class SiteWatch implements Duty {
     const { other: description } = site;
     let own = await this.report(snapshot);
     const speaks = own.speaker === machine.address;
-    // The primary's position is read first, so that an idle standby has reached it.
+    // The primary's position is read before the standby's, so that a standby which keeps up is never seen to lag.
     if (own.leads) own.server = await readServer(machine, snapshot);
     const hints = { speaker: this.#otherSpeaker, stamp: speaks ? own.stamp : undefined };
     const answer = await askOtherSite(machine, description, hints).catch(messageOf);
     if (!own.leads) own.server = await readServer(machine, snapshot);
     const other = typeof answer === 'string' ? null : answer;
     this.#otherSpeaker = other?.speaker;
-    // Silence is judged by the speaker alone, because another machine may be the only one that is cut off.
+    // Only the speaker acts on the lack of an answer, because another machine may be the only one that is cut off.
     const taken = speaks || other ? await settleRole(cluster, snapshot, other, log) : null;
     if (taken?.transition)
       own = { ...(await this.report(await cluster.read())), server: own.server };
@@ -181,7 +191,7 @@ export class SiteWatch implements Duty {
     const cluster = this.#context.cluster();
     const { description, passwords, secrets, settings } = other;
     const takes = takesOver(role, other);
-    // First, because it decides who may have the secrets.
+    // The other site's machines are recorded first, because that list decides who may ask for the secrets.
     await changeSite(cluster, (site) => ({ ...site, other: description }));
     if (takes && passwords) await this.#context.rotation.adoptPasswords(passwords);
     if (takes)
@@ -197,7 +207,8 @@ export class SiteWatch implements Duty {
       );
     });
     if (changed) this.#context.log(`took over the changed settings or machines of ${other.scope}`);
-    // The primary site passes over the other one's changes for good. In other roles they stay pending.
+    // The standby site has applied the other site's settings, and the primary site ignores them for good. Both mark
+    // them as seen. In any other role, the changes stay pending until the site follows again.
     const isSeen = takes || (role === 'primary' && !other.leads);
     await cluster.update((now) => {
       const { registry } = now;

@@ -8,13 +8,13 @@ import {
   primaryToFollow,
 } from '../../../src/ctl/sites/rejoin-plan.ts';
 import { LinkJudge, relationOf } from '../../../src/machines/sites/link.ts';
+import { withSiteSlot } from '../../../src/machines/sites/link-keys.ts';
 import type { Server, Side } from '../../../src/machines/sites/report.ts';
 import {
   digestsOf,
   sharedSettings,
   withChanges,
   withOwnStanza,
-  withSiteSlot,
 } from '../../../src/machines/sites/settings.ts';
 import { MoveSchedule, targetOf } from '../../../src/machines/sites/unfinished-move.ts';
 

@@ -5,6 +5,7 @@
 import type { Tree } from '../../../src/config/merge.ts';
 import { asksForStandbyCluster, isDrill } from '../../../src/core/model/settings.ts';
 import { siteTimeline } from '../../../src/core/standby-cluster/promotion.ts';
+import { isFollowing, STOPPED_SECTION, withDrill } from '../../../src/machines/sites/link-keys.ts';
 import type { Site } from '../../../src/machines/sites/record.ts';
 import {
   AUTOMATIC,
@@ -21,7 +22,6 @@ import {
   take,
   takesOver,
 } from '../../../src/machines/sites/roles.ts';
-import { isFollowing, STOPPED_SECTION, withDrill } from '../../../src/machines/sites/settings.ts';
 
 type Name = 'shop' | 'west';
 const NAMES = ['shop', 'west'] as const;

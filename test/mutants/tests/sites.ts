@@ -24,7 +24,7 @@ export const sitesMutants: readonly Mutant[] = [
     rule: 'yield: equal terms stop the site that knows this rule',
     test,
     name: OLD_STANDBY,
-    find: 'return other.role === undefined || !own.isFirst;',
+    find: 'return otherRunsOldRelease || !own.isFirst;',
     replace: 'return !own.isFirst;',
   },
   {
@@ -33,7 +33,7 @@ export const sitesMutants: readonly Mutant[] = [
     rule: 'yield: the names decide between equal terms',
     test,
     name: BOTH_NEW,
-    find: 'return other.role === undefined || !own.isFirst;',
+    find: 'return otherRunsOldRelease || !own.isFirst;',
     replace: 'return false;',
   },
   {

@@ -16,7 +16,7 @@ import {
   withMachine,
   withoutMachine,
 } from '../../../machines/registry.ts';
-import { STOPPED_SECTION } from '../../../machines/sites/settings.ts';
+import { STOPPED_SECTION } from '../../../machines/sites/link-keys.ts';
 import { encodeFailover, encodeStatus } from '../../../store/codec/codecs.ts';
 import { drainedKey } from '../../../store/codec/drained-keys.ts';
 import { keysOf } from '../../../store/codec/keys.ts';
