@@ -11,7 +11,10 @@ import type { Task } from './task.ts';
 
 const SWITCH = /; switched in place at (\S+)$/;
 
-/** The reason in the last line of the new timeline's history file. @param at ISO 8601 */
+/**
+ * Adds the time of a switch to the reason in the last line of the new timeline's history file.
+ * @param at ISO 8601
+ */
 export function withSwitchTime(reason: string, at: string): string {
   return `${reason.replace(SWITCH, '')}; switched in place at ${at}`;
 }
@@ -23,7 +26,7 @@ export function lastSwitchAt(history: Lineage['history']): number {
 }
 
 export interface History {
-  /** Its archive ends where this history ends. */
+  /** The database, with its archive cut off where this history ends. */
   readonly database: Database;
   readonly lineage: Lineage;
   /** When the cluster switched to it, epoch ms. 0: it is the first. */
@@ -54,11 +57,15 @@ export async function* historiesOf(
     segments ??= (await listSegments(task, tool, id)).lastSegments();
     const lastSegment = segments.findLast((name) => timelineOf(name) < first);
     if (lastSegment === undefined) return;
-    [database, until] = [{ ...newest, archive: { id, lastSegment } }, since];
+    database = { ...newest, archive: { id, lastSegment } };
+    until = since;
   }
 }
 
-/** For a time, the history that the cluster had then. Otherwise the newest one, or the newest with the named backup. */
+/**
+ * Chooses the history to restore. For a target time, that is the one that the cluster had at that time. For any other
+ * target it is the newest history, or the newest one that contains the named backup.
+ */
 export async function chooseHistory(
   task: Task,
   tool: PgBackRest,
@@ -77,13 +84,17 @@ export async function chooseHistory(
       chosen = history;
       break;
     }
-  // Retention has removed that history. The choice of the backup then names the earliest target.
+  // If none fits, retention has removed that history. The newest is used, and choosing its backup then fails with the
+  // earliest possible target.
   chosen ??= { database, lineage: await readLineage(task, tool, database) };
   if (named === undefined || isInHistory(named, chosen.lineage)) return chosen;
   return (await historyWith(task, tool, database, named)) ?? chosen;
 }
 
-/** A recovery or a failover that leaves a backup behind records no switch. Its history is the newest that has it. */
+/**
+ * Finds the newest history that contains the backup. This is needed when a recovery or a failover has abandoned it,
+ * because those record no switch.
+ */
 async function historyWith(
   task: Task,
   tool: PgBackRest,

@@ -10,8 +10,8 @@ import { consistentAt, endsBefore, type Target, targetText } from './target.ts';
 import type { Task } from './task.ts';
 
 /**
- * The database that has the named backup, or else the newest one with a backup before the target.
- * The end of the archive is that of the current database.
+ * Chooses the database that has the named backup, or else the newest one with a backup before the target. The target
+ * `end` always means the current database, unless a backup is named.
  * @throws Error there is no such backup
  */
 export function chooseDatabase(
@@ -33,7 +33,7 @@ export function chooseDatabase(
   return chosen;
 }
 
-/** @throws Error a time is after the last WAL file of an earlier database was archived */
+/** @throws Error the target time is later than the end of this earlier database's archive */
 export async function requireBeforeEnd(
   task: Task,
   tool: PgBackRest,

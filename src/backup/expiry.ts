@@ -1,4 +1,7 @@
-/** Applies retention. pgBackRest's own would also count backups that are damaged, abandoned or not Tenure's. */
+/**
+ * Applies retention. pgBackRest's own retention is not used, because it would also count backups that are damaged,
+ * abandoned or not Tenure's.
+ */
 import * as z from 'zod';
 import { shellLine } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
@@ -34,7 +37,10 @@ const infoSchema = z.tuple([
   }),
 ]);
 
-/** Unlike the catalog, this includes offline backups. Those from before a stanza-upgrade count like any other. */
+/**
+ * Lists all backups of the stanza. Unlike the catalog, the list includes offline backups and those from before a
+ * stanza-upgrade.
+ */
 async function readStored(
   task: Task,
   tool: PgBackRest,
@@ -57,7 +63,10 @@ async function readStored(
   });
 }
 
-/** This cluster has just taken the newest backup, so that one tells its history. The archive's may be another's. */
+/**
+ * Finds the backups outside this cluster's history, and any reason to expire nothing. The history is that of the newest
+ * backup, which this cluster has just taken. The archive's highest timeline may belong to another cluster.
+ */
 async function readHistories(task: Task, tool: PgBackRest, scope: string) {
   const catalog = await requireCatalog(task, tool);
   const { backups, archive, earlier } = catalog;
@@ -78,7 +87,10 @@ async function readHistories(task: Task, tool: PgBackRest, scope: string) {
   return { backups, abandoned, whyHeld };
 }
 
-/** pgBackRest removes every WAL file whose name sorts before the oldest backup's, also one that a later backup needs. */
+/**
+ * Whether the oldest remaining backup also begins with the lowest WAL file name. pgBackRest removes every file whose
+ * name sorts before that backup's first one, even if a later backup on a lower timeline needs it.
+ */
 function isOldestFirstInArchive(backups: readonly Backup[], expired: readonly string[]): boolean {
   const starts = backups
     .filter(({ label }) => !expired.some((set) => label.startsWith(set)))
@@ -94,7 +106,7 @@ function retentionOf(section: BackupSection): Retention {
   };
 }
 
-/** With expire-auto off, the operator runs `pgbackrest expire` elsewhere. */
+/** If the operator has turned expire-auto off, they run `pgbackrest expire` themselves, and Tenure removes nothing. */
 function expires(section: BackupSection): boolean {
   const value = optionOf(section, 'expire-auto');
   return value !== 'n' && parseBoolean(value) !== false;
@@ -137,6 +149,7 @@ export async function expire(
   task.progress('applying retention');
   const stored = await readStored(task, tool, record);
   const { backups: current, abandoned, whyHeld } = await readHistories(task, tool, config.scope);
+  // An abandoned backup cannot restore the present data, so it counts as a damaged one.
   const backups = stored.map((one) =>
     abandoned.includes(one.label) ? { ...one, isClean: false } : one,
   );
@@ -152,7 +165,8 @@ export async function expire(
   const options = {
     'repo1-retention-full-type': 'count',
     'repo1-retention-full': KEEP_ALL,
-    // The operator's limits on differential backups and WAL would count a damaged backup.
+    // If the newest backup is damaged, the operator's limits on differential backups and WAL are suspended, because
+    // pgBackRest would count that backup towards them.
     ...(backups.at(-1)?.isClean === false && {
       'repo1-retention-diff': KEEP_ALL,
       'repo1-retention-archive': KEEP_ALL,
@@ -160,7 +174,8 @@ export async function expire(
     ...(keepsWal && { 'repo1-retention-archive': KEEP_ALL }),
   };
   for (const set of sets) await tool.run(task, ['expire'], { ...options, set });
-  // A limit equal to what is left removes only the WAL from before the oldest backup.
+  // This last call removes WAL. With a limit equal to the number of remaining full backups, pgBackRest removes no
+  // backup, but only the WAL from before the oldest one.
   const left = backups.filter(isFull).length - sets.length;
   const limit = warning === null && isReached(backups, retention, sets) ? left : KEEP_ALL;
   await tool.run(task, ['expire'], { ...options, 'repo1-retention-full': limit });
@@ -173,7 +188,9 @@ function heldText(tool: PgBackRest, why: string, set: string): string {
   return `nothing expires, because ${why}. To give up backup ${set} anyway, run as postgres: ${command}`;
 }
 
-/** As in pgBackRest, a count that has not been reached yet leaves all WAL in place. */
+/**
+ * Whether the stanza has as many backups as the retention asks for. Until then all WAL stays, as it does in pgBackRest.
+ */
 function isReached(
   backups: readonly StoredBackup[],
   { limit = DEFAULT_RETENTION, inDays }: Retention,

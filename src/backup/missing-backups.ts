@@ -1,10 +1,10 @@
-/** `pgbackrest info` goes on listing a backup whose directory was deleted. */
+/** Finds the backups whose directory was deleted, which `pgbackrest info` goes on listing. */
 import { type Backup, type Catalog, INFO, readCatalog } from './catalog.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import { DAMAGED_FILES } from './repository-check.ts';
 import type { Task } from './task.ts';
 
-/** The catalog, in which such a backup and those that build on it are damaged. */
+/** Returns the catalog with each such backup marked as damaged, together with the backups that depend on it. */
 export async function withMissingBackups(
   task: Task,
   tool: PgBackRest,

@@ -15,7 +15,9 @@ export interface Archive {
   readonly segments: Segments;
   /** `repo1-retention-archive` is set, so the WAL between older backups is deleted on purpose. */
   readonly expiresWal: boolean;
-  /** Segments written after this time may have overtaken earlier ones, as with `archive-async`. */
+  /**
+   * A segment that was written after this time may have arrived before earlier ones, as happens with `archive-async`.
+   */
   readonly settledAt: number;
 }
 
@@ -75,6 +77,7 @@ export function coverageOf(archive: Archive): Coverage {
   for (const { start, end, isUsable } of runs) {
     const [first, last] = [nameAt(start), nameAt(end - size)];
     if (!isUsable) {
+      // Retention has removed these files on purpose if they are exactly those between two backups.
       const isExpired =
         archive.expiresWal &&
         backups.some(({ lastSegment }) => lastSegment === nameAt(start - size)) &&
@@ -107,10 +110,15 @@ function runsOf(archive: Archive, fromLsn: number, size: number): Run[] {
     const segment = segments.get(name);
     const isUsable = segment?.isUsable === true && !damaged.has(name);
     const run = runs.at(-1);
-    if (run?.isUsable === isUsable) run.end += size;
-    else if (run && isUsable && segment.at > settledAt && run.start >= Math.max(...needed))
+    if (run?.isUsable === isUsable) {
+      run.end += size;
+      continue;
+    }
+    // A recent segment after a gap may only have overtaken the missing ones. Unless a backup needs those, the
+    // archive counts as ending before the gap.
+    if (run && isUsable && segment.at > settledAt && run.start >= Math.max(...needed))
       return runs.slice(0, -1);
-    else runs.push({ start, end: start + size, isUsable });
+    runs.push({ start, end: start + size, isUsable });
   }
   return runs;
 }

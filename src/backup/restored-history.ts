@@ -15,13 +15,14 @@ export async function writeHistory(folder: string, timeline: number, text: strin
  */
 export function withTrueParent(entries: readonly HistoryEntry[]): readonly HistoryEntry[] {
   const fork = entries.at(-1);
-  const parent =
-    entries[entries.findLastIndex(({ switchLsn }) => switchLsn < (fork?.switchLsn ?? 0)) + 1];
-  if (fork === undefined || parent === undefined) return entries;
-  return [...entries.slice(0, entries.indexOf(parent)), { ...fork, timeline: parent.timeline }];
+  if (fork === undefined) return entries;
+  // The true parent is the first timeline that had not ended before the point at which recovery stopped.
+  const index = entries.findLastIndex(({ switchLsn }) => switchLsn < fork.switchLsn) + 1;
+  const parent = entries[index] ?? fork;
+  return [...entries.slice(0, index), { ...fork, timeline: parent.timeline }];
 }
 
-/** Only before the file is archived. */
+/** Call this only before the history file is archived, because the archive's copy is never replaced. */
 export async function editHistory(
   folder: string,
   timeline: number,

@@ -11,12 +11,14 @@ export interface StoredBackup {
   readonly label: string;
   /** When it ended, epoch ms. */
   readonly at: number;
+  /** Tenure took this backup. */
   readonly isOwn: boolean;
+  /** No damage is known, and the backup belongs to the cluster's present history. */
   readonly isClean: boolean;
 }
 
 export interface Retention {
-  /** Full backups, or days. Undefined: the default, which applies only to Tenure's own backups. */
+  /** A number of full backups, or of days. Undefined: the default applies, and only to the backups that Tenure took. */
   readonly limit: number | undefined;
   readonly inDays: boolean;
 }
@@ -33,16 +35,22 @@ export function expiredSets(
   { limit, inDays }: Retention,
   now: number,
 ): string[] {
-  const isEligible = (full: StoredBackup): boolean =>
-    limit !== undefined || backups.every((one) => one.isOwn || !one.label.startsWith(full.label));
-  const fulls = backups.filter(isFull).filter(isEligible);
+  const setOf = (full: StoredBackup): StoredBackup[] =>
+    backups.filter(({ label }) => label.startsWith(full.label));
+  // Unless the operator has set a limit, a set that includes another program's backup is never removed.
+  const fulls = backups
+    .filter(isFull)
+    .filter((full) => limit !== undefined || setOf(full).every(({ isOwn }) => isOwn));
   const clean = fulls.filter(({ isClean }) => isClean);
   const amount = limit ?? DEFAULT_RETENTION;
   // Recovery to the start of the period needs one backup from before it.
   const count = inDays ? clean.filter(({ at }) => at >= now - amount * DAY_MS).length + 1 : amount;
-  const oldest = clean.at(-count);
-  const damaged = fulls.slice(oldest ? fulls.indexOf(oldest) : 0).filter(({ isClean }) => !isClean);
+  // Once there are enough clean backups, a damaged one that is older than all the kept ones is of no use.
+  const oldestKept = clean.at(-count);
+  const newer = oldestKept ? fulls.slice(fulls.indexOf(oldestKept)) : fulls;
+  const damaged = newer.filter(({ isClean }) => !isClean);
   const kept = [...clean.slice(-count), ...damaged.slice(-count)];
+  // The newest clean backup always stays, even if it is a differential one that depends on a damaged full backup.
   const lastClean = backups.findLast(({ isClean }) => isClean);
   return fulls
     .filter((full) => !kept.includes(full) && !lastClean?.label.startsWith(full.label))

@@ -26,7 +26,10 @@ function keepsSlots(view: ClusterView): boolean {
   return isObject(tenure) && /^(true|on|yes|1)$/i.test(String(tenure.keep_logical_slots));
 }
 
-/** A switchover that would lose any other slot is refused. */
+/**
+ * Warns about the slots that no standby is meant to copy. The leader refuses a switchover that would lose any other
+ * slot.
+ */
 export function aboutUnprotectedSlots(view: ClusterView, candidates: readonly Member[]): string[] {
   const { otherSlots = [], consumerSlots = [] } = view.status.logical ?? {};
   const advice = '; to keep it, first run tenurectl edit-config -s tenure.keep_logical_slots=true';
@@ -53,14 +56,15 @@ export function aboutReturningSlots(view: ClusterView, candidates: readonly Memb
   );
 }
 
-/** For a manual failover, which no slot holds up. */
+/** Warns about the slots that a manual failover loses. Unlike a switchover, it is never refused because of a slot. */
 export function aboutLostSlots(view: ClusterView, candidate: Member | null): string[] {
   return slotsLackedBy(candidate, knownLogicalSlots(view)).map((name) => loses('failover', name));
 }
 
 /**
- * No standby restarts to copy a slot once a switchover is requested, so the leader would refuse it. If the time is up,
- * that refusal names the slot.
+ * Waits until a candidate has copies of the consumers' slots. This comes before the switchover is requested, because no
+ * standby restarts to copy a slot after that. If the wait times out, the leader refuses the switchover and names the
+ * slot.
  * @param candidate null: any member that may lead
  * @returns the last view
  */

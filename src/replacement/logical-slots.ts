@@ -23,8 +23,8 @@ async function* logicalSlotsIn(
 }
 
 /**
- * For the data that a rollback returns to. A consumer would resume at its LSN of the abandoned data, without an error.
- * Can be repeated after a crash.
+ * Drops the logical slots of the data that a rollback returns to. A consumer would otherwise resume at its position in
+ * the abandoned data, and miss changes without an error. This can be repeated after a crash.
  */
 export async function dropLogicalSlots(data: string, log: Log): Promise<void> {
   for await (const { name, file } of logicalSlotsIn(data)) {

@@ -29,7 +29,7 @@ export interface LogicalSlotsTask {
   /** Logical slots to drop, unless `ignore` matches them. */
   readonly unwanted: readonly string[];
   readonly ignore: readonly SlotMatcher[];
-  /** Copies that a consumer has left behind by dropping its slot. `ignore` protects that slot, and not them. */
+  /** Copies whose consumer has dropped its slot on the primary. They are dropped even if `ignore` matches them. */
   readonly leftovers?: readonly string[];
   /** False in pause and without etcd. */
   readonly mayDrop: boolean;

@@ -18,9 +18,12 @@ export interface RestorePoint {
   readonly target: RecoveryTarget;
   /** The label of the only backup to consider. */
   readonly backup?: string | undefined;
-  /** The operator's options. A command with the same ones continues, although a relative time has moved. */
+  /**
+   * The options as the operator typed them. A command with the same ones continues this restore, even though a relative
+   * time now means a later moment.
+   */
   readonly given: string;
-  /** The target, for people. */
+  /** The target as messages show it. */
   readonly text: string;
 }
 
@@ -30,8 +33,9 @@ export interface Fork {
   readonly lsn: number;
   readonly databaseBytes: number;
   readonly dataChecksums: boolean;
-  /** Their oids, sorted. */
+  /** The OIDs of the tablespaces, sorted. */
   readonly tablespaces: readonly string[];
+  /** A prepared transaction was open at the target. */
   readonly hasPrepared: boolean;
 }
 
@@ -46,11 +50,14 @@ interface Change {
   /** What the source has found wrong with the new data, such as a damaged backup or an open prepared transaction. */
   readonly warnings?: readonly string[] | undefined;
   readonly fork?: Fork | undefined;
-  /** The standbys that are rewound, and never a keeper. One that is cloned after all leaves the list. */
+  /**
+   * The standbys that are rewound instead of cloned. A keeper is never one of them. A standby whose rewind fails leaves
+   * the list.
+   */
   readonly rewinds?: readonly string[] | undefined;
 }
 
-/** Has no effect on the cluster until it is committed. */
+/** A request has no effect on the cluster until the leader commits it, which turns it into a {@link RestoreSwitch}. */
 export interface RestoreRequest extends Change {
   readonly phase: (typeof RESTORE_PHASES)[number];
   readonly progress?: string | undefined;
@@ -60,7 +67,10 @@ export interface RestoreRequest extends Change {
   readonly lastTransaction?: string | undefined;
   /** The subscriptions that are enabled in the copy. */
   readonly subscriptions?: readonly string[] | undefined;
-  /** The keepers that the confirmed plan has named. The leader at the switch is one in any case. */
+  /**
+   * The members that the confirmed plan has named to keep their abandoned data. The leader at the switch always keeps
+   * its own.
+   */
   readonly keepers?: readonly string[] | undefined;
   /** A command that connects to the preview, on the source's machine. */
   readonly psql?: string | undefined;
@@ -76,9 +86,12 @@ export interface RestoreSwitch extends Change {
   readonly folder: string;
   /** ISO 8601. */
   readonly at: string;
-  /** The members that keep their abandoned data until the finish. A rollback uses those of the first. */
+  /**
+   * The keepers: the members that keep their abandoned data until `--finish`. A rollback returns to the first one's
+   * data.
+   */
   readonly keepers: readonly string[];
-  /** The keepers that cannot be cloned beside those data. */
+  /** The keepers that have no room for a clone beside their abandoned data, and so wait for `--finish`. */
   readonly waiting: readonly string[];
   /** A primary has run on the new data. */
   readonly served: boolean;
@@ -113,7 +126,7 @@ export function commandFor({ point }: Pick<Change, 'point'>): string {
   return point === null ? `${RESTORE_COMMAND} --rollback` : RESTORE_COMMAND;
 }
 
-/** Why the member has no data directory until the restore is finished. Null: that is not so. */
+/** Why the member has no data directory until the restore is finished. Null: the member is not waiting for that. */
 export function whyWaiting(restore: RestoreRecord | undefined, name: string): string | null {
   return openSwitch(restore)?.waiting.includes(name)
     ? `${name} keeps the abandoned data, and is cloned after ${RESTORE_COMMAND} --finish`

@@ -51,7 +51,7 @@ function restartToCopy(situation: Situation): Decision | null {
   );
 }
 
-/** A restart that failed before PostgreSQL stopped leaves the slots copyable. */
+/** A restart that failed before PostgreSQL stopped leaves the slots due, and would otherwise be repeated at once. */
 function restartFailed({ observation: { job, now } }: Situation): boolean {
   return (
     job?.kind === 'restart' && job.outcome?.ok === false && now - job.outcome.endedAt < PATIENCE_MS
@@ -75,16 +75,19 @@ function hasTurn(situation: Situation, waitedMs: number): boolean {
   // Each standby begins to wait at another moment, so only the member keys can order them.
   const hasBegun = observation.memory.withdrawingSince !== null;
   const isNext = queue.every(({ tenure }, index) => {
-    if (index === turn) return tenure?.slotCopy !== undefined;
-    return tenure?.slotCopy === 'waiting'
-      ? index > turn || hasBegun
-      : tenure?.slotCopy === undefined;
+    const state = tenure?.slotCopy;
+    // The others must be able to see that this standby wants to restart.
+    if (index === turn) return state !== undefined;
+    // Another standby that waits goes first if it is ahead in the queue, unless this one is leaving `/sync` already.
+    if (state === 'waiting') return index > turn || hasBegun;
+    return state === undefined;
   });
   // The standby that restarted last streams before it is back in `/sync`.
   const quorumIsShort =
     observation.settings.synchronousMode === 'quorum' &&
     isListedInSync(situation) &&
     hasReplacement(situation);
+  // Each obstacle only delays the restart, so that a standby which is stuck cannot block the others for ever.
   const obstacles = Number(!isNext) + Number(!othersStream || quorumIsShort);
   return waitedMs >= turn * TURN_MS + obstacles * PATIENCE_MS;
 }

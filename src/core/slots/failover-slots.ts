@@ -3,8 +3,11 @@
  *
  * In synchronous mode, synchronized_standby_slots follows synchronous_standby_names in the same write of
  * postgresql.conf, so a consumer receives only commits that could be acknowledged (rules S2, S5). In asynchronous mode
- * it lists the candidates that stream. `/status` names a slot after PostgreSQL waits for it, and PostgreSQL waits for
- * it until `/status` no longer does. A primary that is cut off from etcd therefore relaxes nothing.
+ * it lists the slots of the candidates that stream.
+ *
+ * The order of changes matters. A standby's slot is added to the setting before `/status` names it, and is removed from
+ * `/status` before it leaves the setting. A primary that is cut off from etcd therefore never waits for fewer standbys
+ * than `/status` promises.
  */
 import type { ClusterView, LogicalStatus } from '../model/cluster.ts';
 import type { FailoverSettings } from '../model/logical-slots.ts';
@@ -61,7 +64,10 @@ export function failoverSettings(situation: Situation, sql: SqlFacts): FailoverS
   };
 }
 
-/** Until the new primary publishes its own `/status`, it upholds its predecessor's. */
+/**
+ * Until the new primary publishes its own `/status`, its consumers wait for the standbys that the former primary
+ * listed.
+ */
 export function settingsAtPromotion(situation: Situation, sql: SqlFacts): FailoverSettings | null {
   const settings = failoverSettings(situation, sql);
   return settings && { ...settings, standbySlots: publishedStandbys(situation, sql) };
@@ -76,7 +82,10 @@ function synchronizes(situation: Situation, sql: SqlFacts): boolean {
   return sql.inRecovery && streamsFromLeader(situation, sql) && !daemonAdvances;
 }
 
-/** Early minor versions reject a value that names a missing slot. */
+/**
+ * The standbys' slots that `/status` names. Slots that are missing here are left out, because early minor versions of
+ * PostgreSQL reject a setting that names one.
+ */
 function publishedStandbys({ observation, cluster }: Situation, sql: SqlFacts): readonly string[] {
   return Object.keys(cluster.status.logical?.standbySlots ?? {}).filter(
     (slot) => slot !== slotName(observation.name) && sql.slots.some(({ name }) => name === slot),
@@ -98,7 +107,10 @@ function streamingCandidates(situation: Situation, sql: SqlFacts): readonly stri
     .map(({ name }) => slotName(name));
 }
 
-/** What the primary publishes. It reports the setting in force, which may be the operator's. Null: nothing. */
+/**
+ * What the primary publishes in `/status.logical`. It reports the value of synchronized_standby_slots that is in force,
+ * which the operator may have set. Null: there is nothing to publish.
+ */
 export function logicalStatus(observation: Observation): LogicalStatus | null {
   const { cluster, postgres, settings, name: primary } = observation;
   if (!cluster.known || !settings.useSlots || settings.standbyCluster) return null;

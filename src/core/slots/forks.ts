@@ -19,7 +19,8 @@ export function forkChanges(situation: Situation, sql: SqlFacts): Record<string,
     .filter(({ type, temporary }) => type === 'logical' && !temporary)
     .filter(({ name, mark, failover }) => mark || failover || configured.includes(name))
     .flatMap((slot) => {
-      // A record from an earlier term as the primary may have been cleared on another member since.
+      // This member's own record counts only if it was the last to be elected. Otherwise another primary may have
+      // cleared it since.
       const own = cluster.elected?.name === observation.name ? slot.forkLsn : undefined;
       const forks = [own, published.get(slot.name), newFork(situation, sql, slot)].filter(
         (lsn) => lsn !== undefined,
@@ -30,17 +31,23 @@ export function forkChanges(situation: Situation, sql: SqlFacts): Record<string,
   return Object.fromEntries(changes);
 }
 
+/** The LSN at which this promotion abandons WAL that the consumer may have read. Undefined: it cannot have read any. */
 function newFork(situation: Situation, sql: SqlFacts, slot: SlotFacts): number | undefined {
   const end = standbyLsn(sql);
-  // The slot itself skips commits, wherever its consumer resumes.
+  // The slot's own position is beyond this member's WAL, so it skips commits wherever its consumer resumes. 0 records
+  // that.
   if ((slot.confirmedLsn ?? 0) > end) return 0;
   return hasAllWal(situation, sql, slot) || consumerWaited(situation, slot, end) ? undefined : end;
 }
 
-/** This member has the last primary's shutdown checkpoint, or was the last primary. */
+/**
+ * Whether this member has all WAL that was ever written: it was the last primary, or has that one's shutdown
+ * checkpoint.
+ */
 function hasAllWal({ observation, cluster }: Situation, sql: SqlFacts, slot: SlotFacts): boolean {
   const { floor, status, timelines } = cluster;
   const timeline = sql.timeline ?? 0;
+  // The highest timeline that another member has reserved for its promotion.
   const [lastOfOthers = 0] =
     timelines?.claims.findLast(([, name]) => name !== observation.name) ?? [];
   if (lastOfOthers > timeline) return false;
@@ -53,7 +60,7 @@ function hasAllWal({ observation, cluster }: Situation, sql: SqlFacts, slot: Slo
   return standbyLsn(sql) >= floor.floorLsn && floor.modRevision >= (status.modRevision ?? 0);
 }
 
-/** synchronized_standby_slots kept the consumer from reading WAL that this member lacks. */
+/** Whether synchronized_standby_slots has kept the consumer from reading WAL that this member lacks. */
 function consumerWaited(
   { observation, cluster }: Situation,
   slot: SlotFacts,

@@ -19,7 +19,8 @@ export function idleSlots(
   const ours = new Set([...members.map(({ name }) => slotName(name)), ...status.retainSlots]);
   return keeping.flatMap(({ name, active, restartLsn, lost, mark, confirmedLsn, failover }) => {
     const idle = !active && restartLsn !== null && lost !== true && !ours.has(name);
-    // A copy is never active. If it keeps up, the primary warns about the slot itself.
+    // A standby's copy of a logical slot is never active. While it keeps up with the primary's slot, only the primary
+    // warns.
     const behind = (status.slots[name] ?? end) - (confirmedLsn ?? 0);
     const isCopy = mark === 'safe' || (failover && currentLsn === null);
     if (!idle || (isCopy && behind < IDLE_SLOT_BYTES)) return [];

@@ -21,7 +21,10 @@ export interface SlotRow {
   readonly failover: boolean;
   readonly synced: boolean;
   readonly temporary: boolean;
-  /** A subscription enables it after its initial copy. No function sets it on a standby. */
+  /**
+   * A subscription enables two_phase after its initial copy. A standby cannot change it, so such a copy has to be
+   * replaced.
+   */
   readonly twoPhase?: boolean;
   /** See `SlotFacts.listed`. */
   readonly listed?: boolean;
@@ -50,9 +53,12 @@ export type SlotAction =
   | { readonly do: 'synchronize' }
   /** PostgreSQL's worker has yet to drop its copy, and may sleep for 30 s. */
   | { readonly do: 'wake' }
-  /** The slot skips changes, which has to be known after the WAL has passed its position too. */
+  /**
+   * Records that the slot's position is beyond the WAL, so that it skips changes. That is no longer visible once the
+   * WAL has passed it.
+   */
   | { readonly do: 'flag' }
-  /** The consumer may have been ahead of a fork. */
+  /** Checks whether the consumer had read beyond the point at which a promotion abandoned WAL. */
   | { readonly do: 'check'; readonly forkLsn: number }
   | { readonly do: 'create'; readonly slot: LogicalSlot }
   | { readonly do: 'advance'; readonly copy: SlotRow; readonly to: number }
@@ -93,8 +99,9 @@ export function planSlot(
   primary: ServerSlots | null,
 ): SlotAction {
   const own = slotNamed(local, name);
-  if ((own?.temporary && !own.synced) || local.inRecovery === (task.role === 'primary'))
-    return NOTHING;
+  const belongsToSession = own?.temporary && !own.synced;
+  const roleHasChanged = local.inRecovery === (task.role === 'primary');
+  if (belongsToSession || roleHasChanged) return NOTHING;
   const source = slotNamed(primary, name);
   const isFailover = local.inRecovery && (own?.failover || own?.synced || source?.failover);
   const action = isFailover
@@ -104,14 +111,24 @@ export function planSlot(
     return { do: 'flag' };
   if (action.do === 'nothing' && !local.inRecovery && own?.forkLsn != null)
     return { do: 'check', forkLsn: own.forkLsn };
-  if (action.do !== 'drop') return action;
-  // A stale failover slot stops the synchronization of all slots, so ignore_slots does not protect it.
-  const stale = (own?.failover && source?.failover) || task.leftovers?.includes(name);
-  // Nor does it protect a copy that is to be replaced.
-  const isReplaced = task.role === 'copies' && source && (own?.mark || own?.listed);
-  const isKept = task.slots.some((slot) => slot.name === name);
-  if (own === undefined || !task.mayDrop) return NOTHING;
-  return stale || (isReplaced && isKept) || !isIgnored(own, task.ignore) ? action : NOTHING;
+  return action.do !== 'drop' || mayDrop(own, source, task) ? action : NOTHING;
+}
+
+/** `ignore_slots` protects a slot, except in the three cases below. */
+function mayDrop(
+  own: SlotRow | undefined,
+  source: SlotRow | undefined,
+  task: LogicalSlotsTask,
+): boolean {
+  if (own === undefined || !task.mayDrop) return false;
+  // A stale failover slot stops the synchronization of all slots.
+  if (own.failover && source?.failover) return true;
+  // The slot is only a copy, and its consumer has dropped the original.
+  if (task.leftovers?.includes(own.name)) return true;
+  // The slot is only a copy, and a new copy of the primary's slot will replace it.
+  const isKept = task.slots.some(({ name }) => name === own.name);
+  if (task.role === 'copies' && source && (own.mark || own.listed) && isKept) return true;
+  return !isIgnored(own, task.ignore);
 }
 
 /** On a standby, where the slot or the primary's slot of that name is a failover slot. */
@@ -120,7 +137,8 @@ function forFailoverSlot(...[name, task, local, primary]: Parameters<typeof plan
   const source = slotNamed(primary, name);
   if (own === undefined || own.temporary)
     return task.role === 'copies' && source && isUsable(source) ? { do: 'synchronize' } : NOTHING;
-  // In a cascade a synced slot would retain WAL for ever, and only a restart can hand it to the daemon.
+  // PostgreSQL does not synchronize slots in a cascade, so a synced slot would retain WAL for ever. Only a restart can
+  // replace it by a copy that the daemon advances.
   if (own.synced && task.cascades && primary !== null) return { do: 'copy' };
   if (own.synced) return primary !== null && source === undefined ? { do: 'wake' } : NOTHING;
   if (own.active) return NOTHING;
@@ -212,6 +230,7 @@ function onStandby(
   const usable = isCopyable(source, slot) && !isBeyondWal(source, primary);
   if (own === undefined) return usable ? { do: 'copy' } : NOTHING;
   const isSame = matches(own, usable && source ? source : slot);
+  // A slot that differs from the primary's is replaced only if it is a copy. Any other belongs to a user.
   const isOutdated = isSame ? own.twoPhase !== source?.twoPhase : own.mark !== null || own.listed;
   if (usable && isOutdated) return { do: 'drop', level: 'info', why: OUTDATED };
   if (!isSame) return mismatch(own);
@@ -219,7 +238,8 @@ function onStandby(
   if (primary !== null && !usable) return warning(NOT_ADVANCED);
   if (isBeyondWal(own, primary))
     return { do: 'drop', level: 'warning', why: "the copy's position is beyond the primary's WAL" };
-  // `/status` also names slots that the primary has lost, so only the primary itself is believed at first.
+  // `/status` also names slots that the primary has lost. Its position is therefore used only for a verified copy, and
+  // any other copy waits for an answer from the primary itself.
   const published = own.mark === 'safe' || task.direct ? task.published[slot.name] : undefined;
   const to = source?.confirmedLsn ?? published;
   return to === undefined ? NOTHING : { do: 'advance', copy: own, to };
@@ -232,19 +252,23 @@ function isAtMost(xid: number | null, other: number | null): boolean {
 
 /** Values of catalog_xmin. */
 export interface Horizons {
-  /** Of the copy, after it was advanced. */
+  /** The copy's value, after it was advanced. */
   readonly copy: number | null;
-  /** Of the primary's logical slot. */
+  /** The value of the primary's logical slot. */
   readonly source: number | null;
-  /** Of the primary's physical slot that carries this standby's feedback. */
+  /** The value of the primary's physical slot that carries this standby's hot_standby_feedback. */
   readonly feedback: number | null;
-  /** `source` when the feedback was first seen to protect the copy; null: not yet. */
+  /**
+   * The value of `source` at the time when the feedback was first seen to protect the copy. Null: that has not
+   * happened.
+   */
   readonly anchor: number | null;
 }
 
 /**
- * The primary has removed no catalog row that its own slot needs, and once feedback arrives it removes none
- * that the copy needs. So a copy is safe when it has reached the catalog_xmin that the primary's slot had then.
+ * Decides whether the primary still has every catalog row that the copy needs. It has removed no row that its own slot
+ * needs, and once the standby's feedback arrives, it removes none that the copy needs. A copy is therefore safe when
+ * its catalog_xmin has reached the value that the primary's slot had when the feedback arrived.
  */
 export function verifyCopy(
   mark: SlotMark | null,

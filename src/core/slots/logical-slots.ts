@@ -49,7 +49,8 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
   const primary =
     otherLeader && !observation.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
-  // On the first timeline no leader change can have lost a slot.
+  // Before the primary creates a slot, it asks the standbys whether they have it. On the first timeline that is
+  // needless, because no change of the leader can have lost a slot.
   const asks = role === 'primary' && sql.timeline !== 1;
   const others = cluster.members
     .filter(({ name, state }) => name !== observation.name && ANSWERS_SOON.includes(state))
@@ -74,18 +75,22 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
   };
 }
 
-/** See {@link LogicalSlotsTask.leftovers}. After a promotion, such a copy would pass for a consumer's slot. */
+/**
+ * Finds the copies whose consumer has dropped its slot on the primary. After a promotion, such a copy would look like a
+ * consumer's slot.
+ */
 export function leftoverCopies({ observation, cluster }: Situation, sql: SqlFacts): string[] {
   const { keepsConsumerSlots, consumerSlots = [], ignoreSlots } = observation.settings;
   const { optime } = cluster.status;
   if (!keepsConsumerSlots || !sql.inRecovery || !optime) return [];
   const { primary, otherSlots = [], lost = [] } = cluster.status.logical ?? {};
-  // A former primary also has the slots that nobody has copied, and keeps them until their loss is settled.
+  // A former primary also has slots that no standby has copied. It keeps them for as long as `/status` lists them.
   const uncopied = primary === observation.name ? [...otherSlots, ...lost] : lost;
   const isCopy = ({ name, mark, listed, confirmedLsn }: SlotFacts): boolean => {
     // This `/status` may be older than the slot, as after a recovery of etcd.
     if ((confirmedLsn ?? 0) > optime) return false;
-    // The entry may have been moved to `ignore_slots`, which the worker can tell.
+    // The operator may have moved the entry to `ignore_slots`. Only the worker knows enough about the slot to match
+    // that.
     if (mark === 'original') return ignoreSlots.length === 0;
     return mark !== undefined || (listed === true && !uncopied.includes(name));
   };
@@ -95,7 +100,10 @@ export function leftoverCopies({ observation, cluster }: Situation, sql: SqlFact
     .filter((name) => !consumerSlots.includes(name) && isRemoved(name, cluster));
 }
 
-/** On the primary: the listed slots that no standby copies, so that it can tell later that they were dropped. */
+/**
+ * The slots of initial copies that the primary has listed. No standby copies them, but the primary notes them, so that
+ * it can tell later that they were dropped.
+ */
 function initialCopies({ observation, cluster }: Situation, sql: SqlFacts): KeptSlot[] {
   if (!observation.settings.keepsConsumerSlots || sql.inRecovery) return [];
   const names = cluster.status.logical?.otherSlots ?? [];
@@ -125,7 +133,10 @@ export function failsafeTask({ settings, promise }: Observation): LogicalSlotsTa
   return { role: 'copies', slots, published: promise.slots, direct: true, ignore, ...nothingElse };
 }
 
-/** The slot of the member at the top of this standby's cascade. Null: a `nostream` member interrupts the feedback. */
+/**
+ * The primary's slot that carries this standby's hot_standby_feedback, which is that of the member at the top of its
+ * cascade. Null: a `nostream` member interrupts the feedback.
+ */
 function feedbackSlotOf(situation: Situation, sql: SqlFacts): string | null {
   const { observation, cluster, otherLeader } = situation;
   const passed = [observation.name];
@@ -177,7 +188,9 @@ export function unsafeCopies(
   return unsafe;
 }
 
-/** The member was off while the slot was changed or replaced, or has not compared it since. */
+/**
+ * Whether the primary's slot was changed or replaced since this member compared its copy, as while the member was off.
+ */
 function isOutdated(slot: SlotFacts, status: LogicalStatus | undefined, member: string): boolean {
   // The last primary's own slot may be newer than what it has published.
   if (status === undefined || status.primary === member || !(slot.mark || slot.listed))

@@ -34,8 +34,11 @@ function isOwnStatus(name: string, { status, timelines }: ClusterView): boolean 
 }
 
 /**
- * A slot that disappears under one primary was dropped on purpose. A loss ends once any slot has that name. Until then
- * the standbys keep their copies, which may be all that is left of the consumer's position.
+ * What the primary publishes about the logical slots that `slots` does not name.
+ *
+ * A slot that disappears while the primary stays the same was dropped on purpose. One that is missing after a change of
+ * the primary is lost, and stays listed until a slot of that name exists again. Until then the standbys keep their
+ * copies, which may be all that is left of the consumer's position.
  */
 export function slotsOutsideConfig(
   { name: primary, settings }: Pick<Observation, 'name' | 'settings'>,
@@ -45,7 +48,8 @@ export function slotsOutsideConfig(
   const before = cluster.status.logical;
   const isOutside = (name: string): boolean =>
     !settings.logicalSlots?.some((slot) => slot.name === name);
-  // The primary drops an unverified copy that was promoted all the same.
+  // Before PostgreSQL 16, a promoted copy that was never verified does not count, because the primary is about to drop
+  // it.
   const slots = sql.slots
     .filter((slot) => !isBeingCreated(slot))
     .filter(({ mark }) => mark !== 'unverified' || sql.serverVersion >= DETECTS_CONFLICTS);

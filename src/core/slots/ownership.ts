@@ -22,7 +22,7 @@ interface Matched {
   readonly plugin?: string | null;
 }
 
-/** Whether an entry of `ignore_slots` matches in all the attributes that it has. */
+/** Whether an entry of `ignore_slots` matches the slot. An attribute that the entry omits matches any value. */
 export function isIgnored(slot: Matched, matchers: readonly SlotMatcher[]): boolean {
   return matchers.some(
     (matcher) =>

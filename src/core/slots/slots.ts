@@ -58,15 +58,12 @@ export function wantedSlots(situation: Situation): SlotsStep | null {
   );
   const drop = observation.settings.paused ? [] : abandoned(situation, sql, wanted, own);
   // Unwanted slots are advanced too. They would otherwise retain WAL here for as long as the leader has them.
-  const advance = advances(
-    sql,
-    !source && sql.inRecovery ? neededBy(situation, sql) : heldBy(cluster, sql),
-  );
+  const advance = advances(sql, source ? heldBy(cluster, sql) : neededBy(situation, sql));
   const steps = create.length + drop.length + renew.length + Object.keys(advance).length;
   const logical = logicalTask(situation, sql);
   const failover = failoverSettings(situation, sql);
   const configures = failover !== null || observation.postgres.failoverSettings;
-  // Without a task, the worker forgets a copy that was due.
+  // A step without a logical task makes the worker forget the copies that were due, so one is needed to clear them.
   const forgets = observation.postgres.copyableSlots !== undefined;
   if (steps === 0 && logical === null && !configures && !forgets) return null;
   return {
@@ -161,8 +158,8 @@ function slotsToRecreate(
         !isIgnored(slot, observation.settings.ignoreSlots),
     )
     .filter(({ name, restartLsn, lost }) => {
-      const free = (restartLsn ?? 0) >= redoLsn && elsewhere.includes(name);
-      return lost === true || free;
+      const retainsNoOlderWal = (restartLsn ?? 0) >= redoLsn;
+      return lost === true || (retainsNoOlderWal && elsewhere.includes(name));
     })
     .map(({ name }) => name);
 }
@@ -180,14 +177,14 @@ function abandoned(
   const isAbandoned = ({ name }: SlotFacts): boolean => {
     if (name === own) return !settings.permanentSlots.includes(name);
     const seenAt = memory.memberSlots[name];
-    if (
-      seenAt === undefined &&
-      (settings.dropUnknownSlots || memory.configuredSlots?.includes(name))
-    )
+    const isMemberSlot = seenAt !== undefined;
+    // A slot that the configuration has never named may be a user's.
+    const mayDropIfRemoved = settings.dropUnknownSlots || memory.configuredSlots?.includes(name);
+    if (!isMemberSlot && mayDropIfRemoved)
       return isRemoved(name, cluster) || inapplicable.includes(name);
-    // On a nofailover standby: the member streams from elsewhere.
+    // The member is present, but its slot is not wanted: this is a nofailover standby, and it streams from elsewhere.
     if (streamingMembers(cluster).some((member) => slotName(member.name) === name)) return true;
-    return seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs;
+    return isMemberSlot && now - seenAt >= settings.memberSlotsTtlMs;
   };
   return sql.slots
     .filter(({ name, type, active }) => type === 'physical' && !active && !wanted.has(name))
@@ -199,7 +196,7 @@ function streamingMembers({ members }: ClusterView): readonly Member[] {
   return members.filter(({ leaseId, tags }) => leaseId !== null && !tags.nostream);
 }
 
-/** The primary, or the leader of a standby cluster. */
+/** Whether the other members get their WAL from this server: it is the primary, or the leader of a standby cluster. */
 function isSource({ ours, observation }: Situation, sql: SqlFacts): boolean {
   return !sql.inRecovery || (ours && observation.settings.standbyCluster);
 }
@@ -217,7 +214,7 @@ export function rememberSlots(
   const { members, status, removedMembers = [] } = cluster.value;
   const slots: Record<string, number> = { ...before };
   for (const name of status.retainSlots) slots[name] ??= now;
-  // Longer ago than any member_slots_ttl.
+  // A removed member counts as last seen longer ago than any member_slots_ttl, so its slot is dropped at once.
   for (const name of removedMembers) slots[slotName(name)] = Number.MIN_SAFE_INTEGER;
   // A nostream member will not use its slot, so it counts as absent.
   for (const { name, leaseId, tags } of members)
@@ -246,8 +243,9 @@ export function retainedSlots({
 }
 
 /**
- * The slots of members that are not in `here`. Older leaders do not publish which slots are members', so all count.
- * Former leaders' slots are added, because a successor may fail before it publishes its own list.
+ * The slots of the members that are not in `here`. A leader that publishes no `retain_slots` does not say which slots
+ * are members', so all of them count. The slots of former leaders are added, because a successor may fail before it
+ * publishes its own list.
  */
 export function absentSlots(
   { status: { retainSlots, slots }, timelines }: Pick<ClusterView, 'status' | 'timelines'>,
@@ -261,8 +259,8 @@ export function absentSlots(
 }
 
 /**
- * Each member's WAL position, by slot name, since a cascading standby never advances its slot here. A member on another
- * timeline is left out: it may be rewound and need older WAL.
+ * Each member's WAL position, by slot name. The leader advances the slots to these, because a cascading standby never
+ * advances its slot there. A member on another timeline is left out: it may be rewound and need older WAL.
  */
 function heldBy({ members }: ClusterView, { timeline }: SqlFacts): Record<string, number> {
   const running = members.filter(
@@ -302,7 +300,8 @@ function neededBy(situation: Situation, sql: SqlFacts): Record<string, number> {
 function unpublished({ observation, cluster }: Situation, sql: SqlFacts): Record<string, number> {
   const leads = cluster.members.find(({ name }) => name === cluster.leader?.name);
   const { control } = observation.postgres;
-  if (leads?.tenure !== null) return {};
+  const isPatroni = leads?.tenure === null;
+  if (!isPatroni) return {};
   const redoLsn = control.known ? control.value.redoLsn : 0;
   const permanent = observation.settings.permanentSlots.map((name) => [name, redoLsn]);
   return { ...Object.fromEntries(permanent), ...heldBy(cluster, sql) };
@@ -376,7 +375,8 @@ export function slotsStatus(observation: Observation): SlotsStatus {
     settings.logicalSlots?.some((slot) => slot.name === name),
   );
   const retainSlots = retainedSlots(observation);
-  // The first release reads only retain_slots to know which members an election waits for.
+  // Tenure's first release reads only retain_slots to know which members an election waits for. While a member runs it,
+  // permanent slots are not told apart.
   const mixed =
     cluster.known &&
     cluster.value.members.some(

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { PostgresFacts, Upstream } from '../../core/model/model.ts';
 
-/** Between two restarts for one slot: four times as long each time, up to a day, ms. */
+/** The pause between two restarts for the same slot grows fourfold each time, up to a day. */
 const FIRST_BACKOFF_MS = 60_000;
 const LONGEST_BACKOFF_MS = 86_400_000;
 
@@ -72,7 +72,10 @@ export class DueCopies {
     return first?.primary ?? null;
   }
 
-  /** A subscription enables `two_phase` soon after the first copy. That copy has not failed, so the next does not wait. */
+  /**
+   * The pause does not apply after a change of `two_phase`. A subscription enables that soon after the first copy,
+   * which has not failed.
+   */
   #backoffOf(name: string, twoPhase: TwoPhase): Backoff | undefined {
     const backoff = this.#backoff.get(name);
     return backoff?.twoPhase === twoPhase ? backoff : undefined;

@@ -31,9 +31,9 @@ export class SlotCopier {
   primary: Upstream | null = null;
   readonly #parts: Parts;
   readonly #wal: SlotWal;
-  /** A trial ends when the number changes. */
+  /** Counts the starts of the standby. {@link prepare} gives up when this changes under it. */
   #starts = 0;
-  /** Slots that a trial has shown to be copyable. */
+  /** The slots that {@link prepare} has found to be copyable. */
   readonly #due: DueCopies;
 
   constructor(parts: Parts) {
@@ -58,7 +58,7 @@ export class SlotCopier {
     how: UpstreamQueryOptions,
   ): Promise<void> {
     const starts = this.#starts;
-    // A clone or rewind may follow a stop.
+    // Nothing may be written into pg_wal after PostgreSQL has stopped, because a clone or a rewind may be using it.
     const check = async (): Promise<void> => {
       how.signal?.throwIfAborted();
       if (starts !== this.#starts || (await this.#isStopped()))
@@ -167,8 +167,9 @@ export class SlotCopier {
   }
 
   /**
-   * A synced slot retains WAL for ever if the worker cannot log in. The worker would also drop a permanent slot that
-   * the new primary lacks, although it may be the last one.
+   * Whether the slot may be handed to PostgreSQL's synchronization worker. If that worker cannot log in, the slot
+   * retains WAL for ever. The worker also drops a slot that the new primary lacks, even if it is the last copy of a
+   * permanent slot.
    */
   async #canSynchronize(name: string, primary: Upstream): Promise<boolean> {
     const permanent = this.#parts.configuration.settings.copiedSlots?.some(
@@ -208,7 +209,10 @@ export class SlotCopier {
     }
   }
 
-  /** The copy's state file and older WAL. @throws PostgresError PostgreSQL could not start with it, or not use it */
+  /**
+   * Fetches the slot's state file, and the older WAL that the copy needs.
+   * @throws PostgresError PostgreSQL could not start with the copy, or could not use it
+   */
   async #fetch(
     { name, failover }: SlotRow,
     request: WalRequest,

@@ -46,7 +46,7 @@ import { hasTemporaryCopy, LOG_SNAPSHOT, syncObstacle, wakeSync } from './slot-s
 const ROUND_MS = 500;
 /** While a copy is pending, this many rounds follow each other without waiting for loop_wait. */
 const QUICK_ROUNDS = 40;
-/** A problem of a restart or switchover is over sooner, and is not logged, ms. */
+/** A transient problem is logged only after this time. One that a restart or a switchover causes is over sooner. */
 const LASTING_MS = 15_000;
 /** A failover slot that stands still for this long is copied in a restart, ms. */
 const IDLE_MS = 60_000;
@@ -97,7 +97,10 @@ export class LogicalSlotsWorker {
     this.copier = new SlotCopier(parts);
   }
 
-  /** Waits for all but `logical`. That task replaces an earlier one that has not started. */
+  /**
+   * Carries out the change, and waits for all of it except `logical`. That task runs in the background, and replaces an
+   * earlier one that has not started.
+   */
   async change(change: LogicalSlotsChange): Promise<void> {
     await preparePromotion(this.#parts, change);
     if (change.failover !== undefined)
@@ -153,7 +156,8 @@ export class LogicalSlotsWorker {
     for (const map of [this.#anchors, this.#problems, this.#idle])
       for (const name of map.keys())
         if (![ALL, SETTINGS, CONSUMERS, ...names].includes(name)) map.delete(name);
-    // Chosen before the queries, whose answers would be outdated for work that ends meanwhile.
+    // The idle slots are chosen before the queries. For a slot whose work ends meanwhile, the answers would be
+    // outdated.
     const idle = names.filter((name) => !this.#busy.has(name));
     const local = await localSlots(this.#session);
     let primary: SlotsAnswer | null = null;
@@ -187,7 +191,10 @@ export class LogicalSlotsWorker {
     return problem;
   }
 
-  /** PostgreSQL's own copy becomes usable only when the consumer advances, and a cascading standby gets none. */
+  /**
+   * Falls back to a copy in a restart when PostgreSQL's synchronization makes no progress. Its copy becomes usable only
+   * when the consumer advances, and a cascading standby gets none.
+   */
   #plan(name: string, { task, local, primary }: Round): SlotAction {
     const action = planSlot(name, task, local, primary);
     if (action.do !== 'synchronize') {
@@ -202,7 +209,10 @@ export class LogicalSlotsWorker {
     return now - since < IDLE_MS ? action : { do: 'copy' };
   }
 
-  /** On the primary: helps temporary copies along, and reports a slot that holds consumers up. */
+  /**
+   * On the primary, this logs a snapshot for the standbys' temporary copies, and reports a standby for which the
+   * consumers wait.
+   */
   async #serveConsumers(
     { others = [] }: LogicalSlotsTask,
     local: SlotsAnswer,
@@ -346,7 +356,7 @@ export class LogicalSlotsWorker {
     await writeMark(places.dataDir, name, 'original');
   }
 
-  /** Only an unsafe slot, which is an error, is taken from a consumer that is using it. */
+  /** A slot is dropped under a connected consumer only if it is unsafe, which is the case with the level `error`. */
   async #drop(name: string, level: 'info' | 'warning' | 'error', why: string): Promise<void> {
     if (level === 'error') await discardSlot(this.#parts, this.#session, name);
     else await this.#session.query(forSlot(name, 'pg_drop_replication_slot(slot_name)'), QUERY_MS);

@@ -6,14 +6,20 @@ import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/f
 import type { SlotMark } from '../../core/model/server.ts';
 import { isLogical, slotFlags } from './slot-state.ts';
 
-/** It lives in the slot's directory, so that it disappears with the slot and no backup contains it. */
+/**
+ * The file that holds a slot's `SlotMark`. It is in the slot's directory, so it disappears with the slot and is in no
+ * backup.
+ */
 export const MARK_FILE = 'tenure';
 
 /** The mark, for a row of `pg_replication_slots`. */
 export const MARK_SQL = `CASE WHEN slot_type = 'logical'
   THEN pg_read_file('pg_replslot/' || slot_name || '/${MARK_FILE}', 0, 16, true) END`;
 
-/** An empty file for `SlotFacts.listed`. It is no mark, because earlier releases drop a marked slot on the primary. */
+/**
+ * An empty file that stands for `SlotFacts.listed`. That is not a kind of mark, because earlier releases drop any
+ * marked slot on the primary that `slots` does not name.
+ */
 const LISTED_FILE = 'tenure.listed';
 
 /** `SlotFacts.listed`, for a row of `pg_replication_slots`. */

@@ -45,8 +45,8 @@ function usableSql(copied: readonly string[], withFailover = true): string {
 const nameIn = (entry: string): string => entry.replace(/ .*/, '');
 
 /**
- * A worker that waits for a lost primary notices neither a reload nor, in some minor versions, a promotion, which then
- * waits for it. Never rejects.
+ * Ends a synchronization worker that waits for a lost primary. Such a worker notices no reload. In some minor versions
+ * it notices no promotion either, and the promotion then waits for it. Never rejects.
  */
 export async function stopBlockedSync({ configuration, session, log }: Parts): Promise<void> {
   if (!configuration.failover) return;
@@ -106,7 +106,10 @@ export async function usableSlots(
   );
 }
 
-/** See {@link Postgres.protectedSlots}. A primary that cannot answer must still be able to step down. */
+/**
+ * See {@link Postgres.protectedSlots}. A failed query gives no slots, because a primary that cannot answer must still
+ * be able to step down.
+ */
 export async function protectedSlots({
   configuration,
   session,

@@ -1,6 +1,7 @@
 /**
- * Fetches the WAL that the copy of a logical slot needs and this standby lacks, as after a clone. The primary's slot
- * retains it. It waits in a folder of its own until the slot is installed, because a restartpoint would remove it.
+ * Fetches the WAL that the copy of a logical slot needs and this standby lacks, as after a clone. The primary still has
+ * that WAL because of its own slot. The files wait in a separate folder until the slot is installed, because a
+ * restartpoint would remove them from pg_wal.
  */
 import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -59,11 +60,11 @@ export class SlotWal {
     });
   }
 
-  /** PostgreSQL must be stopped. The newest comes first, so that an interruption leaves no gap in pg_wal. */
+  /** PostgreSQL must be stopped. The newest segment is moved first, so that an interruption leaves no gap in pg_wal. */
   async install(segments: readonly string[]): Promise<void> {
     const { wal, dataDir } = this.#parts.places;
     for (const name of segments.toSorted((a, b) => (numberOf(a) < numberOf(b) ? 1 : -1))) {
-      // As for streamed WAL: archiving it is the primary's task.
+      // The segment is marked as archived, like streamed WAL, because archiving it is the primary's task.
       await createEmpty(join(wal, 'archive_status', `${name}.done`), await fileMode(dataDir));
       await rename(join(this.#folder, name), join(wal, name));
     }

@@ -93,8 +93,8 @@ export const slotVariants: readonly Variant[] = [
     edits: [
       NOT_RETAINED,
       {
-        find: 'seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs',
-        replace: 'seenAt !== undefined && now > seenAt',
+        find: 'isMemberSlot && now - seenAt >= settings.memberSlotsTtlMs',
+        replace: 'isMemberSlot && now > seenAt',
       },
     ],
   },
@@ -114,8 +114,8 @@ export const slotVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'disk hangs', 'switchover'],
     edits: [
       {
-        find: 'sql.inRecovery ? neededBy(situation, sql)',
-        replace: 'sql.inRecovery ? (void neededBy, cluster.status.slots)',
+        find: ': neededBy(situation, sql)',
+        replace: ': (void neededBy, cluster.status.slots)',
       },
     ],
   },

@@ -50,26 +50,29 @@ import {
 } from './plan.ts';
 
 const KIND = 'restore';
-/** How far a relative time or the end of the archive may have moved for `--force` to switch to its preview. */
+/**
+ * `--force` switches to an existing preview only if its relative time, or the end of the archive, has moved less than
+ * this.
+ */
 const PREVIEW_DRIFT_MS = 3_600_000;
 
 interface Call {
   readonly session: Session;
   readonly options: InPlaceOptions;
-  /** From the start of the command. */
+  /** The cluster as it was read at the start of the command. */
   readonly view: ClusterView;
 }
 
 interface Stage {
   readonly command: string;
-  /** The answer is the cluster's name. */
+  /** The operator confirms by typing the cluster's name. */
   readonly question?: string;
   plan(facts: Facts): RestorePlan | Promise<RestorePlan>;
   next(facts: Facts): RestoreStep;
 }
 
 export async function restoreInPlace(session: Session, options: InPlaceOptions): Promise<void> {
-  // This runs first, because a relative time counts from now.
+  // The target is parsed first, because a relative time counts from the moment at which the command was typed.
   const point = pointOf(options);
   const call = { session, options, view: await readWhenIdle(session) };
   if (options.cancel) await cancel(call);
@@ -88,28 +91,39 @@ function pointOf(options: InPlaceOptions): RestorePoint | null {
 
 async function restore(call: Call, point: RestorePoint | null): Promise<void> {
   const { session, options, view } = call;
-  const [pending, last] = [pendingRequest(view.restore), openSwitch(view.restore)];
+  const pending = pendingRequest(view.restore);
+  const last = openSwitch(view.restore);
+  // A command without a target continues whatever is open.
   const isSame = (other: RestoreRequest | RestoreSwitch): boolean =>
     point === null ||
     (other.point?.given === point.given && (options.member ?? other.source) === other.source);
   if (pending && isSame(pending) && isConfirmed(pending)) return await follow(call, pending);
-  // Much later, the same relative time means a new restore.
+  // If the same relative time now means a moment after the last switch, the operator wants a new restore.
   const isLater =
     point?.target.kind === 'time' && point.target.epochMs > Date.parse(last?.at ?? '');
   if (!pending && last && isSame(last) && (!isLater || view.procedure?.kind === KIND)) {
-    // An interrupted command leaves its record, or the one that it found.
+    // An interrupted command would have left its procedure's record. Without one, the restore has ended and this is a
+    // repetition.
     if (point !== null && last.served && view.procedure === undefined)
       throw new CtlError(
         `the cluster was already restored to ${last.point?.text} at ${last.at}, and has what was committed since; to restore again, first run ${RESTORE_COMMAND} --finish. Nothing was changed.`,
       );
     return await follow(call, last);
   }
-  const id = pending && isSame(pending) ? pending.id : randomUUID();
-  if (id === pending?.id && options.force)
-    refuseOldPreview(pending, point, session.clock.wall().getTime());
-  if (id !== pending?.id) await startPreview(call, id, point);
-  else if (!options.dryRun) await follow(call, pending);
-  if (options.dryRun ? id !== pending?.id : options.preview) return;
+  const continued = pending && isSame(pending) ? pending : undefined;
+  const id = continued?.id ?? randomUUID();
+  if (continued === undefined) await startPreview(call, id, point);
+  else {
+    if (options.force) refuseOldPreview(continued, point, session.clock.wall().getTime());
+    if (!options.dryRun) await follow(call, continued);
+  }
+  // The dry run of a new restore has shown the plan of the switch already, together with that of the preview.
+  const endsHere = options.dryRun ? continued === undefined : options.preview;
+  if (!endsHere) await switchTo(call, id);
+}
+
+async function switchTo(call: Call, id: string): Promise<void> {
+  const { session, options } = call;
   await runRequest(call, {
     command: RESTORE_COMMAND,
     question: 'Switch to the restored data, and lose these transactions?',
@@ -124,7 +138,10 @@ async function restore(call: Call, point: RestorePoint | null): Promise<void> {
   });
 }
 
-/** The preview may be left from an earlier incident, and the operator does not confirm the plan before the switch. */
+/**
+ * With `--force`, nobody reads the plan before the switch. The preview may be left from an earlier incident, and would
+ * then lose far more than the operator means to.
+ */
 function refuseOldPreview(
   { phase, source, point, lastTransaction = '' }: RestoreRequest,
   wanted: RestorePoint | null,
@@ -136,7 +153,9 @@ function refuseOldPreview(
       `${source} has a preview of ${what}; switch to that preview with ${RESTORE_COMMAND}, or delete it with --cancel`,
     );
   };
-  const [old, { target }, end] = [point.target, wanted, parseInstant(lastTransaction)];
+  const old = point.target;
+  const { target } = wanted;
+  const end = parseInstant(lastTransaction);
   if (
     old.kind === 'time' &&
     target.kind === 'time' &&

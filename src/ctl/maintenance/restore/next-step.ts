@@ -38,14 +38,18 @@ function write({ view: { restore } }: Facts, why: string, change: RestoreRecord)
   return { kind: 'act', why, action: { record, modRevision: restore?.modRevision ?? 0 } };
 }
 
-/** A daemon that answers gives up by itself when its work stalls. */
+/** The wait has no timeout while the daemon answers, because the daemon gives up by itself when its work stalls. */
 function waitForDaemon(facts: Facts, name: string, why: string): RestoreStep {
   return liveMember(facts, name)?.error === null
     ? { kind: 'wait', why, unlimited: true }
     : wait(`Waiting for ${name}, which does not answer`);
 }
 
-/** @param replaces the id of the request that the plan found, which is that of `planned` if the command continues */
+/**
+ * Requests the preview, and waits until it runs.
+ * @param replaces the id of the request that was in etcd when the plan was made. If the command continues an earlier
+ * one, this is the id of `planned`.
+ */
 export function previewStep(
   facts: Facts,
   planned: RestoreRequest,
@@ -70,7 +74,7 @@ export function previewStep(
   const lines = [
     `${source} has the data of ${point?.text}.`,
     ...(lastTransaction ? [`The last restored transaction ended at ${lastTransaction}.`] : []),
-    // Otherwise the plan of the switch follows, and has them.
+    // Without --preview the plan of the switch follows, which shows these warnings itself.
     ...(preview ? warnings.map(warningLine) : []),
   ];
   const hints = [

@@ -58,8 +58,8 @@ export function* clusterProblems(facts: Facts): Generator<string> {
 }
 
 function* modeProblems(facts: Facts): Generator<string> {
-  // A paused primary is not fenced, and a paused source would not start.
   if (facts.view.adoption === 'open') yield ADOPTION_OPEN;
+  // A paused primary is not fenced, and a paused source would not start.
   if (isPaused(facts.view)) yield 'the cluster is paused; run tenurectl resume';
   if (asksForStandbyCluster(configOf(facts).standby_cluster))
     yield 'this is a standby cluster; restore its primary site';
@@ -73,7 +73,10 @@ function whyNotSource(facts: Facts, name: string): string | null {
   return member === facts.leader || mayLead(member) ? null : `${name} may not be promoted`;
 }
 
-/** Sorted with the best source first. The primary restores only if no standby could replace it. */
+/**
+ * The members that could restore the copy, the best one first. The primary is chosen only if no standby can be
+ * promoted.
+ */
 function candidates(facts: Facts): string[] {
   const { view, members, leader } = facts;
   // Load on a synchronous standby would slow down commits.
@@ -139,7 +142,8 @@ export function planSwitch(
   clone = false,
 ): RestorePlan {
   const { source, lastTransaction, warnings = [] } = request;
-  // The archive goes on growing after the copy is made.
+  // The archive goes on growing after the copy is made, so the plan names the last restored transaction instead of "the
+  // end".
   const isEnd = request.point?.target.kind === 'end';
   const point =
     request.point && isEnd && lastTransaction
@@ -172,7 +176,7 @@ export function planSwitch(
 
 export const warningLine = (text: string): string => `Warning: ${text.replace(/\.$/, '')}.`;
 
-/** Before the copy is made, the present subscriptions stand in for its own. */
+/** Until the copy is made, its subscriptions are unknown, and the plan assumes that they are the present ones. */
 function* subscriptionLines(checks: Checks, { subscriptions }: RestoreRequest): Generator<string> {
   const present = namesIn(checks, 'subscriptions');
   const restored = subscriptions ?? present;
@@ -251,7 +255,7 @@ function* consequences(
     yield `Note: ${text}.`;
 }
 
-/** The source takes the passwords from its own server. */
+/** The source copies the present passwords from its own running server, so they are current only if that server is. */
 function whatStays(facts: Facts, checks: Checks, source: string): string {
   const member = liveMember(facts, source);
   const follows =
@@ -291,7 +295,6 @@ export function planFinish(facts: Facts, last: RestoreSwitch): RestorePlan {
   const unfinished = pendingRequest(view.restore) ?? (last.served ? undefined : last);
   if (unfinished !== undefined)
     return refusal(`the switch is still in progress; follow it with ${commandFor(unfinished)}`);
-  // The kept data may be all that is left.
   const why = leader === null ? 'the cluster has no leader' : whyUnready(facts, leader.name);
   if (why !== null)
     return refusal(
