@@ -57,6 +57,13 @@ it.each([
   expect(canHangBeforeLogin(version, { ignore_startup_parameters: ignored })).toBe(hangs);
 });
 
+it('blames the route, and no setting, for a lookup that reaches no server', () => {
+  const why = 'server login has been failing, cached error: connect failed (server_login_retry)';
+  const poolers = pooler({ lookup: { ...lookup, failed: [{ database: 'app', why }] } });
+  const { findings } = examine(factsWith({ n1: { poolers }, n2: { poolers: pooler({}) } }));
+  expect(findings).toMatchObject([{ remedy: [{ text: expect.stringContaining('HAProxy') }] }]);
+});
+
 it('blames no password and no lookup for a server that is full', () => {
   const full = 'sorry, too many clients already';
   const poolers = [

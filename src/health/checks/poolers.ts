@@ -60,6 +60,8 @@ const NO_ANSWER = /no answer|ETIMEDOUT|EHOSTUNREACH/;
 /** `connections.near-limit` reports the cause, and no setting of the pooler is at fault. */
 const NO_CONNECTION_LEFT =
   /too many clients|connection slots are reserved|no more connections allowed/;
+/** PgBouncer's words when nothing accepts its server connections. */
+const NO_ROUTE = /connect (failed|timeout)/;
 
 export function hasPoolers({ members }: Facts): boolean {
   return members.some(({ diagnostics }) => diagnostics.known && diagnostics.value.poolers?.length);
@@ -229,6 +231,9 @@ function* checkLookup(address: string, { lookup }: PoolerDiagnostics): Results {
   const askService = step(
     'On machines from init or join, tenure-machine sets this up; tenurectl member list shows its problems',
   );
+  const checkRoute = step(
+    'This PgBouncer cannot connect to the primary. Check that its HAProxy runs, and that the cluster has a primary.',
+  );
   for (const [why, group] of Map.groupBy(failed, (one) => one.why))
     if (NO_CONNECTION_LEFT.test(why))
       yield { member: null, reason: `pooler ${address} could look up no password: ${why}` };
@@ -243,12 +248,14 @@ function* checkLookup(address: string, { lookup }: PoolerDiagnostics): Results {
           .sort()
           .join(', ')} (${why}).`,
         impact: 'Clients whose passwords are looked up there cannot log in.',
-        remedy: [
-          step(
-            'Set auth_dbname (PgBouncer 1.19) to a database in which auth_user can run auth_query',
-          ),
-          askService,
-        ],
+        remedy: NO_ROUTE.test(why)
+          ? [checkRoute]
+          : [
+              step(
+                'Set auth_dbname (PgBouncer 1.19) to a database in which auth_user can run auth_query',
+              ),
+              askService,
+            ],
       };
   if (missingRoles.length > 0)
     yield {
