@@ -48,7 +48,9 @@ export async function why(open: Open, words: readonly string[], format: Format):
   }
   if (format === 'pretty') for (const line of summary(list, status)) terminal.say(line);
   else if (list.caveat !== null) terminal.warn(`Warning: ${list.caveat}`);
-  if (format === 'pretty') await showWayOut(session, list);
+  // In a pause, starting the members causes no election, and each row already says what does.
+  const waitsForResume = status?.paused === true && list.caveat === null;
+  if (format === 'pretty' && !waitsForResume) await showWayOut(session, list);
   return !answers.some((answer) => typeof answer === 'string');
 }
 
