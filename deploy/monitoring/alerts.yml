@@ -14,7 +14,7 @@ groups:
           severity: '{{ if eq $labels.severity "error" }}critical{{ else }}warning{{ end }}'
         annotations:
           summary: Cluster {{ $labels.cluster }} has the finding {{ $labels.id }}{{ with $labels.subject }} ({{ . }}){{ end }}{{ with $labels.member }} on {{ . }}{{ end }}.
-          runbook_url: docs/guide/monitoring.md#tenurefinding
+          runbook_url: docs/guide/troubleshooting.md#from-a-finding
 
       # The patroni_* metrics stand in where failover_* is missing: before a daemon has read etcd,
       # and on Patroni.
@@ -30,7 +30,7 @@ groups:
           severity: critical
         annotations:
           summary: All members of {{ $labels.cluster }} are down or unreachable.
-          runbook_url: docs/guide/monitoring.md#tenurealldown
+          runbook_url: docs/incidents/writes-stopped.md
 
       # Waits longer than an automatic failover takes.
       - alert: TenurePrimaryDown
@@ -47,7 +47,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} has no working primary.
-          runbook_url: docs/guide/monitoring.md#tenureprimarydown
+          runbook_url: docs/incidents/writes-stopped.md
 
       # Scrapes on either side of a switchover show two primaries for one scrape interval.
       - alert: TenureMultiplePrimaries
@@ -58,7 +58,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} has {{ $value }} primaries.
-          runbook_url: docs/guide/monitoring.md#tenuremultipleprimaries
+          runbook_url: docs/guide/repairing.md#a-standby-was-promoted-by-hand
 
       # Compares the cluster's count, which etcd stores, with its earlier value. increase() would
       # fire again when the failed member returns and catches up. The second operand of "or" covers
@@ -74,7 +74,7 @@ groups:
           severity: warning
         annotations:
           summary: Cluster {{ $labels.cluster }} had an unplanned failover.
-          runbook_url: docs/guide/monitoring.md#tenurefailoveroccurred
+          runbook_url: docs/incidents/failover-happened.md
 
       # TenureAllDown replaces these alerts when no member is left. A target that is down reports no
       # name, so its earlier samples supply it.
@@ -95,7 +95,7 @@ groups:
             Member
             {{ with printf "last_over_time(patroni_postgres_running{job='tenure',cluster=%q,instance=%q}[15d])" $labels.cluster $labels.instance | query }}{{ . | first | label "name" }}{{ else }}{{ $labels.instance }}{{ end }}
             of {{ $labels.cluster }} is down or unreachable.
-          runbook_url: docs/guide/monitoring.md#tenurememberdown
+          runbook_url: docs/incidents/machine-lost.md
 
       - alert: TenureNoFailoverCandidate
         expr: |
@@ -106,7 +106,7 @@ groups:
           severity: warning
         annotations:
           summary: No standby of {{ $labels.cluster }} can be promoted.
-          runbook_url: docs/guide/monitoring.md#tenurenofailovercandidate
+          runbook_url: docs/incidents/standby-not-streaming.md
 
       - alert: TenureNoSynchronousStandby
         expr: |
@@ -117,7 +117,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} is in synchronous mode but has no synchronous standby.
-          runbook_url: docs/guide/monitoring.md#tenurenosynchronousstandby
+          runbook_url: docs/incidents/standby-not-streaming.md
 
       - alert: TenureReplicationLag
         expr: |
@@ -128,7 +128,7 @@ groups:
           severity: warning
         annotations:
           summary: Standby {{ $labels.name }} of {{ $labels.cluster }} lags behind the primary.
-          runbook_url: docs/guide/monitoring.md#tenurereplicationlag
+          runbook_url: docs/incidents/standby-not-streaming.md
 
       # The minimum size keeps healthy slots from being blamed for a disk that something else
       # filled.
@@ -142,7 +142,7 @@ groups:
           severity: critical
         annotations:
           summary: Slot {{ $labels.slot }} on {{ $labels.name }} of {{ $labels.cluster }} retains {{ $value | humanize1024 }}B of WAL.
-          runbook_url: docs/guide/monitoring.md#tenureslotfillingdisk
+          runbook_url: docs/incidents/disk-filling.md
 
       - alert: TenureArchiveFailing
         expr: |
@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: WAL archiving fails on {{ $labels.name }} of {{ $labels.cluster }}.
-          runbook_url: docs/guide/monitoring.md#tenurearchivefailing
+          runbook_url: docs/incidents/backups-fail.md
 
       - alert: TenureSlowLeaseRenewals
         expr: |
@@ -164,7 +164,7 @@ groups:
           severity: warning
         annotations:
           summary: Leader lease renewals of {{ $labels.cluster }} are slow or failing.
-          runbook_url: docs/guide/monitoring.md#tenureslowleaserenewals
+          runbook_url: docs/incidents/etcd-down.md
 
       # changes() does not depend on the members' clocks agreeing with Prometheus's.
       - alert: TenureEtcdUnreachable
@@ -175,7 +175,7 @@ groups:
           severity: warning
         annotations:
           summary: In {{ $labels.cluster }}, {{ $value }} of the daemons cannot read etcd.
-          runbook_url: docs/guide/monitoring.md#tenureetcdunreachable
+          runbook_url: docs/incidents/etcd-down.md
 
       # min() ignores a member that has lost etcd and so misses the latest success.
       - alert: TenureBackupOverdue
@@ -186,7 +186,7 @@ groups:
           severity: warning
         annotations:
           summary: The scheduled {{ $labels.task }} of {{ $labels.cluster }} is overdue.
-          runbook_url: docs/guide/monitoring.md#tenurebackupoverdue
+          runbook_url: docs/incidents/backups-fail.md
 
       - alert: TenureBackupFailing
         expr: |
@@ -196,7 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: The last {{ $labels.task }} of {{ $labels.cluster }} failed.
-          runbook_url: docs/guide/monitoring.md#tenurebackupfailing
+          runbook_url: docs/incidents/backups-fail.md
 
       - alert: TenureRestoreImpossible
         expr: |
@@ -207,7 +207,7 @@ groups:
           severity: critical
         annotations:
           summary: The current data of {{ $labels.cluster }} cannot be restored from its backups.
-          runbook_url: docs/guide/monitoring.md#tenurerestoreimpossible
+          runbook_url: docs/incidents/backups-fail.md
 
       - alert: TenureRestoreLimited
         expr: |
@@ -218,7 +218,7 @@ groups:
           severity: warning
         annotations:
           summary: A fault of the kind {{ $labels.kind }} limits the restores of {{ $labels.cluster }}.
-          runbook_url: docs/guide/monitoring.md#tenurerestorelimited
+          runbook_url: docs/incidents/backups-fail.md
 
       - alert: TenureScrapeMisconfigured
         expr: |

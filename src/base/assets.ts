@@ -13,3 +13,16 @@ export function packageFile(path: string, from: string = import.meta.dirname): s
     if (folder === dirname(folder)) return null;
   }
 }
+
+/** The .deb and the .rpm move the manual here. */
+const SYSTEM_MANUAL = '/usr/share/doc/tenure';
+
+/**
+ * Where a page of the manual is on this machine. The image has no manual, so the page keeps its plain name there.
+ * @param page such as `docs/guide/faq.md`, with or without an anchor
+ */
+export function installedPage(page: string): string {
+  const [file = '', ...anchor] = page.split('#');
+  const path = packageFile(file) ?? packageFile(file, SYSTEM_MANUAL) ?? file;
+  return [path, ...anchor].join('#');
+}

@@ -1,6 +1,7 @@
 /** Builds `health` of the cluster status. Pure. */
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { ClusterHealth, TrackedFinding } from '../protocol/health.ts';
+import { withRunbook } from '../protocol/runbooks.ts';
 import { kindOf } from './checks/index.ts';
 import type { Evidence } from './evidence.ts';
 import { type Facts, step } from './facts.ts';
@@ -19,7 +20,7 @@ export function healthOf(
   const findings = open
     .map((finding) => {
       const silenced = silenceOf(status.silences, finding, facts.now);
-      return { ...forViewers(facts, finding), ...(silenced && { silenced }) };
+      return { ...withRunbook(forViewers(facts, finding)), ...(silenced && { silenced }) };
     })
     .sort((a, b) => (order(a) < order(b) ? -1 : 1));
   const planned = maintenanceIn(status, facts.now);

@@ -5,6 +5,7 @@ import { discardedText } from '../base/discarded-text.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
 import type { TrackedFinding } from '../protocol/health.ts';
+import { FAILOVER_RUNBOOK, ISOLATION_RUNBOOK } from '../protocol/runbooks.ts';
 import type { Announcement } from './journal.ts';
 import { clipped, idOf, PROMPT } from './message.ts';
 
@@ -21,7 +22,7 @@ function mutedBy({ silenced, maintenance }: TrackedFinding): Condition['muted'] 
 }
 
 export function findingCondition(finding: TrackedFinding): Condition {
-  const { id, member, subject = null, since, severity, problem, impact, remedy } = finding;
+  const { id, member, subject = null, since, severity, problem, impact, remedy, runbook } = finding;
   return {
     key: JSON.stringify([id, member, subject]),
     muted: mutedBy(finding),
@@ -33,12 +34,15 @@ export function findingCondition(finding: TrackedFinding): Condition {
       details: [
         `Finding: ${id}${member === null ? '' : ` on ${member}`}, since ${since}`,
         `Impact: ${impact}`,
+        // Before the remedy, because a chat message that is too long loses its last lines.
+        ...(runbook ? [`Runbook: ${runbook}`] : []),
         ...remedy.flatMap(({ text, command }) => [
           `Remedy: ${text}`,
           ...(command === null ? [] : [PROMPT + command]),
         ]),
       ],
       finding: { id, member, subject, since },
+      ...(runbook && { runbook }),
     },
   };
 }
@@ -51,7 +55,11 @@ export function isolation(member: string): Condition {
       state: 'open',
       severity: 'error',
       title: `${member} reaches neither etcd nor any other member.`,
-      details: ['Either its network has failed, or the other machines are down.'],
+      details: [
+        'Either its network has failed, or the other machines are down.',
+        `Runbook: ${ISOLATION_RUNBOOK}`,
+      ],
+      runbook: ISOLATION_RUNBOOK,
     },
   };
 }
@@ -90,7 +98,9 @@ export function failover(cluster: string, record: FailoverRecord): Announcement 
         `Cause: ${cause ?? 'unknown'}`,
         `Duration: ${duration} (${phases.map(({ name, ms }) => `${name} ${seconds(ms)}`).join(', ')})`,
         `WAL that was not replicated: ${lost}`,
+        `Runbook: ${FAILOVER_RUNBOOK}`,
       ],
+      runbook: FAILOVER_RUNBOOK,
       failover: { from, to, cause, timeline, durationMs, bytesLost, bytesLostExact },
     },
   };

@@ -11,6 +11,7 @@ export const messageSchema = z.looseObject({
   at: z.string(),
   title: z.string(),
   details: z.array(z.string()),
+  runbook: z.string().optional(),
   finding: z.record(z.string(), z.unknown()).optional(),
   failover: z.record(z.string(), z.unknown()).optional(),
   discarded: z.record(z.string(), z.unknown()).optional(),
@@ -25,6 +26,7 @@ export type Content = Pick<
   | 'severity'
   | 'title'
   | 'details'
+  | 'runbook'
   | 'finding'
   | 'failover'
   | 'discarded'

@@ -20,6 +20,8 @@ export const finding = () =>
     problem: z.string(),
     impact: z.string(),
     remedy: z.array(step()),
+    /** The page of the manual for this incident, such as `docs/incidents/etcd-down.md`. */
+    runbook: z.string().optional(),
   });
 
 /** A finding that the cluster follows over time. Its id, member and subject identify it. */

@@ -64,6 +64,18 @@ it('sends a finding once when it appears, worsens and clears, each time with a n
   expect(new Set(site.delivered.map(({ id }) => id)).size).toBe(4);
 });
 
+it('names the runbook of a finding and of a failover, in the text and as a field', async () => {
+  await show(60, finding('a', { runbook: 'docs/incidents/disk-filling.md' }));
+  site.failovers = [record()];
+  await site.pass(60);
+  expect(site.delivered).toMatchObject(
+    ['docs/incidents/disk-filling.md', 'docs/incidents/failover-happened.md'].map((runbook) => ({
+      runbook,
+      details: expect.arrayContaining([`Runbook: ${runbook}`]),
+    })),
+  );
+});
+
 it('sends a failover at once from the new primary, but no switchover or earlier failover', async () => {
   site.kill('db1');
   site.failovers = [

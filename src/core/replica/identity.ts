@@ -130,4 +130,4 @@ export function followsUnknownPrimary(
 
 /** The message for that case. Patroni exits instead if its standby is running. */
 export const UNKNOWN_PRIMARY_MESSAGE =
-  'etcd has no record of this cluster, and the local PostgreSQL is a standby whose primary may still be running. Start Tenure on the primary first, and check etcd3, namespace and scope. If that primary is lost, see docs/guide/troubleshooting.md';
+  'etcd has no record of this cluster, and the local PostgreSQL is a standby whose primary may still be running. Start Tenure on the primary first, and check etcd3, namespace and scope. If that primary is lost, see docs/incidents/writes-stopped.md';

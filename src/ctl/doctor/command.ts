@@ -1,5 +1,6 @@
 /** `doctor`: prints what is wrong with a running cluster, why it matters and what to type. */
 
+import { installedPage } from '../../base/assets.ts';
 import { sudo } from '../../base/system-commands.ts';
 import { hexEscape } from '../../health/remedies.ts';
 import type { Session } from '../../procedures/session.ts';
@@ -93,6 +94,7 @@ function findingLines(finding: DoctorReport['findings'][number]): string[] {
     `  Problem: ${problem}`,
     `  Impact:  ${impact}`,
     ...steps.map((line, index) => `${index === 0 ? '  Remedy:  ' : '           '}${line}`),
+    ...(finding.runbook ? [`  Runbook: ${installedPage(finding.runbook)}`] : []),
     ...(since
       ? [`  Since:   ${since}${finding.unverified ? '; it cannot be checked now' : ''}`]
       : []),

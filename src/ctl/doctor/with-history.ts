@@ -12,6 +12,7 @@ import { summarize } from '../../health/summary.ts';
 import { isUnjudged } from '../../health/unjudged.ts';
 import type { Finding, HealthSummary, TrackedFinding } from '../../protocol/health.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
+import { withRunbook } from '../../protocol/runbooks.ts';
 
 export interface DoctorReport extends Report {
   /** Without `since` while the cluster has not confirmed them. */
@@ -23,8 +24,10 @@ export interface DoctorReport extends Report {
 
 export function examineWithHistory(facts: Facts): DoctorReport {
   const report = examine(facts);
-  if (!facts.status.known)
-    return { ...report, summary: summarize(facts, report.findings), maintenance: [] };
+  if (!facts.status.known) {
+    const findings = report.findings.map(withRunbook);
+    return { ...report, findings, summary: summarize(facts, findings), maintenance: [] };
+  }
   const [status, { now }] = [facts.status.value, facts];
   const tracked = new Map(status.health?.findings.map((one) => [findingKey(one), one]));
   const own = report.findings.map((finding) => {
@@ -54,7 +57,7 @@ export function examineWithHistory(facts: Facts): DoctorReport {
     ...report,
     errors: error.filter(({ silenced }) => !silenced).length,
     warnings: warning.filter(({ silenced }) => !silenced).length,
-    findings: [...error, ...warning],
+    findings: [...error, ...warning].map(withRunbook),
     passed: report.passed.filter(passes),
     partlyPassed: report.partlyPassed.filter(passes),
     summary,

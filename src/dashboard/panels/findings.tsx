@@ -54,6 +54,11 @@ function Finding({ finding, now }: { finding: TrackedFinding; now: string }): VN
             </li>
           ))}
         </ul>
+        {finding.runbook && (
+          <p>
+            Runbook in the manual: <code>{finding.runbook}</code>
+          </p>
+        )}
         <p class="note">
           <code>{id}</code> since {dateTime(since)}
         </p>

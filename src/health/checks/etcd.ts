@@ -44,7 +44,7 @@ const SLOW_READ_MS = 250;
 /** etcd's default heartbeat interval. */
 const SLOW_FSYNC_MS = 100;
 const QUOTA_SHARE = { warning: 0.8, error: 0.95 } as const;
-const REPLACE = step('If etcd is lost for good, see "Recovering" in the manual.');
+const REPLACE = step('If etcd is lost for good, see docs/incidents/etcd-down.md.');
 const LEASE_IMPACT =
   'A primary that cannot renew its lease is demoted, unless failsafe_mode keeps it running.';
 

@@ -125,7 +125,9 @@ export function* checkFailover(facts: Facts): Results {
       impact: 'Load balancers have no primary to send writes to.',
       remedy: [
         askWhy(facts),
-        step('If no member has usable data, restore a backup; see "Recovering" in the manual.'),
+        step(
+          'If no member has usable data, restore a backup; see docs/guide/restoring-elsewhere.md.',
+        ),
       ],
     };
   // The cluster status may be from before a daemon stopped answering.

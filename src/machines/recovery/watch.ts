@@ -112,7 +112,7 @@ export class RecoveryWatch {
     const hadAddress = await isOwnAddress(address);
     if (!hadAddress)
       this.#log(
-        `this machine no longer has the address ${address}; see "New addresses" in docs/guide/restoring.md`,
+        `this machine no longer has the address ${address}; see docs/guide/new-addresses.md`,
       );
     this.#exchange(isFinished);
     const { hold } = recoveryFiles(layout);

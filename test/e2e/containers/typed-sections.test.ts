@@ -5,12 +5,11 @@ import { expect, it } from 'vitest';
 import { stepsUnder } from './transcript.ts';
 
 /**
- * These do not apply to the tutorial's cluster: they need a mounted data directory, an external etcd, or a second shared
- * mount. second-repository.real.test.ts runs the third one's command, and discarded.real.test.ts types the last.
+ * These do not apply to the tutorial's cluster: they need a mounted data directory, or a second shared
+ * mount. second-repository.real.test.ts runs the second one's command, and discarded.real.test.ts types the last.
  */
 const OTHER_CLUSTERS = [
   'If the data directory cannot be renamed',
-  'Replacing your own etcd',
   'A second repository',
   'Without backups',
 ];
@@ -19,6 +18,9 @@ const read = (file: string) => readFileSync(join(import.meta.dirname, file), 'ut
 const tests = globSync(['journey/*.ts', 'sites/*.ts', 'sites.*.ts'], {
   cwd: import.meta.dirname,
 }).map(read);
+const RUNBOOKS = globSync('incidents/*.md', {
+  cwd: join(import.meta.dirname, '../../../docs'),
+}).map((file) => file.replace(/\.md$/, ''));
 const quotes = (test: string, text: string) =>
   test.includes(`'${text}'`) || test.includes(`"${text}"`);
 
@@ -26,14 +28,20 @@ it.each([
   'operations',
   'backups',
   'restoring',
+  'restoring-elsewhere',
+  'recovering',
+  'new-addresses',
+  'repairing',
+  'without-tenure',
   'security',
   'monitoring',
   'troubleshooting',
   'doctor',
   'second-site',
   'discarded-commits',
+  ...RUNBOOKS,
 ])('every block of commands in %s.md is typed', (name) => {
-  const page = read(`../../../docs/guide/${name}.md`);
+  const page = read(`../../../docs/${name.includes('/') ? name : `guide/${name}`}.md`);
   const headingsWith = (block: RegExp) =>
     page
       .split(/^#{2,} /m)

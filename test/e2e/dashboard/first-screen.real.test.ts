@@ -98,6 +98,15 @@ it('fits the login, the verdict, a procedure, the last failover and a finding', 
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(PHONE.width);
 });
 
+it('names the runbook of a finding', async () => {
+  const runbook = 'docs/incidents/disk-filling.md';
+  json = { ...json, health: checked({ findings: [finding({ runbook })] }) };
+  await shows(
+    page.locator('[data-finding]'),
+    /Runbook in the manual: docs\/incidents\/disk-filling/,
+  );
+});
+
 it.each(['with', 'without'])('copies a remedy %s the clipboard API', async (api) => {
   const command = `echo "${api}  it"`;
   json = {

@@ -1,16 +1,19 @@
 /** The monitoring files agree with each other, the runbook and docker-compose.yml. */
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { DASHBOARD, QUERIES, RULES, selectorsOf, shipped } from './shipped.ts';
 
-it.each(RULES)('$alert links to a runbook entry with commands', (rule) => {
-  const anchor = `#${rule.alert.toLowerCase()}`;
-  expect(rule.annotations.runbook_url).toBe(`docs/guide/monitoring.md${anchor}`);
+it.each(RULES)('$alert has an entry in the manual, which leads to the same runbook', (rule) => {
+  // The rules of 0.5.0 link to these entries.
   const entries = shipped('../../docs/guide/monitoring.md').split(/^### /m);
-  const entry = entries.find((one) => one.startsWith(`${rule.alert}\n`));
-  expect(entry).toMatch(/`(sudo tenurectl|promtool) /);
+  const entry = entries.find((one) => one.startsWith(`${rule.alert}\n`)) ?? '';
+  const link = /Runbook: \[.*?\]\((.*?)\)/.exec(entry)?.[1];
+  expect(rule.annotations.runbook_url).toBe(
+    join('docs/guide', link ?? `monitoring.md#${rule.alert.toLowerCase()}`),
+  );
   const severity = rule.labels.severity.match(/critical|warning/g)?.join(' or ');
-  expect(entry?.toLowerCase()).toContain(`\n${severity}, after ${rule.for}.`);
+  expect(entry.toLowerCase()).toContain(`\n${severity}, after ${rule.for}.`);
 });
 
 it('every query of the dashboard is limited to the selected cluster', () => {

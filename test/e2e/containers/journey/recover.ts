@@ -21,12 +21,12 @@ import {
   WITH_BACKUPS,
   writeThrough,
 } from './cluster.ts';
+import { followRunbook } from './runbook.ts';
 
 const CONTROL = 'sudo sha256sum /var/lib/postgresql/shop/global/pg_control';
 const AMCHECK =
   'cd /; sudo -u postgres /usr/lib/postgresql/*/bin/pg_amcheck --install-missing --heapallindexed -d postgres';
 
-const follow = (heading: string): Promise<void> => tutorial.follow(heading, 'restoring');
 const onEach = (some: readonly Machine[], line: string): Promise<string[]> =>
   Promise.all(some.map((one) => one.run(line)));
 const changeAddress = (number: number, host: number): Promise<void> =>
@@ -49,7 +49,8 @@ export function recover(): void {
     await onEach(lost(), 'sudo systemctl stop tenure-machine');
     await onEach(lost(), 'sudo ip link set eth0 down; sudo umount --lazy /mnt/backups');
     await stopWriter();
-    await follow('Recover on a survivor');
+    await followRunbook('incidents/most-machines-lost', 'Find the cause');
+    await followRunbook('incidents/most-machines-lost', 'Recover on a survivor');
     const [, time] = /Any commit after (.* UTC)/.exec(tutorial.transcript.at(-1) ?? '') ?? [];
     const login = await loginAt(db(3));
     const rows = 'SELECT id FROM before_loss';
@@ -80,7 +81,7 @@ export function recover(): void {
     // The rotation has revoked the token that recover printed.
     const created = await ctl(3, 'join-token create --uses 2');
     tutorial.values.token = /--token (\S+)/.exec(created)?.[1] ?? '';
-    await follow('When a lost machine returns');
+    await tutorial.follow('When a lost machine returns', 'recovering');
     await expect.poll(() => standbys(db(1)), PATIENTLY).toEqual(['db1', 'db2']);
     await db(3).run(AMCHECK);
   });
@@ -91,10 +92,10 @@ export function totalLoss(): void {
     const copies = () => onEach(machines.all, 'sudo stat -c %i /var/lib/postgresql/shop/base');
     const before = await copies();
     await changeAddress(2, 32);
-    await follow('One machine has a new address');
+    await tutorial.follow('One machine has a new address', 'new-addresses');
     await Promise.all([1, 2, 3].map((number) => changeAddress(number, 20 + number)));
     await succeeds(db(1), NO_SERVER);
-    await follow('All machines have new addresses');
+    await tutorial.follow('All machines have new addresses', 'new-addresses');
     await leadFromDb1();
     expect(await copies()).toEqual(before);
   });
@@ -116,7 +117,7 @@ export function totalLoss(): void {
     await tutorial.install();
     await installOptional(machines.all);
     await expect(ctl(1, `${INIT} ${WITH_BACKUPS}`)).rejects.toThrow('--restore-from');
-    await follow('After the loss of everything');
+    await tutorial.follow('After the loss of everything', 'restoring-elsewhere');
     await guarantee('lost commit', async () => expect(await psql(db(3), rows)).toBe(archived));
     expect(await psql(db(3), 'SHOW work_mem')).toBe('17MB');
     expect(await pooled(db(2))).toBe('42');

@@ -20,11 +20,15 @@ import {
   tutorial,
   writeThrough,
 } from './cluster.ts';
+import { followRunbook } from './runbook.ts';
 
 const ORDERS = 'SELECT id FROM orders ORDER BY id';
 const SMALL_DISK = `systemctl stop 'postgresql*' etcd; rm -r /var/lib/etcd/*
   cp -a /var/lib /var/lib.copy; mount -t tmpfs -o size=1g tmpfs /var/lib; cp -a /var/lib.copy/. /var/lib`;
 const JUNK = `INSERT INTO junk SELECT repeat('x', 1000) FROM generate_series(1, 16000)`;
+
+/** The journey's tables are not in a database of their own. */
+const inPostgres = (line: string): string => line.replace(' shop ', ' postgres ');
 
 async function newDb4(): Promise<Machine> {
   const machine = await machines.bootNew('db4');
@@ -54,13 +58,17 @@ export function restore(): void {
     await stopWriter();
     await archiveWal(db(1));
     await (await newDb4()).run(asRoot(SMALL_DISK));
-    await tutorial.follow('A copy of earlier data', 'restoring', atTarget);
+    await tutorial.follow('A copy of earlier data', 'restoring-elsewhere', atTarget);
     await expectOrders(db(4));
   });
 
-  it("a runaway table fills the copy's disk, and the command that doctor prints drops it", async () => {
-    const readOnly = () => psql(db(4), 'SHOW default_transaction_read_only');
-    await psql(db(4), 'CREATE UNLOGGED TABLE junk (filler text)');
+  it("a runaway table fills the copy's disk, and the commands of doctor and the runbook drop tables", async () => {
+    const follow = (heading: string): Promise<void> =>
+      followRunbook('incidents/disk-filling', heading, {
+        command: inPostgres,
+        playedBy: ['db1', 'db4'],
+      });
+    await psql(db(4), 'CREATE UNLOGGED TABLE junk (filler text); CREATE TABLE small ()');
     await expect
       .poll(() => psql(db(4), JUNK).catch(String), { ...PATIENTLY, interval: 100 })
       .toContain('read-only transaction');
@@ -71,8 +79,10 @@ export function restore(): void {
       const full = findings.find(({ id, problem }) => id === 'disk.full' && /junk/.test(problem));
       return full?.remedy.flatMap(({ text }) => text.match(/(?<=run there: ).*/) ?? [])[0];
     });
-    await db(4).run(command.replace('TABLE name', 'TABLE junk').replace('DATABASE', 'postgres'));
-    await expect.poll(readOnly, PATIENTLY).toBe('off');
+    await db(4).run(command.replace('TABLE name', 'TABLE small').replace('DATABASE', 'postgres'));
+    await follow('Find the cause');
+    await follow('Drop a table');
+    await follow('The way back');
   });
 
   it('a copy continues after a power loss at each step, although systemd starts its units', async () => {
@@ -84,6 +94,17 @@ export function restore(): void {
     });
     expect(losses).toBeGreaterThan(4);
     await expectOrders(machine);
+  });
+
+  it('the deleted rows are copied back from a preview', async () => {
+    const follow = (heading: string): Promise<void> =>
+      followRunbook('incidents/data-deleted', heading, {
+        command: (line) => inPostgres(atTarget(line)),
+      });
+    await follow('Look at the earlier data');
+    await follow('Copy the rows back');
+    await follow('The way back');
+    expect(await psql(db(1), ORDERS.replace('orders', 'restored_orders'))).toBe(orders);
   });
 
   it('Preview the restored data', async () => {

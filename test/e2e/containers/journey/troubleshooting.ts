@@ -1,8 +1,9 @@
-/** The page on troubleshooting, and `tenurectl report` with the logs in systemd's journal. */
+/** The pages on troubleshooting, the runbooks, and `tenurectl report` with the logs in systemd's journal. */
 import { expect, it } from 'vitest';
 import { occurrences, QUERY, SECRET, STATEMENTS } from '../../../ctl/report/reports.ts';
-import { eventually, primaryBehind } from '../cluster-checks.ts';
-import { ctl, db, leadFromDb1, NO_LEADER, PATIENTLY, tutorial } from './cluster.ts';
+import { eventually } from '../cluster-checks.ts';
+import { db, leadFromDb1 } from './cluster.ts';
+import { incidents } from './incidents.ts';
 import { types } from './part.ts';
 
 const SERVICES = 'tenure@main tenure-{machine,etcd,haproxy,pgbouncer}';
@@ -13,7 +14,8 @@ const read = (files: string): Promise<string> =>
   db(2).run(`tar -xzOf r.tar.gz --wildcards '*/${files}'`);
 
 export function troubleshooting(): void {
-  types('troubleshooting', 'First steps', 'The daemon does not start', 'Reporting a fault');
+  types('troubleshooting', 'First steps', 'Reporting a fault');
+  types('repairing', 'The daemon does not start');
 
   it("the report has every machine's journal, which postgres cannot read, without secrets or query text", async () => {
     const script = btoa(['SET log_statement = "all"', ...STATEMENTS].join(';\n'));
@@ -51,23 +53,5 @@ export function troubleshooting(): void {
     await leadFromDb1();
   });
 
-  it('A replica does not stream', async () => {
-    await tutorial.follow('A replica does not stream', 'troubleshooting');
-    await leadFromDb1();
-  });
-
-  it('Forcing a failover', async () => {
-    // The pause prevents the automatic failover.
-    await ctl(1, 'pause --wait');
-    try {
-      await db(1).run(
-        'sudo -iu postgres /usr/lib/postgresql/*/bin/pg_ctl -D /var/lib/postgresql/shop stop',
-      );
-      await eventually(db(2), 'sudo tenurectl list', NO_LEADER);
-      await tutorial.follow('Forcing a failover', 'troubleshooting');
-      await expect.poll(() => primaryBehind(db(3)), PATIENTLY).toBe(db(2).address);
-    } finally {
-      await ctl(1, 'resume --wait');
-    }
-  });
+  incidents();
 }
