@@ -25,7 +25,7 @@ const EXAMPLE_VALUES = [
   /\b\d+(?:\.\d+)? (?:ms|s|min|h)\b/, // a duration
   /\b\d+(?:\.\d+)?%/,
   /\btimeline \d+/,
-  /\b[1-9]\d* commits?\b/,
+  /\b(?:at least )?[1-9]\d* commits?\b/,
 ];
 const EXAMPLE_VALUE = new RegExp(EXAMPLE_VALUES.map(({ source }) => `(${source})`).join('|'));
 

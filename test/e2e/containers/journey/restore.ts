@@ -103,8 +103,12 @@ export function restore(): void {
       });
     await follow('Look at the earlier data');
     await follow('Copy the rows back');
-    await follow('The way back');
     expect(await psql(db(1), ORDERS.replace('orders', 'restored_orders'))).toBe(orders);
+    await psql(db(1), 'DROP TABLE orders');
+    await follow('Bring back a dropped table');
+    await expectOrders(db(1));
+    await follow('The way back');
+    await psql(db(1), 'DELETE FROM orders');
   });
 
   it('Preview the restored data', async () => {
