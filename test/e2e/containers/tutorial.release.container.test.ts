@@ -103,7 +103,7 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
   });
 
   it('lists and undoes a change, as the manual shows', async () => {
-    await tutorial.follow('Listing and undoing changes', 'operations');
+    await tutorial.follow('Listing and undoing changes', 'settings');
     expect(await onAll('SHOW lock_timeout')).toEqual(['0', '0', '0']);
   });
 

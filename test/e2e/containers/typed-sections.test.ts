@@ -26,6 +26,7 @@ const quotes = (test: string, text: string) =>
 
 it.each([
   'operations',
+  'settings',
   'backups',
   'restoring',
   'restoring-elsewhere',

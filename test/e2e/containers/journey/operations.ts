@@ -36,14 +36,15 @@ async function repairs(id: string): Promise<void> {
 }
 
 export function operations(): void {
-  types('operations', 'Changing settings', 'Listing and undoing changes', 'Where a change applies');
+  types('settings', 'Changing settings', 'Listing and undoing changes', 'Where a change applies');
 
   it('Rolling restart', async () => {
     await tutorial.follow('Rolling restart', 'operations');
     await leadFromDb1();
   });
 
-  types('operations', "Moving settings out of the machines' files", 'Maintenance mode');
+  types('settings', "Moving settings out of the machines' files");
+  types('operations', 'Maintenance mode');
 
   it('doctor prints the command that installs a missing library', async () => {
     await root(`${LOCAL_MIRROR}; dpkg -r $(dpkg-deb -f $deb Package)`);
