@@ -94,6 +94,16 @@ set_up() {
   say "the set-up has not finished. The services keep running; restart the container to continue"
 }
 
+# Logs the options that differ from the machine. The container starts in any case, and a dry run can change nothing.
+compare_options() {
+  [ -e $state/etc/machine.yml ] || return 0
+  if [ "${1:-machine}" != machine ]; then
+    tenurectl "$1" --dry-run "${@:2}"
+  elif [ -n "${TENURE_SETUP_SCOPE:-}${TENURE_SETUP_JOIN:-}${TENURE_SETUP_STANDBY_OF:-}${TENURE_SETUP_RESTORE_FROM:-}" ]; then
+    TENURE_SETUP_DRY_RUN=true tenurectl __setup-from-variables
+  fi 2>&1 | sed 's/^Error:/Warning:/; /^Warning:/!d' >&2
+}
+
 [ "$(id -u)" != 0 ] || exec "$here/change-owner.sh" "$@"
 umask 077
 check
@@ -106,6 +116,7 @@ if [ -e $state/etc/left.json ]; then
   say "this machine is out of service; to use it again, run tenurectl init or join with docker exec"
 elif [ -e $state/set-up ]; then
   say "starting $(< $state/set-up); the volume is set up, so the options of init and join have no effect"
+  compare_options "$@" < /dev/null > /dev/null 9<&- &
   # The list is missing if the directory was lost, or if a set-up after leave was interrupted.
   mkdir -p $state/lib
   if [ -e $state/lib/services ]; then xargs sv up < $state/lib/services; else tenurectl update-services || true; fi

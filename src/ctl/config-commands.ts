@@ -18,6 +18,7 @@ import { commandAuthor } from './config/author.ts';
 import { type ParseRules, shadowWarnings, withParameterHint } from './config/change-warnings.ts';
 import { editedList, LIST_EDITS } from './config/list-edits.ts';
 import { yamlText } from './formats.ts';
+import { isPretty, type ResultOption, withResult } from './results.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -42,12 +43,19 @@ export interface EditTools {
   readonly keep: (text: string, name: string) => string;
 }
 
-interface WriteOptions {
+interface WriteOptions extends ResultOption {
   readonly quiet?: boolean;
   /** False: a failed check on a member is only a warning. */
   readonly check?: boolean;
   readonly wait?: boolean;
   readonly force: boolean;
+  readonly dryRun?: boolean;
+}
+
+interface Written {
+  /** In a dry run: whether the configuration would change. */
+  readonly changed: boolean;
+  readonly outcome: Done | Failed;
 }
 
 /** A change that has not been checked yet. */
@@ -92,12 +100,26 @@ function valuesOf({ config, initialize, members }: ClusterView): Fields {
   return config.kind === 'valid' ? config.values : {};
 }
 
-/** If the edited text cannot be applied, it is saved to a file. */
 export async function editConfig(
   session: Session,
   tools: EditTools,
   options: EditOptions,
 ): Promise<Done | Failed> {
+  let outcome: Done | Failed = true;
+  await withResult(session.terminal, options, async (terminal) => {
+    const written = await applyEdit({ ...session, terminal }, tools, options);
+    outcome = written.outcome;
+    return { changed: written.changed, dryRun: options.dryRun === true };
+  });
+  return outcome;
+}
+
+/** If the edited text cannot be applied, it is saved to a file. */
+async function applyEdit(
+  session: Session,
+  tools: EditTools,
+  options: EditOptions,
+): Promise<Written> {
   let typed = '';
   const edit: EditTools['edit'] = async (text, name) => {
     typed = await tools.edit(text, name);
@@ -154,7 +176,7 @@ export async function revertConfig(
   if (!options.quiet) session.terminal.say(`Returning to revision ${to}`);
   const command = `revert-config --to ${to}`;
   const proposal = { command, view, before, wanted: config, notes: warnings };
-  return await replaceConfig(session, tools, proposal, options);
+  return (await replaceConfig(session, tools, proposal, options)).outcome;
 }
 
 async function replaceConfig(
@@ -162,7 +184,7 @@ async function replaceConfig(
   tools: EditTools,
   { command, view, before, wanted, notes, usedInput }: Proposal,
   options: WriteOptions,
-): Promise<Done | Failed> {
+): Promise<Written> {
   const { store, terminal } = session;
   const text = yamlText(before);
   const warn = (lines: readonly string[] = []): void => {
@@ -176,7 +198,7 @@ async function replaceConfig(
   const newText = yamlText(after);
   if (text === newText) {
     if (!options.quiet) terminal.say('Not changed');
-    return true;
+    return { changed: false, outcome: true };
   }
   if (!options.quiet) showDifference(session, text, newText);
   const ours = view.members.filter(({ tenure }) => tenure !== null);
@@ -207,18 +229,23 @@ async function replaceConfig(
       : []),
   ];
   warn(warnings);
-  if (usedInput && !options.force) {
-    terminal.say('Use --force option to apply changes');
-    return false;
+  if (options.dryRun) {
+    terminal.say('Dry run, nothing was changed.');
+    return { changed: true, outcome: true };
   }
-  if (!options.force && !(await terminal.confirm('Apply these changes?'))) return true;
+  if (usedInput && !options.force && isPretty(options)) {
+    terminal.say('Use --force option to apply changes');
+    return { changed: false, outcome: false };
+  }
+  if (!options.force && !(await terminal.confirm('Apply these changes?')))
+    return { changed: false, outcome: true };
   const modRevision = view.config.kind === 'absent' ? 0 : view.config.modRevision;
   if (!(await store.replaceConfig(after, modRevision, commandAuthor(command))))
     throw new CtlError('Config modification aborted due to concurrent changes');
   terminal.say('Configuration changed');
-  if (checks === null || options.wait === false) return true;
+  if (checks === null || options.wait === false) return { changed: true, outcome: true };
   const written = { change, checks, warned: warnings.length > 0 };
-  return await reportRollout(session, written, options.quiet === true);
+  return { changed: true, outcome: await reportRollout(session, written, options.quiet === true) };
 }
 
 /** The lines of `diff -u`, without file names; [] when the texts are the same. */
@@ -290,12 +317,17 @@ async function changed(
     values = merge(values, patch);
   }
   for (const pair of pairs) values = withPair(values, pair, tools.parse);
-  for (const { edit, pair } of items) values = withItem(values, edit, pair);
+  for (const { edit, pair } of items) values = withItem(values, edit, pair, terminal);
   return values;
 }
 
 /** The item is text, not YAML, so that a pg_hba rule needs no further quotes. */
-function withItem(values: Fields, edit: (typeof LIST_EDITS)[number], pair: string): Fields {
+function withItem(
+  values: Fields,
+  edit: (typeof LIST_EDITS)[number],
+  pair: string,
+  terminal: Session['terminal'],
+): Fields {
   const [, key, item] = /^\s*([\w.-]{1,100})\s*=\s*(\S.*)$/.exec(pair) ?? [];
   if (key === undefined || item === undefined)
     throw new CtlError(
@@ -305,7 +337,11 @@ function withItem(values: Fields, edit: (typeof LIST_EDITS)[number], pair: strin
   if (keys.length >= MAX_DEPTH) throw new CtlError(`${keys[0]} would be ${TOO_DEEP}`);
   const managed = valueAt(values, ['postgresql', 'pg_hba']) !== undefined;
   const list = valueAt(values, keys) ?? undefined;
-  return withValue(values, keys, editedList({ key, list, managed }, edit, item));
+  const edited = editedList({ key, list, managed }, edit, item);
+  if (edited !== null) return withValue(values, keys, edited);
+  // This is no error, so that a script can repeat the command.
+  terminal.warn(`Warning: ${key} has no item ${JSON.stringify(item)}; see tenurectl show-config`);
+  return values;
 }
 
 /** Permanent slots that are named without a value. */

@@ -16,7 +16,7 @@ import { groupCommands } from './help-groups.ts';
 import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import type { Globals, Inputs } from './inputs.ts';
-import { addMachineCommands, type MachineCommands } from './machines/arguments.ts';
+import { addMachineCommands, type MachineCommands, tokenFileOption } from './machines/arguments.ts';
 import { seconds, timeoutOption, withProcedureOptions } from './maintenance/arguments.ts';
 import { addDrain } from './maintenance/drain/arguments.ts';
 import {
@@ -38,6 +38,7 @@ import { setPause } from './pause.ts';
 import { type QueryOptions, query, type RunSql } from './query.ts';
 import { remove } from './remove.ts';
 import { addReport } from './report/arguments.ts';
+import { resultOption } from './results.ts';
 import { addSilences } from './silences/arguments.ts';
 import type { Sites } from './sites/access.ts';
 import { demoteCluster, promoteCluster } from './sites/cluster-role.ts';
@@ -411,14 +412,16 @@ function addSiteLink(program: Command, commands: Commands): void {
       ).conflicts('dryRun'),
     )
     .option('--token <token>', 'with --with: a join token of that site')
+    .addOption(tokenFileOption())
     .action((options: RejoinOptions, command: Command) => {
-      if ((options.with === undefined) !== (options.token === undefined))
+      if ((options.with === undefined) !== ((options.token ?? options.tokenFile) === undefined))
         command.error('error: --with and --token need each other');
-      return commands.on(undefined, async (session) => {
+      const rejoin = async (session: Session): Promise<void> => {
         const { rejoinSite } = await import('./sites/rejoin.ts');
         if (!(await onSites(session, (sites) => rejoinSite(sites, options))))
           throw new CtlError(`${session.scope} has no site of tenurectl init --standby-of`);
-      });
+      };
+      return commands.on(undefined, rejoin, { files: [options.tokenFile] });
     });
   program
     .command('remove-site')
@@ -668,6 +671,8 @@ function addConfiguration(program: Command, commands: Commands): void {
     .option('--no-wait', 'do not wait for the members to apply the change')
     .option('--apply <file>', 'merge a YAML file into the configuration; - for standard input')
     .option('--replace <file>', 'replace the configuration with a YAML file; - for standard input')
+    .option('--dry-run', 'show the change, its checks and its warnings, and store nothing')
+    .addOption(resultOption())
     .option(...FORCE)
     .action((cluster: string | undefined, options: Parameters<typeof editConfig>[2]) =>
       commands.on(

@@ -28,7 +28,7 @@ const entrySchema = z.looseObject({
   slot: z.int(),
   /** Its other addresses from which it connects to the cluster's machines. */
   sources: z.array(z.string()).optional(),
-  /** Its etcd member did not start. It gets no other until `join` runs again. */
+  /** Its etcd member did not start. It gets no other until `join` continues, or its tenure-machine starts again. */
   etcdFailed: z.boolean().optional(),
   /** It joined with `--read-only`. While its daemon runs, the member's tags decide. */
   readOnly: z.boolean().optional(),

@@ -3,6 +3,7 @@ import { type Command, Option } from 'commander';
 import { type ProcedureOptions, SETUP_TIMEOUT_SECONDS } from '../../procedures/procedure.ts';
 import { type Format, formatOption } from '../formats.ts';
 import { timeoutOption, withProcedureOptions } from '../maintenance/arguments.ts';
+import { type ResultOption, resultOption } from '../results.ts';
 import { type InitBackupOptions, withInitBackupOptions } from './setup/backups/arguments.ts';
 import { setupArguments } from './setup/container/variables.ts';
 
@@ -10,7 +11,7 @@ export interface RootOption {
   readonly root?: string;
 }
 
-export interface SetupOptions extends RootOption {
+export interface SetupOptions extends RootOption, ResultOption {
   readonly name?: string;
   readonly address?: string;
   readonly zone?: string;
@@ -64,7 +65,8 @@ export interface SecretOptions extends RootOption {
   readonly force?: boolean;
 }
 
-export type TokenOptions = RootOption & { readonly uses: string; readonly ttl: string };
+export type TokenOptions = RootOption &
+  ResultOption & { readonly uses: string; readonly ttl: string };
 export type ProcedureFlags = RootOption & ProcedureOptions;
 export type RotateOptions = ProcedureFlags & {
   readonly finish?: boolean;
@@ -150,6 +152,11 @@ const RENEWAL_TIMEOUT_SECONDS = 30;
 const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anything'] as const;
 const collect = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
 
+export const tokenFileOption = (): Option =>
+  new Option('--token-file <file>', 'a file that holds it; - for standard input').conflicts(
+    'token',
+  );
+
 export function addMachineCommands(program: Command, load: Load, remove: Remove): void {
   const run: Run =
     (name) =>
@@ -165,7 +172,7 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
     .option('--token <token>', 'the join token')
-    .addOption(new Option('--token-file <file>', 'a file that holds it').conflicts('token'))
+    .addOption(tokenFileOption())
     .option('--witness', 'run only etcd, as the third machine beside two database machines')
     .addOption(
       new Option(
@@ -193,6 +200,7 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   local(tokens, 'create', 'create a token, and print the join command')
     .option('--uses <number>', 'how many machines it admits', '1')
     .option('--ttl <duration>', 'how long it is valid', '1h')
+    .addOption(resultOption())
     .action(run('createToken'));
   listing(tokens, 'list the tokens that can still be used').action(run('listTokens'));
   local(tokens, 'revoke', 'revoke a token').argument('<id>').action(run('revokeToken'));
@@ -351,7 +359,11 @@ function addInit(program: Command, run: Run): void {
         'version of PostgreSQL (default: the newest supported one that is installed)',
       ).conflicts('adopt'),
     )
-    .option('--token-uses <number>', 'how many machines the printed token admits', '2')
+    .option(
+      '--token-uses <number>',
+      'how many machines the printed token admits; 0 for no token',
+      '2',
+    )
     .option('--token-ttl <duration>', 'how long that token is valid', '1h')
     .option('--certificate-lifetime <duration>', "lifetime of the machines' certificates", '90d')
     .option('--port-offset <number>', 'add this to every port, on all machines', '0')
@@ -385,7 +397,7 @@ function addInit(program: Command, run: Run): void {
       ).conflicts(FROM_FIRST_SITE),
     )
     .option('--token <token>', 'with --standby-of: a join token of that cluster')
-    .addOption(new Option('--token-file <file>', 'a file that holds it').conflicts('token'))
+    .addOption(tokenFileOption())
     .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
     .addOption(external('--etcd-cacert <file>', 'its CA'))
     .addOption(external('--etcd-cert <file>', 'a client certificate'))
@@ -424,5 +436,6 @@ function setup(program: Command, name: string, description: string): Command {
     .option('--memory <size>', "memory to size PostgreSQL for (default: the machine's)")
     .option('--stop-postgresql', "stop Debian's own cluster on PostgreSQL's port; its data stays")
     .addOption(timeoutOption(SETUP_TIMEOUT_SECONDS))
+    .addOption(resultOption())
     .option(...DRY_RUN);
 }

@@ -12,10 +12,11 @@ import { explainLockout } from '../../machines/rotation/missed.ts';
 import { serveMachine } from '../../machines/service/service.ts';
 import { enableServices } from '../../machines/system/runit.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
+import { isPretty, withResult } from '../results.ts';
 import { adopt } from './adopt/command.ts';
 import type { MachineCommands, RootOption } from './arguments.ts';
 import { printConnection } from './connection/command.ts';
-import { createToken, listTokens, revokeToken } from './join-tokens.ts';
+import { issueToken, joinAdvice, listTokens, revokeToken } from './join-tokens.ts';
 import { leave } from './leave/command.ts';
 import { listMachines, removeMachine } from './members.ts';
 import { migrateConfig } from './migrate-config/command.ts';
@@ -43,12 +44,18 @@ export function machineCommands(terminal: Terminal): MachineCommands {
     );
   };
   return {
-    init: (options) => init(options, terminal),
-    join: (host, options) => join(host, options, terminal),
+    init: (options) => withResult(terminal, options, (output) => init(options, output)),
+    join: (host, options) => withResult(terminal, options, (output) => join(host, options, output)),
     createToken: async (options) => {
       const uses = wholeFrom('--uses', options.uses, 1, MAX_MACHINES);
       const ttlMs = durationFrom('--ttl', options.ttl, 1);
-      await on(options, (cluster) => createToken(terminal, cluster, { uses, ttlMs }));
+      await on(options, (cluster) =>
+        withResult(terminal, options, async () => {
+          const token = await issueToken(cluster, { uses, ttlMs });
+          if (isPretty(options)) terminal.say(joinAdvice(token));
+          return token;
+        }),
+      );
     },
     connection: (options) => on(options, (one) => printConnection(terminal, one, options)),
     listTokens: (options) => on(options, (one) => listTokens(terminal, one, options.format)),

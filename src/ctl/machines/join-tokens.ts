@@ -4,18 +4,29 @@ import { clock } from '../../base/clock.ts';
 import { isContainerMachine } from '../../base/container.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { DEFAULT_PORTS, hostPort } from '../../machines/layout.ts';
-import { newToken, tokenText, withToken } from '../../machines/registry.ts';
+import { newToken, sha256, tokenText, withToken } from '../../machines/registry.ts';
 import { fingerprintOf } from '../../machines/tls/certificates.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import { type Format, printRows } from '../formats.ts';
 
 const ID_LENGTH = 8;
 
-export async function createToken(
-  terminal: Terminal,
+export interface IssuedToken {
+  readonly token: string;
+  /** For `join-token revoke`. */
+  readonly id: string;
+  readonly uses: number;
+  readonly expires: string;
+  /** The argument of `join`. */
+  readonly host: string;
+  /** The options that `join` needs besides the token. */
+  readonly options: readonly string[];
+}
+
+export async function issueToken(
   cluster: Cluster,
   { uses, ttlMs }: { readonly uses: number; readonly ttlMs: number },
-): Promise<void> {
+): Promise<IssuedToken> {
   const { address, layout, ports, witness, cluster: settings } = cluster.machine;
   if (witness) throw new Error('a witness admits no machines; run this on a database machine');
   const token = newToken(fingerprintOf(await readFile(layout.caCert)));
@@ -24,17 +35,23 @@ export async function createToken(
   const { registry } = await cluster.update((before) =>
     withToken(before.registry, token.secret, { uses, expires }, now),
   );
-  const contact =
-    ports.machine === DEFAULT_PORTS.machine ? address : hostPort(address, ports.machine);
-  const usual = settings.stop_postgresql ? ' --stop-postgresql' : '';
-  const flags = registry.adoption?.phase === 'joining' ? ' --adopt' : usual;
-  const limits = `${uses} ${uses === 1 ? 'machine' : 'machines'}, until ${new Date(expires).toISOString()}`;
-  const join = `join ${contact} --token ${tokenText(token)}${flags}`;
-  terminal.say(
-    isContainerMachine()
-      ? `To add a host, start its container with this command (${limits}):\n  ${join}`
-      : `To add a machine, run this on it (${limits}):\n  sudo tenurectl ${join}`,
-  );
+  const usual = settings.stop_postgresql ? ['--stop-postgresql'] : [];
+  return {
+    token: tokenText(token),
+    id: sha256(token.secret).slice(0, ID_LENGTH),
+    uses,
+    expires: new Date(expires).toISOString(),
+    host: ports.machine === DEFAULT_PORTS.machine ? address : hostPort(address, ports.machine),
+    options: registry.adoption?.phase === 'joining' ? ['--adopt'] : usual,
+  };
+}
+
+export function joinAdvice({ token, uses, expires, host, options }: IssuedToken): string {
+  const limits = `${uses} ${uses === 1 ? 'machine' : 'machines'}, until ${expires}`;
+  const join = ['join', host, '--token', token, ...options].join(' ');
+  return isContainerMachine()
+    ? `To add a host, start its container with this command (${limits}):\n  ${join}`
+    : `To add a machine, run this on it (${limits}):\n  sudo tenurectl ${join}`;
 }
 
 export async function listTokens(

@@ -47,15 +47,20 @@ export function onlyAddress(): string {
   throw new Error(`this machine has ${found}; use --address to say where the others reach it`);
 }
 
+/** @returns bytes */
+export function memoryFrom(text: string): number {
+  const bytes = parseBytes(text) ?? 0;
+  if (bytes >= MIN_MEMORY) return bytes;
+  throw invalid('--memory', text, 'a size of at least 128MB, such as 16GB');
+}
+
 export function identityFrom(
   options: SetupOptions,
   defaultAddress: () => string,
 ): Pick<Settings, 'name' | 'address' | 'zone' | 'memory_bytes' | 'read_only' | 'delay'> {
   const { memory, zone } = options;
   const available = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  const bytes = memory === undefined ? available : (parseBytes(memory) ?? 0);
-  if (memory !== undefined && bytes < MIN_MEMORY)
-    throw invalid('--memory', memory, 'a size of at least 128MB, such as 16GB');
+  const bytes = memory === undefined ? available : memoryFrom(memory);
   if (zone !== undefined && !/^[\w.-]+$/.test(zone))
     throw invalid('--zone', zone, 'letters, digits and . - _');
   return {

@@ -19,7 +19,7 @@ import { JobFailures, jobFailureOf } from '../../procedures/job-failures.ts';
 import type { ProcedureOptions } from '../../procedures/procedure.ts';
 import { confirmName } from '../../procedures/runner.ts';
 import { type Awaited, refuseProblems, waitFor } from '../../procedures/step-list.ts';
-import { askContact, findContact } from '../machines/setup/contact.ts';
+import { askContact, findContact, tokenFrom } from '../machines/setup/contact.ts';
 import { exchange, type Sites, takeTransition } from './access.ts';
 import { stopSite } from './promote.ts';
 import { askCommits, askMembers } from './rejoin-members.ts';
@@ -41,6 +41,7 @@ export interface RejoinOptions extends ProcedureOptions {
   readonly binDir?: string;
   readonly with?: string;
   readonly token?: string;
+  readonly tokenFile?: string;
 }
 
 type Source = Pick<Server, 'system' | 'version'> & { readonly binDir: string | undefined };
@@ -51,7 +52,8 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const { session, cluster } = given;
   const { terminal, scope } = session;
   const { machine } = cluster;
-  if (options.with !== undefined) await renewLink(cluster, options.with, options.token ?? '');
+  if (options.with !== undefined)
+    await renewLink(cluster, options.with, await tokenFrom(terminal, options));
   const snapshot = await cluster.read();
   const site = snapshot.registry.site ?? given.site;
   const sites = { ...given, site };

@@ -70,7 +70,7 @@ export async function adoptionReport(machine: Machine): Promise<Omit<Report, 'pr
   return { daemon, health, streams, obstacle };
 }
 
-async function obstacleOf(
+export async function obstacleOf(
   { layout, first }: Machine,
   former: FormerDaemon,
   digest: string,

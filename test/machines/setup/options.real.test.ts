@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Etcd, Lab, PostgresServer, query, waitFor, withLab } from '../../support/lab/index.ts';
 import { read, rotate, SOON } from '../rotation/rotation-site.ts';
 import { INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { expectUnchanged } from './repeated.ts';
 
 /** The serial number that a port presents in a verified handshake. */
 async function servedSerial({ address, layout }: TestMachine, port: number): Promise<string> {
@@ -142,6 +143,7 @@ it(
       const text = await db1.setUp(...adopt);
       expect(readFileSync(join(old.dataDir, 'pg_hba.conf.before-tenure'), 'utf8')).toBe(rules);
       expect(text).toContain("The adopted server's pg_hba rules apply");
+      await expectUnchanged(db1, ...adopt);
       expect(await db2.join(db1, tokenIn(text))).toContain('etcd: external.');
       await expect
         .poll(async () => (await db1.ctl('config-history')).text, SOON)

@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
+import { expectUnchanged } from './repeated.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
 import { found, INIT, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
@@ -79,6 +80,13 @@ describe(
       expect(
         await db1.values(`${MAJOR} AS major, n, host(inet_server_addr()) FROM t`, PORTS.primary),
       ).toEqual([NEW, 7, db3.address]);
+    });
+
+    it('a repeated init accepts the first version and the new one', async () => {
+      const again = (version: number) =>
+        expectUnchanged(db1, ...INIT, '--postgres-version', String(version));
+      expect(await again(OLD)).toContain(`--postgres-version was changed from ${OLD} to ${NEW}`);
+      expect(await again(NEW)).not.toContain('Warning');
     });
 
     it('a machine that joins after the upgrade gets the new version', async () => {

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { overlay } from '../../../src/config/merge.ts';
 import { RCLONE } from '../../backup/object-storage.ts';
+import { expectUnchanged } from './repeated.ts';
 import { flushArchiver } from '../../support/lab/archive.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import { CHECKOUT, Etcd, Lab, query, waitFor } from '../../support/lab/index.ts';
@@ -122,6 +123,7 @@ describe('a cluster of init with backups in S3', needs(Boolean(RCLONE), 'rclone'
         );
     }
     token = tokenIn(await db1.setUp(...restore));
+    await expectUnchanged(db1, ...restore);
     await expectRows(db1, [1, 2, 3], PORTS.pgbouncer);
     expect(await configOf(db1)).toEqual(
       overlay(config, { tenure: { backup: { stanza: 'shop-2' } } }),

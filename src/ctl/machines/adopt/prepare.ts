@@ -20,6 +20,7 @@ import {
   readFormerRecord,
 } from '../../../machines/adoption/files.ts';
 import { FormerDaemon } from '../../../machines/adoption/former.ts';
+import { obstacleOf } from '../../../machines/adoption/report.ts';
 import { withCluster } from '../../../machines/cluster.ts';
 import type { Layout } from '../../../machines/layout.ts';
 import { withEtcdFailed } from '../../../machines/registry.ts';
@@ -146,6 +147,16 @@ async function convertSettings(
   );
   const rules = Object.fromEntries(texts.filter(([, text]) => text !== null));
   await writeJson(adoptionFiles(layout).record, { ...record, digest: found.digest, rules });
+}
+
+/** Until the switch, `tenurectl adopt` may ask for a repeated `init` or `join`, as after a change of the former settings. */
+export async function needsPreparation(machine: Machine): Promise<boolean> {
+  const record = await readFormerRecord(machine.layout);
+  if (record === null || !formerManages(machine.layout)) return false;
+  const snapshot = await withCluster(machine.layout, (one) => one.read()).catch(() => null);
+  const phase = snapshot?.registry.adoption?.phase;
+  if (phase !== 'joining') return phase === undefined;
+  return (await obstacleOf(machine, new FormerDaemon(record), record.digest)) !== null;
 }
 
 const recordsAdoption: ready.Condition = async (cluster) => {

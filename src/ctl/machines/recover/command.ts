@@ -32,7 +32,7 @@ import { refuseProblems, runSteps, type Step } from '../../../procedures/step-li
 import type { Terminal } from '../../../procedures/terminal.ts';
 import { keysOf } from '../../../store/codec/keys.ts';
 import type { RecoverOptions } from '../arguments.ts';
-import { createToken } from '../join-tokens.ts';
+import { issueToken, joinAdvice } from '../join-tokens.ts';
 import { addressFrom, nameFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
 import { hostFrom, startServices } from '../setup/install.ts';
@@ -345,6 +345,7 @@ async function report(
     terminal.say(
       "\nThe lost machines have the cluster's keys and passwords. Once they are replaced, run tenurectl rotate.",
     );
-    await createToken(terminal, cluster, { uses: notice.lost.length, ttlMs: TOKEN_MS });
+    const token = await issueToken(cluster, { uses: notice.lost.length, ttlMs: TOKEN_MS });
+    terminal.say(joinAdvice(token));
   });
 }

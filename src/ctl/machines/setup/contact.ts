@@ -1,11 +1,15 @@
 /** The machine of a running cluster through which a token's holder enters it. */
+import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import type * as z from 'zod';
 import { invalid } from '../../../base/errors.ts';
+import { readable } from '../../../base/users/kept-files.ts';
 import { type Address, parseAddress } from '../../../config/schema/address.ts';
 import { DEFAULT_PORTS } from '../../../machines/layout.ts';
 import { askDatabaseMachine, fetchAuthority } from '../../../machines/protocol.ts';
 import { parseToken, Refusal } from '../../../machines/registry.ts';
+import type { Terminal } from '../../../procedures/terminal.ts';
+import type { JoinToken } from '../arguments.ts';
 
 /** A verified machine of the cluster, and the token for it. */
 export interface Contact {
@@ -14,6 +18,16 @@ export interface Contact {
   readonly secret: string;
   /** From which this machine reaches it. */
   readonly ownAddress: string;
+}
+
+export async function tokenFrom(
+  terminal: Terminal,
+  { token, tokenFile }: JoinToken,
+): Promise<string> {
+  if (tokenFile === '-') return await terminal.input();
+  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : token;
+  if (text === undefined) throw new Error('--token or --token-file is required');
+  return text;
 }
 
 export function contactAddress(target: string): Address {

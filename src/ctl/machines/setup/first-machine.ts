@@ -10,7 +10,6 @@ import type { InitOptions } from '../arguments.ts';
 import { durationFrom, identityFrom, nameFrom, onlyAddress, wholeFrom } from '../option-values.ts';
 import { accessFrom } from './access-options.ts';
 import type { AdoptedServer } from './adopt.ts';
-import { refuseOtherBackups } from './backups/options.ts';
 import { type BackupSetup, readBackupSetup } from './backups/setup.ts';
 import {
   debianProblems,
@@ -20,13 +19,13 @@ import {
   warnAboutEtcd,
 } from './checks.ts';
 import { containerIdentity, containerProblems, requireAddress } from './container/checks.ts';
-import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
+import { dataDirFrom, defaultDataDir } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, inspectExternalEtcd } from './external-etcd.ts';
 import { secretsStep } from './first-secrets.ts';
 import { formerClusterProblems } from './former-cluster.ts';
-import { type Host, refuseOtherOptions, stopDebianSteps } from './install.ts';
-import { findPostgres, majorVersionIn, wantedVersion } from './postgres-version.ts';
+import { type Host, stopDebianSteps } from './install.ts';
+import { findPostgres, wantedVersion } from './postgres-version.ts';
 
 const MAX_PORT_OFFSET = 57_000;
 const MIN_CERTIFICATE_SECONDS = 20;
@@ -45,37 +44,6 @@ interface Request {
   readonly identity: ReturnType<typeof identityFrom>;
   readonly backups: BackupSetup;
   readonly external: ExternalEtcd | null;
-}
-
-/** @throws Error an option contradicts the run that has set up `machine` */
-export async function refuseOtherInit(
-  host: Host,
-  machine: Machine,
-  options: InitOptions,
-): Promise<void> {
-  const { cluster } = machine;
-  const wanted = clusterFrom(host, options);
-  const access = accessFrom(options);
-  const version = wantedVersion(options.postgresVersion, null) ?? undefined;
-  await refuseOtherBackups(machine, options);
-  refuseOtherOptions(machine, 'init', {
-    '--scope': [options.scope, machine.scope],
-    '--name': [options.name, machine.name],
-    '--address': [options.address, machine.address],
-    '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
-    '--zone': [options.zone, machine.zone],
-    '--postgres-version': [
-      version,
-      version && machine.bin_dir && (await majorVersionIn(machine.bin_dir)),
-    ],
-    '--pgbouncer': [options.pgbouncer, cluster.pgbouncer],
-    '--client-networks': [access.client_networks?.join(), machine.access?.client_networks?.join()],
-    '--dns-name': [access.dns_names?.join(), machine.access?.dns_names?.join()],
-    '--etcd': [wanted.own_etcd, cluster.own_etcd],
-    '--port-offset': [wanted.port_offset, cluster.port_offset],
-    '--certificate-lifetime': [wanted.certificate_seconds, cluster.certificate_seconds],
-    '--adopt': [options.adopt, cluster.adopted !== undefined],
-  });
 }
 
 export function clusterFrom(host: Host, options: InitOptions, server?: Inventory): ClusterSettings {

@@ -1,15 +1,16 @@
 /** `tenurectl init`: makes this machine the first of a new cluster. The origin of its data has the steps (origins/). */
 
+import { sudo } from '../../../base/system-commands.ts';
 import { withCluster } from '../../../machines/cluster.ts';
 import { MAX_MACHINES } from '../../../machines/registry.ts';
 import { findMachine, type Machine } from '../../../machines/settings.ts';
-import { recordSetup } from '../../../machines/system/runit.ts';
 import { runSteps } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
-import { continueWhenAllJoined } from '../adopt/prepare.ts';
+import { isPretty } from '../../results.ts';
+import { continueWhenAllJoined, needsPreparation } from '../adopt/prepare.ts';
 import { findFormer } from '../adopt/survey.ts';
 import type { InitOptions } from '../arguments.ts';
-import { createToken } from '../join-tokens.ts';
+import { issueToken, joinAdvice } from '../join-tokens.ts';
 import { durationFrom, wholeFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
 import { filesOfSecretsFile } from '../secret/input.ts';
@@ -17,7 +18,7 @@ import { reportRestore } from './backups/first-start.ts';
 import { withBackupOptions } from './backups/options.ts';
 import { adoptsVolume } from './container/adopt-volume.ts';
 import { forgetInitdb } from './container/initdb.ts';
-import { refuseOtherInit } from './first-machine.ts';
+import { compareInit } from './differences.ts';
 import { type Host, hostFrom } from './install.ts';
 import { fromBackup } from './origins/backup.ts';
 import { fromNothing } from './origins/new.ts';
@@ -26,11 +27,13 @@ import { fromServer } from './origins/server.ts';
 import { fromFirstSite } from './origins/site.ts';
 import type { Plan } from './origins/steps.ts';
 import { fromVolume } from './origins/volume.ts';
+import { isFinished, recordEnd } from './progress.ts';
+import { resultOf, type SetupResult, unchanged } from './result.ts';
 
-export async function init(given: InitOptions, terminal: Terminal): Promise<void> {
+export async function init(given: InitOptions, terminal: Terminal): Promise<SetupResult> {
   const options = withBackupOptions(given);
-  const token = {
-    uses: wholeFrom('--token-uses', options.tokenUses, 1, MAX_MACHINES),
+  const limits = {
+    uses: wholeFrom('--token-uses', options.tokenUses, 0, MAX_MACHINES),
     ttlMs: durationFrom('--token-ttl', options.tokenTtl, 1),
   };
   if (options.dsn !== undefined && !options.adopt) throw new Error('--dsn needs --adopt');
@@ -43,29 +46,39 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<void
     options.etcdKey,
     options.etcdPasswordFile,
   ];
-  files.push(...(await filesOfSecretsFile(options.secretsFile)));
+  // A repeated run does not need the file. A first run reads it again, and then reports its fault.
+  files.push(...(await filesOfSecretsFile(options.secretsFile).catch(() => [options.secretsFile])));
   const host = await hostFrom(options, terminal, files);
   const existing = await findMachine(host.layout);
-  const isSecondSite = options.standbyOf !== undefined || existing?.second_site === true;
-  if (existing && !isSecondSite) await refuseOtherInit(host, existing, options);
-  const plan = await (isSecondSite ? fromFirstSite : planByOrigin)(host, options, existing);
-  if (!(await runSteps(terminal, plan.steps, options.dryRun))) return;
-  if (plan.machine.cluster.former && !isSecondSite) {
-    // The token admits the other members, whose number only the former daemon knows.
-    const uses = await continueWhenAllJoined(host, plan.machine, options);
-    if (uses > 0)
-      await withCluster(host.layout, (one) => createToken(terminal, one, { ...token, uses }));
-    return;
+  if (existing) await compareInit(host, existing, options);
+  const wasFinished = existing !== null && (await isFinished(existing, host.container));
+  if (existing && wasFinished && !(await needsPreparation(existing))) {
+    const result = unchanged(terminal, existing, options);
+    terminal.say(`To add a machine, run: ${sudo('tenurectl join-token create')}`);
+    return result;
   }
-  await withCluster(host.layout, async (cluster) => {
-    await ready.report(terminal, cluster);
-    await reportRestore(terminal, plan.machine);
-    terminal.say('');
-    await createToken(terminal, cluster, token);
-  });
-  if (!host.container) return;
-  await recordSetup(plan.machine);
-  await forgetInitdb();
+  const isSecondSite = options.standbyOf !== undefined || existing?.second_site === true;
+  const plan = isSecondSite ? fromFirstSite : planByOrigin;
+  const { machine, steps } = await plan(host, options, existing);
+  if (!(await runSteps(terminal, steps, options.dryRun)))
+    return resultOf(machine, options, { finished: false });
+  const adopts = machine.cluster.former !== undefined && !isSecondSite;
+  if (!adopts) await report(host, machine);
+  // The token of an adoption admits the other members, whose number only the former daemon knows.
+  const uses = adopts ? await continueWhenAllJoined(host, machine, options) : limits.uses;
+  const joinToken =
+    wasFinished || uses === 0 || limits.uses === 0
+      ? null
+      : await withCluster(host.layout, (cluster) => issueToken(cluster, { ...limits, uses }));
+  await recordEnd(machine, host.container);
+  if (joinToken && isPretty(options)) terminal.say(`${adopts ? '' : '\n'}${joinAdvice(joinToken)}`);
+  if (host.container) await forgetInitdb();
+  return { ...resultOf(machine, options, { finished: true }), ...(joinToken && { joinToken }) };
+}
+
+async function report({ layout, terminal }: Host, machine: Machine): Promise<void> {
+  await withCluster(layout, (cluster) => ready.report(terminal, cluster));
+  await reportRestore(terminal, machine);
 }
 
 async function planByOrigin(

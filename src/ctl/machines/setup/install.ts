@@ -41,6 +41,7 @@ import { setFormerDataAside } from '../leave/former-data.ts';
 import { readLeaveRecord } from '../leave/record.ts';
 import { type AsRoot, startRootWorker } from '../root/worker.ts';
 import { type DebianCluster, stopDebianCluster } from './debian.ts';
+import { recordBeginning } from './progress.ts';
 
 export interface Host {
   readonly terminal: Terminal;
@@ -91,22 +92,6 @@ export async function hostFrom(...args: Parameters<typeof becomeOwner>): Promise
   return host;
 }
 
-/** @throws Error an option contradicts what an earlier run has set up */
-export function refuseOtherOptions(
-  machine: Machine,
-  command: 'init' | 'join',
-  given: Readonly<Record<string, readonly [now: unknown, before: unknown]>>,
-): void {
-  const already = `this machine is already ${machine.name} (${machine.address}) in cluster ${machine.scope}`;
-  const used = machine.first || machine.second_site ? 'init' : 'join';
-  if (used !== command) throw new Error(`${already}; it was set up by ${used}`);
-  const other = Object.entries(given)
-    .filter(([, [now, before]]) => now !== undefined && now !== before)
-    .map(([option]) => option);
-  if (other.length > 0)
-    throw new Error(`${already}, and was set up with another ${other.join(', ')}`);
-}
-
 export function stopDebianSteps(host: Host, clusters: readonly DebianCluster[]): Step[] {
   return clusters.map((cluster) => ({
     title: `Stop Debian's PostgreSQL cluster ${cluster.version}/${cluster.name}, and keep its data`,
@@ -127,6 +112,7 @@ export async function createDirectories(
   for (const path of [layout.tls, layout.lib, folder ?? newDataFolder(layout), layout.sockets])
     await mkdir(path, { recursive: true });
   await chmod(layout.lib, 0o700);
+  await recordBeginning(layout);
 }
 
 /** The `etcd3` section: this machine's own certificate, or copies of the files for an external etcd. */

@@ -1,17 +1,15 @@
 /** `tenurectl join`: adds this machine to a cluster. */
 
-import { readFile } from 'node:fs/promises';
 import { clock } from '../../../base/clock.ts';
 import { readIfThere, removeIfThere, writeAtomically } from '../../../base/files.ts';
 import { isReachable } from '../../../base/net/accepts.ts';
 import { clockAdvice } from '../../../base/system-commands.ts';
-import { readable } from '../../../base/users/kept-files.ts';
 import { readFormerRecord } from '../../../machines/adoption/files.ts';
 import { withCluster } from '../../../machines/cluster.ts';
 import { keepInheritance } from '../../../machines/daemon/inheritance.ts';
 import { hostPort } from '../../../machines/layout.ts';
 import { admissionSchema, type Offer, offerSchema } from '../../../machines/protocol.ts';
-import { parseToken, type Token, withEtcdFailed, withFields } from '../../../machines/registry.ts';
+import { parseToken, withEtcdFailed, withFields } from '../../../machines/registry.ts';
 import { writeLocalSecrets } from '../../../machines/secrets/files.ts';
 import { registerSources } from '../../../machines/service/source-addresses.ts';
 import {
@@ -21,8 +19,7 @@ import {
   passwordsText,
   settingsText,
 } from '../../../machines/settings.ts';
-import { recordSetup } from '../../../machines/system/runit.ts';
-import { ensureRequest, fingerprintOf } from '../../../machines/tls/certificates.ts';
+import { ensureRequest } from '../../../machines/tls/certificates.ts';
 import { refuseProblems, runSteps, type Step } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import {
@@ -30,12 +27,13 @@ import {
   continueWhenAllJoined,
   memberIdentity,
   memberSteps,
+  needsPreparation,
   recordFormerStep,
 } from '../adopt/prepare.ts';
 import type { Survey } from '../adopt/survey.ts';
 import { findFormer, survey } from '../adopt/survey.ts';
-import type { JoinOptions, JoinToken } from '../arguments.ts';
-import { identityFrom, readOnlyFrom } from '../option-values.ts';
+import type { JoinOptions } from '../arguments.ts';
+import { identityFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
 import { warnOfRepository } from './backups/checks.ts';
 import {
@@ -45,56 +43,63 @@ import {
   programProblems,
   warnAboutEtcd,
 } from './checks.ts';
-import { askContact, type Contact, contactAddress, findContact } from './contact.ts';
+import { askContact, type Contact, contactAddress, findContact, tokenFrom } from './contact.ts';
 import { containerIdentity, containerProblems } from './container/checks.ts';
-import { dataDirFrom, defaultDataDir, isChosen } from './data-directory.ts';
+import { dataDirFrom, defaultDataDir } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
+import { compareJoin, refuseOtherCluster } from './differences.ts';
 import {
   createDirectories,
   type Host,
   hostFrom,
   installEtcdFiles,
-  refuseOtherOptions,
   startStep,
   stopDebianSteps,
   writeFilesStep,
 } from './install.ts';
 import { needProblems, withPresentBackup } from './need-checks.ts';
 import { findPostgres } from './postgres-version.ts';
+import { isFinished, recordEnd } from './progress.ts';
+import { resultOf, type SetupResult, unchanged } from './result.ts';
 
 const MAX_CLOCK_DIFFERENCE_MS = 5000;
-
-export async function tokenFrom({ token, tokenFile }: JoinToken): Promise<string> {
-  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : token;
-  if (text === undefined) throw new Error('--token or --token-file is required');
-  return text;
-}
 
 export async function join(
   target: string,
   options: JoinOptions,
   terminal: Terminal,
-): Promise<void> {
+): Promise<SetupResult> {
   contactAddress(target);
   const host = await hostFrom(options, terminal, [options.tokenFile]);
-  const text = await tokenFrom(options);
-  const token = parseToken(text);
   const existing = await findMachine(host.layout);
-  const found = options.adopt && !existing ? await surveyMember(host) : undefined;
-  const { machine, steps } = existing
-    ? await resume(existing, token, options)
-    : await begin(host, await findContact(target, text), options, found);
-  if (found || (await readFormerRecord(host.layout))) {
-    if (await runSteps(terminal, [...steps, ...memberSteps(host, machine, found)], options.dryRun))
-      await continueWhenAllJoined(host, machine, options);
-    return;
+  if (existing) {
+    await compareJoin(host, existing, options);
+    // An admitted machine needs no token, and its file may have been deleted since.
+    await refuseOtherCluster(existing, target, await tokenFrom(terminal, options).catch(() => ''));
+    if ((await isFinished(existing, host.container)) && !(await needsPreparation(existing)))
+      return unchanged(terminal, existing, options);
   }
+  const { machine, steps, found } = existing
+    ? { machine: existing, steps: [], found: undefined }
+    : await begin(host, target, options);
+  const adopts = found !== undefined || (await readFormerRecord(host.layout)) !== null;
+  const rest = adopts
+    ? memberSteps(host, machine, found)
+    : stepsAfterAdmission(host, machine, existing !== null);
+  if (!(await runSteps(terminal, [...steps, ...rest], options.dryRun)))
+    return resultOf(machine, options, { finished: false });
+  await (adopts ? continueWhenAllJoined(host, machine, options) : report(host, machine));
+  await recordEnd(machine, host.container);
+  if (!adopts) await warnOfRepository(terminal, machine);
+  return resultOf(machine, options, { finished: true });
+}
+
+function stepsAfterAdmission(host: Host, machine: Machine, continues: boolean): Step[] {
   const etcd = ready.waitStep(host, 'Wait for etcd', ready.ownEtcdRuns, ready.etcdRests);
-  const all = [
-    ...steps,
+  return [
     writeFilesStep(host, machine),
     startStep(host, machine),
-    ...(existing && machine.cluster.own_etcd ? [retryEtcdStep(machine)] : []),
+    ...(continues && machine.cluster.own_etcd ? [retryEtcdStep(machine)] : []),
     ...(machine.cluster.own_etcd ? [etcd] : []),
     ...(machine.witness
       ? [ready.waitStep(host, 'Wait for the other machines', ready.machinesAgree)]
@@ -109,16 +114,16 @@ export async function join(
           ),
         ]),
   ];
-  if (!(await runSteps(terminal, all, options.dryRun))) return;
-  await withCluster(host.layout, async (cluster) => {
+}
+
+async function report({ layout, terminal }: Host, machine: Machine): Promise<void> {
+  await withCluster(layout, async (cluster) => {
     if (machine.read_only)
       await cluster.update(({ registry }) =>
         withFields(registry, machine.address, { readOnly: true }),
       );
     await ready.report(terminal, cluster);
   });
-  if (host.container) await recordSetup(machine);
-  await warnOfRepository(terminal, machine);
 }
 
 async function surveyMember(host: Host): Promise<Survey> {
@@ -127,20 +132,6 @@ async function surveyMember(host: Host): Promise<Survey> {
   throw new Error(
     '--adopt: systemd runs neither Patroni nor Tenure as postgres here; a witness joins with --witness instead',
   );
-}
-
-async function resume(machine: Machine, token: Token, options: JoinOptions) {
-  refuseOtherOptions(machine, 'join', {
-    "cluster's token": [token.fingerprint, fingerprintOf(await readFile(machine.layout.caCert))],
-    '--name': [options.name, machine.name],
-    '--address': [options.address, machine.address],
-    '--data-dir': [options.dataDir && isChosen(options.dataDir, machine), true],
-    '--zone': [options.zone, machine.zone],
-    '--witness': [options.witness === true, machine.witness],
-    '--read-only': [options.readOnly, machine.read_only],
-    '--delay': [readOnlyFrom(options).delay, machine.delay],
-  });
-  return { machine, steps: [] };
 }
 
 function retryEtcdStep({ layout, address }: Machine): Step {
@@ -153,10 +144,14 @@ function retryEtcdStep({ layout, address }: Machine): Step {
   };
 }
 
-async function begin(host: Host, contact: Contact, options: JoinOptions, found?: Survey) {
+async function begin(host: Host, target: string, options: JoinOptions) {
+  const token = await tokenFrom(host.terminal, options);
+  parseToken(token);
+  const found = options.adopt ? await surveyMember(host) : undefined;
+  const contact = await findContact(target, token);
   const { machine, steps } = await checkJoin(host, contact, options, { found });
   const admission = admissionStep(host, machine, contact, found?.server.system);
-  return { machine, steps: [...steps, admission] };
+  return { machine, steps: [...steps, admission], found };
 }
 
 /** A second site has its own etcd, and may have its own directory as the backup repository. */

@@ -15,7 +15,7 @@ export function gettingStarted(): void {
 function newCluster(): void {
   it('is created by one command on each machine, and init can be repeated', async () => {
     await tutorial.follow('Start the first machine');
-    expect(await ctl(1, INIT)).toContain('db1 is the primary');
+    expect(await ctl(1, INIT)).toContain('is already set up in cluster shop');
     await tutorial.follow('Join the other machines');
     expect(await etcdVoters(db(1))).toEqual(['db1', 'db2', 'db3']);
     expect((await etcdStatus(db(1))).leads).toBe(false);

@@ -1,8 +1,5 @@
 /** Checks the options of `init` that concern backups. */
-import type { Machine } from '../../../../machines/settings.ts';
 import type { InitOptions } from '../../arguments.ts';
-import { refuseOtherOptions } from '../install.ts';
-import { readJournal } from './journal.ts';
 import { placeFrom } from './repository.ts';
 
 /** @returns them with absolute paths, because the working directory may change with the user */
@@ -49,18 +46,5 @@ export function requestOf(options: InitOptions): string {
     clientNetworks,
     dnsName,
     pgbouncer,
-  });
-}
-
-/** @throws Error this machine is set up already, with other data or another repository */
-export async function refuseOtherBackups(machine: Machine, options: InitOptions): Promise<void> {
-  const journal = await readJournal(machine.layout);
-  if (options.restoreFrom !== undefined && journal?.restore?.request !== requestOf(options))
-    throw new Error(
-      `this machine is already ${machine.name} in cluster ${machine.scope}, which was not restored with these options; use a new machine, or run tenurectl leave first. To take this cluster back in time, use tenurectl backup restore --in-place`,
-    );
-  const before = journal?.backup?.repository ?? machine.cluster.backup_repository;
-  refuseOtherOptions(machine, 'init', {
-    '--backup-repository': [options.backupRepository, before],
   });
 }

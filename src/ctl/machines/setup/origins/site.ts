@@ -17,16 +17,15 @@ import type { Step } from '../../../../procedures/step-list.ts';
 import type { InitOptions } from '../../arguments.ts';
 import { nameFrom } from '../../option-values.ts';
 import * as ready from '../../readiness.ts';
-import { askContact, type Contact, findContact } from '../contact.ts';
+import { askContact, type Contact, findContact, tokenFrom } from '../contact.ts';
 import {
   createDirectories,
   type Host,
   installEtcdFiles,
-  refuseOtherOptions,
   startStep,
   writeFilesStep,
 } from '../install.ts';
-import { checkJoin, tokenFrom } from '../join.ts';
+import { checkJoin } from '../join.ts';
 import type { Plan } from './steps.ts';
 
 export async function fromFirstSite(
@@ -34,13 +33,6 @@ export async function fromFirstSite(
   options: InitOptions,
   existing: Machine | null,
 ): Promise<Plan> {
-  if (existing)
-    refuseOtherOptions(existing, 'init', {
-      '--standby-of': [true, existing.second_site === true],
-      '--scope': [options.scope, existing.scope],
-      '--name': [options.name, existing.name],
-      '--address': [options.address, existing.address],
-    });
   const { machine, steps } = existing
     ? { machine: existing, steps: [] }
     : await begin(host, options);
@@ -62,7 +54,8 @@ const sitesAgree: ready.Condition = async ({ machine }, snapshot) => {
 };
 
 async function begin(host: Host, options: InitOptions): Promise<Plan> {
-  const contact = await findContact(options.standbyOf ?? '', await tokenFrom(options));
+  const token = await tokenFrom(host.terminal, options);
+  const contact = await findContact(options.standbyOf ?? '', token);
   const first = /^O=(.+)$/m.exec(new X509Certificate(contact.ca).subject)?.[1];
   const scope = nameFrom('--scope', options.scope ?? `${first}-2`);
   const { machine, steps } = await checkJoin(host, contact, options, { site: scope });
