@@ -120,8 +120,13 @@ export const JOBS: readonly Job[] = [
   containers('tutorial-unstable', '--debian unstable-19 tutorial', 'tutorial', 'getting-started'),
   containers('applications', 'applications', 'applications'),
   containers('sites', 'sites', 'sites'),
+  containers('ansible', 'ansible', 'ansible'),
   containers('hosts', 'hosts', 'hosts'),
-  containers('images', '--no-tutorial tests', '!(tutorial*|hosts|adoption|applications|*sites)'),
+  containers(
+    'images',
+    '--no-tutorial tests',
+    '!(tutorial*|hosts|adoption|applications|ansible|*sites)',
+  ),
   ...Object.entries({
     guide: 'Autobase with the guide',
     'lost-primaries': 'Autobase with lost primaries',

@@ -7,6 +7,7 @@
 #   adoption     the tests that adopt a running Patroni cluster; ARGS: which files
 #   applications Redmine, a job queue and pg_recvlogical on the tutorial's cluster
 #   sites        the journey of two sites
+#   ansible      the example playbook, with Debian's Ansible
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   run IMAGES FILE   a Node.js script beside the containers; ARGS: its options. IMAGES is machine, benchmark, chaos
@@ -25,7 +26,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 . scripts/env/images.sh
 usage() {
-  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications | sites] [postgres N] [ARGS FOR VITEST]
+  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications | sites | ansible] [postgres N] [ARGS FOR VITEST]
        containers.sh [--buildkit] [--debian N] run machine|benchmark|chaos|patroni|hosts|compose FILE [ARGS]" >&2
   exit 2
 }
@@ -38,7 +39,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) debian_release=${2:?--debian needs 12, 13 or unstable-MAJOR}; shift 2; continue ;;
-    tests | tutorial | hosts | adoption | applications | sites) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | hosts | adoption | applications | sites | ansible) tasks="$tasks $1"; shift; continue ;;
     run)
       case ${2:-} in machine | benchmark | chaos | patroni | hosts | compose) ;; *) usage ;; esac
       [ -z "$tasks" ] && [ -f "${3:-}" ] || usage
@@ -146,6 +147,7 @@ prepare_applications() {
   image_on machine applications $here/applications.Dockerfile --build-arg NODE="$node" --build-arg NEWER="$(debian_with 18)"
 }
 prepare_sites() { prepare_machine; }
+prepare_ansible() { prepare_machine; machine=ansible; image_on machine ansible $here/ansible.Dockerfile; }
 prepare_run() { "prepare_$script_images"; }
 prepare_tutorial() {
   prepare_machine
@@ -185,7 +187,7 @@ beside_containers() {
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-
 }
 run_vitest() { beside_containers vitest run --configLoader native --project containers "$@"; }
-run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' --exclude='**/*sites.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
+run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' --exclude='**/ansible.*' --exclude='**/*sites.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
 # The given files, or else those named like the task.
 run_files() {
   case ${1:--} in -*) set -- "$here/$task" "$@" ;; esac
