@@ -103,6 +103,19 @@ it('warns of a backup directory outside the volumes', async () => {
   expect(await exec(command)).toContain('/var/tmp would be deleted with the container');
 });
 
+it('starts although an option differs from the machine, and names it', async () => {
+  await docker('stop', '-t', '60', name);
+  await docker('rm', name);
+  const volume = `${folder}/data:/var/lib/postgresql`;
+  await create('-d', '-v', volume, BOTH_VERSIONS, ...INIT.split(' '), '--zone', 'b');
+  await servesOrders(15);
+  await expect
+    .poll(() => docker('logs', name), POLL)
+    .toMatch(/^Warning: .*--zone \(it has none, not b\)/m);
+  expect(await exec(`tenurectl ${INIT}`)).toContain('Nothing was changed.');
+  expect(await docker('logs', name)).not.toContain('tenure1.');
+});
+
 it('upgrades PostgreSQL, with a restart of the container before --finish', async () => {
   await exec('tenurectl upgrade --to 17 --force');
   const backedUp = `grep -l 'db-version="17"' ${BACKUPS}/backup/*/*F/backup.manifest`;
