@@ -1,5 +1,7 @@
 /** A pg client whose errors say whether the failed query may have been committed. */
+
 import pg, { type ClientConfig, type QueryConfig, type QueryResult } from 'pg';
+import { addressOf } from './addresses.ts';
 import { describe, NotCommittedError, OutcomeUnknownError } from './errors.ts';
 import { endsTransaction, hidesWarnings, isRollback, mayCommit } from './statements.ts';
 
@@ -174,7 +176,7 @@ export class Connection extends pg.Client {
   }
 
   #failure(reason: 'connection_lost' | 'query_timeout', commits: boolean, cause: Error): Error {
-    const server = `${this.host}:${this.port}`;
+    const server = addressOf(this);
     const detail =
       reason === 'query_timeout'
         ? `${server} did not answer in time`
@@ -187,7 +189,7 @@ export class Connection extends pg.Client {
   #waitCancelled(): void {
     const error = new OutcomeUnknownError(
       'sync_wait_cancelled',
-      `the wait for synchronous replication was cancelled; the transaction is committed on ${this.host}:${this.port}, but a failover may lose it`,
+      `the wait for synchronous replication was cancelled; the transaction is committed on ${addressOf(this)}, but a failover may lose it`,
     );
     if (this.#pending > 0) this.#cancelledWait = error;
     // A cursor or COPY stream is running, which only a connection error can fail.

@@ -3,6 +3,7 @@
 import type { TlsNames } from '../base/net/tls.ts';
 import { isObject } from '../base/objects.ts';
 import { PATRONI_PROTOCOL_VERSION } from '../base/version.ts';
+import { bracketed } from '../core/model/address.ts';
 import type { WatchdogPolicy } from '../core/model/watchdog.ts';
 import type { BootstrapMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
@@ -177,8 +178,7 @@ export function restHeaders(
 
 /** Formats the address as `host,host:port`. */
 function listenText(listen: ListenAddress): string {
-  const hosts = listen.hosts.map((host) => (host.includes(':') ? `[${host}]` : host));
-  return `${hosts.join(',')}:${listen.port}`;
+  return `${listen.hosts.map(bracketed).join(',')}:${listen.port}`;
 }
 
 const CREDENTIAL_KEYS = [

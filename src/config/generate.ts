@@ -1,8 +1,10 @@
 /** Generates a first configuration (C-6.9): a sample for this machine, or one for a running PostgreSQL. */
+
 import { readFileSync } from 'node:fs';
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname } from 'node:os';
 import { stringify } from 'yaml';
 import { packageFile } from '../base/assets.ts';
+import { ownAddresses } from '../base/net/own-addresses.ts';
 import { REWIND_FUNCTIONS } from '../base/rewind-functions.ts';
 import { controlledProblem, isControlled } from '../postgres/conf/commandline.ts';
 import type { Inventory } from '../postgres/probe/inventory.ts';
@@ -11,10 +13,7 @@ import { addressText, isWildcard } from './schema/address.ts';
 const EXAMPLE = 'config.example.yaml';
 
 /** The first address of this machine that others can reach. */
-function ownAddress(): string {
-  const all = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
-  return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address ?? '127.0.0.1';
-}
+const ownAddress = (): string => ownAddresses()[0] ?? '127.0.0.1';
 
 /** The first entry of listen_addresses that other machines can connect to. */
 function reachableHost(listen: string): string | undefined {
@@ -29,11 +28,19 @@ function ownName(): string {
   return hostname().split('.')[0]?.replace(/[\s/]/g, '-') || 'db1';
 }
 
+/** YAML would read the brackets of an IPv6 address as a list. */
+function yamlAddress(host: string, port: string): string {
+  const text = addressText({ host, port: Number(port) });
+  return text.startsWith('[') ? JSON.stringify(text) : text;
+}
+
 /** config.example.yaml with name and address of this machine. */
-export function sampleConfig(): string {
+export function sampleConfig(address = ownAddress()): string {
+  const wildcard = address.includes(':') ? '::' : '0.0.0.0';
   return readFileSync(packageFile(EXAMPLE) ?? EXAMPLE, 'utf8')
     .replace(/^name: .*$/m, `name: ${JSON.stringify(ownName())}`)
-    .replaceAll('10.0.0.11', ownAddress())
+    .replace(/(?<=listen: )0\.0\.0\.0:(\d+)/g, (_all, port) => yamlAddress(wildcard, port))
+    .replace(/10\.0\.0\.11:(\d+)/g, (_all, port) => yamlAddress(address, port))
     .replaceAll('10.0.0.0/24', 'samenet');
 }
 

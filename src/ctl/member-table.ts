@@ -1,5 +1,6 @@
 /** The member table printed by `list` and `topology`. */
 
+import { hostPort } from '../core/model/address.ts';
 import { outdatedText } from '../core/model/binaries.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
@@ -120,7 +121,7 @@ function hostsOf(members: readonly MemberBody[]): (member: MemberBody) => string
   const shared = new Set(known.map(({ host }) => host)).size < known.length;
   return ({ host, port }) => {
     if (host === undefined) return '';
-    return (ports || shared) && port !== undefined ? `${host}:${port}` : host;
+    return (ports || shared) && port !== undefined ? hostPort(host, port) : host;
   };
 }
 

@@ -1,4 +1,5 @@
 /** Checks of a PostgreSQL source that run before anything is changed. */
+import { hostPort } from '../core/model/address.ts';
 import type { Connection } from './connection.ts';
 import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';
@@ -22,7 +23,7 @@ export async function checkServer(job: Job, source: Connection, target: Target):
   )
     throw new Error('the source and the target are the same database');
   const size = await source.value('SELECT pg_size_pretty(pg_database_size(current_database()))');
-  job.say(`Source: database "${database}" at ${host}:${port}, PostgreSQL ${from}, ${size}`);
+  job.say(`Source: database "${database}" at ${hostPort(host, port)}, PostgreSQL ${from}, ${size}`);
 }
 
 export function requireNone(problems: readonly string[]): void {

@@ -1,6 +1,8 @@
 /** Runs one `tenurectl import`, and undoes it if it fails. */
+
 import { parse } from 'node:path';
 import { messageOf } from '../base/errors.ts';
+import { hostPort } from '../core/model/address.ts';
 import type { Credentials } from '../postgres/options.ts';
 import { withToolFiles } from '../postgres/sql/client-files.ts';
 import { cleanUp, cleanUpAfterFailure, keptNotice } from './cleanup.ts';
@@ -70,7 +72,7 @@ async function importInto(
   await target.requireUsable(request.dataOnly === true);
   const { host, port } = admin.endpoint;
   job.say(
-    `Target: database "${database}" at ${host}:${port}, PostgreSQL ${await admin.majorVersion()}`,
+    `Target: database "${database}" at ${hostPort(host, port)}, PostgreSQL ${await admin.majorVersion()}`,
   );
   if (source !== null) await importPostgres(job, request, source, target);
   // Node.js 22 prints a warning when node:sqlite is loaded.

@@ -5,6 +5,7 @@
 
 import { hash } from 'node:crypto';
 import { escapeIdentifier, escapeLiteral } from 'pg';
+import { hostPort } from '../core/model/address.ts';
 import type { Credentials } from '../postgres/options.ts';
 import { LOOKUP_SCHEMAS } from '../postgres/sql/pooler-lookup.ts';
 import type { Connection } from './connection.ts';
@@ -95,7 +96,7 @@ export class Target {
       database: MAINTENANCE_DATABASE,
     });
     if (await admin.exists('SELECT WHERE pg_is_in_recovery()'))
-      throw new Error(`the leader at ${host}:${port} is in recovery and accepts no writes`);
+      throw new Error(`the leader at ${hostPort(host, port)} is in recovery and accepts no writes`);
     const systemId = await admin.value('SELECT system_identifier FROM pg_control_system()');
     const target = new Target(job, admin, database, systemId);
     const lock = 'SELECT WHERE pg_try_advisory_lock(hashtextextended($1, 0))';

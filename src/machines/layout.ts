@@ -1,7 +1,9 @@
 /** Where a machine keeps its files, and which ports it uses. */
+
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { invalid } from '../base/errors.ts';
+import { hostPort } from '../core/model/address.ts';
 
 export type Layout = ReturnType<typeof layoutOf>;
 
@@ -128,9 +130,7 @@ export function portsOf(cluster: {
   return { ...ports, ...cluster.ports, postgres: cluster.postgres_port ?? ports.postgres };
 }
 
-export function hostPort(host: string, port: number): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-}
+export { hostPort };
 
 export function httpsUrl(host: string, port: number): string {
   return `https://${hostPort(host, port)}`;
@@ -144,6 +144,12 @@ export function hostOf(url: string): string {
 /** The address for local ports. Machines on loopback addresses share a host, so each keeps to its own. */
 export function localAddress(address: string): string {
   return address.startsWith('127.') ? address : '127.0.0.1';
+}
+
+/** The address on which HAProxy listens for clients: every address, unless the machine shares a host with others. */
+export function clientAddress(address: string): string {
+  if (localAddress(address) === address) return address;
+  return address.includes(':') ? '::' : '0.0.0.0';
 }
 
 /** The address on which the services listen for the other machines. */

@@ -1,4 +1,5 @@
 /** Decides which members the cluster expects. Pure. */
+import { bracketed } from '../core/model/address.ts';
 import {
   type ExpectedMember,
   type ExpectedMembers,
@@ -41,7 +42,7 @@ export function addressesOf(key: Member): ExpectedMember {
 function registered(view: ClusterView, example: ExpectedMember | undefined): ExpectedMember[] {
   return (view.databaseMachines ?? []).map(({ name, address: host }) => {
     const url = URL.parse(example?.apiUrl ?? '');
-    if (url !== null) url.hostname = host.includes(':') ? `[${host}]` : host;
+    if (url !== null) url.hostname = bracketed(host);
     return { name, host, port: example?.port ?? null, apiUrl: url?.href ?? null };
   });
 }

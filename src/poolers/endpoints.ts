@@ -1,9 +1,11 @@
 /** Resolves the configured URLs to PgBouncer processes: one for each address of a host name. */
+
 import type { LookupFunction } from 'node:net';
 import { attempt } from '../base/attempt.ts';
 import type { Clock } from '../base/clock.ts';
 import { names } from '../base/net/dns.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
+import { hostPort } from '../core/model/address.ts';
 import type { PoolerReport } from '../protocol/poolers.ts';
 import { COMMAND_MS, type Endpoint } from './pgbouncer.ts';
 
@@ -26,7 +28,7 @@ export async function resolveEndpoints(
 }
 
 export function addressOf({ host, port }: Pick<PoolerUrl, 'host' | 'port'>): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return hostPort(host, port);
 }
 
 /** The inverse of {@link addressOf}. */

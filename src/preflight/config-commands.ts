@@ -1,4 +1,5 @@
 /** The options of `tenure` that validate or generate a configuration (C-6.9). */
+
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
@@ -18,6 +19,7 @@ import {
   securityWarnings,
 } from '../config/index.ts';
 import { prepareOwner } from '../config/owner.ts';
+import { hostPort } from '../core/model/address.ts';
 import { autostartWarnings } from '../postgres/conf/start-conf.ts';
 import { Tools } from '../postgres/exec/tools.ts';
 import { parseListen, placesOf } from '../postgres/options.ts';
@@ -91,7 +93,8 @@ async function machineWarnings(config: Config, ignorePorts: boolean): Promise<re
   ];
   for (const [key, host, port] of addresses) {
     const why = await whyNotFree(host === '*' ? '' : host, port);
-    if (why !== null) warnings.push(`${key}: ${host}:${port}: ${why} (-i skips this check)`);
+    if (why !== null)
+      warnings.push(`${key}: ${hostPort(host, port)}: ${why} (-i skips this check)`);
   }
   return warnings;
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { configOf } from '../../src/config/generate.ts';
+import { configOf, sampleConfig } from '../../src/config/generate.ts';
 
 const generate = (listenAddresses: string) =>
   parse(
@@ -32,4 +32,14 @@ it.each([
 
 it.each(['*', '0.0.0.0,::', 'localhost', ''])("uses the machine's address for '%s'", (listen) => {
   expect(generate(listen).postgresql.connect_address).toMatch(/^[1-9][\d.]+:5432$/);
+});
+
+it.each([
+  ['192.0.2.11', '192.0.2.11', '0.0.0.0'],
+  ['2001:db8::11', '[2001:db8::11]', '[::]'],
+])('writes a sample for a machine at %s', (address, host, wildcard) => {
+  expect(parse(sampleConfig(address))).toMatchObject({
+    restapi: { listen: `${wildcard}:8008`, connect_address: `${host}:8008` },
+    postgresql: { listen: `${wildcard}:5432`, connect_address: `${host}:5432` },
+  });
 });

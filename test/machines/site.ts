@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { parse } from 'yaml';
 import type { DoctorReport } from '../../src/ctl/doctor/with-history.ts';
-import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
+import { hostPort, type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
 import { type RestartRule, servicesOf } from '../../src/machines/system/services.ts';
 import { CHECKOUT, killAllIn, type Lab, type LabProcess, waitFor } from '../support/lab/index.ts';
 import type { ConnectOptions } from '../support/lab/postgres.ts';
@@ -69,7 +69,7 @@ export class TestMachine {
   }
 
   get contact(): string {
-    return `${this.address}:${PORTS.machine}`;
+    return hostPort(this.address, PORTS.machine);
   }
 
   get identity(): string[] {

@@ -1,4 +1,5 @@
 /** The HTTP server of the REST API: Fastify around the route table. Views come from the latest snapshot (rule F6). */
+
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import fastify, {
@@ -10,6 +11,7 @@ import fastify, {
 import { RealClock, TimeoutError, within } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import { PATIENCE_HEADER } from '../../base/net/http.ts';
+import { hostPort } from '../../core/model/address.ts';
 import type { StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { ApiListenError, problemOf } from '../errors.ts';
@@ -123,7 +125,7 @@ export async function startApi(options: ApiOptions): Promise<ApiServer> {
     await listen(app, options.host, options.port);
   } catch (error) {
     await app.close();
-    throw new ApiListenError(`${options.host || '*'}:${options.port}`, error);
+    throw new ApiListenError(hostPort(options.host || '*', options.port), error);
   }
   const { port } = app.server.address() as AddressInfo;
   return { port, close: () => close(app), renew: (tls) => renewSecure(app.server, tls) };

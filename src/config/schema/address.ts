@@ -1,5 +1,7 @@
 /** Parses addresses such as `host:port`, `[::1]:5432` and `*:8008`. */
+
 import * as z from 'zod';
+import { hostPort } from '../../core/model/address.ts';
 
 export interface Address {
   readonly host: string;
@@ -35,9 +37,7 @@ export function parseAddress(value: string, defaultPort?: number): Address | und
 
 /** Formats `host:port`, with brackets around an IPv6 address. */
 export function addressText(address: Address): string {
-  return address.host.includes(':')
-    ? `[${address.host}]:${address.port}`
-    : `${address.host}:${address.port}`;
+  return hostPort(address.host, address.port);
 }
 
 function described<T>(allowed: string, parse: (value: string) => T | undefined) {

@@ -1,4 +1,5 @@
 /** Finds a member that accepts writes, or soon may, regardless of what etcd says (rule S1). */
+import { hostPort } from '../model/address.ts';
 import type { ClusterView, Handover } from '../model/cluster.ts';
 import type { PeerFacts, SqlFacts } from '../model/model.ts';
 import { upstreamOf } from '../situation.ts';
@@ -34,5 +35,6 @@ export function primaryWithoutDaemon(
     return member.role === 'replica' && upstream?.host === host && upstream?.port === port;
   });
   if (cascades) return null;
-  return `a primary at ${host}:${port} sends WAL, or did less than wal_receiver_timeout ago: stop PostgreSQL there first, or start its daemon so that it becomes the leader again`;
+  const address = host === null || port === null ? 'an unknown address' : hostPort(host, port);
+  return `a primary at ${address} sends WAL, or did less than wal_receiver_timeout ago: stop PostgreSQL there first, or start its daemon so that it becomes the leader again`;
 }

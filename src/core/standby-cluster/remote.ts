@@ -1,6 +1,7 @@
 /** Which server of the remote cluster a standby cluster follows, and whether the local WAL allows it (rule S6). */
 
 import type { CycleObservation } from '../memory/cycle.ts';
+import { hostPort } from '../model/address.ts';
 import { isAhead, type Position } from '../model/history.ts';
 import type { RemoteMemory } from '../model/memory.ts';
 import type { Known, Observation, PostgresFacts, Upstream, UpstreamFacts } from '../model/model.ts';
@@ -24,7 +25,7 @@ export function remoteServersOf({
 }: Settings): readonly Upstream[] | undefined {
   if (!standbyCluster) return undefined;
   return remoteServers.map(({ host, port }) => ({
-    name: `${host}:${port}`,
+    name: hostPort(host, port),
     host,
     port,
     remote: 'replica',

@@ -1,11 +1,15 @@
 /** Turns the options of the command line into checked values. */
+
 import { isIP } from 'node:net';
-import { hostname, networkInterfaces, totalmem } from 'node:os';
+import { hostname, totalmem } from 'node:os';
 import { invalid } from '../../base/errors.ts';
+import { covers } from '../../base/net/networks.ts';
+import { isTemporary, ownAddresses } from '../../base/net/own-addresses.ts';
 import { parseBytes, parseDuration } from '../../config/schema/values.ts';
 import type { Settings } from '../../machines/settings.ts';
 import type { JoinOptions, SetupOptions } from './arguments.ts';
 
+const LINK_LOCAL = 'fe80::/10';
 const MIN_MEMORY = 128 * 1024 * 1024;
 const MAX_DURATION_MS = 3650 * 86_400_000;
 const MIN_DELAY_MS = 2000;
@@ -33,17 +37,16 @@ export function durationFrom(option: string, text: string, leastSeconds: number)
 export function addressFrom(text: string): string {
   if (isIP(text) === 0 || text.includes('%') || /^[0:.]+$/.test(text))
     throw invalid('--address', text, 'an IP address of this machine');
+  if (covers([LINK_LOCAL], text))
+    throw invalid('--address', text, 'an address that is not link-local');
   // etcd reports an IPv6 address in its shortest form.
   return isIP(text) === 6 ? new URL(`https://[${text}]`).hostname.slice(1, -1) : text;
 }
 
 export function onlyAddress(): string {
-  const [only, ...others] = Object.values(networkInterfaces())
-    .flatMap((list) => list ?? [])
-    .filter(({ family, internal }) => family === 'IPv4' && !internal)
-    .map(({ address }) => address);
+  const [only, ...others] = ownAddresses();
   if (only !== undefined && others.length === 0) return only;
-  const found = only === undefined ? 'no IPv4 address' : [only, ...others].join(', ');
+  const found = only === undefined ? 'no address' : [only, ...others].join(', ');
   throw new Error(`this machine has ${found}; use --address to say where the others reach it`);
 }
 
@@ -53,6 +56,9 @@ export function memoryFrom(text: string): number {
   if (bytes >= MIN_MEMORY) return bytes;
   throw invalid('--memory', text, 'a size of at least 128MB, such as 16GB');
 }
+
+/** A join defaults to the address that its connection came from, which may be gone tomorrow. */
+const lasting = (address: string): string => (isTemporary(address) ? onlyAddress() : address);
 
 export function identityFrom(
   options: SetupOptions,
@@ -65,7 +71,7 @@ export function identityFrom(
     throw invalid('--zone', zone, 'letters, digits and . - _');
   return {
     name: nameFrom('--name', options.name ?? hostname().split('.')[0] ?? ''),
-    address: addressFrom(options.address ?? defaultAddress()),
+    address: addressFrom(options.address ?? lasting(defaultAddress())),
     zone,
     memory_bytes: bytes,
     ...readOnlyFrom(options),

@@ -1,6 +1,7 @@
 /** Predicts whether the target can serve as the primary site, with the source replicating from it. Pure. */
 
 import { isObject } from '../../base/objects.ts';
+import { hostPort } from '../../core/model/address.ts';
 import { restoreLine } from '../../core/model/restore.ts';
 import { SLOT_KEYS, synchronousModeOf } from '../../core/model/settings.ts';
 import { isOpen } from '../../core/model/upgrade.ts';
@@ -29,7 +30,7 @@ const fatal = (text: string): Concern => ({ fatal: true, text });
 export function hostListOf(site: Site): string {
   return possibleLeaders(site)
     .flatMap((member) => upstreamOf(member) ?? [])
-    .map(({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`)
+    .map(({ host, port }) => hostPort(host, port))
     .join(',');
 }
 

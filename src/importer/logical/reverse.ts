@@ -3,8 +3,10 @@
  * have the slot by then. Its publication publishes nothing until the forward subscription is gone. PostgreSQL decodes
  * each change with the publication of its time, so no change returns to the source, wherever the slot resumes.
  */
+
 import { randomBytes } from 'node:crypto';
 import { escapeIdentifier, escapeLiteral } from 'pg';
+import { hostPort } from '../../core/model/address.ts';
 import { type Connection, NO_STATEMENT_LOGGING } from '../connection.ts';
 import { contentKey } from '../contents.ts';
 import type { Job } from '../job.ts';
@@ -78,7 +80,9 @@ export class Reverse {
         target_session_attrs: 'any',
       });
       if (why !== null)
-        this.#job.warn(`the source could not follow a failover to ${host}:${port} (${why})`);
+        this.#job.warn(
+          `the source could not follow a failover to ${hostPort(host, port)} (${why})`,
+        );
     }
     await dropReverse(this.#job, admin, this.name);
     if (rejection !== null)

@@ -2,9 +2,11 @@
  * The haproxy.cfg of `init` and `join`. Machines take and leave a fixed set of server slots, so that
  * HAProxy needs no reload: after one, the old process stops its checks and would keep sessions on a lost primary.
  */
+
 import { readFile } from 'node:fs/promises';
 import { serviceCommand } from '../../base/system-commands.ts';
-import { type Layout, localAddress } from '../layout.ts';
+import { bracketed } from '../../core/model/address.ts';
+import { clientAddress, type Layout, localAddress } from '../layout.ts';
 import { type Entry, MAX_MACHINES } from '../registry.ts';
 import type { Machine } from '../settings.ts';
 import { shipped } from '../system/services.ts';
@@ -37,11 +39,10 @@ function serverLines(
 ): string[] {
   const lines = slotsOf(machines).map(([id, server]) => {
     const { address } = server ?? machine;
-    const host = address.includes(':') ? `[${address}]` : address;
     const target = serverTarget(backend, machine.ports, SLOT_USER_TIMEOUT);
     const check =
       agent && backend === 'primary' ? ` agent-check agent-send "GET /${id} HTTP/1.0\\n\\n"` : '';
-    return `server ${id} ${host}:${target}${check} ${server ? `# ${server.name}` : 'disabled'}`;
+    return `server ${id} ${bracketed(address)}:${target}${check} ${server ? `# ${server.name}` : 'disabled'}`;
   });
   const begin = `# BEGIN ${backend}: tenure-machine rewrites these lines. Put options into default-server.`;
   return [begin, ...lines, '# END'];
@@ -73,11 +74,17 @@ export async function haproxyScript(): Promise<string> {
   return `${header}\n${await readFile(shipped('deploy/haproxy/tenure.lua'), 'utf8')}`;
 }
 
+/** PgBouncer connects to 127.0.0.1, which `::` includes only with v4v6 if net.ipv6.bindv6only is set. */
+function clientBind(address: string, port: number): string {
+  const host = clientAddress(address);
+  if (host === '::') return `[::]:${port} v4v6`;
+  return `${host === '0.0.0.0' ? '*' : host}:${port}`;
+}
+
 /** With this machine's ports and TLS, and no server yet. */
 export function haproxyConfig(machine: Machine): string {
   const { address, layout, ports } = machine;
   const local = localAddress(address);
-  const anywhere = local === address ? address : address.includes(':') ? '::' : '*';
   const tls = tlsOptions(layout);
   const checks = {
     leader: [
@@ -99,8 +106,8 @@ export function haproxyConfig(machine: Machine): string {
     // HAProxy runs in the foreground, where it prints the same events itself.
     logs: false,
     binds: {
-      primary: `${anywhere}:${ports.primary}`,
-      replicas: `${anywhere}:${ports.replicas}`,
+      primary: clientBind(address, ports.primary),
+      replicas: clientBind(address, ports.replicas),
       retry: `${local}:${ports.agent}`,
       stats: `${local}:${ports.stats}`,
     },

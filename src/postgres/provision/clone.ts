@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { exists, fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
 import { removeTree } from '../../base/remove-tree.ts';
+import { hostPort } from '../../core/model/address.ts';
 import type { Backup } from '../../core/model/backup.ts';
 import { sharedUntil } from '../../core/model/history.ts';
 import { REPOSITORY } from '../../core/model/job-texts.ts';
@@ -251,7 +252,7 @@ async function markerFor(
   return {
     kind: 'clone',
     startedAt: parts.clock.wall().toISOString(),
-    from: source === null ? null : `${from.host}:${from.port}`,
+    from: source === null ? null : hostPort(from.host, from.port),
     folder: await folderFor(incarnation),
     swapping: false,
     incarnation,

@@ -1,9 +1,11 @@
 /** Rewinds a diverged member with pg_rewind and makes it a standby (rules S7, S8). */
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { entriesOf } from '../../base/files.ts';
 import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
+import { hostPort } from '../../core/model/address.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { writeStandbySignal } from '../conf/files.ts';
 import type { KeepWal } from '../discarded/keeper.ts';
@@ -73,7 +75,7 @@ export async function rewindServer(
   const marker: WorkMarker = {
     kind: 'rewind',
     startedAt: clock.wall().toISOString(),
-    from: `${from.host}:${from.port}`,
+    from: hostPort(from.host, from.port),
     folder: null,
     swapping: false,
     incarnation: null,

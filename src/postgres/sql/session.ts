@@ -2,6 +2,7 @@
  * A connection that is opened on demand and then kept open. A new one may be slow, or be refused when it is needed most
  * (53300). Its end is also the only event when an adopted postmaster dies.
  */
+
 import { isIP, Socket } from 'node:net';
 import { Client, type ClientConfig } from 'pg';
 import { type Clock, TimeoutError, within } from '../../base/clock.ts';
@@ -9,6 +10,7 @@ import { messageOf } from '../../base/errors.ts';
 import { lookup } from '../../base/net/dns.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../../base/net/tls.ts';
 import { CancelledError } from '../../base/progress.ts';
+import { hostPort } from '../../core/model/address.ts';
 import type { PostgresFacts } from '../../core/model/model.ts';
 import { LoginPending, PostgresError } from '../postgres.ts';
 import { connectedWithoutTls } from './ssl-request.ts';
@@ -171,9 +173,9 @@ function hasNoTls(error: unknown): boolean {
 
 /** Describes a connection failure, and names the TLS file at fault if there is one. */
 export function refusalOf(config: Destination, error: unknown): string {
-  const { host, port, tlsNames } = config;
+  const { host = '', port = 0, tlsNames } = config;
   const why = tlsNames === undefined ? messageOf(error) : connectionProblem(error, tlsNames);
-  return `${host}:${port}: ${why}`;
+  return `${hostPort(host, port)}: ${why}`;
 }
 
 const NOT_BOUND = 'channel_binding is require, but the server did not offer TLS channel binding';

@@ -1,7 +1,9 @@
 /** Queries another server for its identity, timeline history and available WAL. */
+
 import { isAbsolute } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { hostPort } from '../../core/model/address.ts';
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import type { Credentials } from '../options.ts';
@@ -164,7 +166,7 @@ export async function queryOnce(
 }
 
 /** Names the server, unless the message does already. */
-export function failureAt({ host, port }: Destination, cause: unknown): PostgresError {
-  const [server, why] = [`${host}:${port}: `, messageOf(cause)];
+export function failureAt({ host = '', port = 0 }: Destination, cause: unknown): PostgresError {
+  const [server, why] = [`${hostPort(host, port)}: `, messageOf(cause)];
   return new PostgresError(why.startsWith(server) ? why : server + why, { cause });
 }

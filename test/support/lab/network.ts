@@ -29,26 +29,34 @@ export class Network {
   readonly #clients: string;
   readonly #hosts: readonly Host[];
 
-  private constructor(number: number, hosts: readonly (readonly string[])[]) {
-    const subnet = `10.77.${number % 256}`;
+  private constructor(number: number, hosts: readonly (readonly string[])[], family: 4 | 6) {
+    // 2001:db8::/32 is reserved for documentation (RFC 3849).
+    const subnet = family === 4 ? `10.77.${number % 256}.` : `2001:db8:${1 + number}::`;
     this.#bridge = `lab${number}`;
-    this.#clients = `${subnet}.1`;
+    this.#clients = `${subnet}1`;
     this.#hosts = hosts.map((members, index) => ({
       members,
-      address: `${subnet}.${index + 11}`,
+      address: `${subnet}${index + 11}`,
       namespace: members[0] ?? '',
       bridgePort: `lab${number}-${index + 1}`,
     }));
   }
 
-  /** Creates one namespace for each entry. The members in a list share a namespace and an address. */
-  static async create(hosts: readonly (string | readonly string[])[]): Promise<Network> {
+  /**
+   * Creates one namespace for each entry. The members in a list share a namespace and an address.
+   * @param family with 6, nothing but loopback has an IPv4 address
+   */
+  static async create(
+    hosts: readonly (string | readonly string[])[],
+    family: 4 | 6 = 4,
+  ): Promise<Network> {
     if (!hasNamespaces()) {
       throw new Error('no network namespaces: run the script under scripts/chaos/enter.sh');
     }
     const network = new Network(
       networksCreated,
       hosts.map((members) => [members].flat()),
+      family,
     );
     networksCreated += 1;
     await network.#build();
@@ -60,7 +68,7 @@ export class Network {
     await ip([
       `link add ${bridge} type bridge`,
       `link set ${bridge} up`,
-      `addr add ${this.#clients}/24 dev ${bridge}`,
+      `addr add ${onLink(this.#clients, bridge)}`,
       ...this.#hosts.flatMap(({ namespace, bridgePort }) => [
         `netns add ${namespace}`,
         `link add ${bridgePort} type veth peer name eth0 netns ${namespace}`,
@@ -69,7 +77,7 @@ export class Network {
     ]);
     for (const host of this.#hosts) {
       await ip(
-        ['link set lo up', `addr add ${host.address}/24 dev eth0`, 'link set eth0 up'],
+        ['link set lo up', `addr add ${onLink(host.address, 'eth0')}`, 'link set eth0 up'],
         host,
       );
     }
@@ -172,6 +180,9 @@ export class Network {
   }
 }
 
+const onLink = (address: string, device: string): string =>
+  address.includes(':') ? `${address}/64 dev ${device} nodad` : `${address}/24 dev ${device}`;
+
 function entering({ namespace }: Host): readonly string[] {
   return ['nsenter', `--net=/run/netns/${namespace}`, '--'];
 }
@@ -185,5 +196,6 @@ async function ip(commands: readonly string[], host?: Host): Promise<void> {
 /** Applies all lines to the host's packet filter in one step. */
 async function filter(host: Host, lines: readonly string[]): Promise<void> {
   const input = ['*filter', ...lines, 'COMMIT', ''].join('\n');
-  await run([...entering(host), 'iptables-restore', '--wait', '--noflush'], { input });
+  const program = host.address.includes(':') ? 'ip6tables-restore' : 'iptables-restore';
+  await run([...entering(host), program, '--wait', '--noflush'], { input });
 }

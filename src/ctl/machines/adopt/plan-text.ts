@@ -5,6 +5,7 @@ import { apiUrl } from '../../../config/component-options.ts';
 import { readDynamic } from '../../../config/dynamic.ts';
 import { dynamicWarnings } from '../../../config/dynamic-validation.ts';
 import type { Tree } from '../../../config/merge.ts';
+import { hostPort } from '../../../core/model/address.ts';
 import { slotName } from '../../../core/model/names.ts';
 import type { Former } from '../../../machines/adoption/files.ts';
 import { STORES } from '../../../machines/adoption/former.ts';
@@ -57,7 +58,7 @@ function memberLine(member: Member): string {
   const version = patroniVersion(member);
   const daemon = version === null ? 'Tenure' : `Patroni ${version}`;
   return [
-    `${name} (${host}:${port}): ${role.replace('_', ' ')}`,
+    `${name} (${hostPort(host, port)}): ${role.replace('_', ' ')}`,
     state,
     typeof status === 'string' ? 'no answer' : daemon,
     ...Object.entries(tags).map(([tag, value]) => `${tag}=${value}`),

@@ -10,7 +10,7 @@ import { isAtLeast, PROGRAMS, type ProgramName } from '../../../base/program-ver
 import { listenerAdvice } from '../../../base/system-commands.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { joinProblem, versionWarnings } from '../../../machines/etcd/versions.ts';
-import { hostPort, listenAddress, localAddress } from '../../../machines/layout.ts';
+import { clientAddress, hostPort, listenAddress, localAddress } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { occupy } from '../../../machines/system/network.ts';
 import { findProgram, output } from '../../../machines/system/programs.ts';
@@ -127,7 +127,7 @@ export async function occupyPorts(
   const { cluster, ports, witness } = machine;
   const address = listenAddress(machine);
   const local = localAddress(address);
-  const anywhere = local === address ? address : '0.0.0.0';
+  const anywhere = clientAddress(address);
   const wanted: [host: string, port: number][] = [[address, ports.machine]];
   if (cluster.own_etcd) wanted.push([address, ports.etcdClient], [address, ports.etcdPeer]);
   if (!witness) {
