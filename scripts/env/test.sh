@@ -27,6 +27,9 @@ else
   case ${TENURE_TEST_PART:-all}:$* in all:* | *connection*)
     export TENURE_LAB_DRIVERS_DIR="${TENURE_LAB_DRIVERS_DIR:-$(sh scripts/env/drivers.sh)}" ;;
   esac
+  case ${TENURE_TEST_PART:-all}:$* in all:* | *azure*)
+    export TENURE_LAB_AZURITE="${TENURE_LAB_AZURITE:-$(sh scripts/env/azurite.sh)}" ;;
+  esac
 fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
