@@ -122,6 +122,7 @@ export const JOBS: readonly Job[] = [
   containers('sites', 'sites', 'sites'),
   containers('ansible', 'ansible', 'ansible'),
   containers('hosts', 'hosts', 'hosts'),
+  containers('hosts-sites', 'hosts', 'hosts.sites'),
   containers(
     'images',
     '--no-tutorial tests',

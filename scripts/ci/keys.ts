@@ -55,9 +55,10 @@ export function keysIn(root: string): (job: Job) => string {
     const named = globSync([...inputs], { cwd: root });
     const used = new Set(['vitest.config.ts', ...files, ...named].filter((one) => exists.has(one)));
     for (const file of used) for (const other of usedBy(file)) used.add(other);
-    // The journeys name their pages without the folder and the extension.
-    if ([...used].some((file) => /docs\/guide\/\$\{/.test(textOf(file))))
-      for (const word of [...used].flatMap(wordsOf)) used.add(`docs/guide/${word}.md`);
+    // The journeys name their pages without the extension, and a guide also without its folder.
+    if ([...used].some((file) => /docs\/(guide\/)?\$\{/.test(textOf(file))))
+      for (const word of [...used].flatMap(wordsOf))
+        used.add(`docs/guide/${word}.md`).add(`docs/${word}.md`);
     const own = [...used].filter((file) => exists.has(file)).sort();
     return hashOf([product, ...own.map(digestOf)]);
   };

@@ -16,6 +16,7 @@ import {
 import { type Machine, Machines } from './machines.ts';
 import { fetchBack } from './sites/discarded-rows.ts';
 import { type Order, PASSWORD } from './sites/orders.ts';
+import { followSiteLost } from './sites/site-lost.ts';
 import { confirming, DOCTOR, PATIENTLY, TwoSites } from './sites/two-sites.ts';
 import { fill, type Step } from './transcript.ts';
 import { Tutorial } from './tutorial.ts';
@@ -113,11 +114,11 @@ describe('two sites with one repository', { timeout: STEP_MS }, () => {
     const created = await type('Found it', 'join-token');
     tutorial.values.token = /--token (\S+)/.exec(created)?.[1] ?? '';
     await type('Found it', 'init');
+    await type('Connect applications', 'connection');
     await joinThrough(machines.get('dr1'), machines.get('dr2'));
     await sites.startApplication();
     await sites.expectWhole('shop');
     await type('Found it', 'list');
-    await type('Connect applications', 'connection');
   });
 
   it('go through a drill with a failover, which leaves production and its repository alone', async () => {
@@ -220,7 +221,9 @@ describe('two sites with one repository', { timeout: STEP_MS }, () => {
       await machine.run('sudo mount -t tmpfs -o mode=755 absent /mnt/backups');
     await sites.orders.areWrittenAt('shop');
     await Promise.all(sites.at('shop').map((one) => one.cutPower()));
-    const printed = await type('If the primary site is lost', 'promote-cluster');
+    const printed = await followSiteLost(tutorial, machines.get('dr1'), () =>
+      type('If the primary site is lost', 'promote-cluster'),
+    );
     await sites.orders.areWrittenAt('west');
     lost = await sites.orders.expectAnnouncedLoss(printed, await sites.primaryAt('west'));
     expect(lost.length).toBeGreaterThanOrEqual(10);
@@ -232,6 +235,10 @@ describe('two sites with one repository', { timeout: STEP_MS }, () => {
     await Promise.all(sites.at('shop').map((one) => one.powerOn()));
     await sites.stopsWriting('shop');
     await eventually(machines.get('db1'), DOCTOR, /rejoin-site/);
+    await type('Save the data that you give up', '--dry-run');
+    await type('Save the data that you give up', 'pg_dumpall');
+    const dump = (await machines.get('db1').run('cat shop.sql')).split('\n');
+    expect(dump).toEqual(expect.arrayContaining(lost.map(({ site, id }) => `${site}\t${id}`)));
     const plan = await type('Keep the promoted site', 'rejoin-site');
     expect(Number(/Only it has (\d+) commits/.exec(plan)?.[1])).toBeGreaterThanOrEqual(lost.length);
     await sites.orders.giveUp(lost, sites.all);

@@ -1,4 +1,5 @@
 /** Commands for the tests of two sites to type: those of the guide, and those that `doctor` prints. */
+import { match } from '../../e2e/containers/transcript.ts';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -6,6 +7,8 @@ import { CHECKOUT, waitFor } from '../../support/lab/index.ts';
 import type { TestMachine } from '../site.ts';
 
 const GUIDE = readFileSync(join(CHECKOUT, 'docs/guide/second-site.md'), 'utf8');
+/** The lab's machines have another user, other ports and other paths, and either one may lead shop. */
+const OF_THE_LAB = /postgres(?=@)|5432|\/etc\/tenure|db1(?= of the source)/g;
 const DOCTOR_MS = 120_000;
 
 /** The first command after `heading` that begins with `name`, and a check of the output that stands below it. */
@@ -18,8 +21,9 @@ export function fromGuide(name: string, heading = 'A second site') {
   expect(words).toContain(name);
   const check = (text: string): string => {
     for (const line of lines.split('\n').filter(Boolean)) {
-      const parts = line.split('…').map((one) => one.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&'));
-      expect(text).toMatch(new RegExp(`^${parts.join('.*')}$`, 'm'));
+      const wanted = line.trim().replace(/\s+/g, ' ').replace(OF_THE_LAB, '…');
+      const step = { machine: '', command: words, output: ['…', wanted, '…'] };
+      expect(match(step, text), `${line}\nis not in:\n${text}`).toBeDefined();
     }
     return text;
   };
