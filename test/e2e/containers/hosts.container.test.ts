@@ -160,7 +160,9 @@ it('rolls out a new image, and the leader switches over as it stops', {
 });
 
 it('rotates the credentials', { timeout: LONG }, async () => {
-  await follow('Rotate the credentials');
+  expect(await db(3).run(`${EXEC} tenurectl rotate --force`)).toContain('both CAs are valid');
+  await db(3).run(`${EXEC} cat /etc/tenure/tls/ca.crt > ca.crt`);
+  await db(3).run(`${EXEC} tenurectl rotate --finish --force`);
   await expectRows();
   expect(await rowsOf('SELECT', await trusting(db(3)))).toHaveLength(1);
   await expect(query({ ...login(), ...(await trusting(db(2))) }, 'SELECT')).rejects.toThrow(
@@ -174,7 +176,8 @@ it('restores in place, with every row up to the target', { timeout: LONG }, asyn
   const target = new Date().toISOString();
   await writer.acknowledges(5);
   await rowsOf('DELETE FROM orders');
-  await follow('Go back in time', (command) => command.replace('10 minutes ago', target));
+  for (const options of [`--time '${target}'`, '--finish'])
+    await db(2).run(`${EXEC} tenurectl backup restore --in-place ${options} --force`);
   await writer.acknowledges(5);
   await writer.stop();
   await expectRows(target);

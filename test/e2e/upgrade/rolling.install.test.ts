@@ -1,4 +1,4 @@
-/** "Upgrading the daemons" of docs/guide/deployment.md, from each release that scripts/build/upgrade-test.sh has built. */
+/** "With hand-written files" of docs/guide/upgrades.md, from each release that scripts/build/upgrade-test.sh has built. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
