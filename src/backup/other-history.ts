@@ -33,7 +33,10 @@ export function otherHistory(facts: StanzaFacts): string | null {
   return laterTimeline(facts) ?? recentForeignWal(facts) ?? recentTakeover(facts);
 }
 
-/** This does not end with time, because a restore goes on following the later timeline. */
+/**
+ * Reports a later timeline than this cluster's in the archive. This reason never expires, because a restore goes on
+ * following that timeline.
+ */
 function laterTimeline({ own, segments }: StanzaFacts): string | null {
   const newest = timelineOf(segments.lastSegments().at(-1) ?? '0');
   if (newest <= own.timeline) return null;

@@ -25,11 +25,14 @@ import { editHistory, withTrueParent } from './restored-history.ts';
 import { type Target, targetText } from './target.ts';
 import type { Task } from './task.ts';
 
-/** Inside the data directory, which may be a mount point. No daemon starts an unfinished restore there. */
+/**
+ * The folder in which the copy is made. It is inside the data directory, which may be a mount point. No daemon can
+ * start an unfinished restore from there.
+ */
 export const UNFINISHED = 'unfinished-restore';
 
 export interface DataRequest {
-  /** Of the new member. */
+  /** The new member's configuration. */
   readonly config: Config;
   readonly tool: PgBackRest;
   /** The source's stanza. */
@@ -43,7 +46,10 @@ export interface DataRequest {
 }
 
 export interface RestoreRequest extends DataRequest {
-  /** Writes /config, and /initialize so that no other member creates an empty cluster and this one need not wait. */
+  /**
+   * Writes /config and /initialize. With /initialize set, no other member creates an empty cluster, and this one need
+   * not wait.
+   */
   readonly register: (systemIdentifier: string, dynamic: Tree) => Promise<unknown>;
 }
 
@@ -137,7 +143,8 @@ export async function restoreData(
     if (!hadTablespaces) await removeTree(tablespaces);
     await removeTree(folder);
     await removeTree(reportFolder);
-    // Only while they are empty: a new parent may have got other files meanwhile.
+    // The directories that were created are removed only if they are empty, because a new parent may have other files
+    // by now.
     for (let path = dataDir; created && path.startsWith(created); path = dirname(path))
       await rmdir(path).catch(() => undefined);
     throw error;

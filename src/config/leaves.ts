@@ -3,10 +3,10 @@ import { isObject } from '../base/objects.ts';
 import type { Tree } from './merge.ts';
 
 /** Lists each value with its path. A path is a JSON array, because a key may contain dots. An empty map is a value. */
-export function leavesOf(tree: Tree, at: readonly string[] = []): [string, unknown][] {
+export function valuesByPath(tree: Tree, at: readonly string[] = []): [string, unknown][] {
   return Object.entries(tree).flatMap(([key, value]): [string, unknown][] =>
     isObject(value) && Object.keys(value).length > 0
-      ? leavesOf(value, [...at, key])
+      ? valuesByPath(value, [...at, key])
       : [[JSON.stringify([...at, key]), value]],
   );
 }

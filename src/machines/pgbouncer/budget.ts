@@ -2,15 +2,16 @@
 
 /** The daemon's sessions on its own server. */
 const DAEMON_CONNECTIONS = 4;
-/** A machine's password lookups, its reading of the catalog, and its checks. */
+/** The connections of one machine for its password lookups, its reading of the catalog, and its checks. */
 const MACHINE_CONNECTIONS = 4;
+/** By default, this part of max_connections is left to the clients that connect without PgBouncer. */
 const DIRECT_PART = 1 / 5;
-/** Kept free while the direct clients have more than their part. */
+/** This many connections stay free even when the direct clients use more than their part. */
 const LAST_CONNECTIONS = 4;
 
 export interface Server {
   readonly maxConnections: number;
-  /** Those that PostgreSQL refuses to an ordinary role. */
+  /** The connections that PostgreSQL reserves for superusers and other privileged roles. */
   readonly reserved: number;
   /** The open sessions that do not belong to the pools. */
   readonly outside: number;

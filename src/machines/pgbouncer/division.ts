@@ -33,7 +33,7 @@ export interface DivisionInput {
   /** All database machines. */
   readonly machines: readonly Peer[];
   readonly usage: PoolerUsage;
-  /** Null: it has not answered in this step. */
+  /** Null: the primary has not answered in this step. */
   readonly primary: PoolerConnection | null;
 }
 

@@ -1,28 +1,32 @@
 /** Divides a number of connections among pools, in equal parts up to what each needs. Pure. */
 import { sum } from './usage.ts';
 
-/** A pool that needs fewer may have this many while there is room, so that a small burst causes no reload. */
+/**
+ * While there is room, even a pool that needs fewer connections gets this many, so that a small burst causes no reload.
+ */
 const USUAL_SIZE = 10;
 
 /** A pool with recent demand, or an entry that has no such pool. */
 export interface Claim {
   /** The pools of one entry share its `pool_size`, so they can only grow together. */
   readonly group: unknown;
-  /** From `tenure.pools` or pgbouncer.ini. */
+  /** The largest size that `tenure.pools` or pgbouncer.ini allows. */
   readonly most: number;
   /** The database or the role has a size of its own, and is served first. */
   readonly hasOwnSize: boolean;
   readonly demand: number;
   /** The connections that it cannot give up, because they belong to sessions. */
   readonly held: number;
-  /** What it can use without demand: connections that are open and idle, room for a burst, or nothing. */
+  /**
+   * What the claim gets while it has no demand: enough to keep an idle connection open, room for a burst, or nothing.
+   */
   readonly idle: 'connections' | 'room' | 'nothing';
 }
 
 export interface Share {
   /** The `pool_size` that it needs. */
   size: number;
-  /** That, or what its sessions hold. */
+  /** The connections that it takes of the total: its size, or more if its sessions hold more. */
   connections: number;
 }
 
@@ -32,14 +36,19 @@ interface Stage {
   readonly part?: number;
 }
 
-/** In the order in which they are served. */
+/** The connections are handed out in these stages. A stage gets only what the earlier ones have left. */
 const STAGES: readonly Stage[] = [
+  // The present demand, first of the pools that have a size of their own, and then of all pools.
   { wanted: ({ hasOwnSize, demand }) => (hasOwnSize ? demand : 0) },
   { wanted: ({ demand }) => demand },
+  // Room for the busy pools to grow.
   { wanted: ({ demand }) => (demand > 0 ? Math.max(2 * demand, USUAL_SIZE) : 0) },
+  // One connection for each entry that is idle but still has open connections.
   { wanted: ({ idle }) => (idle === 'connections' ? 1 : 0) },
+  // The full size of the pools that have one of their own.
   { wanted: ({ hasOwnSize, most, idle }) => (hasOwnSize && idle !== 'nothing' ? most : 0) },
-  // The other half stays free, so that a pool can grow before any other has shrunk.
+  // Room for a burst in the remaining pools. Half of what is left stays free, so that a pool can grow before another
+  // has shrunk.
   { wanted: ({ idle }) => (idle === 'nothing' ? 0 : USUAL_SIZE), part: 1 / 2 },
 ];
 
@@ -74,8 +83,10 @@ function grow(
         groups.delete(group);
         continue;
       }
-      for (const one of growing)
-        [one.size, one.connections] = [level, Math.max(level, one.connections)];
+      for (const one of growing) {
+        one.size = level;
+        one.connections = Math.max(level, one.connections);
+      }
       left -= cost;
     }
 }

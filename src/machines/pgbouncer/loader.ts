@@ -83,7 +83,10 @@ export class PoolLoader {
     });
   }
 
-  /** PgBouncer shrinks a pool only by its idle connections, so a busy one must renew them all. */
+  /**
+   * When a size is lowered, PgBouncer closes only idle connections. A busy pool that is too large therefore gets a
+   * RECONNECT.
+   */
   async #reload({ version }: PoolFacts, sizes: Sizes | undefined): Promise<void> {
     const renewsAll = !hasBehavior('keepsConnectionsAtReload', version);
     if (renewsAll) await awaitLogins(this.#admin);

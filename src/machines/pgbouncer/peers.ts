@@ -1,4 +1,4 @@
-/** Reads the consoles of the other machines' PgBouncers. Any release of Tenure admits that. */
+/** Reads the consoles of the other machines' PgBouncers, which works whichever release of Tenure they run. */
 import { clock } from '../../base/clock.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import type { Entry } from '../registry.ts';
@@ -6,7 +6,10 @@ import type { Machine } from '../settings.ts';
 import { pgbouncerConnection, show } from './connection.ts';
 import { type PoolerUsage, usageOf } from './usage.ts';
 
-/** A silent PgBouncer keeps its limits for this long. After that, only its open connections count, as direct ones. */
+/**
+ * The last limits of a PgBouncer that stops answering count for this long. After that, its open connections count as
+ * direct ones.
+ */
 const SILENT_MS = 5000;
 /** A slower answer is used in the next step. */
 const ANSWER_MS = 500;

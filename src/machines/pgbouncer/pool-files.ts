@@ -1,4 +1,7 @@
-/** The two files in which `tenure.pools` reaches PgBouncer. What the operator has set in pgbouncer.ini takes precedence. Pure. */
+/**
+ * Renders the two files through which `tenure.pools` reaches PgBouncer. What the operator has set in pgbouncer.ini
+ * takes precedence. Pure.
+ */
 import { hasBehavior } from '../../base/program-versions.ts';
 import {
   isOwnName,
@@ -19,7 +22,9 @@ const HEADER = `; tenure-machine writes this file from tenure.pools. Change that
 
 /** Short enough that a database which is rarely used holds no connection most of the time. */
 const IDLE_SECONDS = 30;
-/** The read route leads to the primary while no standby takes reads. */
+/**
+ * Sessions on the read route are made read-only, because that route leads to the primary while no standby takes reads.
+ */
 const READ_ONLY = 'SET default_transaction_read_only = on';
 
 /** A server connection serves many clients, so only its application_name can say whose statement it runs. */
@@ -63,11 +68,16 @@ function line(name: string, route: string, parameters: Parameters): string {
   return [name, '=', route, ...pairs].filter(Boolean).join(' ');
 }
 
-/** One lookup for the three sections of the operator's files. */
+/**
+ * The value that the operator's files give a name in `[pgbouncer]`, `[databases]` or `[users]`. The last one counts.
+ */
 const ownValue = ({ own }: PoolFacts, section: string, name: string): string | undefined =>
   own.findLast((one) => one.section === section && one.name === name)?.value;
 
-/** The entries repeat that of `*`, with the operator's changes. Empty: the operator lists the databases. */
+/**
+ * The connection string of the entry `*`, which every generated entry repeats. Empty: the operator has removed `*`, and
+ * lists the databases by hand.
+ */
 const routeOf = (facts: PoolFacts): string => ownValue(facts, 'databases', '*') ?? '';
 
 /** Null: `*` does not lead to this machine's HAProxy. */
@@ -81,7 +91,10 @@ function readRouteOf({ ports }: Place, facts: PoolFacts): string | null {
     : `${route} connect_query='${READ_ONLY}'`;
 }
 
-/** PgBouncer's defaults also apply to the operator's entries, which must not get the limits of another database. */
+/**
+ * Whether the operator has added entries to `[databases]`. PgBouncer's defaults apply to those too, so the defaults
+ * cannot then be used to limit other databases.
+ */
 const hasOwnEntries = ({ own }: PoolFacts): boolean =>
   own.some(({ section, name }) => section === 'databases' && name !== '*' && !isOwnName(name));
 
@@ -98,7 +111,8 @@ export function poolRules(machine: Place, facts: PoolFacts): PoolRules {
       ? 0
       : databases.filter((name) => !isPlainName(name)).length;
   const entries: Entry[] = entriesOf(machine, facts);
-  // Each unnamed database has this limit, although they are counted together.
+  // An unnamed database is one whose name pgbouncer.ini cannot hold. All of them count as one entry, although PgBouncer
+  // applies the limit to each, so several of them get only a small limit.
   if (unnamed > 0)
     entries.push({ name: UNNAMED, dbname: UNNAMED, ...(unnamed > 1 && { most: DEFAULT_SIZE }) });
   return {

@@ -1,9 +1,12 @@
 /**
  * Decides the limits of this machine's pools. Pure. docs/design/pools.md has the promises.
  *
- * PgBouncer has no limit for all its server connections, so each entry gets one, and the limits on all machines add up to
- * the budget. They hold in a burst, and without tenure-machine. Every machine sees all pools and computes the same fair
- * shares. It lowers its own limits when a pool lacks its share, and raises them only by what the others have given up.
+ * The budget is the number of server connections that all pools of the cluster may have. PgBouncer cannot limit its
+ * total, so each entry of `[databases]` gets a limit, and the limits on all machines add up to the budget. PgBouncer
+ * enforces them by itself, so they also hold in a burst and while tenure-machine is down.
+ *
+ * Every machine sees all pools and computes the same fair shares. A machine lowers its own limits when any pool lacks
+ * its share, and raises them only by what the other machines have given up.
  */
 import type { OwnPoolSettings } from '../../config/schema/pools.ts';
 import { type Claim, fairShares, type Share } from './fair-shares.ts';
@@ -17,13 +20,19 @@ import {
   sum,
 } from './usage.ts';
 
-/** PgBouncer's default. It limits the pools that could not give connections back, unless they have a size. */
+/**
+ * PgBouncer's default pool size. A pool in session mode cannot give connections back, so it gets at most this many
+ * unless it has a size of its own.
+ */
 export const DEFAULT_SIZE = 20;
 /** No pool gets this part of the budget, so that a rarely used database can open a connection at any time. */
 const SPARE_PART = 1 / 20;
 /** A pool does not grow by less than this part, because PgBouncer before 1.24 renews all connections at a reload. */
 const LEAST_GROWTH = 1 / 10;
-/** An entry with this many connections leaves one to a role that has none, which then need not wait for a change. */
+/**
+ * An entry with at least this many connections keeps one free. A role that has none can then connect without waiting
+ * for new limits.
+ */
 const LARGE_ENTRY = 10;
 
 /** An entry of `[databases]`. */
@@ -35,7 +44,7 @@ export interface Entry extends OwnPoolSettings {
   readonly most?: number;
 }
 
-/** PostgreSQL would refuse a pool's further logins. */
+/** The CONNECTION LIMIT of a database or a role. PostgreSQL refuses a pool's logins beyond it. */
 export interface ConnectionLimit {
   readonly database?: string;
   readonly role?: string;
@@ -51,7 +60,7 @@ export interface SizingFacts {
   readonly connectionLimits?: readonly ConnectionLimit[];
   /** This machine's name. */
   readonly own: string;
-  /** Of all machines, in the same order on each. */
+  /** The PgBouncers of all machines, in the same order on each machine. */
   readonly poolers: readonly PoolerUsage[];
   readonly demand: Demand;
   /** The settings have changed, so all limits are set anew. */
@@ -66,9 +75,9 @@ export interface Sizes {
 }
 
 export interface Sizing extends Sizes {
-  /** Whether a limit differs from the present one, or a role's size may. */
+  /** Whether any limit of this machine was decided anew. The roles' sizes are applied only then. */
   readonly changes: boolean;
-  /** Whether that takes connections which another machine could take at the same time. */
+  /** Whether a limit rises, and so takes free connections that another machine could take at the same time. */
   readonly grows: boolean;
   /** The databases whose idle connections must be closed. */
   readonly unneeded: readonly string[];
@@ -76,7 +85,7 @@ export interface Sizing extends Sizes {
 
 interface PoolClaim extends Claim {
   readonly pool?: PoolUsage;
-  /** Only if the size is the role's. */
+  /** Set only if the role has a size of its own. */
   readonly role?: string | undefined;
 }
 
@@ -94,7 +103,7 @@ export interface Allotment {
 interface Planned extends Allotment {
   /** Its fair share of the budget. */
   readonly target: number;
-  /** What its pools with waiting clients lack of their shares. */
+  /** How many connections its pools with waiting clients lack of their shares. */
   readonly lacks: number;
 }
 
@@ -113,6 +122,7 @@ export function poolSizes(facts: SizingFacts): Sizing {
     takenBy(unneeded.includes(one) ? { ...one, servers: 0 } : one, limit);
   const mustShrink = isShort(sum(all.map((one) => kept(one))));
 
+  // Each limit that is due first drops to its target, if it is above that. The free connections are then handed out.
   const mine = all.filter(({ machine }) => machine === own);
   const isDue = ({ present, lacks, target }: Planned): boolean =>
     isNew ||
@@ -164,13 +174,17 @@ export function takenBy(
   return Math.max(servers, limit > 1 || claims.some(({ demand }) => demand > 0) ? limit : 0);
 }
 
-/** Raises the limits in step towards their targets. @returns whether any has risen */
+/**
+ * Raises the limits towards their targets, each by one connection in turn, while `free` lasts.
+ * @returns whether any limit has risen
+ */
 function raise(
   limits: Map<Planned, number>,
   free: number,
   taken: (one: Planned, limit: number) => number,
 ): boolean {
-  let [left, hasRisen] = [free, false];
+  let left = free;
+  let hasRisen = false;
   const highest = Math.max(0, ...[...limits.keys()].map(({ target }) => target));
   for (let level = 2; level <= highest; level++)
     for (const [one, limit] of limits) {
@@ -178,12 +192,16 @@ function raise(
       const cost = taken(one, level) - taken(one, limit);
       if (cost > Math.max(0, left)) continue;
       limits.set(one, level);
-      [left, hasRisen] = [left - cost, true];
+      left -= cost;
+      hasRisen = true;
     }
   return hasRisen;
 }
 
-/** An entry without a limit on another machine is the operator's there, and outside the budget. */
+/**
+ * Lists each entry on each machine. An entry that has no limit on another machine is left out there: the operator has
+ * written it, and its connections count as direct ones.
+ */
 export function allotmentsOf(facts: SizingFacts): Allotment[] {
   return facts.poolers.flatMap(({ machine, pools: all, limits }) => {
     const poolsOf = Map.groupBy(all, ({ database }) => entryOf(database));
@@ -222,7 +240,7 @@ function claimsOf(
     ];
   });
   if (claims.length > 0) return claims;
-  // Most read routes are never used.
+  // An unused database gets room for a burst, but an unused read route gets none, because most are never used.
   const unused = entry.name === entry.dbname ? 'room' : 'nothing';
   return [
     {
@@ -273,12 +291,16 @@ export function isAtLimit(
 ): boolean {
   if (present === undefined || pool.waiting === 0 || pool.isPaused || pool.isLoggingIn)
     return false;
-  // The console does not show a role's size in every version.
+  // Not every version of PgBouncer shows a role's size, so a role with its own size counts as limited from one
+  // connection on.
   const size = roleSizes.has(pool.role) ? 1 : present.size;
   return servers >= present.limit || pool.servers >= size;
 }
 
-/** Within an entry's limit, a busy pool never yields a connection to another role, so the sizes must add up to it. */
+/**
+ * Divides an entry's limit among its pools. Their sizes must add up to the limit, because within an entry PgBouncer
+ * never takes a connection from a busy pool for another role.
+ */
 function limitsOf(
   facts: SizingFacts,
   { entry, claims }: Allotment,

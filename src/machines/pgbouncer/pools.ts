@@ -26,8 +26,9 @@ import { PoolUpkeep } from './upkeep.ts';
 import { type PoolUsage, usageOf } from './usage.ts';
 
 /**
- * Each unused database can open one connection at any time. With more than this many on all machines, a client that visits
- * one after another could exhaust the server between two steps, so PgBouncer's count of connections is watched.
+ * Each unused database can open one connection at any time. With more databases than this, summed over all machines, a
+ * client that visits one after another could exhaust the server between two steps. PgBouncer's number of connections is
+ * then watched between the steps.
  */
 const MANY_DATABASES = 20;
 const WATCH_MS = 200;
@@ -40,9 +41,9 @@ interface ClusterSettings {
 }
 
 export class PgBouncerPools {
-  /** For `edit-config`. */
+  /** The warnings that `edit-config` shows. */
   remarks: string[] = [];
-  /** For the health checks. Undefined: PgBouncer is off. */
+  /** The facts for the health checks. Undefined: PgBouncer is off. */
   health: MachineHealth['pools'];
   readonly #machine: Machine;
   readonly #service: Service;
@@ -68,7 +69,10 @@ export class PgBouncerPools {
     this.#upkeep = new PoolUpkeep(this.#console, service.log);
   }
 
-  /** Returns when a change of the pools' settings has been tried, because `edit-config` waits for the round. */
+  /**
+   * If the pools' settings have changed, this returns only after they were applied or failed, because `edit-config`
+   * waits for the round.
+   */
   async follow({ view: { config }, registry }: Snapshot): Promise<void> {
     if (config.kind !== 'valid') return;
     const values = withoutNulls(config.values);
@@ -78,8 +82,8 @@ export class PgBouncerPools {
     };
     this.#cluster = { ...chosen, machines: registry.machines.filter((one) => !one.witness) };
     const state = JSON.stringify([chosen, isPgBouncerOn(this.#machine.layout)]);
-    // The first round must not wait for a primary.
-    if (state !== (this.#followed ?? state)) await this.#inTurn();
+    // The first round leaves the work to `run`, because it must not wait for a primary.
+    if (this.#followed !== null && state !== this.#followed) await this.#inTurn();
     this.#followed = state;
   }
 
@@ -122,15 +126,21 @@ export class PgBouncerPools {
     const { layout, name } = this.#machine;
     if (this.#cluster === null) return;
     if (!isPgBouncerOn(layout)) {
-      [this.remarks, this.health, this.#hasClients] = [[], undefined, false];
+      this.remarks = [];
+      this.health = undefined;
+      this.#hasClients = false;
       return;
     }
     const { pools: written = {}, logsConnections, machines } = this.#cluster;
     const settings = settingsOf(written);
     const hasFiles = settings !== undefined || logsConnections || existsSync(layout.pgbouncerPools);
-    if (!hasFiles) [this.remarks, this.health] = [[], { ...this.health, isShared: false }];
+    if (!hasFiles) {
+      this.remarks = [];
+      this.health = { ...this.health, isShared: false };
+    }
     const running = await readUsage(name, this.#console).catch((error: unknown) => {
-      // duty.ts reports a PgBouncer that does not run. Its files may be the cause, as after a downgrade.
+      // If PgBouncer does not run, duty.ts reports that. Its files are still written, because they may be the cause, as
+      // after a downgrade.
       if (hasFiles && processesOf(layout, 'pgbouncer').length > 0) throw error;
     });
     const usage = running ?? usageOf(name, [], []);
@@ -139,7 +149,7 @@ export class PgBouncerPools {
     );
     this.#hasClients = inUse.length > 0;
     const answer = await this.#readCatalog(inUse, settings).catch((error: unknown) => {
-      // While there is no primary, the last answer holds.
+      // While there is no primary, the catalog from its last answer is used.
       if (hasFiles && this.#catalog === null) throw error;
     });
     if (answer !== undefined) await this.#upkeep.step(inUse, answer);
@@ -179,7 +189,8 @@ export class PgBouncerPools {
       roles: withClients.map(({ role }) => role),
       databases: inUse.map(({ database }) => database),
     });
-    // PgBouncer disconnects the clients of an entry that is removed, also if the database has just been created again.
+    // A dropped database keeps its entry while it has clients. PgBouncer would disconnect them with the entry, even if
+    // the database has just been created again.
     const kept = (this.#catalog?.databases ?? []).filter((name) =>
       withClients.some(({ database }) => database === name),
     );

@@ -10,9 +10,9 @@ import type { PoolUsage } from './usage.ts';
 const DUMP_PROGRAM = /^(pg_dump|pg_dumpall|pg_restore)(?= - |$)/;
 const WINDOW_MS = 10_000;
 const LEAST_ROLLBACKS = 3;
-/** By how much the part of the transactions that are rolled back must exceed twice the database's usual part. */
+/** The recent share of rollbacks is unusual if it exceeds twice the database's usual share by this much. */
 const UNUSUAL_PART = 0.1;
-/** The errors may have another cause, which no renewal ends. */
+/** A database is renewed at most this often, because its errors may have a cause that no renewal ends. */
 const REPEAT_MS = 60_000;
 
 export interface Spoilt {
@@ -32,8 +32,9 @@ export class SpoiltPools {
   readonly #renewedAt = new Map<string, number>();
 
   /**
-   * A program that loses its settings midway could write a wrong dump, so the renewal waits for its end. Only pg_dump
-   * has all its work in one transaction, which it has begun by the second look.
+   * Finds the databases that pg_dump, pg_dumpall or pg_restore has used. A program that loses its settings midway could
+   * write a wrong dump, so the renewal waits until it has ended. pg_dump is the exception: it works in one transaction,
+   * which keeps its connection, so its database is also renewed once it has been seen twice.
    * @param servers rows of SHOW SERVERS, which name the application from PgBouncer 1.18 on
    */
   afterDumps(pools: readonly PoolUsage[], servers: readonly Row[]): Spoilt[] {
@@ -57,7 +58,9 @@ export class SpoiltPools {
     return found;
   }
 
-  /** A short dump and a migration leave no other trace than the errors of the next clients. */
+  /**
+   * Finds the databases in which unusually many transactions fail. A short dump or a migration leaves no other trace.
+   */
   afterErrors(
     { started, transactions }: Pick<Catalog, 'started' | 'transactions'>,
     now: number,

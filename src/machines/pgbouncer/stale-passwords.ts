@@ -67,8 +67,9 @@ export class StalePasswords {
 export type Disconnection = PoolName & { readonly id?: number };
 
 /**
- * Whom to disconnect, so that the application logs in again: of each pool, the client that has been idle longest. Before
- * version 1.24, clients have no id. PgBouncer can then only disconnect all clients of a database, so all must be such.
+ * Chooses the clients to disconnect, so that the application logs in again: in each pool, the one that has been idle
+ * longest. Before version 1.24, PgBouncer can only disconnect all clients of a database. That is done only if all of
+ * them are idle and in stale pools.
  */
 export function toDisconnect(stale: readonly PoolName[], clients: readonly Row[]): Disconnection[] {
   return stale.flatMap((pool) => {

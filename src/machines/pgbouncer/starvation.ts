@@ -10,7 +10,7 @@ import {
 } from './pool-sizes.ts';
 import { type PoolUsage, sum } from './usage.ts';
 
-/** Longer than it takes to move connections between machines. */
+/** A pool counts as starved after this wait, which is longer than it takes to move connections between machines. */
 const STARVED_SECONDS = 5;
 const MOST_POOLS = 5;
 const MOST_HOLDERS = 3;

@@ -34,7 +34,8 @@ export class PoolUpkeep {
     if (changed.length + this.stalePasswords.length > 0) {
       const clients = await show(this.#admin, 'CLIENTS');
       this.#passwords.follow(changed, { clients, servers });
-      // A session's client keeps its server connection. Any other first gets one step to log in by itself.
+      // A client in session mode keeps its server connection, and is left alone. Any other pool gets one step in which
+      // a client may log in by itself, before one is disconnected.
       const due = this.stalePasswords.filter(({ database, role }) => {
         const pool = pools.find((one) => one.database === database && one.role === role);
         return pool && !pool.isSession && !pool.isPaused && !changed.includes(role);

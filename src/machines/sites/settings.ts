@@ -1,7 +1,7 @@
 /** The settings that two sites share, and how one site takes over the other's changes. Pure. */
 import { restoredDynamic } from '../../backup/source-settings.ts';
 import { sharedBackup, withSharedBackup } from '../../config/cluster-backup.ts';
-import { leavesOf, withLeaf } from '../../config/leaves.ts';
+import { valuesByPath, withLeaf } from '../../config/leaves.ts';
 import type { Tree } from '../../config/merge.ts';
 import { sha256 } from '../registry.ts';
 import { withDrill } from './link-keys.ts';
@@ -45,7 +45,10 @@ export function withOwnStanza(
 /** A digest of each value, by its path. A later comparison shows which settings have changed. */
 export function digestsOf(settings: Tree): Site['settings'] {
   return Object.fromEntries(
-    leavesOf(settings).map(([path, value]) => [path, sha256(JSON.stringify(value)).slice(0, 12)]),
+    valuesByPath(settings).map(([path, value]) => [
+      path,
+      sha256(JSON.stringify(value)).slice(0, 12),
+    ]),
   );
 }
 
@@ -56,7 +59,7 @@ export function digestsOf(settings: Tree): Site['settings'] {
  */
 export function withChanges(config: Tree, seen: Site['settings'], settings: Tree): Tree {
   const digests = digestsOf(settings);
-  const values = new Map(leavesOf(settings));
+  const values = new Map(valuesByPath(settings));
   const removed = Object.keys(seen).filter((path) => !values.has(path));
   const changed = Object.keys(digests).filter((path) => digests[path] !== seen[path]);
   return [...removed, ...changed].reduce(

@@ -1,6 +1,6 @@
 /**
- * Ends the sessions of Tenure's roles in a PgBouncer. Such a client outlives its server connection, and gets another
- * as soon as anyone has logged in with the role's new password.
+ * Ends the sessions of Tenure's roles in a PgBouncer. A client that has logged in with the old password would otherwise
+ * stay connected to PgBouncer, and could work again as soon as anyone has logged in with the new one.
  */
 import { localAddress } from '../../../machines/layout.ts';
 import { pgbouncerConnection } from '../../../machines/pgbouncer/connection.ts';
