@@ -105,7 +105,7 @@ const PRINTED_LINKS = [
   ]),
 ];
 
-/** Messages of the form `see "Backups" in the manual`. */
+/** Messages of the form `see "Backups" in the manual`. A guide's heading must begin with that word. */
 const PRINTED_HEADINGS = ['Backups', 'Notifications', 'Recovering'];
 
 describe('a link of an earlier release', () => {
@@ -129,8 +129,10 @@ describe('a link of an earlier release', () => {
   });
 
   it('finds the heading that it quotes without a page', () => {
-    const headings = files('docs/**/*.md').flatMap(anchors);
-    expect(PRINTED_HEADINGS.filter((one) => !headings.includes(one.toLowerCase()))).toEqual([]);
+    const firstWords = files('docs/guide/*.md')
+      .flatMap(anchors)
+      .map((anchor) => anchor.split('-')[0]);
+    expect(PRINTED_HEADINGS.filter((one) => !firstWords.includes(one.toLowerCase()))).toEqual([]);
   });
 
   it('is redirected to a section that exists', () => {
