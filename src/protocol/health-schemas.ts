@@ -53,6 +53,8 @@ export const clusterHealth = () =>
   z.object({
     /** The worst of the findings that are neither silenced nor explained by maintenance. */
     level: z.enum(['ok', 'maintenance', 'unknown', 'warning', 'error']),
+    /** Present while the level is `unknown` only because checks are still to run. `first-checks`: since this daemon's start. */
+    pending: z.enum(['first-checks', 'checks']).optional(),
     checkedAt: z.string().nullable(),
     summary: healthSummary(),
     /** Errors first. */

@@ -1,10 +1,11 @@
 import { expect, it } from 'vitest';
 import { coloursByName } from '../../src/dashboard/model/palette.ts';
-import { recentChanges, verdictOf } from '../../src/dashboard/model/verdict.ts';
+import { knownSoFar, recentChanges, verdictOf } from '../../src/dashboard/model/verdict.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { checked, failover, finding, hoursAgo, member, NOW, ROLLING, status } from './fixtures.ts';
 
 const health = (...changes: Parameters<typeof checked>) => ({ health: checked(...changes) });
+const FIRST_CHECKS = health({ level: 'unknown', pending: 'first-checks' });
 const silenced = finding({ silenced: { reason: 'known', until: NOW } });
 
 it.each<[string, Partial<ClusterStatus>]>([
@@ -26,6 +27,10 @@ it.each<[string, Partial<ClusterStatus>]>([
   ],
   ['neutral Unknown', { health: undefined }],
   ['neutral Unknown', health({ level: 'unknown' })],
+  ['info First checks running', FIRST_CHECKS],
+  ['info Checks running', health({ level: 'unknown', pending: 'checks' })],
+  ['neutral Unknown', { ...FIRST_CHECKS, state: 'degraded' }],
+  ['neutral Unknown', { ...FIRST_CHECKS, members: [member('a', null, { state: 'unknown' })] }],
   ['neutral Unknown', health({ checkedAt: null })],
   ['neutral Unknown', health({ checkedAt: hoursAgo(0.1) })],
   [
@@ -41,6 +46,13 @@ it.each<[string, Partial<ClusterStatus>]>([
   const { tone, text } = verdictOf(given, true);
   expect(`${tone} ${text}`).toBe(expected);
   expect(verdictOf(given, false).text).toBe('Unknown');
+});
+
+it('counts only the standbys that stream as known so far', () => {
+  const members = [member('a', null), member('b', 'a'), member('c', 'a', { state: 'starting' })];
+  expect(knownSoFar(status(members))).toBe(
+    'Known so far: the leader a answers, and 1 of 2 standbys is streaming.',
+  );
 });
 
 it('keeps a failover for a day, also after switchovers', () => {

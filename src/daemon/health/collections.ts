@@ -8,6 +8,7 @@ import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
 import type { Known } from '../../core/model/known.ts';
+import { NOT_COLLECTED_YET } from '../../health/pending.ts';
 import type { PeerAccess } from '../../peers/peers.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Diagnostics, diagnosticsSchema } from '../../protocol/diagnostics.ts';
@@ -49,10 +50,7 @@ export class Collections {
     const found = this.latest.get(name);
     if (found?.leader === leader && this.#clock.now() - found.at < EXPIRES_MS)
       return { known: true, value: found.diagnostics };
-    return {
-      known: false,
-      why: this.#failures.get(name) ?? 'the costly checks wait until the cluster has settled',
-    };
+    return { known: false, why: this.#failures.get(name) ?? NOT_COLLECTED_YET };
   }
 
   /** Fetches the collections that are new. Never rejects. */

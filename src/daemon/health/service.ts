@@ -9,12 +9,14 @@ import { Evidence } from '../../health/evidence.ts';
 import type { Facts, MemberFacts } from '../../health/facts.ts';
 import { findingKey } from '../../health/identity.ts';
 import { healthOf } from '../../health/judge.ts';
+import { awaitsChecks } from '../../health/pending.ts';
 import { type Extent, Schedule } from '../../health/schedule.ts';
 import { Tracker } from '../../health/tracker.ts';
 import type { Monitor } from '../../monitor/monitor.ts';
 import type { PeerAccess } from '../../peers/peers.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
+import type { ClusterHealth } from '../../protocol/health.ts';
 import type { PeerChecks } from '../../protocol/health-schemas.ts';
 import type { Snapshot } from '../../status/status.ts';
 import type { CollectionOptions } from '../diagnostics.ts';
@@ -74,6 +76,7 @@ export class HealthService {
   readonly #collecting: Partial<Record<Caller, Promise<Diagnostics>>> = {};
   #wake = new AbortController();
   #startedAt = 0;
+  #hasHadVerdict = false;
   #reloads = 0;
   #lastError = '';
 
@@ -302,8 +305,16 @@ export class HealthService {
     return {
       ...status,
       ...(site?.known && { otherSite: site.value }),
-      health: ready ? health : { ...health, checkedAt: null },
+      health: ready ? this.#withPending(evidence.facts, health) : { ...health, checkedAt: null },
     };
+  }
+
+  #withPending(facts: Facts, health: ClusterHealth): ClusterHealth {
+    // While the members are cloned, the level is `maintenance` although no costly check has run.
+    this.#hasHadVerdict ||=
+      health.level !== 'unknown' && facts.members.every(({ diagnostics }) => diagnostics.known);
+    if (!awaitsChecks(facts, health)) return health;
+    return { ...health, pending: this.#hasHadVerdict ? 'checks' : 'first-checks' };
   }
 
   #memberFacts(

@@ -21,6 +21,23 @@ export function currentHealth({ health, collectedAt }: ClusterStatus): ClusterHe
   return Date.parse(collectedAt) - Date.parse(health.checkedAt) > CHECKS_OVERDUE_MS ? null : health;
 }
 
+/** The verdict waits for checks, and the status itself shows no fault. */
+export function areChecksRunning(status: ClusterStatus): boolean {
+  const isQuiet = status.state === 'healthy' || status.state === 'failover_complete';
+  return currentHealth(status)?.pending !== undefined && isQuiet && status.members.every(isWorking);
+}
+
+/** What has been observed while the checks run. It is no verdict: logins, settings and backups may be untried. */
+export function knownSoFar({ leader, members }: ClusterStatus): string {
+  const standbys = members.filter(({ name }) => name !== leader?.name);
+  const streaming = standbys.filter(({ state }) => state === 'streaming').length;
+  const replication =
+    standbys.length === 0
+      ? 'it has no standby'
+      : `${streaming} of ${count(standbys.length, 'standby')} ${streaming === 1 ? 'is' : 'are'} streaming`;
+  return `Known so far: the leader ${leader?.name} answers, and ${replication}.`;
+}
+
 /** @param live the status is current */
 export function verdictOf(status: ClusterStatus, live: boolean): Mark {
   if (!live) return UNKNOWN_VERDICT;
@@ -30,6 +47,10 @@ export function verdictOf(status: ClusterStatus, live: boolean): Mark {
   const raised = status.health?.findings.filter(isRaised) ?? [];
   if (raised.length > 0) return tally(raised);
   const health = currentHealth(status);
+  if (areChecksRunning(status)) {
+    const text = health?.pending === 'first-checks' ? 'First checks running' : 'Checks running';
+    return { tone: 'info', text };
+  }
   if (health === null || health.level === 'unknown' || state === 'unknown') return UNKNOWN_VERDICT;
   return withoutRaisedFindings(status, health);
 }

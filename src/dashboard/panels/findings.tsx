@@ -3,7 +3,7 @@ import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { TrackedFinding } from '../../protocol/health.ts';
 import { ago, dateTime, label } from '../model/format.ts';
 import type { Tone } from '../model/members.ts';
-import { isRaised } from '../model/verdict.ts';
+import { areChecksRunning, isRaised } from '../model/verdict.ts';
 import { Command } from '../widgets/command.tsx';
 import { Icon } from '../widgets/icon.tsx';
 
@@ -115,7 +115,11 @@ export function Findings({ status }: { status: ClusterStatus }): VNode | null {
       ))}
       <Notes title="Planned maintenance" lines={maintenance} open={procedure === undefined} />
       <Notes title="Observed right now" lines={problems} open={unexplained} />
-      <Notes title="Not checked" lines={omissions} open={health?.level === 'unknown'} />
+      <Notes
+        title="Not checked"
+        lines={omissions}
+        open={health?.level === 'unknown' && !areChecksRunning(status)}
+      />
     </section>
   );
 }

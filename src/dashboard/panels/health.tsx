@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { ago, clockTime } from '../model/format.ts';
-import { currentHealth, verdictOf } from '../model/verdict.ts';
+import { areChecksRunning, currentHealth, knownSoFar, verdictOf } from '../model/verdict.ts';
 import { Icon } from '../widgets/icon.tsx';
 import { Badge } from '../widgets/indicators.tsx';
 
@@ -9,6 +9,7 @@ function freshness(status: ClusterStatus, live: boolean): string {
   const { health, source, collectedAt } = status;
   if (!live) return `Last status from ${source} at ${clockTime(collectedAt)}`;
   if (!health?.checkedAt) return `${source} has not run the checks yet`;
+  if (areChecksRunning(status)) return knownSoFar(status);
   return currentHealth(status)
     ? `Checked by ${source} at ${clockTime(health.checkedAt)}`
     : `${source} last ran the checks ${ago(health.checkedAt, collectedAt)}`;
