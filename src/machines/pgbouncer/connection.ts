@@ -61,7 +61,7 @@ export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff }: Layout): boolean =>
 
 export function show(
   admin: PoolerConnection,
-  what: 'CLIENTS' | 'CONFIG' | 'DATABASES' | 'LISTS' | 'POOLS' | 'SERVERS' | 'VERSION',
+  what: 'CLIENTS' | 'CONFIG' | 'DATABASES' | 'LISTS' | 'POOLS' | 'SERVERS' | 'STATS' | 'VERSION',
 ): Promise<Row[]> {
   const ask = (): Promise<Row[]> => admin.query(`SHOW ${what}`, QUERY_MS);
   // After a restart of PgBouncer, the first attempt finds the connection closed.

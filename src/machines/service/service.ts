@@ -25,6 +25,7 @@ import { ReadRoutes } from '../haproxy/read-routes.ts';
 import { updateHaproxy } from '../haproxy/servers.ts';
 import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
+import { CutOffWatch } from '../pgbouncer/cut-off.ts';
 import { PgBouncerLogins, type Service } from '../pgbouncer/logins.ts';
 import { PgBouncerPools } from '../pgbouncer/pools.ts';
 import type { Status } from '../protocol.ts';
@@ -102,6 +103,7 @@ class MachineService implements Backend, Rounds {
   readonly #logins: PgBouncerLogins | null;
   readonly #pools: PgBouncerPools | null;
   readonly #reads: ReadRoutes | null;
+  readonly #cutOff: CutOffWatch | null;
   readonly #etcdDuties: readonly Duty[];
   readonly #duties: readonly Duty[];
   #configRevision = 0;
@@ -126,6 +128,7 @@ class MachineService implements Backend, Rounds {
     this.#logins = machine.witness ? null : new PgBouncerLogins(machine, service);
     this.#pools = machine.witness ? null : new PgBouncerPools(machine, service);
     this.#reads = machine.witness ? null : new ReadRoutes(machine, service);
+    this.#cutOff = machine.witness ? null : new CutOffWatch(machine, service, () => this.#quorum);
     this.cluster = new Cluster(machine);
     this.#monitor = new EtcdMonitor(log);
     this.#schedule = new RoundSchedule(clock, machine.cluster.certificate_seconds);
@@ -203,6 +206,7 @@ class MachineService implements Backend, Rounds {
     const logins = this.#logins?.run();
     const pools = this.#pools?.run();
     const reads = this.#reads?.run();
+    const cutOff = this.#cutOff?.run();
     const sites = this.sites.run(() => this.#finished);
     while (!this.#finished) {
       if (cluster.own_etcd)
@@ -223,6 +227,7 @@ class MachineService implements Backend, Rounds {
     await logins;
     await pools;
     await reads;
+    await cutOff;
     server.close();
     this.healthReport.close();
     this.cluster.close();

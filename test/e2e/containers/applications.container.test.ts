@@ -11,6 +11,13 @@ import { TLS_REQUEST } from '../../../src/postgres/sql/ssl-request.ts';
 import { guarantee, query } from '../../support/lab/index.ts';
 import { ApplicationServer, PASSWORD, WebUsers } from './applications.ts';
 import {
+  IDLE_ROLES,
+  NEIGHBOURS,
+  Neighbours,
+  ReadAges,
+  TENANTS,
+} from './applications-neighbours.ts';
+import {
   eventually,
   joinThrough,
   primaryBehind,
@@ -26,6 +33,7 @@ import {
   INIT,
   machines,
   PATIENTLY,
+  pooled,
   removeMachines,
   tutorial,
   WITH_BACKUPS,
@@ -35,6 +43,10 @@ import { type Login, loginAt } from './tutorial.ts';
 const STEP_MS = 600_000;
 /** Longer than the `ttl` of `init`. */
 const OUTAGE_MS = 40_000;
+/** The pools' share of 100 connections on three machines, and the age that the manual allows a read. */
+const BUDGET = 61;
+const OLDEST_READ_SECONDS = 65;
+const REDMINE_LOGIN = '-U redmine --dbname redmine';
 const ROLES = `CREATE ROLE redmine LOGIN PASSWORD '${PASSWORD}';
   CREATE DATABASE redmine OWNER redmine;
   CREATE ROLE queue LOGIN PASSWORD '${PASSWORD}';
@@ -43,6 +55,7 @@ const ROLES = `CREATE ROLE redmine LOGIN PASSWORD '${PASSWORD}';
 
 let server: ApplicationServer;
 let users: WebUsers;
+let neighbours: Neighbours;
 
 const printed = (options: string): Promise<string> =>
   db(3).run(`sudo tenurectl connection ${options} 2> /dev/null`);
@@ -137,6 +150,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await users?.stop();
+  neighbours?.end();
   await removeMachines();
 }, STEP_MS);
 
@@ -152,7 +166,7 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
   });
 
   it('start with the printed settings', async () => {
-    const redmine = '--driver rails -U redmine --dbname redmine';
+    const redmine = `--driver rails ${REDMINE_LOGIN}`;
     await server.migrateRedmine(await printed(`${redmine} --long-statements`));
     await server.startRedmine(await printed(`${redmine} --pgbouncer`));
 
@@ -180,6 +194,78 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
     for (const session of sessions) await cancelInsideTls(login, session);
     for (const result of results) expect(await result).toContain('due to user request');
     await Promise.all(sessions.map((one) => one.end()));
+  });
+
+  it('share the server with fifty databases, idle clients of other roles and a busy batch job', async () => {
+    await psql(db(1), NEIGHBOURS);
+    neighbours = new Neighbours(await loginAt(db(1)));
+    for (const role of IDLE_ROLES) await neighbours.idle(role, 'redmine');
+    for (const name of TENANTS) await neighbours.idle('analyst1', name);
+    const batch: pg.Client[] = [];
+    while (batch.length < 70) batch.push(await neighbours.connect('batch', 'postgres'));
+    const count = async (where: string) =>
+      Number(await psql(db(1), `SELECT count(*) FROM pg_stat_activity WHERE ${where}`));
+    await neighbours.repeat(
+      batch,
+      (client) => client.query('SELECT pg_sleep(0.5)'),
+      async () => {
+        await expect.poll(() => count("usename = 'batch'"), PATIENTLY).toBeGreaterThanOrEqual(50);
+        await users.create(4);
+        const inPools = "usename ~ '^(batch|redmine|analyst.)$'";
+        await expect.poll(() => count(inPools), PATIENTLY).toBeLessThanOrEqual(BUDGET);
+      },
+    );
+    expect([...neighbours.failures, ...users.failures]).toEqual([]);
+  });
+
+  it('go through a nightly dump and a migration, which fail no web request', async () => {
+    const contents = await server.dump(await printed(`--driver pg_dump ${REDMINE_LOGIN}`));
+    expect(contents).toContain('TABLE DATA public issues');
+    const migrating = await printed(`--driver libpq --long-statements ${REDMINE_LOGIN}`);
+    await server.runSql(migrating, 'ALTER TABLE issues ADD COLUMN shipped_on date');
+    expect(await ctl(3, 'renew-pools --dbname redmine')).toMatch(/db1: .* renewed: [1-9]/);
+    await expectNothingMissing();
+    expect(users.failures).toEqual([]);
+  });
+
+  it('recover by themselves from a dump through PgBouncer', async () => {
+    await server.dump(await printed(`--driver libpq --pgbouncer ${REDMINE_LOGIN}`));
+    await users.create(6);
+  });
+
+  it('read nothing older than the manual says while a standby falls behind', async () => {
+    const ages = new ReadAges(await loginAt(db(1)));
+    await ages.prepare();
+    const writer = await neighbours.connect('queue', 'queue');
+    const readers: pg.Client[] = [];
+    while (readers.length < 4) readers.push(await neighbours.connect('queue', 'queue_replicas'));
+    const answeredBy = async (...numbers: number[]) => {
+      const servers = () => [...ages.servers].filter((one) => ages.servers.delete(one)).toSorted();
+      const wanted = numbers.map((number) => db(number).address);
+      await expect.poll(servers, { ...PATIENTLY, interval: 2000 }).toEqual(wanted);
+    };
+    await neighbours.repeat(
+      [writer, ...readers],
+      (client) => (client === writer ? ages.beat(client) : ages.read(client)),
+      async () => {
+        await answeredBy(2, 3);
+        await psql(db(2), 'SELECT pg_wal_replay_pause()');
+        await answeredBy(3).finally(() => {
+          process.stdout.write(`Oldest read: ${ages.oldestSeconds.toFixed(1)} s\n`);
+          return psql(db(2), 'SELECT pg_wal_replay_resume()');
+        });
+        await answeredBy(2, 3);
+      },
+    );
+    expect(ages.oldestSeconds).toBeGreaterThan(20);
+    expect(ages.oldestSeconds).toBeLessThan(OLDEST_READ_SECONDS);
+    expect([...neighbours.failures, ...users.failures]).toEqual([]);
+  });
+
+  it('log in again after their password is set to the same text', async () => {
+    await psql(db(1), `ALTER ROLE redmine PASSWORD '${PASSWORD}'`);
+    await users.create(10);
+    await isWhole();
   });
 
   it('go through a switchover, which fails no web request', async () => {
@@ -212,6 +298,26 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
     await db(1).powerOn();
   });
 
+  it('leave the first machine when it is cut off from the others, but not from them', async () => {
+    await isWhole();
+    const routes = (verb: string) =>
+      Promise.all(
+        [2, 3].map((one) => db(1).run(`sudo ip route ${verb} blackhole ${db(one).address}`)),
+      );
+    const clients = `sudo ss -Htn state established 'sport = :6432' dst ${db(4).address}`;
+    await eventually(db(1), 'sudo ss -Hltn', /:6432/);
+    // Only a new process begins with the first address again.
+    await db(4).run('sudo systemctl restart app-redmine');
+    await users.create(4);
+    await eventually(db(1), clients, /6432/);
+    users.reset();
+    await routes('add');
+    await expectEveryIssue();
+    await routes('delete');
+    await expect.poll(() => pooled(db(1)).catch(String), PATIENTLY).toBe('42');
+    await expectNothingMissing();
+  });
+
   it('do not notice an outage of etcd', async () => {
     await isWhole();
     users.reset();
@@ -232,6 +338,9 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
 
   it('go through a major upgrade, with the same slot', async () => {
     await isWhole();
+    // Each database would lengthen the upgrade by seconds.
+    for (const name of TENANTS)
+      await values('postgres', `DROP DATABASE IF EXISTS ${name} WITH (FORCE)`);
     await standInForLatestMinorRelease();
     await ctl(3, 'upgrade --to 18 --force');
     expect(await values('postgres', 'SHOW server_version_num')).toEqual([

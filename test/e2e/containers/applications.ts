@@ -74,6 +74,17 @@ export class ApplicationServer {
     await this.#once(AS_REDMINE, `bundle exec ruby -r ./config/environment ${WORK}/project.rb`);
   }
 
+  /** @returns the table of contents of the dump */
+  async dump(url: string): Promise<string> {
+    const [bin, file] = ['/usr/lib/postgresql/17/bin', `${WORK}/nightly.dump`];
+    await this.#once(AS_APPLICATION, `${bin}/pg_dump -Fc -f ${file} -d '${url}'`);
+    return await this.#machine.run(`sudo ${bin}/pg_restore --list ${file}`);
+  }
+
+  async runSql(url: string, sql: string): Promise<void> {
+    await this.#once(AS_APPLICATION, `/usr/lib/postgresql/17/bin/psql -X -c '${sql}' '${url}'`);
+  }
+
   /** Nothing restarts it. */
   async startRedmine(settings: string): Promise<void> {
     await this.write('/etc/redmine/default/database.yml', settings);
