@@ -16,6 +16,7 @@ const PLACEHOLDER = /<([a-z]+)>/g;
 /** The kinds of value that differ in every run. Where two begin at the same place, the earlier one counts. */
 const EXAMPLE_VALUES = [
   /\d{4}-\d\d-\d\d[ T]\d\d:\d\d(?::\d\d(?:\.\d+)?)?/, // a time, without its zone
+  /\b(?:at|from [\d :-]{19} UTC to) [\d :-]{19}(?:\.\d+)? UTC/, // a moment or a span
   /\d{8}-\d{6}F(?:_\d{8}-\d{6}[DI])?/, // a backup
   /\d{8}[-T]\d{6}/, // a time in a file's name
   /\b[0-9A-F]{24}\b/, // a WAL file

@@ -13,7 +13,8 @@ it.each(RULES)('$alert has an entry in the manual, which leads to the same runbo
     join('docs/guide', link ?? `monitoring.md#${rule.alert.toLowerCase()}`),
   );
   const severity = rule.labels.severity.match(/critical|warning/g)?.join(' or ');
-  expect(entry.toLowerCase()).toContain(`\n${severity}, after ${rule.for}.`);
+  const delay = rule.for === '0s' ? 'at once' : `after ${rule.for}`;
+  expect(entry.toLowerCase()).toContain(`\n${severity}, ${delay}.`);
 });
 
 it('every query of the dashboard is limited to the selected cluster', () => {
