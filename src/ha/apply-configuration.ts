@@ -67,7 +67,7 @@ export class ConfigurationApplier {
       this.#applied = true;
       const waitMs = (await this.apply()) ? RELOAD_MS : RETRY_MS;
       clock.after(waitMs, () => hint('checking the new settings'));
-    } else if (server.needsValidation && ours)
+    } else if ((server.needsValidation || (server.needsReload && this.#adopted)) && ours)
       await server.configure(policy.server).catch(() => {
         this.#applied = false;
       });

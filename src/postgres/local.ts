@@ -256,6 +256,11 @@ export class LocalPostgres implements Postgres {
     return this.#parts.configuration.needsValidation;
   }
 
+  get needsReload(): boolean {
+    const { configuration, postmaster } = this.#parts;
+    return configuration.reloadRequested && postmaster.current() !== null;
+  }
+
   /**
    * Makes the next {@link configure} reload the server and validate rejected settings again. The operator may have
    * edited a file that Tenure does not write, or installed a missing locale.

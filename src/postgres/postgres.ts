@@ -195,6 +195,9 @@ export interface Postgres {
    */
   readonly needsValidation?: boolean;
 
+  /** A reload was requested while the server was starting or busy. Calling `configure` again makes up for it. */
+  readonly needsReload?: boolean;
+
   /**
    * Writes the configuration files, and reloads a running server if they changed. Like the other methods that write
    * them for the HA loop, it stops waiting for a hung disk. The write then continues, and later writes queue behind it.
