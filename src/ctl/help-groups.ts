@@ -33,6 +33,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'migrate-config',
     'reload',
     'secret',
+    'certificate',
     'notify',
     'token',
   ],

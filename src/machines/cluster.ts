@@ -6,6 +6,7 @@ import { loadClientFile } from '../config/client.ts';
 import { isDrained } from '../core/model/drain.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
+import { ETCD_DISK } from '../protocol/machine-services.ts';
 import { drainedKey } from '../store/codec/drained-keys.ts';
 import { type Keys, keysOf } from '../store/codec/keys.ts';
 import { machinesKey, removedKey, secretsKey } from '../store/codec/machine-keys.ts';
@@ -177,6 +178,7 @@ export class Cluster {
       const fault = await describeFault(this.machine.layout).catch(() => null);
       if (fault === null) throw cause;
       const quorum = `no quorum of other members is reachable (${messageOf(cause)})`;
+      if (fault.startsWith(ETCD_DISK)) throw new Error(`${quorum}, and ${fault}`, { cause });
       throw new Error(`${fault}, and ${quorum}. ${REBUILD_ADVICE}`, { cause });
     }
   }

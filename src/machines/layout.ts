@@ -38,6 +38,8 @@ export function layoutOf(root: string) {
     removed: join(etc, 'removed'),
     /** Asks the next start of tenure-etcd to found a cluster. It is deleted before that cluster serves. */
     foundEtcd: join(etc, 'found-etcd'),
+    /** Exists once a disk has been mounted at `etcdData`. */
+    etcdDisk: join(etc, 'etcd-disk'),
     caCert: join(tls, 'ca.crt'),
     /** ca.crt and the CAs of the other site. */
     sitesCert: join(tls, 'sites.crt'),
@@ -47,6 +49,8 @@ export function layoutOf(root: string) {
     request: join(tls, 'machine.csr'),
     /** The certificate and key of PostgreSQL and PgBouncer. */
     serverCert: join(tls, 'server.pem'),
+    /** Exists while they have a company's certificate: its root, and the CAs of `clientsCa`. */
+    serverCa: join(tls, 'server-ca.crt'),
     haproxyScript: join(etc, 'haproxy.lua'),
     haproxyClients: join(etc, 'haproxy-clients.acl'),
     pgbouncerHba: join(etc, 'pgbouncer-hba.conf'),
@@ -69,9 +73,13 @@ export function layoutOf(root: string) {
   };
 }
 
-/** The file that applications need in order to verify PostgreSQL. */
+/** The file that applications need in order to verify a certificate that Tenure has issued. */
 export const clientsCa = ({ site, sitesCert, caCert }: Layout): string =>
   existsSync(site) ? sitesCert : caCert;
+
+/** Null: the machine trusts no company's CA. */
+export const companyCa = ({ serverCa }: Layout): string | null =>
+  existsSync(serverCa) ? serverCa : null;
 
 /** The folder for a new machine's data. Red Hat's packages have their own, but earlier releases used Debian's there too. */
 export function newDataFolder({ root, databases }: Layout): string {

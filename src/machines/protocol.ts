@@ -97,6 +97,17 @@ export const introductionSchema = z.object({ addresses: z.array(addressSchema).m
 
 export const renewalSchema = z.object({ certificate: z.string() });
 
+const presentedSchema = z.object({
+  /** Of the certificate in server.pem. */
+  fingerprint: z.string(),
+  isCompany: z.boolean(),
+  /** `own-file`: the operator has configured another certificate, or none. */
+  servers: z.partialRecord(
+    z.enum(['PostgreSQL', 'PgBouncer']),
+    z.enum(['current', 'former', 'own-file', 'stopped']),
+  ),
+});
+
 export const statusSchema = z.object({
   /** Its etcd member runs, or would start at once. */
   ready: z.boolean(),
@@ -110,6 +121,9 @@ export const statusSchema = z.object({
   secrets: z.string().optional(),
   /** Whether its daemon reads those files. Earlier releases omit it. */
   daemonSecrets: z.enum(['read', 'pending', 'ignored', 'stopped']).optional(),
+  /** The state of the secrets that its duties have followed and reloaded. Release 0.5.0 omits it. */
+  secretsLoaded: z.string().nullable().optional(),
+  presented: presentedSchema.optional(),
   problems: z.array(z.string()),
   /** The parts of `tenure.pools` that are not in effect there. Earlier releases omit it. */
   poolRemarks: z.array(z.string()).optional(),
@@ -126,6 +140,7 @@ export type Admission = z.infer<typeof admissionSchema>;
 export type Inheritance = z.infer<typeof inheritanceSchema>;
 export type EtcdFiles = z.infer<typeof etcdFilesSchema>;
 export type RenewalRequest = z.infer<typeof renewalRequestSchema>;
+export type Presented = z.infer<typeof presentedSchema>;
 export type Status = z.infer<typeof statusSchema>;
 
 /**

@@ -6,7 +6,7 @@ import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
 import { valueAt } from '../base/objects.ts';
 import { withPrivileges } from '../base/system-commands.ts';
-import { hostOf, type Layout, layoutOf, type Ports, portsOf } from './layout.ts';
+import { companyCa, hostOf, type Layout, layoutOf, type Ports, portsOf } from './layout.ts';
 import { hasOtherPoolers } from './pgbouncer/setting.ts';
 
 /** Valid in a certificate, a DNS name, etcd's member list and a file name. */
@@ -167,13 +167,13 @@ export async function usesFormerRole(layout: Layout): Promise<boolean> {
   );
 }
 
-/** How to verify the server behind a port under any address. PgBouncer always has the cluster's certificate. */
+/** How to verify the server behind a port under any address. PgBouncer always has server.pem. */
 export function serverTrust(
   { layout, cluster, ports }: Machine,
   port: number,
 ): { readonly sslmode: 'verify-ca' | 'require'; readonly sslrootcert?: string } {
   const own = port === ports.pgbouncer ? undefined : cluster.former?.own_certificate;
-  const sslrootcert = own ? own.sslrootcert : layout.caCert;
+  const sslrootcert = own ? own.sslrootcert : (companyCa(layout) ?? layout.caCert);
   return sslrootcert?.startsWith('/')
     ? { sslmode: 'verify-ca', sslrootcert }
     : { sslmode: 'require' };

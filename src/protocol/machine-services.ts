@@ -55,6 +55,8 @@ const machineHealth = () =>
     certificates: z.array(
       z.object({
         file: z.string(),
+        /** It is from `tenurectl certificate set`, so the operator renews it. */
+        isCompany: z.boolean().optional(),
         dates: z.object({ notBefore: z.string(), notAfter: z.string() }).nullable(),
       }),
     ),
@@ -159,3 +161,6 @@ export interface MachineProgress {
     readonly poolRemarks?: readonly string[] | undefined;
   } | null;
 }
+
+/** Begins a fault of an etcd member whose data may be intact, on a disk that cannot be used now. */
+export const ETCD_DISK = "etcd's own disk";

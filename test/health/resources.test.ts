@@ -84,6 +84,11 @@ it.each<[string, Changes, RegExp]>([
   ],
   ['a certificate just before its renewal', file('machine.crt', -1, 1), /^$/],
   ['an overdue renewal', file('server.pem', -3, 1), /^warning certificates.expiring .*server.pem/],
+  [
+    "a company's certificate",
+    reporting({ certificates: [{ file: 'server.pem', dates: days(-10, 10), isCompany: true }] }),
+    /^warning certificates.expiring .*server.pem/,
+  ],
   ['the CA', file('ca.crt', -900, 9), /^warning certificates.expiring .*rotate$/],
   ['diagnostics from before a renewal', { ...file('machine.crt', 0, 2), ...inUse(-3, -1) }, /^$/],
   [

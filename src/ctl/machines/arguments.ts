@@ -37,6 +37,7 @@ export interface InitOptions extends SetupOptions, InitBackupOptions, JoinToken 
   readonly dnsName?: string;
   readonly adopt?: boolean;
   readonly reindex?: boolean;
+  readonly replaceCertificate?: boolean;
   readonly newCluster?: boolean;
   readonly dsn?: string;
   readonly etcd?: string;
@@ -63,6 +64,13 @@ export interface SecretOptions extends RootOption {
   readonly file?: string;
   readonly secretsFile?: string;
   readonly force?: boolean;
+}
+
+export interface CertificateOptions extends RootOption {
+  readonly key?: string;
+  readonly ca?: string;
+  readonly force?: boolean;
+  readonly dryRun?: boolean;
 }
 
 export type TokenOptions = RootOption &
@@ -130,6 +138,8 @@ export interface MachineCommands {
   setSecrets(names: readonly string[], options: SecretOptions): Promise<void>;
   listSecrets(options: ListingOptions): Promise<void>;
   removeSecrets(names: readonly string[], options: SecretOptions): Promise<void>;
+  setCertificate(file: string, options: CertificateOptions): Promise<void>;
+  removeCertificate(options: CertificateOptions): Promise<void>;
   listMachines(options: ListingOptions): Promise<void>;
   removeMachine(name: string, options: ProcedureFlags): Promise<void>;
   rotate(options: RotateOptions): Promise<void>;
@@ -166,9 +176,15 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   addServiceCommands(program, run);
   addConnection(program, run);
   addSecrets(program, run);
+  addCertificate(program, run);
   addMigration(program, run);
   addRotate(program, run);
   addRenewal(program, run);
+  addJoin(program, run);
+  addMembership(program, run, remove);
+}
+
+function addJoin(program: Command, run: Run): void {
   setup(program, 'join', 'add this machine to a cluster that init created')
     .argument('<host>', 'any database machine of the cluster')
     .option('--token <token>', 'the join token')
@@ -188,6 +204,9 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
       ).conflicts(['witness', 'stopPostgresql']),
     )
     .action(run('join'));
+}
+
+function addMembership(program: Command, run: Run, remove: Remove): void {
   withProcedureOptions(
     program
       .command('adopt')
@@ -276,6 +295,24 @@ function addSecrets(program: Command, run: Run): void {
     .argument('<names...>')
     .option(...force)
     .action(run('removeSecrets'));
+}
+
+function addCertificate(program: Command, run: Run): void {
+  const certificate = program
+    .command('certificate')
+    .description('give PostgreSQL and PgBouncer a certificate of your CA');
+  const force = ['--force', 'do not ask, even if clients need new settings'] as const;
+  local(certificate, 'set', 'install or renew the certificate on every database machine')
+    .argument('<file>', 'the certificate and its intermediate CAs, in PEM')
+    .option('--key <file>', 'its unencrypted private key (default: in the same file)')
+    .option('--ca <file>', "the root CA, unless it is in the same file or among the system's CAs")
+    .option(...force)
+    .option(...DRY_RUN)
+    .action(run('setCertificate'));
+  local(certificate, 'remove', "return to the certificates of the cluster's CA")
+    .option(...force)
+    .option(...DRY_RUN)
+    .action(run('removeCertificate'));
 }
 
 /** Lets an option be repeated. */
@@ -386,6 +423,10 @@ function addInit(program: Command, run: Run): void {
     )
     .option('--new-cluster', 'go on although this address seems to belong to an existing cluster')
     .option('--dsn <dsn>', "with --adopt: its socket, as 'host=DIRECTORY port=PORT'")
+    .option(
+      '--replace-certificate',
+      "with --adopt of one server: use the cluster's CA, not its own certificate",
+    )
     .option(
       '--reindex',
       'with --adopt of a volume: rebuild the indexes if the sort order may differ',

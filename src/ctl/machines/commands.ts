@@ -15,6 +15,7 @@ import type { Terminal } from '../../procedures/terminal.ts';
 import { isPretty, withResult } from '../results.ts';
 import { adopt } from './adopt/command.ts';
 import type { MachineCommands, RootOption } from './arguments.ts';
+import { changeCertificate, readCertificate } from './certificate/command.ts';
 import { printConnection } from './connection/command.ts';
 import { issueToken, joinAdvice, listTokens, revokeToken } from './join-tokens.ts';
 import { leave } from './leave/command.ts';
@@ -33,16 +34,17 @@ import { init } from './setup/init.ts';
 import { join } from './setup/join.ts';
 import { throwWithWayOut } from './way-out.ts';
 
+function on(options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> {
+  const layout = layoutFrom(options);
+  if (isRoot()) become(controllerOf([layout.machine]) ?? serviceAccount());
+  return withCluster(layout, (cluster) =>
+    work(cluster)
+      .catch((error: unknown) => explainLockout(cluster.machine, error))
+      .catch((error: unknown) => throwWithWayOut(cluster.machine, error)),
+  );
+}
+
 export function machineCommands(terminal: Terminal): MachineCommands {
-  const on = (options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> => {
-    const layout = layoutFrom(options);
-    if (isRoot()) become(controllerOf([layout.machine]) ?? serviceAccount());
-    return withCluster(layout, (cluster) =>
-      work(cluster)
-        .catch((error: unknown) => explainLockout(cluster.machine, error))
-        .catch((error: unknown) => throwWithWayOut(cluster.machine, error)),
-    );
-  };
   return {
     init: (options) => withResult(terminal, options, (output) => init(options, output)),
     join: (host, options) => withResult(terminal, options, (output) => join(host, options, output)),
@@ -76,6 +78,21 @@ export function machineCommands(terminal: Terminal): MachineCommands {
       const changes = new Map(names.map((name) => [name, null]));
       return on(options, (one) => changeSecrets(terminal, one, changes, options.force === true));
     },
+    setCertificate: (file, options) => {
+      if (isRoot()) {
+        const owner = controllerOf([layoutFrom(options).machine]) ?? serviceAccount();
+        keepFiles([file, options.key, options.ca], owner);
+      }
+      return on(options, async (one) => {
+        refuseWitness(one);
+        await changeCertificate(terminal, one, await readCertificate(one, file, options), options);
+      });
+    },
+    removeCertificate: (options) =>
+      on(options, async (one) => {
+        refuseWitness(one);
+        await changeCertificate(terminal, one, null, options);
+      }),
     listMachines: (options) => on(options, (one) => listMachines(terminal, one, options.format)),
     removeMachine: (name, options) =>
       on(options, (one) => removeMachine(terminal, one, name, options)),

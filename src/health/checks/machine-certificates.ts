@@ -39,6 +39,9 @@ export function* checkMachineCertificates(facts: Facts): Results {
     'On a database machine, replace the CA, and finish as the command says',
     sudo('tenurectl rotate'),
   );
+  const renew = step(
+    `Get a new certificate from your CA, and run ${sudo('tenurectl certificate set FILE --key FILE')} on a database machine.`,
+  );
   for (const { name, health, error } of machinesOf(facts)) {
     const fault = { severity: 'error', member: name, impact: IMPACT } as const;
     if (error?.includes('has expired'))
@@ -50,7 +53,7 @@ export function* checkMachineCertificates(facts: Facts): Results {
         remedy: [renewOn(name)],
       };
     else if (error !== undefined) yield { member: name, reason: error };
-    for (const { file: subject, dates } of health?.certificates ?? []) {
+    for (const { file: subject, dates, isCompany } of health?.certificates ?? []) {
       if (dates === null)
         yield {
           id: 'certificates.unreadable',
@@ -66,6 +69,7 @@ export function* checkMachineCertificates(facts: Facts): Results {
         };
       else if (subject === AUTHORITY)
         yield* checkDates(facts, { member: null, subject, dates, remedy: rotate });
+      else if (isCompany) yield* checkDates(facts, { member: name, subject, dates, remedy: renew });
       else
         yield* checkDates(facts, {
           member: name,
@@ -90,7 +94,7 @@ export function attributed(facts: Facts, host: string, used: Certificate): Certi
   if (machine === undefined) return used;
   const files = machines.flatMap(({ health }) => health?.certificates ?? []);
   const same = files.find(({ dates }) => dates && lifetimeMs(dates) === lifetimeMs(used.dates));
-  if (same?.file === AUTHORITY) return null;
+  if (same?.file === AUTHORITY || same?.isCompany) return null;
   if (same === undefined && files.length > 0) return used;
   const subject = used.subject === 'ssl_cert_file' ? 'server.pem' : 'machine.crt';
   const current = machine.health?.certificates.find(({ file }) => file === subject)?.dates;

@@ -2,6 +2,7 @@
 
 import { fixedIn } from '../../base/program-versions.ts';
 import { logCommand, serviceCommand, sudo } from '../../base/system-commands.ts';
+import { ETCD_DISK } from '../../protocol/machine-services.ts';
 import { type OwnEtcdFacts, type Results, step } from '../facts.ts';
 
 const VOTERS = 3;
@@ -33,7 +34,18 @@ export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
       remedy: [step('Start or reconnect those machines, and read their logs', LOGS), REBUILD],
     };
   for (const { name, fault } of machines)
-    if (fault !== null)
+    if (fault?.startsWith(ETCD_DISK))
+      yield {
+        id: 'etcd.data-lost',
+        severity: 'error',
+        member: null,
+        problem: `On ${name}, ${fault}.`,
+        impact: 'That etcd member waits for its disk. Nothing is replaced or deleted meanwhile.',
+        remedy: [
+          step(`The member starts by itself once the disk is usable. On ${name}, see`, LOGS),
+        ],
+      };
+    else if (fault !== null)
       yield {
         id: 'etcd.data-lost',
         severity: 'error',

@@ -7,6 +7,7 @@ import { readIfThere, syncFolder, unlessMissing, writeAtomically } from '../../b
 import { readJson, writeJson } from '../../base/json-file.ts';
 import type { Layout } from '../layout.ts';
 import { readDocument } from '../settings.ts';
+import { diskProblem } from './disk.ts';
 
 const ASIDE = '.aside-';
 const KEPT_ASIDE = 5;
@@ -75,6 +76,8 @@ export async function isUnstarted(layout: Layout, file: EtcdFile, fault: Fault):
 
 /** Says why the member's data cannot be used. Null: the machine has no member yet, or no fault is known. */
 export async function describeFault(layout: Layout): Promise<string | null> {
+  const problem = diskProblem(layout);
+  if (problem !== null) return problem;
   const file = await readEtcdFile(layout);
   const founding = (await readIfThere(layout.foundEtcd)) !== null;
   const fault = file.hasMember && !founding ? await faultOf(file) : null;

@@ -12,6 +12,7 @@ import {
   readEtcdFile,
   setAside,
 } from './data-directory.ts';
+import { diskProblem, recordDisk } from './disk.ts';
 
 /**
  * Lets etcd start when a member has been added for this machine, and keeps it from running when there is none. Each
@@ -32,7 +33,9 @@ export async function updateEtcdFile(
     await editYaml(layout.etcd, { 'initial-cluster': undefined });
     await killEtcd(layout.etcd);
   };
+  await recordDisk(layout);
   if (own === undefined) return file.hasMember ? await stop() : undefined;
+  if (diskProblem(layout) !== null) return;
   const isNew = own.name === '';
   if (!isNew) await removeIfThere(layout.etcdUnstarted);
   if (!isNew && file.hasMember) return;
@@ -59,7 +62,7 @@ export async function removeFaultyMember(
   const own = members.find((one) => one.address === address);
   const file = await readEtcdFile(layout);
   const fault = own && file.hasMember ? await faultOf(file) : null;
-  if (own === undefined || fault === null) return;
+  if (own === undefined || fault === null || diskProblem(layout) !== null) return;
   // A new member has no data until it starts.
   if (own.name === '' && fault.kind === 'missing') return;
   // While tenure-etcd is stopped, no new member could start, and an operator may be moving the data.

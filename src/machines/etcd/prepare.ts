@@ -30,6 +30,7 @@ import {
   readPosition,
   setAside,
 } from './data-directory.ts';
+import { diskProblem, recordDisk } from './disk.ts';
 import { createData, EtcdExit, openData } from './isolated-run.ts';
 import { repairEtcdFile } from './repair.ts';
 import { sampleMembers } from './samples.ts';
@@ -47,7 +48,8 @@ export async function prepareEtcd(layout: Layout, log: Log): Promise<boolean> {
   const launcher = process.ppid;
   const isOver = (): boolean => process.ppid !== launcher || existsSync(layout.removed);
   await waitWhileHeld(layout, log, (hold) => hold.allowsEtcd === true || isOver());
-  if (process.ppid !== launcher) return false;
+  await awaitDisk(layout, log, isOver);
+  if (process.ppid !== launcher || diskProblem(layout) !== null) return false;
   const machine = await readMachine(layout);
   // At the same time, because both wait for machines that are down.
   const [ready, exclusion] = await Promise.all([prepareData(machine, log), findExclusion(machine)]);
@@ -58,6 +60,17 @@ export async function prepareEtcd(layout: Layout, log: Log): Promise<boolean> {
   }
   const hold = await readHold(layout);
   return ready && (hold === null || hold.time === machine.cluster.recovered_at);
+}
+
+async function awaitDisk(layout: Layout, log: Log, isOver: () => boolean): Promise<void> {
+  await recordDisk(layout);
+  let logged: string | null = null;
+  for (let problem = diskProblem(layout); problem !== null; problem = diskProblem(layout)) {
+    if (problem !== logged) log(`this etcd member waits, because ${problem}`);
+    logged = problem;
+    await clock.wait(POLL_MS);
+    if (isOver()) return;
+  }
 }
 
 async function prepareData(machine: Machine, log: Log): Promise<boolean> {
@@ -163,6 +176,7 @@ async function holdBack(
   const launcher = process.ppid;
   const unchanged = async (): Promise<boolean> =>
     process.ppid === launcher &&
+    diskProblem(layout) === null &&
     !(await exists(layout.foundEtcd)) &&
     JSON.stringify(await readEtcdFile(layout)) === JSON.stringify(file) &&
     (await faultOf(file))?.reason === fault.reason;

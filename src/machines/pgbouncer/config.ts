@@ -5,7 +5,14 @@ import { serviceCommand } from '../../base/system-commands.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
-import { hostPort, type Layout, listenAddress, localAddress, type Ports } from '../layout.ts';
+import {
+  companyCa,
+  hostPort,
+  type Layout,
+  listenAddress,
+  localAddress,
+  type Ports,
+} from '../layout.ts';
 import { DEFAULT_SIZE } from './pool-sizes.ts';
 
 interface Machine {
@@ -47,8 +54,14 @@ const LOOKUP_POOL = 'pool_size=2';
 const routeOf = ({ address, ports }: Machine): string =>
   `host=${localAddress(address)} port=${ports.primary}`;
 
+/** How the daemon verifies the machines' PgBouncers. */
+export function poolerTls({ caCert, serverCa }: Layout, isCompany: boolean): string {
+  const [mode, file] = isCompany ? ['verify-ca', serverCa] : ['verify-full', caCert];
+  return `sslmode=${mode}&sslrootcert=${encodeURI(file).replaceAll('+', '%2B')}`;
+}
+
 export function poolerUrls({ layout, ports }: Machine, addresses: readonly string[]): string[] {
-  const tls = `sslmode=verify-full&sslrootcert=${encodeURI(layout.caCert).replaceAll('+', '%2B')}`;
+  const tls = poolerTls(layout, companyCa(layout) !== null);
   return addresses.map(
     (host) => `postgresql://${PGBOUNCER_ROLE}@${hostPort(host, ports.pgbouncer)}/pgbouncer?${tls}`,
   );

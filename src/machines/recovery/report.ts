@@ -4,6 +4,7 @@ import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { readControlHeader } from '../../postgres/wal/controlfile.ts';
 import { findWalEnd } from '../../postgres/wal/wal-end.ts';
+import { diskProblem } from '../etcd/disk.ts';
 import { applicantSchema } from '../registry.ts';
 import { addressSchema, type Machine } from '../settings.ts';
 import { hasAddress } from '../system/own-address.ts';
@@ -28,6 +29,8 @@ export const reportSchema = z.object({
   recoveredAt: z.number(),
   hold: holdSchema.nullable(),
   keys: keptKeysSchema.nullable(),
+  /** Why its etcd member's data cannot be seen. Release 0.5.0 omits it. */
+  diskProblem: z.string().nullish(),
   isPrimary: z.boolean(),
   /** Where the machine's WAL ends or, as text, why it has no usable data. */
   data: z.union([dataSchema, z.string()]),
@@ -61,6 +64,7 @@ export async function ownReport(machine: Machine, moves: Moves): Promise<Survivo
     recoveredAt: machine.cluster.recovered_at ?? 0,
     hold: await readHold(layout),
     keys: await readKeptKeys(machine),
+    diskProblem: diskProblem(layout),
     isPrimary: await runsPrimary(machine),
     data: witness ? 'it is a witness' : await readData(machine).catch(messageOf),
   };

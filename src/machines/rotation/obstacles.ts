@@ -36,7 +36,13 @@ async function daemonObstacles({ layout, cluster }: Machine): Promise<string[]> 
 
 /** Files of the operator that hold the cluster's CA or a certificate of it, and that a configuration names. */
 async function copies({ layout, scope }: Machine): Promise<string[]> {
-  const replaced = [layout.caCert, layout.sitesCert, layout.cert, layout.serverCert];
+  const replaced = [
+    layout.caCert,
+    layout.sitesCert,
+    layout.serverCa,
+    layout.cert,
+    layout.serverCert,
+  ];
   const setting = /^[^#;\n]*?(?:ca[-_]?file|cert(?:[-_]?file)?)[ :=]+["']?(\/[^\s"',}]+)/gm;
   const found = new Set<string>();
   for (const file of [layout.tenure, layout.etcd, layout.haproxy, layout.pgbouncer])

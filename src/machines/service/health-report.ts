@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { clock, within } from '../../base/clock.ts';
+import { orElse } from '../../base/errors.ts';
 import { certificateDates } from '../../base/net/certificates.ts';
 import { type ProcessEntry, readProcess } from '../../base/proc.ts';
 import { scaled } from '../../base/time-scale.ts';
@@ -22,6 +23,7 @@ import { isPgBouncerOn } from '../pgbouncer/connection.ts';
 import type { Machine } from '../settings.ts';
 import { stampOf } from '../system/file-stamp.ts';
 import { processesOf } from '../system/processes.ts';
+import { holdsCompanyCertificate } from '../tls/server-certificate.ts';
 import { processOf, runningServices } from './running.ts';
 
 /** The search for replaced files reads the memory map of every service. */
@@ -161,10 +163,11 @@ function certificatesOf(
 ): Promise<MachineHealth['certificates']> {
   return Promise.all(
     files.map(async (file) => {
-      const dates = await readFile(file)
-        .then((pem) => certificateDates(file, pem, file === caCert ? 'authority' : 'own'))
-        .catch(() => null);
-      return { file: basename(file), dates };
+      const pem = await readFile(file).catch(() => Buffer.alloc(0));
+      const kind = file === caCert ? 'authority' : 'own';
+      const dates = orElse(() => certificateDates(file, pem, kind), null);
+      const isCompany = holdsCompanyCertificate(String(pem));
+      return { file: basename(file), dates, ...(isCompany && { isCompany }) };
     }),
   );
 }

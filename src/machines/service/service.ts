@@ -16,6 +16,7 @@ import { Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import { updateHosts } from '../daemon/hosts.ts';
 import type { Duty, DutyContext } from '../duty.ts';
 import { describeFault } from '../etcd/data-directory.ts';
+import { diskProblem } from '../etcd/disk.ts';
 import { etcdDuties } from '../etcd/duties.ts';
 import { hasFinalMembers } from '../etcd/membership.ts';
 import { EtcdMonitor } from '../etcd/monitor.ts';
@@ -44,6 +45,8 @@ import { stampOf } from '../system/file-stamp.ts';
 import { processesOf, reload } from '../system/processes.ts';
 import { nextTick } from '../system/tick.ts';
 import { isRenewalDue } from '../tls/certificates.ts';
+import { CERTIFICATE_DUTY } from '../tls/duty.ts';
+import { PresentedCertificate } from '../tls/presented.ts';
 import { obtainCertificate } from '../tls/renewal.ts';
 import { ensureServerCertificate } from '../tls/server-certificate.ts';
 import { DUTIES } from './duties.ts';
@@ -106,6 +109,8 @@ class MachineService implements Backend, Rounds {
   readonly #cutOff: CutOffWatch | null;
   readonly #etcdDuties: readonly Duty[];
   readonly #duties: readonly Duty[];
+  readonly #presented: PresentedCertificate;
+  #secretsFollowed: string | null = null;
   #configRevision = 0;
   #leaving = false;
   #finished = false;
@@ -146,6 +151,7 @@ class MachineService implements Backend, Rounds {
         this.#reloadDue = true;
       },
     };
+    this.#presented = new PresentedCertificate(clock, machine, context.requestReload);
     this.#etcdDuties = machine.cluster.own_etcd ? etcdDuties(context) : [];
     this.sites = new SiteWatch({ ...context, rotation: this.rotation, wake: () => this.#wake() });
     this.#duties = [...DUTIES.map((create) => create(context)), this.sites];
@@ -161,7 +167,7 @@ class MachineService implements Backend, Rounds {
     this.#wake();
     return {
       etcdFault: await describeFault(this.#machine.layout).catch(() => null),
-      ready: processesOf(this.#machine.layout, 'etcd').length > 0,
+      ready: processesOf(this.layout, 'etcd').length > 0 && diskProblem(this.layout) === null,
       applied: this.#reloadDue ? null : this.#applied,
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
@@ -170,6 +176,8 @@ class MachineService implements Backend, Rounds {
       stalePasswords: this.#pools?.health?.stalePasswords,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),
+      secretsLoaded: this.#reloadDue ? null : this.#secretsFollowed,
+      presented: this.#presented.status,
       problems: [...this.#problems.values()],
     };
   }
@@ -214,6 +222,7 @@ class MachineService implements Backend, Rounds {
       this.#etcdFault = await describeFault(layout).catch(() => null);
       await this.#attempt('renew the certificate', () => this.#renew());
       await this.#attempt('read the cluster', async () => this.#follow(await this.#read()));
+      await this.#attempt('load the new certificate', () => this.#presented.check());
       await this.#attempt('reload', () => this.#reload());
       this.#logins?.wake();
       await this.#schedule.pause(this.#isBusy());
@@ -247,7 +256,7 @@ class MachineService implements Backend, Rounds {
   /** Whether the service waits for something that no watch would report. */
   #isBusy(): boolean {
     if (this.#lastRead === null || this.#problems.size > 0 || !this.#watch.isComplete) return true;
-    if (this.#leaving || this.rotation.isWaiting) return true;
+    if (this.#leaving || this.rotation.isWaiting || this.#presented.isWaiting) return true;
     if ([...this.#etcdDuties, ...this.#duties].some((duty) => duty.isWaiting?.())) return true;
     const { members, registry } = this.#lastRead;
     if (this.#monitor.compared.length < members.length) return true;
@@ -332,6 +341,8 @@ class MachineService implements Backend, Rounds {
     if (removed) return await this.#attempt('leave the cluster', () => this.#leave(snapshot));
     await this.#attempt("update this machine's files", () => this.#apply(snapshot));
     for (const duty of this.#duties) await this.#attempt(duty.name, () => duty.follow(snapshot));
+    if (!this.#problems.has(CERTIFICATE_DUTY))
+      this.#secretsFollowed = await readLocalSecrets(machine.layout).then(versionOf, () => null);
     await this.#attempt('reload', () => this.#reload());
     await this.#pools?.follow(snapshot);
     const { config } = snapshot.view;

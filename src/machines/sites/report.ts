@@ -66,6 +66,8 @@ export const reportSchema = sideSchema.extend({
   settings: z.record(z.string(), z.unknown()).optional(),
   /** Only the primary site sends its secrets, because release 0.5.0 would take them from a site in any role. */
   secrets: secretsSchema,
+  /** It follows `tenurectl certificate`, which release 0.5.0 does not. */
+  takesCertificate: z.boolean().optional(),
   /** Only the speaker of the primary site sends them. `id` identifies the rotation that made them. */
   passwords: z.object({ id: z.int(), values: passwordsSchema }).optional(),
 });
@@ -146,6 +148,7 @@ export async function reportOf(
     speaker,
     server: null,
     secrets,
+    takesCertificate: true,
     stamp: sha256(JSON.stringify([content, versionOf(secrets)])),
     followed: registry.site?.followedAs === role ? registry.site.followed : undefined,
   };

@@ -5,12 +5,19 @@ import type { Layout } from '../layout.ts';
 import { readAssignments, replaceAssignments } from '../pgbouncer/ini.ts';
 import { editYaml, readDocument } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
-import { ensureServerCertificate, serverNames } from './server-certificate.ts';
+import {
+  ensureServerCertificate,
+  presentCompanyCertificate,
+  serverNames,
+} from './server-certificate.ts';
+import { followServerTrust } from './server-trust.ts';
+
+export const CERTIFICATE_DUTY = "update PostgreSQL's certificate";
 
 export function serverCertificateDuty(context: DutyContext): Duty {
   const onChange = new OnChange();
   return {
-    name: "update PostgreSQL's certificate",
+    name: CERTIFICATE_DUTY,
     follow: async ({ registry, view }) => {
       const { machine } = context.cluster();
       const { layout } = machine;
@@ -19,11 +26,17 @@ export function serverCertificateDuty(context: DutyContext): Duty {
         one.witness ? [] : [one.name, one.address],
       );
       const listed = accessListOf(view, 'dns_names');
-      await onChange.run({ machines, listed }, [layout.cert], async () => {
+      const files = [layout.cert, layout.caCert, layout.sitesCert, layout.secretsRecord];
+      await onChange.run({ machines, listed }, files, async () => {
+        if (await followServerTrust(layout)) context.requestReload();
         const names = listed === undefined ? await serverNames(machine) : (listed ?? []);
         if (await ensureServerCertificate(machine, [...machines, ...names])) {
           context.requestReload();
-          context.log(`issued ${layout.serverCert} for ${(await serverNames(machine)).join(', ')}`);
+          context.log(
+            presentCompanyCertificate(layout)
+              ? `wrote the certificate of tenurectl certificate set to ${layout.serverCert}`
+              : `issued ${layout.serverCert} for ${(await serverNames(machine)).join(', ')}`,
+          );
         }
         if (await migratePostgres(layout)) context.requestReload();
         if (await migratePgBouncer(layout)) context.requestReload();

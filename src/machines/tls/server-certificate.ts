@@ -1,16 +1,24 @@
 /**
  * tls/server.pem, which PostgreSQL and PgBouncer present. HAProxy passes TLS through, so a client that names one machine
  * gets the certificate of another, which must therefore name them all. machine.crt still identifies the single machine
- * to etcd and its peers. The file holds its own key, so that both are replaced at once.
+ * to etcd and its peers. The file holds its own key, so that both are replaced at once. A company's certificate, if
+ * the secrets have one, takes the place of the one that is issued here.
  */
+
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { clock } from '../../base/clock.ts';
-import { readIfThere, writeAtomically } from '../../base/files.ts';
+import { orElse } from '../../base/errors.ts';
+import { readIfThere, writeAtomically, writeIfChanged } from '../../base/files.ts';
+import type { Layout } from '../layout.ts';
 import { sha256 } from '../registry.ts';
+import { readLocalSecrets } from '../secrets/files.ts';
 import type { Machine } from '../settings.ts';
 import { createKey, isRenewalDue, requestFor, sign } from './certificates.ts';
+import { storedCertificate } from './company-certificate.ts';
 
 export type Holder = Pick<Machine, 'layout' | 'name' | 'address'> & {
   readonly cluster: { readonly certificate_seconds: number };
@@ -18,9 +26,19 @@ export type Holder = Pick<Machine, 'layout' | 'name' | 'address'> & {
 
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n/g;
 
+const COMPANY_MARK = '# From tenurectl certificate set\n';
+
+export const holdsCompanyCertificate = (pem: string): boolean => pem.includes(COMPANY_MARK);
+
 /** The names and addresses for which the present file was issued. */
 export async function serverNames({ layout }: Holder): Promise<string[]> {
   return ((await readIfThere(layout.serverCert)) ?? '').match(/(?<=^# name )[\w.:*-]+$/gm) ?? [];
+}
+
+/** Null: the machine has a certificate of the cluster's CA, or none that this user can read. */
+export function presentCompanyCertificate({ serverCert }: Layout): X509Certificate | null {
+  const pem = orElse(() => readFileSync(serverCert, 'utf8'), '');
+  return holdsCompanyCertificate(pem) ? orElse(() => new X509Certificate(pem), null) : null;
 }
 
 /**
@@ -36,11 +54,14 @@ export async function ensureServerCertificate(
   const given = others ?? (await serverNames(machine));
   const names = [...new Set([name, address, 'localhost', '127.0.0.1', ...given])].sort();
   const identity = await readFile(layout.cert, 'utf8');
-  const header = [
-    '# Written by tenure-machine. This file holds a private key; clients need only ca.crt.',
-    ...names.map((one) => `# name ${one}`),
-    `# machine.crt ${sha256(identity)}\n`,
-  ].join('\n');
+  const heading = [
+    '# Written by tenure-machine. This file holds a private key; clients need only ca.crt.\n',
+    ...names.map((one) => `# name ${one}\n`),
+  ].join('');
+  const company = storedCertificate(await readLocalSecrets(layout));
+  if (company)
+    return await writeIfChanged(layout.serverCert, heading + COMPANY_MARK + company.pem, 0o600);
+  const header = `${heading}# machine.crt ${sha256(identity)}\n`;
   const present = await readIfThere(layout.serverCert);
   const isCurrent =
     present?.startsWith(header) &&

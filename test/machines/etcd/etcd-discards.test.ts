@@ -3,13 +3,20 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { Cluster } from '../../../src/machines/cluster.ts';
+import type { Cluster, Snapshot } from '../../../src/machines/cluster.ts';
 import type { Sample } from '../../../src/machines/etcd/comparison.ts';
+import { describeFault } from '../../../src/machines/etcd/data-directory.ts';
 import { EtcdMonitor } from '../../../src/machines/etcd/monitor.ts';
+import { removeFaultyMember } from '../../../src/machines/etcd/own-member.ts';
 import { prepareEtcd } from '../../../src/machines/etcd/prepare.ts';
 import { type Layout, layoutOf } from '../../../src/machines/layout.ts';
 
-const world = vi.hoisted(() => ({ machine: {}, samples: [] as unknown[] }));
+const world = vi.hoisted(() => ({ machine: {}, samples: [] as unknown[], mounted: false }));
+vi.mock('../../../src/machines/system/folders.ts', () => ({ isMountPoint: () => world.mounted }));
+vi.mock('../../../src/machines/system/processes.ts', async (original) => ({
+  ...(await original<object>()),
+  processesOf: () => [{ pid: 0 }],
+}));
 vi.mock('../../../src/machines/etcd/samples.ts', () => ({
   sampleMembers: async () => world.samples,
 }));
@@ -74,4 +81,31 @@ it.each<[string, Sample[], number[]]>([
   world.samples = samples;
   await new EtcdMonitor(() => {}).compareIfDue({ machine: world.machine } as Cluster);
   expect(days.filter((day) => !existsSync(aside(day)))).toEqual(deleted);
+});
+
+it('neither founds etcd nor replaces a member while its own disk is not mounted', async () => {
+  world.samples = [];
+  world.mounted = true;
+  await prepareEtcd(layout, () => {});
+  world.mounted = false;
+  expect(await describeFault(layout)).toContain('is not mounted');
+
+  writeFileSync(layout.etcd, 'name: db1\ninitial-cluster: db1\n');
+  const remove = vi.fn();
+  const cluster = { machine: world.machine, etcd: { remove }, etcdUrl: String };
+  const snapshot = { members: [{ address: 'db1', name: 'db1' }], voters: VOTERS };
+  const replace = (): Promise<void> =>
+    removeFaultyMember(cluster as unknown as Cluster, snapshot as unknown as Snapshot, () => {});
+  await replace();
+  expect(remove).not.toHaveBeenCalled();
+
+  writeFileSync(layout.foundEtcd, '');
+  const lines: string[] = [];
+  const founding = prepareEtcd(layout, (line) => lines.push(line));
+  await expect.poll(() => lines).toEqual([expect.stringContaining('member waits')]);
+  expect(readdirSync(layout.etcdData)).toEqual(['first']);
+  rmSync(layout.etcdDisk);
+  expect(await founding).toBe(true);
+  await replace();
+  expect(remove).toHaveBeenCalledOnce();
 });

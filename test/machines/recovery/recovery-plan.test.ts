@@ -109,6 +109,7 @@ it.each<[string, Answer[], RegExp]>([
   ['the only survivor', [db(3)], /^$/],
   ['equal WAL', [db(3), db(2)], /^$/],
   ['a quorum elsewhere', [db(3), { ...silent(1), hasQuorum: true }], /10.0.0.1 has a quorum/],
+  ['a missing disk', [db(3), db(2, { diskProblem: 'no disk' })], /on db2, no disk/],
   ['a primary', [db(3), { ...silent(1), isPrimary: true }], /still runs as the primary/],
   [
     'a machine without a report',

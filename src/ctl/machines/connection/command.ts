@@ -3,13 +3,18 @@
 import { readFile } from 'node:fs/promises';
 import { accessListOf, proxiesAreClosed } from '../../../config/access.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
-import { clientsCa } from '../../../machines/layout.ts';
+import { clientsCa, companyCa } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
+import {
+  isValidFor,
+  type Served,
+  servedCertificate,
+} from '../../../machines/tls/served-certificate.ts';
+import { presentCompanyCertificate } from '../../../machines/tls/server-certificate.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import { type ConnectionOptions, DRIVERS } from '../arguments.ts';
 import { DRIVER_SETTINGS } from './drivers.ts';
 import { ANSWER_SECONDS } from './parameters.ts';
-import { certificateProblem } from './served-certificate.ts';
 import { targetOf } from './target.ts';
 import { libpq } from './urls.ts';
 
@@ -32,7 +37,8 @@ export async function printConnection(
   if (pgbouncer && !machine.cluster.pgbouncer)
     throw new Error('PgBouncer is off; run tenurectl edit-config -s tenure.pgbouncer=true');
   const snapshot = await cluster.read();
-  const target = targetOf(machine, snapshot, options);
+  const company = presentCompanyCertificate(machine.layout);
+  const target = targetOf(machine, snapshot, options, company);
   const other = snapshot.registry.site?.other;
   const settings = driver && DRIVER_SETTINGS[driver];
   const obstacle = settings?.obstacle?.(target);
@@ -51,25 +57,53 @@ export async function printConnection(
     return terminal.warn(
       'Note: PostgreSQL has your own certificate, which was not checked. Give its CA with --ca-file, and a name that every member has with --host.',
     );
-  const ca = await readFile(machine.layout.caCert, 'utf8');
+  const ca = await readFile(companyCa(machine.layout) ?? machine.layout.caCert, 'utf8');
   const port = pgbouncer ? machine.ports.pgbouncer : machine.ports.postgres;
+  const unnamed = target.servers.hosts.filter((one) => company && !isValidFor(company, one));
+  if (unnamed.length > 0 && (driver === undefined || driver === 'tenure-client'))
+    terminal.warn(
+      `Warning: tenure-client connects to each machine, and your certificate does not name ${unnamed.join(', ')}.`,
+    );
   const elsewhere = other?.machines.map(({ address }) => address) ?? [];
   const hosts = target.hosts.filter((host) => !elsewhere.includes(host));
   const checks = snapshot.registry.machines
     .filter(({ witness }) => !witness)
     .map(async ({ name, address }) => {
-      const problem = await certificateProblem({ host: address, port }, ca, hosts);
+      const problem = certificateProblem(
+        await servedCertificate({ host: address, port }, ca),
+        hosts,
+        company !== null,
+      );
       return problem === null ? [] : `Warning: the certificate on ${name} ${problem}.`;
     });
   for (const warning of (await Promise.all(checks)).flat()) terminal.warn(warning);
 }
 
+/** Why `verify-full` would fail under one of `names`. Null: it would not, or the server does not answer. */
+function certificateProblem(
+  served: Served | 'no-tls' | null,
+  names: readonly string[],
+  isCompany: boolean,
+): string | null {
+  if (served === null) return null;
+  if (served === 'no-tls') return 'is not in use, because TLS is off';
+  if (served.rejection !== null)
+    return `is not valid under ${isCompany ? 'your' : "the cluster's"} CA (${served.rejection})`;
+  const missing = names.filter((one) => !isValidFor(served.certificate, one));
+  if (missing.length === 0) return null;
+  const remedy = isCompany
+    ? 'give names that it has with --host, or install another with tenurectl certificate set'
+    : 'check tenure.dns_names, and that the current tenure-machine runs there';
+  return `does not name ${missing.join(', ')}; ${remedy}`;
+}
+
 function overview(machine: Machine, snapshot: Snapshot, options: ConnectionOptions): string {
   const { layout, cluster } = machine;
-  const target = targetOf(machine, snapshot, options);
+  const company = presentCompanyCertificate(layout);
+  const target = targetOf(machine, snapshot, options, company);
   const dumps = target.direct
     ? target
-    : targetOf(machine, snapshot, { ...options, pgbouncer: false, replicas: false });
+    : targetOf(machine, snapshot, { ...options, pgbouncer: false, replicas: false }, company);
   const sections = DRIVERS.map((driver) => {
     const { title, text, obstacle, note } = DRIVER_SETTINGS[driver];
     const own = driver === 'pg_dump' ? dumps : target;
@@ -80,7 +114,7 @@ function overview(machine: Machine, snapshot: Snapshot, options: ConnectionOptio
     target.longStatements ? '' : `${ANSWER_LIMIT_NOTE}\n`,
     target.pooled ? `${POOLED_NOTE}\n` : '',
   ];
-  return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : clientsCa(layout)}, and the password: in PGPASSWORD, or for JDBC in the property password.
+  return `${sections.join('')}Each client needs a copy of ${cluster.former?.own_certificate ? target.caFile : (companyCa(layout) ?? clientsCa(layout))}, and the password: in PGPASSWORD, or for JDBC in the property password.
 ${notes.join('')}Clients may connect from ${clientsOf(snapshot)}.`;
 }
 
@@ -93,7 +127,9 @@ function clientsOf({ view }: Snapshot): string {
 }
 
 export function connectionSummary(machine: Machine, snapshot: Snapshot): string {
-  const url = (pgbouncer: boolean): string => libpq(targetOf(machine, snapshot, { pgbouncer }));
+  const company = presentCompanyCertificate(machine.layout);
+  const url = (pgbouncer: boolean): string =>
+    libpq(targetOf(machine, snapshot, { pgbouncer }, company));
   return [
     `  Connect:    ${url(false)}`,
     ...(machine.cluster.pgbouncer ? [`  PgBouncer:  ${url(true)}`] : []),

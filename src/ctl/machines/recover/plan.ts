@@ -93,6 +93,11 @@ export function recoveryProblems(situation: Situation, moves: Moves): string[] {
     ];
   if (isRemoved(registry, own.request))
     return [`${own.name} was removed from the cluster; run this on ${namesOf(registry.machines)}`];
+  // The quorum may return with these disks.
+  const disks = survivors.flatMap(({ name, diskProblem }) =>
+    diskProblem ? `on ${name}, ${diskProblem}` : [],
+  );
+  if (disks.length > 0) return disks;
   const running = answers.flatMap((one) => {
     if (one.isPrimary)
       return `${nameOf(one)} still runs as the primary. It stops within ttl (30 s) of the loss of the quorum. With failsafe_mode run ${serviceCommand('stop', 'tenure@main')} there, and in a pause pg_ctl stop`;

@@ -12,6 +12,7 @@ import { COMMANDS, type Mode, unfinished } from '../../../machines/rotation/reco
 import { readLocalSecrets } from '../../../machines/secrets/files.ts';
 import { secretNames } from '../../../machines/secrets/secrets.ts';
 import { type Machine, readPasswords } from '../../../machines/settings.ts';
+import { COMPANY_SECRETS } from '../../../machines/tls/company-certificate.ts';
 import { runProcedure } from '../../../procedures/runner.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { RotateOptions } from '../arguments.ts';
@@ -115,12 +116,15 @@ async function keptCredentials({ machine, etcd }: Cluster): Promise<string[]> {
   const { kvs } = await etcd.read(keysOfMachine(machine).tokens, false);
   const stored = tokenNamesSchema.safeParse(parseJson(kvs[0]?.value ?? '')).data;
   const tokens = (stored?.tokens ?? []).map(({ name }) => name);
-  const secrets = secretNames(await readLocalSecrets(machine.layout));
+  const all = secretNames(await readLocalSecrets(machine.layout));
+  const secrets = all.filter((name) => !COMPANY_SECRETS.includes(name));
   const lines = [
     tokens.length > 0 &&
       `These API tokens stay valid: ${tokens.join(', ')}. End one with tenurectl token revoke.`,
     secrets.length > 0 &&
       `These secrets are unchanged: ${secrets.join(', ')}. If a removed machine had them, replace them at their provider, and run tenurectl secret set.`,
+    secrets.length < all.length &&
+      'PostgreSQL and PgBouncer keep your certificate. If a removed machine had its key, get a new one, and run tenurectl certificate set.',
     !machine.cluster.own_etcd &&
       'The credentials for the external etcd are unchanged. A removed machine can use etcd until you replace them there.',
   ];

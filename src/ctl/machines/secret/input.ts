@@ -7,6 +7,7 @@ import { controllerOf } from '../../../base/users/path-control.ts';
 import { notifySecretFault } from '../../../config/notifications.ts';
 import { FILE_OPTION, STORED_OPTION } from '../../../config/schema/backup.ts';
 import { SECRET_NAME, type Secrets } from '../../../machines/secrets/secrets.ts';
+import { COMPANY_SECRETS } from '../../../machines/tls/company-certificate.ts';
 import { limitedText, type Terminal } from '../../../procedures/terminal.ts';
 import type { SecretOptions } from '../arguments.ts';
 
@@ -26,6 +27,7 @@ export function checkName(name: string): void {
     throw new Error(
       "a secret's name has up to 63 lower-case letters, digits, - and _. Its value comes from the prompt, standard input or a file, never from the command line",
     );
+  if (COMPANY_SECRETS.includes(name)) throw new Error(`change ${name} with tenurectl certificate`);
   if (/^repo\d*[-_]/.test(name) && !STORED_OPTION.test(name))
     throw new Error(
       `${name} is not a secret option of pgBackRest, such as repo1-s3-key, repo1-s3-key-secret or repo1-cipher-pass; other options belong in tenure.backup.options`,

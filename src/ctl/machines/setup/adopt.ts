@@ -19,6 +19,7 @@ import { enabledServiceProblems } from '../../../postgres/process/services.ts';
 import { formatConninfo, parseConninfo } from '../../../postgres/sql/conninfo.ts';
 import type { Step } from '../../../procedures/step-list.ts';
 import { debianClusters, releaseDebianCluster } from './debian.ts';
+import { resetCertificateSettings } from './former-certificate.ts';
 import type { Host } from './install.ts';
 import { findPostgres } from './postgres-version.ts';
 
@@ -122,6 +123,7 @@ export function prepareStep(host: Host, machine: Machine): Step {
       await keepRules(host.layout);
       const sql = await localSql(machine);
       if (!(await isStandby(sql))) await createRoles(machine, sql);
+      await resetCertificateSettings(sql);
       for (const cluster of await debianClusters(host.layout, machine.ports.postgres))
         await releaseDebianCluster(cluster, host);
     },

@@ -9,6 +9,7 @@ import { installAdvice } from '../../../base/packages.ts';
 import { isAtLeast, PROGRAMS, type ProgramName } from '../../../base/program-versions.ts';
 import { listenerAdvice } from '../../../base/system-commands.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
+import { diskProblem } from '../../../machines/etcd/disk.ts';
 import { joinProblem, versionWarnings } from '../../../machines/etcd/versions.ts';
 import { clientAddress, hostPort, listenAddress, localAddress } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
@@ -89,6 +90,8 @@ export async function fileProblems(
     paths.push(dataDirOf(machine), `${dataDirOf(machine)}.tenure`);
   if (!(await exists(layout.key))) paths.push(layout.tls, layout.passwords);
   const problems = dataDirProblems(machine, owner.name, hasRoot);
+  const etcdDisk = cluster.own_etcd ? diskProblem(layout) : null;
+  if (etcdDisk !== null) problems.push(etcdDisk);
   if (!witness && !adopts) problems.push(...(await formerServerProblems(machine)));
   if (machine.data_dir !== undefined) terminal.say(`The data directory is ${machine.data_dir}.`);
   const vacated = await pathsToSetAside(machine);

@@ -23,6 +23,7 @@ import { dataDirFrom, defaultDataDir } from './data-directory.ts';
 import { debianClusters } from './debian.ts';
 import { type ExternalEtcd, externalEtcdFrom, inspectExternalEtcd } from './external-etcd.ts';
 import { secretsStep } from './first-secrets.ts';
+import { planCertificate } from './former-certificate.ts';
 import { formerClusterProblems } from './former-cluster.ts';
 import { type Host, stopDebianSteps } from './install.ts';
 import { findPostgres, wantedVersion } from './postgres-version.ts';
@@ -121,8 +122,10 @@ export async function beginWithData(
 ): Promise<Beginning & { readonly found: AdoptedServer | undefined }> {
   if (existing) {
     const found = (await exists(host.layout.tenure)) ? undefined : await source.inspect(existing);
-    refuseProblems(host.terminal, found?.problems ?? []);
-    return { machine: existing, steps: [], found };
+    const certificate =
+      found && (await planCertificate(host, found.server, options.replaceCertificate));
+    refuseProblems(host.terminal, [...(found?.problems ?? []), ...(certificate?.problems ?? [])]);
+    return { machine: existing, steps: certificate?.steps ?? [], found };
   }
   const request = await requestFrom(host, options);
   const { scope, identity, backups, external } = request;
@@ -134,12 +137,21 @@ export async function beginWithData(
     clusterFrom(host, options, server),
     server.binDir ?? undefined,
   );
+  const certificate = await planCertificate(host, server, options.replaceCertificate);
   await checkHost(request, machine, {
-    problems: [...found.problems, ...(await backups.problems(machine, server.dataDir))],
+    problems: [
+      ...found.problems,
+      ...certificate.problems,
+      ...(await backups.problems(machine, server.dataDir)),
+    ],
     inTheWay: [],
     serverRuns: source.runs,
   });
-  return { machine, steps: [secretsStep(host, machine, external, hasPassword, backups)], found };
+  return {
+    machine,
+    steps: [secretsStep(host, machine, external, hasPassword, backups), ...certificate.steps],
+    found,
+  };
 }
 
 async function requestFrom(host: Host, options: InitOptions): Promise<Request> {

@@ -34,6 +34,7 @@ import { findOwner } from '../../../machines/system/programs.ts';
 import { createMachineFolders, enableServices } from '../../../machines/system/runit.ts';
 import { servicesOf } from '../../../machines/system/services.ts';
 import { ensureServerCertificate } from '../../../machines/tls/server-certificate.ts';
+import { followServerTrust } from '../../../machines/tls/server-trust.ts';
 import type { Step } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { SetupOptions } from '../arguments.ts';
@@ -177,6 +178,7 @@ export function writeFilesStep(host: Host, planned: Machine, adopted?: Adopted):
         await ensureServerCertificate(machine);
       for (const [path, render] of files)
         if (!(await exists(path))) await writeAtomically(path, await render(machine), 0o600);
+      if (!machine.witness) await followServerTrust(host.layout);
       await removeIfThere(formerClusterFile(host.layout));
     },
   };

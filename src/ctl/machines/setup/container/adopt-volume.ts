@@ -14,6 +14,7 @@ import type { Step } from '../../../../procedures/step-list.ts';
 import { serverProcesses } from '../../leave/processes.ts';
 import { waitStep } from '../../readiness.ts';
 import { type AdoptedServer, keepRules } from '../adopt.ts';
+import { resetCertificateSettings } from '../former-certificate.ts';
 import type { Host } from '../install.ts';
 import { startServer, stopServer, withPrivateServer } from './private-server.ts';
 import { rebuildIndexes } from './sort-order.ts';
@@ -72,6 +73,7 @@ export function moveStep(host: Host, machine: Machine): Step {
       if (found.length === 0)
         await sql(`CREATE ROLE ${identifier(roles.superuser)} SUPERUSER LOGIN`);
       await createRoles(machine, sql);
+      await resetCertificateSettings(sql);
     });
     await startEtcd(host, machine);
     // The daemon takes over a running primary at once. With stopped data, it would wait for a former primary.
