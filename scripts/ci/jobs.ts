@@ -113,6 +113,7 @@ export const JOBS: readonly Job[] = [
     start: 'getting-started|backups',
     monitoring: 'monitoring',
     operations: 'operations|sudo|troubleshooting',
+    upkeep: 'upkeep',
     restore: 'restore|recover',
     leaving: 'total-loss|leaving',
   }).map(([name, parts]) => containers(`tutorial-${name}`, 'tutorial', 'tutorial', parts)),

@@ -14,6 +14,7 @@ import { recover, totalLoss } from './journey/recover.ts';
 import { restore } from './journey/restore.ts';
 import { sudo } from './journey/sudo.ts';
 import { troubleshooting } from './journey/troubleshooting.ts';
+import { upkeep } from './journey/upkeep.ts';
 
 afterAll(removeMachines);
 
@@ -23,6 +24,7 @@ part('monitoring', withBackups, monitoring);
 part('operations', withBackups, operations);
 part('sudo', withBackups, sudo);
 part('troubleshooting', withBackups, troubleshooting);
+part('upkeep', withBackups, upkeep);
 part('restore', withBackups, restore);
 part('recover', withBackups, recover);
 part('total-loss', withBackups, totalLoss);

@@ -108,7 +108,7 @@ export async function loginAt(machine: Machine): Promise<Login> {
   const passwords = parse(await machine.run('sudo cat /etc/tenure/passwords.yml'), {
     schema: 'failsafe',
   }) as { superuser: string };
-  const ca = await machine.run('cat /etc/tenure/tls/ca.crt');
+  const ca = await machine.run('cd /etc/tenure/tls; cat server-ca.crt 2> /dev/null || cat ca.crt');
   const ssl = { ca, checkServerIdentity: () => undefined };
   return { host: machine.address, port: 5000, password: passwords.superuser, ssl };
 }

@@ -27,6 +27,8 @@ const quotes = (test: string, text: string) =>
 it.each([
   'operations',
   'settings',
+  'stopping',
+  'certificates',
   'backups',
   'restoring',
   'restoring-elsewhere',
