@@ -114,6 +114,10 @@ export function testKilledSwitch(scene: AdoptionScene): void {
   );
 }
 
+async function expectUnchanged(machine: Machine, args: string): Promise<void> {
+  expect(await machine.run(`sudo tenurectl ${args}`)).toMatch(/^\w+ \S+ is already set up/);
+}
+
 export function testContinuedCommands(scene: AdoptionScene): void {
   const db = (number: number): Machine => scene.db(number);
 
@@ -121,8 +125,15 @@ export function testContinuedCommands(scene: AdoptionScene): void {
     await awaitNoObstacle(scene);
     const before = await scene.servers();
     expect(await killAtEachStep(db(1), 'init --adopt')).toBeGreaterThanOrEqual(5);
+    await expectUnchanged(db(1), 'init --adopt');
+    // A change of the former settings has to be converted, but calls for no new token.
+    await db(1).run(`${scene.ctl} edit-config --force -q -s maximum_lag_on_failover=2000000`);
+    const converted = await db(1).run('sudo tenurectl init --adopt');
+    expect(converted).toContain('Yet to join');
+    expect(converted).not.toContain('--token');
     const join = await joinFrom(db(1), 'join-token create --uses 2');
     await db(2).run(`sudo tenurectl ${join}`);
+    await expectUnchanged(db(2), join);
     expect((await db(2).type('sudo tenurectl doctor')).output).toContain(
       'the former daemon manages',
     );
@@ -130,6 +141,8 @@ export function testContinuedCommands(scene: AdoptionScene): void {
     for (const one of scene.members)
       await expect.poll(() => scene.status(one), PATIENTLY).toHaveProperty('tenure');
     await scene.expectAllRows();
+    await expectUnchanged(db(1), 'init --adopt');
+    await expectUnchanged(db(3), join);
     expect(await killAtEachStep(db(1), ROLLBACK)).toBeGreaterThanOrEqual(6);
     await goBack(scene, [db(2), db(3)]);
     expect(await scene.servers()).toEqual(before);
