@@ -171,8 +171,12 @@ function abandoned(
   wanted: ReadonlySet<string>,
   own: string,
 ): string[] {
-  // Until the other site is promoted, it may need its slot to fetch the last WAL of a demoted cluster.
-  const justDemoted = settings.standbyCluster && sql.timeline === cluster.demotion?.timeline;
+  // Until the other site is promoted, it may need its slot to fetch the last WAL of a demoted cluster, from any member.
+  // The leader records the demotion only after its shutdown, and before it becomes the standby leader.
+  const leader = cluster.members.find(({ name }) => name === cluster.leader?.name);
+  const justDemoted =
+    settings.standbyCluster &&
+    (leader?.role !== 'standby_leader' || sql.timeline === cluster.demotion?.timeline);
   const inapplicable = justDemoted ? [] : (settings.inapplicableSlots ?? []);
   const isAbandoned = ({ name }: SlotFacts): boolean => {
     if (name === own) return !settings.permanentSlots.includes(name);

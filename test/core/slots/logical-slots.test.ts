@@ -184,15 +184,19 @@ it('a leader in failsafe mode advances the slot of a cascading member', () => {
 });
 
 it.each([
-  [1, []],
-  [2, ['site']],
-])('a cluster demoted on timeline 1, now on %d, drops %j', (timeline, drop) => {
-  const demotion = { leader: 'n1', floorLsn: 100, timeline: 1, candidate: null, modRevision: 1 };
+  ['its primary is shutting down', 'primary', null, []],
+  ['its primary has stopped', 'demoted', null, []],
+  ['only an earlier demotion is recorded', 'demoted', 1, []],
+  ['it is on the timeline of its demotion', 'standby_leader', 2, []],
+  ['it follows the other site on a new timeline', 'standby_leader', 1, ['site']],
+] as const)("a demoted cluster and the other site's slot: %s", (_when, role, timeline, drop) => {
+  const demotion = { leader: 'n1', floorLsn: 100, timeline, candidate: null, modRevision: 1 };
   const config = { kind: 'valid', values: { slots: { site: {} } }, modRevision: 1 } as const;
+  const members = [given.member('n1', { role }), given.member('n2')];
   const scene = standby({
     settings: { standbyCluster: true, dropUnknownSlots: true, inapplicableSlots: ['site'] },
-    sql: { timeline, slots: [physical('site')] },
-    cluster: { demotion, config },
+    sql: { timeline: 2, slots: [physical('site')] },
+    cluster: { ...(timeline !== null && { demotion }), config, members },
   });
   expect(wantedSlots(scene)?.drop).toEqual(drop);
 });
