@@ -111,14 +111,14 @@ describe('two sites with one repository', { timeout: STEP_MS }, () => {
     await joinThrough(machines.get('db1'), machines.get('db2'));
     await eventually(machines.get('db1'), 'sudo tenurectl backup list', FULL_BACKUP);
     oldestBackup = FULL_BACKUP.exec(await ctl('db1', 'backup list'))?.[0] ?? '';
-    const created = await type('Found it', 'join-token');
+    const created = await type('Set up the second site', 'join-token');
     tutorial.values.token = /--token (\S+)/.exec(created)?.[1] ?? '';
-    await type('Found it', 'init');
+    await type('Set up the second site', 'init');
     await type('Connect applications', 'connection');
     await joinThrough(machines.get('dr1'), machines.get('dr2'));
     await sites.startApplication();
     await sites.expectWhole('shop');
-    await type('Found it', 'list');
+    await type('Set up the second site', 'list');
   });
 
   it('go through a drill with a failover, which leaves production and its repository alone', async () => {
