@@ -1,6 +1,7 @@
 /** Predicts whether the target can serve as the primary site, with the source replicating from it. Pure. */
 
-import { isObject } from '../../base/objects.ts';
+import { isObject, valueAt } from '../../base/objects.ts';
+import { parseBoolean } from '../../config/schema/values.ts';
 import { hostPort } from '../../core/model/address.ts';
 import { restoreLine } from '../../core/model/restore.ts';
 import { SLOT_KEYS, synchronousModeOf } from '../../core/model/settings.ts';
@@ -58,7 +59,7 @@ export function* configConcerns(target: Site, slot: string | undefined): Generat
 function keepsPhysicalSlot(config: Readonly<Record<string, unknown>>, name: string): boolean {
   const slots = SLOT_KEYS.map((key) => config[key]).find(isObject) ?? {};
   if (!Object.hasOwn(slots, name)) return false;
-  if (isObject(config.postgresql) && config.postgresql.use_slots === false) return false;
+  if (parseBoolean(valueAt(config, ['postgresql', 'use_slots'])) === false) return false;
   const slot = slots[name];
   return !isObject(slot) || (slot.plugin === undefined && slot.cluster_type !== 'standby');
 }

@@ -64,6 +64,11 @@ describe('switchover-site', () => {
     [
       'no physical slot dr',
       { primarySlotName: 'dr' },
+      (_, b) => b.change('config', { slots: { dr: {} }, postgresql: { use_slots: 'off' } }),
+    ],
+    [
+      'no physical slot dr',
+      { primarySlotName: 'dr' },
       (_, b) => b.change('config', { slots: { dr: { cluster_type: 'standby' } } }),
     ],
     [
