@@ -17,7 +17,7 @@ import { number, parseOptions } from '../lib/options.ts';
 import { clusterOptions, demoCluster } from '../lib/settings.ts';
 import { Keeper, RESTART_AFTER_MS } from './keeper.ts';
 import { openScreen } from './screen.ts';
-import { changeLine, commented, hints, leaseLine, look, memberTable, writerLine } from './view.ts';
+import { changeLine, commented, hints, leaseLine, look, memberTable, writerLines } from './view.ts';
 
 const { seconds, ...chosen } = parseOptions('npm run demo --', process.argv.slice(2), {
   seconds: number('exit N seconds after the cluster is up (default: run until Ctrl-C)'),
@@ -67,6 +67,11 @@ async function live(lab: Lab, cluster: Cluster, stopped: AbortSignal): Promise<v
     everyMs: 20,
   });
   const where = introduction(cluster, lab);
+  const summarize = (): void => {
+    if (!process.stdout.isTTY) for (const line of writerLines(writer)) screen.say(line);
+  };
+  // A signal is followed at once by the end of the servers, which fails a write. That is no failure of the cluster.
+  stopped.addEventListener('abort', summarize);
   let shown: Node | undefined;
   if (!process.stdout.isTTY) for (const line of where) screen.say(line);
   while (!stopped.aborted && performance.now() < end) {
@@ -82,7 +87,7 @@ async function live(lab: Lab, cluster: Cluster, stopped: AbortSignal): Promise<v
       ...memberTable(cluster, view, (node) => keeper.comesBack(node)),
       '',
       leaseLine(view),
-      writerLine(writer),
+      ...writerLines(writer),
       '',
       ...where,
       '',
@@ -95,7 +100,7 @@ async function live(lab: Lab, cluster: Cluster, stopped: AbortSignal): Promise<v
     await pause(LOOK_EVERY_MS);
   }
   await writer.stop();
-  if (!process.stdout.isTTY) screen.say(writerLine(writer));
+  if (!stopped.aborted) summarize();
 }
 
 /** Shows the members while they come up. */

@@ -100,15 +100,19 @@ export function leaseLine(view: View): string {
 }
 
 /** How the demo's own client fares, which writes a row every 20 ms through PgBouncer. */
-export function writerLine(writer: SteadyWriter): string {
+export function writerLines(writer: SteadyWriter): string[] {
   const now = performance.now();
   const last = writer.acknowledged.at(-1);
   const silence = last === undefined ? 0 : (now - last.at) / 1000;
   const longest = writer.longestGap(now - 60_000, now).ms / 1000;
   const state = silence > 0.5 ? `WAITING for ${silence.toFixed(1)} s` : 'succeeding';
   const pause = `longest outage in the last minute ${longest.toFixed(2)} s`;
-  // The first 80 characters are seen on every terminal.
-  return `writes: ${state}; ${writer.unknown.length} failed; ${pause}; ${writer.acknowledged.length} rows`;
+  const failed = writer.unknown.length;
+  return [
+    // The first 80 characters are seen on every terminal.
+    `writes: ${state}; ${failed} failed; ${pause}; ${writer.acknowledged.length} rows`,
+    ...(failed > 0 ? [`  last error: ${writer.lastError}`] : []),
+  ];
 }
 
 /** A command and what it means, as a shell would read it; `width` is where the comment begins. */
