@@ -18,7 +18,7 @@ type Server = NonNullable<RestoreCheck['server']>;
 interface Inventory extends Omit<Server, 'obstacleToKeeping' | 'poolers'> {
   readonly isPrimary: boolean;
   readonly tablespaces: readonly string[];
-  /** Of the default tablespace. */
+  /** The size of the default tablespace. */
   readonly bytes: number;
 }
 

@@ -44,7 +44,7 @@ async function commit(
 ): Promise<boolean> {
   const { id, system, point, source, warnings, fork, timeline = 0 } = request;
   const keepers = [...new Set([...present, ...(request.keepers ?? [])])];
-  // A standby of the plan may have become the leader since.
+  // A standby that was to be rewound may have become the leader since the plan, and must then keep its data.
   const rewinds = request.rewinds?.filter((name) => !keepers.includes(name));
   const folder = point === null ? abandonedName(view.restore?.last?.timeline ?? 0) : RESTORED;
   const at = parts.clock.wall().toISOString();
@@ -70,9 +70,10 @@ async function commit(
 }
 
 /**
- * On the leader, with PostgreSQL stopped. A transaction without an answer could still take effect under a restarted
- * primary (rule S1), so every failure changes the record first. Never rejects.
- * @returns whether PostgreSQL must stay stopped
+ * Commits the switch on the leader, whose PostgreSQL has been stopped. A transaction that etcd has not answered could
+ * still take effect after the primary has restarted (rule S1). After any failure, the request is therefore withdrawn
+ * first, which makes such a transaction fail. Never rejects.
+ * @returns whether PostgreSQL must stay stopped: the switch was committed, or that is unknown
  */
 export async function commitStopped(daemon: Work, request: RestoreRequest): Promise<boolean> {
   const { name, store, holdsLeaderKey, expectRestore } = daemon.context;
@@ -97,18 +98,21 @@ export async function commitStopped(daemon: Work, request: RestoreRequest): Prom
 }
 
 /**
- * Beside the HA loop, in its restart job.
+ * The ordinary way to switch: a restart job of the HA loop stops the primary, and the switch is committed while it is
+ * down.
  * @returns false if the primary could not be stopped in this way
  */
 export async function switchPrimary(work: Work, request: RestoreRequest): Promise<boolean> {
   const { parts, stopPrimary, closed } = work.context;
   // The shutdown waits for the archiver, and a backlog must not lengthen the outage.
-  const failure = await flushArchive(work).catch(messageOf);
-  work.signal.throwIfAborted();
-  if (failure !== undefined) {
-    parts.log('warning', `switching without waiting for the archive: ${failure}`);
+  try {
+    await flushArchive(work);
+  } catch (error) {
+    work.signal.throwIfAborted();
+    parts.log('warning', `switching without waiting for the archive: ${messageOf(error)}`);
     return false;
   }
+  work.signal.throwIfAborted();
   await requireSource(work, request);
   let stopped = false;
   await stopPrimary(() => {
@@ -119,7 +123,7 @@ export async function switchPrimary(work: Work, request: RestoreRequest): Promis
   return stopped;
 }
 
-/** In place of an HA cycle, on a leader whose PostgreSQL does not run or archive properly. */
+/** Switches on a leader whose PostgreSQL does not run, or cannot archive. This runs instead of an HA cycle. */
 export async function switchAtOnce(
   daemon: Work,
   request: RestoreRequest,
@@ -136,7 +140,10 @@ export async function switchAtOnce(
   await commitStopped(daemon, request);
 }
 
-/** The source of a rollback commits once the last leader is past its deadline, and not in failsafe mode (rule S1). */
+/**
+ * Commits a rollback while the cluster has no leader. The source waits until the last leader has certainly stopped: its
+ * lease has ended, and failsafe mode cannot keep it running (rule S1).
+ */
 export async function switchWithoutLeader(work: Work, request: RestoreRequest): Promise<void> {
   const { name, parts, store, settings, hasFailsafePromise } = work.context;
   const first = await store.read();
@@ -147,8 +154,8 @@ export async function switchWithoutLeader(work: Work, request: RestoreRequest): 
       parts.clock.now() >= fencedAt ||
       (elected?.leaseId != null && (await store.leaseRemaining(elected.leaseId)).leftMs === 0);
     const view = await requireSource(work, request);
-    // Every election rewrites the reservations.
-    if ((first.leader ?? view.leader) !== null) return;
+    if (first.leader !== null || view.leader !== null) return;
+    // A leader may have come and gone between two reads, but every election rewrites the timeline reservations.
     if (view.timelines?.modRevision !== first.timelines?.modRevision) return;
     const isExcluded = isExcludedByFailsafe(name, { settings: settings(), cluster: view });
     if (!isFenced || isExcluded || hasFailsafePromise()) continue;

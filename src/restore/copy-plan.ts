@@ -31,7 +31,10 @@ export interface CopyPlan {
   readonly archivedTimeline: number;
 }
 
-/** Not with the live configuration of pgBackRest: a restore empties the spool of asynchronous archiving. */
+/**
+ * Opens the repository with a temporary configuration of pgBackRest. With the live one, a restore would empty the spool
+ * of asynchronous archiving.
+ */
 export async function withRepository<T>(
   { context }: Work,
   use: (tool: PgBackRest) => Promise<T>,
@@ -74,7 +77,7 @@ export async function planCopy(
   return { recovery, layout, archivedTimeline: timelineOf(catalog.archive?.lastSegment ?? '0') };
 }
 
-/** The repository has no sizes of tablespaces, so their present ones stand in. */
+/** The repository does not record the sizes of tablespaces, so their present sizes serve as an estimate. */
 async function requireRoomForCopy({ context }: Work, layout: Layout, bytes: number): Promise<void> {
   const { parts } = context;
   const { sizes } = await select<{ sizes: Record<string, number> }>(parts, TABLESPACE_SIZES).catch(

@@ -12,8 +12,8 @@ import { killProcessesIn } from '../replacement/processes.ts';
 import type { Work } from './record.ts';
 
 /**
- * The new timeline's WAL is marked for the archiver and kept, but nothing is archived before the switch. pg_rewind would
- * copy recycled segments.
+ * With archive_mode on, the new timeline's WAL is kept until it can be archived after the switch. Segments are not
+ * recycled, because pg_rewind would copy the recycled files to each standby.
  */
 export const KEEP_WAL = { archive_mode: 'on', wal_recycle: 'off' };
 

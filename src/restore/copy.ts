@@ -30,7 +30,10 @@ import { chooseTimeline, skipTimelines } from './timelines.ts';
 const PROGRESS_MS = 2000;
 /** Inside the copy, so that it is deleted with an unfinished one. */
 const SCRATCH = 'tenure-scratch';
-/** A socket's path is limited to 107 bytes, and the setting is a list. */
+/**
+ * The folders that can hold the preview's socket. A socket's path is limited to 107 bytes, and the setting would split
+ * at a comma.
+ */
 const SOCKET_FOLDER = /^[\w./-]{1,90}$/;
 const LAST_TRANSACTION = `SELECT to_char(pg_last_xact_replay_timestamp() AT TIME ZONE 'UTC',
   'YYYY-MM-DD HH24:MI:SS.US "UTC"') AS at`;
@@ -50,7 +53,7 @@ export async function discardCopy(work: Work): Promise<void> {
   await work.folders.discard(RESTORED);
 }
 
-/** After an interruption it begins again. */
+/** Restores the copy and recovers it to the target. After an interruption, it starts from the beginning. */
 export async function restoreCopy(
   work: Work,
   request: RestoreRequest,
@@ -121,7 +124,7 @@ async function copyFiles({ context, folders }: Work, task: Task, plan: CopyPlan)
     await deleteTree(join(folder, 'pg_wal'), context.parts.log);
     await symlink(await emptyAside(wal), join(folder, 'pg_wal'));
   }
-  // It has pgBackRest's recovery settings. The member's own file replaces it at the switch.
+  // pgBackRest has written its recovery settings into this file. The member's own file replaces it at the switch.
   await writeAtomically(join(folder, 'postgresql.auto.conf'), '', 0o600);
   await syncFolder(folders.root);
 }
@@ -170,7 +173,7 @@ async function recover(
     databaseBytes: recovery.backup.databaseBytes,
     dataChecksums: (await controlOf(work, dataDir)).dataChecksums,
     tablespaces: await tablespacesIn(dataDir),
-    // So far, the only warnings are about those.
+    // `contents.warnings` holds only the warnings about prepared transactions.
     hasPrepared: Boolean(contents.warnings?.length),
   };
   return { timeline, fork, ...contents };
@@ -187,12 +190,18 @@ export async function requireIntactCopy(work: Work, { timeline }: RestoreRequest
     throw new Error('the preview was promoted by hand');
 }
 
-/** Runs until the signal. The copy is a standby without an upstream, so not even a superuser can write to it. */
+/**
+ * Serves the preview until `work.signal` aborts. The copy runs as a standby without an upstream, so not even a
+ * superuser can write to it.
+ */
 export async function servePreview(work: Work, request: RestoreRequest): Promise<void> {
   const { folders } = work;
   const { listen, options } = work.context.parts;
-  const damage = await requireIntactCopy(work, request).catch(messageOf);
-  if (damage !== undefined) return await giveUp(work, request, damage);
+  try {
+    await requireIntactCopy(work, request);
+  } catch (error) {
+    return await giveUp(work, request, messageOf(error));
+  }
   const overrides = {
     hot_standby: 'on',
     ...(SOCKET_FOLDER.test(folders.root) && { unix_socket_directories: folders.root }),

@@ -8,7 +8,10 @@ import type { Work } from './record.ts';
 const TRIES = 3;
 const SETTINGS = '-c statement_timeout=0 -c synchronous_commit=local -c search_path=pg_catalog';
 
-/** @throws Error WAL is not being archived */
+/**
+ * Ends the primary's WAL segment, and waits until it is archived.
+ * @throws Error WAL is not being archived
+ */
 export function flushArchive({ context: { parts }, signal }: Work): Promise<void> {
   const { stallMs } = timeoutsOf(parts);
   return withOwnSession(parts, SETTINGS, async (session) => {
@@ -17,7 +20,7 @@ export function flushArchive({ context: { parts }, signal }: Work): Promise<void
     const failures = async (): Promise<number> =>
       Number(await ask('SELECT failed_count FROM pg_stat_archiver'));
     const failedBefore = await failures();
-    // Recovery reaches a time only if a later commit follows it.
+    // This writes a commit record, because recovery can reach a target time only if a later commit follows it.
     await ask('txid_current()');
     const last = await ask('pg_walfile_name(pg_switch_wal())');
     let waiting = 0;

@@ -26,13 +26,16 @@ export function dataLinks(layout: Layout): [link: string, location: string][] {
   return Object.entries(layout).filter(([link]) => /^pg_(?:wal$|tblspc\/)/.test(link));
 }
 
-/** Beside the location, or inside it if it is a mount point or its parent is not writable. */
+/**
+ * Where the files of a tablespace or a linked pg_wal are set aside. That is beside the location, or inside it if it is
+ * a mount point or its parent is not writable.
+ */
 export async function asideOf(location: string, name: string): Promise<string> {
   const beside = await canBeRenamed(await realpath(location), dirname(location));
   return beside ? join(`${location}${SUFFIX}`, name) : join(location, SUFFIX, name);
 }
 
-/** pg_basebackup needs the location empty. */
+/** Files that are set aside inside their location prevent a clone, because pg_basebackup needs that location empty. */
 export const blocksClone = (aside: string): boolean => basename(dirname(aside)) === SUFFIX;
 
 const locationOf = (aside: string): string =>
@@ -57,7 +60,10 @@ export class Folders {
     return filesIn(this.root);
   }
 
-  /** The folder's links that lead to its own directories. No other link is ever followed. */
+  /**
+   * The folder's links that lead to directories which were set aside with it. No other link is ever followed, because
+   * it may lead to live data.
+   */
   async links(name: string): Promise<[link: string, aside: string][]> {
     return (await this.#allLinks(name)).filter(([, target]) =>
       target.endsWith(`${SUFFIX}/${name}`),
@@ -81,7 +87,10 @@ export class Folders {
       if ((await filesIn(path)).length === 0) throw new Error(`${path} is missing or empty`);
   }
 
-  /** Leaves an empty data directory. Even an empty one is moved, so that the new folder proves the move. */
+  /**
+   * Moves the data directory to the folder `name`, and leaves an empty one. Even an empty data directory is moved, so
+   * that after a crash the folder's existence shows that this was done.
+   */
   async moveAside(name: string, layout: Layout): Promise<void> {
     const folder = this.path(name);
     if (!(await exists(folder))) {
@@ -126,7 +135,7 @@ export class Folders {
     for (const path of [from, to]) await syncFolder(dirname(path));
   }
 
-  /** The link changes last, and so shows that all files have moved. */
+  /** The link is changed last, so after a crash a changed link shows that all files have moved. */
   async #moveLinked(folder: string, link: string, from: string, to: string): Promise<void> {
     const version = (await readIfThere(join(folder, 'PG_VERSION')))?.trim();
     // A server of another major version may use the same location.

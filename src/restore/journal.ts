@@ -15,11 +15,14 @@ export const journalSchema = z.object({
   layout: z.record(z.string(), z.string()),
   /** The name of the folder for the former data. */
   aside: z.string(),
-  /** The clone first tries to rewind that folder. Once this has begun, the folder holds no usable history. */
+  /**
+   * The clone job first tries to rewind the folder `aside`. Once that has begun, the former data in it are no longer
+   * usable.
+   */
   rewind: z.enum(['due', 'begun']).optional(),
   /** On the source: the folder with the new data, their timeline, and the time of the switch. */
   incoming: z.object({ name: z.string(), timeline: z.int(), at: z.string() }).optional(),
-  /** The new data need no more changes, and a part of them may have left their folder. */
+  /** The new data have been adapted to this member, and some of their files may already have been moved into place. */
   movingIn: z.literal(true).optional(),
 });
 

@@ -31,7 +31,7 @@ export interface MemberFacts extends CommonFacts {
 }
 
 export type MemberStep =
-  /** Moves the data directory aside, and on the source the new data into place. The HA loop stands still. */
+  /** Moves the data directory aside. The source also moves the new data into place. No HA cycle runs meanwhile. */
   | 'replace-data'
   | 'restore'
   | 'preview'
@@ -39,7 +39,7 @@ export type MemberStep =
   | 'switch'
   | 'switch-without-leader'
   | 'withdraw'
-  /** Makes room if necessary. */
+  /** Lets the clone begin, after deleting unneeded folders if there is no room for it. */
   | 'allow-clone'
   /** Ends a keeper's wait for the finish, if its disk has room by now. */
   | 'check-room'
@@ -57,7 +57,10 @@ export function memberStep(facts: MemberFacts): MemberStep | null {
   return (request && requestStep(facts, request)) ?? cleanupStep(facts, last);
 }
 
-/** The record outlives a major upgrade, and does not apply after one. */
+/**
+ * The last switch of this cluster's data. Its record stays in etcd through a major upgrade, but does not apply to the
+ * upgraded data.
+ */
 export function lastSwitch({ restore, initialize }: ClusterView): RestoreSwitch | undefined {
   const last = restore?.last;
   return initialize.kind === 'initialized' && initialize.systemIdentifier !== last?.system
@@ -65,7 +68,10 @@ export function lastSwitch({ restore, initialize }: ClusterView): RestoreSwitch 
     : last;
 }
 
-/** This needs no local record, so it also holds for a member that was absent or has lost its state directory. */
+/**
+ * Whether the data directory holds data that the switch has abandoned. This is judged by the timeline and needs no
+ * local record, so it also works for a member that was absent or has lost its state directory.
+ */
 function hasAbandonedData({ view, data }: MemberFacts, last: RestoreSwitch): boolean {
   // In a later pause, the operator may be recovering an old backup by hand.
   if (last.finished && isPaused(view)) return false;
@@ -80,7 +86,10 @@ export function incomingFolder({ name, view, data, folders }: MemberFacts): stri
   return folders.find((folder) => folder === last.folder);
 }
 
-/** A confirmation must not wait for hours and then take effect, when the cluster has many more commits to lose. */
+/**
+ * Why a confirmed request is withdrawn instead of waiting. It could otherwise take effect hours later, and lose many
+ * more commits than the operator has agreed to.
+ */
 export function whyWithdrawn(view: ClusterView, { source }: RestoreRequest): string | null {
   if (isPaused(view)) return 'the cluster was paused';
   if (view.config.kind === 'valid' && asksForStandbyCluster(view.config.values.standby_cluster))
@@ -96,7 +105,8 @@ function requestStep(facts: MemberFacts, request: RestoreRequest): MemberStep | 
   const isRollback = request.point === null;
   if (isConfirmed(request) && whyWithdrawn(view, request) !== null) return 'withdraw';
   if (phase === 'prepared' && view.leader?.name === name)
-    // The keeper of a restore must have every commit. A rollback may be needed because the primary does not start.
+    // A restore switches only under a running primary, so that the kept data have every commit. A rollback does not
+    // wait for one, because it may be needed precisely when the primary does not start.
     return holdsLeaderKey && (runs === 'primary' || isRollback) ? 'switch' : null;
   if (source !== name) return null;
   if (phase === 'prepared')
@@ -112,7 +122,7 @@ function cleanupStep(facts: MemberFacts, last: RestoreSwitch | undefined): Membe
   if (step === 'waiting' && mayClone(facts, last)) return 'allow-clone';
   if (step === 'waiting' && facts.isRoomCheckDue && whyWaiting(view.restore, name) !== null)
     return 'check-room';
-  // Until a member streams again, its abandoned data may be worth more than the space that they take.
+  // Until `--finish`, a member deletes abandoned data only once it runs again, because they may still be needed.
   if ((runs !== null || last?.finished) && unneededFolders(facts).length > 0) return 'discard';
   const isListed = last?.finished && last.keepers.includes(name) && servesNewData(view, last);
   return isListed && !folders.includes(abandonedName(last.timeline)) ? 'report-discarded' : null;
@@ -123,7 +133,10 @@ function servesNewData({ leader, members }: ClusterView, last: RestoreSwitch): b
   return last.served && primary?.state === 'running' && (primary.timeline ?? 0) >= last.timeline;
 }
 
-/** The member whose rewind precedes this member's clone. It is the second copy sooner if it has the primary to itself. */
+/**
+ * The member whose rewind this member's clone waits for. That rewind gives the cluster its second copy sooner if no
+ * clone loads the primary at the same time.
+ */
 export function awaitedRewind({ name, view, defersToRewinds }: MemberFacts): string | undefined {
   const { served, timeline = 0, rewinds = [] } = lastSwitch(view) ?? {};
   if (!defersToRewinds || !served || rewinds.includes(name)) return undefined;
@@ -155,11 +168,11 @@ export function keptFolder({ name, view, folders }: MemberFacts): string | undef
 export function unneededFolders(facts: MemberFacts): string[] {
   const { name, view, folders } = facts;
   const last = lastSwitch(view);
-  const upTo = last !== undefined && servesNewData(view, last) ? last.timeline : 0;
-  return folders.filter((folder) =>
-    folder === RESTORED
-      ? pendingRequest(view.restore)?.source !== name
-      : Number(ABANDONED.exec(folder)?.[1]) <= upTo &&
-        ![keptFolder(facts), facts.rewinding].includes(folder),
-  );
+  const inUse = [keptFolder(facts), facts.rewinding];
+  return folders.filter((folder) => {
+    if (folder === RESTORED) return pendingRequest(view.restore)?.source !== name;
+    if (last === undefined || !servesNewData(view, last) || inUse.includes(folder)) return false;
+    const timeline = ABANDONED.exec(folder)?.[1];
+    return timeline !== undefined && Number(timeline) <= last.timeline;
+  });
 }

@@ -27,7 +27,10 @@ import { replaceData, stopForReplacement } from './replace-data.ts';
 import { rewindAbandoned } from './rewind.ts';
 import { STEPS } from './steps.ts';
 
-/** From the daemon's start, which follows every switch. */
+/**
+ * How long a clone waits for other members' rewinds. It counts from the daemon's start, because the daemon restarts
+ * after every switch.
+ */
 const REWINDS_FIRST_MS = 60_000;
 
 export class RestoreMember {
@@ -36,11 +39,14 @@ export class RestoreMember {
   readonly #daemon: Work;
   readonly #driver: Driver<MemberStep>;
   readonly #defersUntil: number;
-  /** Listed after each step, so that an HA cycle needs no disk. */
+  /** The names of the folders. They are listed after each step, so that an HA cycle does not have to read the disk. */
   #names: readonly string[] = [];
   /** The request for which the running step was started. */
   #requestId: string | undefined;
-  /** The restart job could not stop the primary for this request. */
+  /**
+   * The id of a request for which the restart job could not stop the primary. It is committed by `switchAtOnce`
+   * instead.
+   */
   #switchesAtOnce: string | null = null;
 
   private constructor(daemon: Work) {
@@ -69,7 +75,10 @@ export class RestoreMember {
     return member;
   }
 
-  /** In each HA cycle, before the decision. Starts what can run beside the loop, and returns what cannot. */
+  /**
+   * Called in each HA cycle, before the decision. It starts a step that can run beside the loop, and returns one that
+   * must run instead of the cycle.
+   */
   see(cluster: Known<ClusterView>, postgres: PostgresFacts): ExclusiveWork | null {
     if (!cluster.known) return null;
     const { closed } = this.#context;
@@ -143,7 +152,7 @@ export class RestoreMember {
       }
       if (journalFile.entry !== null) await replaceData(this.#daemon, journalFile.entry);
     } catch (error) {
-      // A source that cannot install its data would keep the key, and so prevent the rollback.
+      // A source that cannot install its data gives up the leader key, because holding it would prevent the rollback.
       if (leader?.name === name && leader.leaseId !== null && facts.runs !== 'primary')
         await store.dropLeaderKey({ leaseId: leader.leaseId, modRevision: leader.modRevision });
       throw error;

@@ -37,7 +37,10 @@ export async function prepareRestored(work: Work, request: RestoreRequest): Prom
   await updateRequest(work, request, { phase: 'prepared' });
 }
 
-/** The kept data get a timeline above the restored one, which standbys and restores would otherwise follow. */
+/**
+ * Prepares a rollback. The kept data are promoted to a timeline above the restored one, because standbys and later
+ * restores follow the highest timeline.
+ */
 export async function prepareKept(
   work: Work,
   request: RestoreRequest,
@@ -45,7 +48,8 @@ export async function prepareKept(
 ): Promise<void> {
   const name = abandonedName(last.timeline);
   const folder = work.folders.path(name);
-  // This member has no server until it is cloned. Its roles then keep their passwords from before the restore.
+  // The member may have no running server, as while it waits for its clone. The roles then keep their passwords from
+  // before the restore.
   const verifiers = await presentVerifiers(work).catch(() => ({}));
   await work.folders.requireComplete(name);
   await clearServer(work, folder);
@@ -88,7 +92,8 @@ async function promote(
 }
 
 /**
- * A publisher does not resend what it has sent to the data that are given up, so a subscription would silently skip that.
+ * Disables the subscriptions. A publisher does not resend the changes that it has sent to the abandoned data, so a
+ * subscription would skip them without an error.
  * @returns a warning for each
  */
 async function disableSubscriptions(
@@ -107,7 +112,10 @@ async function disableSubscriptions(
   return warnings;
 }
 
-/** Ends the WAL segment too, because restores follow the newest timeline that has a segment in the archive. */
+/**
+ * Gives the roles their present passwords. This also ends the WAL segment, so that it is archived right after the
+ * switch: a later restore follows the newest timeline that has a segment in the archive.
+ */
 function setPasswords({ context }: Work, connect: Connect, verifiers: Verifiers): Promise<void> {
   const { options } = context.parts;
   return connect(databaseOf(options), async (session) => {

@@ -11,7 +11,7 @@ import type { Folders } from './folders.ts';
 import type { Journal } from './journal.ts';
 
 const RETRY_MS = 1000;
-/** Every HA cycle reads the key. */
+/** These limits keep the record small, because every HA cycle reads it. */
 const ERROR_LENGTH = 600;
 const MOST_WARNINGS = 10;
 
@@ -22,7 +22,10 @@ export interface Work {
   readonly journalFile: JournalFile<Journal>;
 }
 
-/** Outlasts an outage of etcd, because the result of hours may depend on the write. @throws the signal's reason */
+/**
+ * Retries through an outage of etcd, because the write may record the result of hours of work.
+ * @throws the signal's reason
+ */
 async function update(
   { context: { store, parts }, signal }: Work,
   change: (record: RestoreRecord) => RestoreRecord | null,

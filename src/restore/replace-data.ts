@@ -43,7 +43,8 @@ export async function stopForReplacement(
   if (isRewound) await postgres.stop('fast', how).catch(() => postgres.stop('immediate', how));
   else await postgres.stop('immediate', how);
   await observe();
-  // An absent member was not checked, and a journal would tie it to this directory.
+  // A member that was absent during the plan has not been checked. This comes before the journal is written, because
+  // the journal would bind the member to a directory that it cannot move.
   const [problem] = await moveProblems(folders);
   if (problem !== undefined) throw new Error(problem);
   await saveUnarchivedWal().catch((error: unknown) =>
@@ -65,7 +66,10 @@ export async function stopForReplacement(
   };
 }
 
-/** An unfinished clone has files in tablespaces to which it has no link yet. */
+/**
+ * Deletes an unfinished clone. Its marker names the tablespaces, because the data directory may not have links to them
+ * yet.
+ */
 export async function dropClone(
   { context: { parts } }: Work,
   { elsewhere }: WorkMarker,
@@ -106,7 +110,10 @@ export async function replaceData(work: Work, journal: Journal): Promise<void> {
   await work.journalFile.write(null);
 }
 
-/** Needs the folder's cluster complete, so it cannot be repeated once a linked pg_wal has begun to move. */
+/**
+ * Prepares the new data to run as this member. All their files must still be in their folder, so `movingIn` prevents a
+ * repetition once a linked pg_wal has begun to move.
+ */
 async function adaptIncoming(
   work: Work,
   aside: string,
@@ -123,7 +130,9 @@ async function adaptIncoming(
   );
 }
 
-/** A backup has another member's files, as they were then. */
+/**
+ * Gives the new data this member's present configuration files. The backup has old ones, which may be another member's.
+ */
 async function carryOverSettings({ context }: Work, from: string, to: string): Promise<void> {
   await restoreMemberFiles(context.parts, to);
   for (const name of [basename(context.parts.places.conf), CACHE_FILE])

@@ -9,7 +9,10 @@ import { select } from '../replacement/inspect.ts';
 import { controlOf } from './copy-server.ts';
 import type { Work } from './record.ts';
 
-/** The WAL to read, as a share of the database, above which a clone is about as fast. More arrives after the plan. */
+/**
+ * A rewind that has to read more WAL than this share of the database's size is no faster than a clone. The limit at the
+ * switch is higher, because more WAL is written after the plan.
+ */
 export const WAL_SHARE = { planned: 0.25, atSwitch: 0.5 };
 
 const POSITION = `SELECT (SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming') AS timeline,
@@ -19,7 +22,10 @@ export async function tablespacesIn(folder: string): Promise<string[]> {
   return (await filesIn(join(folder, 'pg_tblspc'))).sort();
 }
 
-/** For the plan of the switch. Undefined: there is no copy to compare with. */
+/**
+ * Tells the plan of the switch why this standby cannot be rewound. Null: it can. Undefined: no copy has been restored
+ * yet.
+ */
 export async function obstacleToRewind(work: Work): Promise<string | null | undefined> {
   const { store, parts } = work.context;
   const fork = (await store.read()).restore?.request?.fork;
@@ -30,7 +36,12 @@ export async function obstacleToRewind(work: Work): Promise<string | null | unde
   return await whyNotRewound(work, work.folders.dataDir, own, fork, WAL_SHARE.planned);
 }
 
-/** @param newBytes the WAL of the restored data since the target */
+/**
+ * Null: the data in `folder` can be rewound.
+ * @param own the end of their WAL
+ * @param share one of {@link WAL_SHARE}
+ * @param newBytes the WAL that the restored data have written since the target
+ */
 export async function whyNotRewound(
   work: Work,
   folder: string,
@@ -47,12 +58,13 @@ export async function whyNotRewound(
   const bytes = own.lsn - fork.lsn + newBytes;
   if (!settings().usePgRewind) return 'use_pg_rewind is off';
   if (!dataChecksums && !walLogHints) return 'neither data checksums nor wal_log_hints are on';
-  // pg_checksums writes no WAL.
+  // pg_checksums changes every page without writing WAL, so pg_rewind would not copy those pages.
   if (dataChecksums !== fork.dataChecksums) return 'data checksums were turned on or off since';
   if (Math.min(shared, own.lsn) < fork.lsn) return 'the target is not in its own history';
-  // Its outcome may differ between the two histories, and so may the hint bits of its rows.
+  // Such a transaction may be committed in one history and rolled back in the other, so its rows' hint bits may be
+  // wrong.
   if (fork.hasPrepared) return 'a prepared transaction was open at the target';
-  // pg_rewind would create a missing one in the primary's location.
+  // pg_rewind would create a missing tablespace at the path that it has on the primary.
   if ((await tablespacesIn(folder)).join() !== fork.tablespaces.join())
     return 'a tablespace was created or dropped since the target';
   if (bytes > share * fork.databaseBytes)

@@ -1,6 +1,9 @@
 /**
- * A standby that the plan names begins its clone with a rewind of its abandoned data. pg_rewind works in their folder,
- * which moves into place under the clone's marker. So nothing half rewound can start, and a crash ends in a clone.
+ * Rewinds a standby's abandoned data to the restored history, which is faster than a clone.
+ *
+ * The rewind runs at the start of the standby's clone job, while the clone's marker is set. pg_rewind works in the
+ * folder of the abandoned data, which moves into place only afterwards. Half-rewound data can therefore never start,
+ * and after a crash the standby is cloned.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -32,43 +35,62 @@ import { recordedWarnings, updateSwitch, type Work } from './record.ts';
 import { dropClone } from './replace-data.ts';
 import { WAL_SHARE, whyNotRewound } from './rewind-plan.ts';
 
-/** Tries once. @returns whether the data directory has the rewound data; otherwise it is ready for a clone */
+type Outcome = { readonly kind: 'rewound' } | { readonly kind: 'failed'; readonly why: string };
+
+/** Tries once. @returns true if the data directory has the rewound data, false if it is ready for a clone */
 export async function rewindAbandoned(work: Work, progress: Progress): Promise<boolean> {
-  const { folders, journalFile, signal } = work;
-  const { name, parts, store } = work.context;
+  const { journalFile, signal } = work;
   const journal = journalFile.entry;
   if (journal?.rewind === undefined) return false;
-  const view = await store.read();
-  const failure = await rewind(work, journal, view, progress).catch(messageOf);
+  const view = await work.context.store.read();
+  // Any error ends in a clone, even an unexpected one. A standby that is rewound is never a keeper, so a clone
+  // loses nothing, whereas an error that repeats itself would leave the cluster without this standby.
+  const outcome = await rewind(work, journal, view, progress).then(
+    (): Outcome => ({ kind: 'rewound' }),
+    (error: unknown): Outcome => ({ kind: 'failed', why: messageOf(error) }),
+  );
   signal.throwIfAborted();
-  if (failure !== undefined) {
-    const warning = recordedWarnings(work, [`${name} is cloned instead of rewound: ${failure}`]);
-    await killProcessesIn(parts, folders.path(journal.aside));
-    if (journalFile.entry?.rewind === 'begun' || !(await allowsClone(work, journal.aside)))
-      await folders.discard(journal.aside);
-    const marker = await parts.markers.read();
-    if (marker !== null) await dropClone(work, marker);
-    await updateSwitch(work, lastSwitch(view), ({ rewinds = [], warnings = [] }) =>
-      rewinds.includes(name)
-        ? { rewinds: rewinds.filter((one) => one !== name), warnings: [...warnings, ...warning] }
-        : {},
-    );
-  }
+  if (outcome.kind === 'failed') await prepareForClone(work, journal, view, outcome.why);
   await journalFile.write({ ...journal, rewind: undefined });
-  return failure === undefined;
+  return outcome.kind === 'rewound';
 }
 
+/** Removes what a failed rewind has left, and records in etcd that this member is cloned instead. */
+async function prepareForClone(
+  work: Work,
+  { aside }: Journal,
+  view: ClusterView,
+  why: string,
+): Promise<void> {
+  const { folders, journalFile } = work;
+  const { name, parts } = work.context;
+  const warning = recordedWarnings(work, [`${name} is cloned instead of rewound: ${why}`]);
+  await killProcessesIn(parts, folders.path(aside));
+  const mayBeHalfRewound = journalFile.entry?.rewind === 'begun';
+  if (mayBeHalfRewound || !(await allowsClone(work, aside))) await folders.discard(aside);
+  const marker = await parts.markers.read();
+  if (marker !== null) await dropClone(work, marker);
+  await updateSwitch(work, lastSwitch(view), ({ rewinds = [], warnings = [] }) =>
+    rewinds.includes(name)
+      ? { rewinds: rewinds.filter((one) => one !== name), warnings: [...warnings, ...warning] }
+      : {},
+  );
+}
+
+/** @throws Error the reason why the data cannot be rewound */
 async function rewind(
   work: Work,
   journal: Journal,
   view: ClusterView,
   progress: Progress,
-): Promise<undefined> {
+): Promise<void> {
   const { folders, signal } = work;
   const { name, parts } = work.context;
-  const [last, folder] = [lastSwitch(view), folders.path(journal.aside)];
+  const last = lastSwitch(view);
+  const folder = folders.path(journal.aside);
   const leader = view.leader && memberNamed(view, view.leader.name);
-  const [upstream, marker] = [leader && upstreamOf(leader), await parts.markers.read()];
+  const upstream = leader && upstreamOf(leader);
+  const marker = await parts.markers.read();
   if (journal.rewind === 'begun' || marker === null) throw new Error('the rewind was interrupted');
   if (!last?.fork || !last.rewinds?.includes(name)) throw new Error('another switch has followed');
   const source = upstream && new Source(parts, upstream, signal);
@@ -86,17 +108,21 @@ async function rewind(
   const newBytes = primary.lsn - last.fork.lsn;
   const why = await whyNotRewound(work, folder, own, last.fork, WAL_SHARE.atSwitch, newBytes);
   if (why !== null) throw new Error(why);
-  const [wal, conf] = [join(folder, 'pg_wal'), join(folder, 'postgresql.conf')];
+  const wal = join(folder, 'pg_wal');
+  const conf = join(folder, 'postgresql.conf');
   const aside = { ...parts, places: { ...parts.places, dataDir: folder, wal, conf } };
   await rewindFolder(work, { parts: aside, source, progress, signal }, control, primary);
-  // After a crash, the clone must clear what has already moved there.
+  // The marker names the tablespaces and the linked pg_wal, so that a clone after a crash deletes what has moved there.
   const elsewhere = dataLinks(journal.layout).map(([, location]) => location);
   await parts.markers.begin({ ...marker, elsewhere });
   await folders.moveIntoPlace(journal.aside);
   await deleteIfEmpty(folders.root, parts.log);
 }
 
-/** Also fetches all WAL that the start replays and cannot stream, so that a gap ends in a clone too. */
+/**
+ * Runs pg_rewind, and fetches from the archive all WAL that the standby has to replay and cannot stream. A gap in the
+ * archive is thus found now, when the standby can still be cloned instead.
+ */
 function rewindFolder(
   work: Work,
   request: RewindRequest,
@@ -105,7 +131,8 @@ function rewindFolder(
 ): Promise<void> {
   const { parts, progress } = request;
   const { dataDir, wal, conf } = parts.places;
-  const [get, size] = [['archive-get', '--no-archive-async'], control.walSegmentSize];
+  const get = ['archive-get', '--no-archive-async'];
+  const size = control.walSegmentSize;
   return withRepository(work, async (tool) => {
     const options = { 'pg1-path': dataDir };
     const command = `${walCommand(['pgbackrest', ...tool.arguments(get, options)])} %f "%p"`;

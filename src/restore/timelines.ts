@@ -18,7 +18,10 @@ export function isFree(view: ClusterView, timeline: number): boolean {
   return nextTimeline(view, 0) <= timeline;
 }
 
-/** Makes a recovery along timeline `from` end with a promotion to `to`. No standby follows these stubs. */
+/**
+ * Makes a recovery along timeline `from` end with a promotion to `to`. PostgreSQL chooses the first timeline that has
+ * no history file, so this writes stubs for those in between. No standby ever follows them.
+ */
 export async function skipTimelines(folder: string, from: number, to: number): Promise<void> {
   const origin = [{ timeline: 1, switchLsn: 0, reason: '' }];
   for (let number = from + 1; number < to; number++)
