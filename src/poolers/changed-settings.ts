@@ -18,7 +18,10 @@ export async function readSettings(pooler: PgBouncer): Promise<OriginalSettings>
   };
 }
 
-/** A value other than 0 comes from a reload, a restart or an operator, and is not ours to undo. */
+/**
+ * The settings that are still 0 from the pause. Any other value comes from a reload, a restart or an operator, and is
+ * left alone.
+ */
 export async function changedSettings(
   pooler: PgBouncer,
   { minPoolSize, loginRetrySeconds = 0 }: OriginalSettings,

@@ -58,7 +58,10 @@ export async function diagnose(
   };
 }
 
-/** Any role could open a pool in any database, so only those count that have clients, and at the lowest limit only with their connection. */
+/**
+ * Any role could open a pool in any database, so only the pools that have clients are counted. An entry at the lowest
+ * limit counts only once it has opened its connection.
+ */
 function mostConnections(
   { name, poolSize, maxConnections }: Database,
   pools: readonly Pool[],

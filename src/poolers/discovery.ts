@@ -67,7 +67,10 @@ export async function discover(
   return { routes, unidentified, misrouted };
 }
 
-/** It leads to the primary only while no standby serves, so RESUME would wait in vain for it to reach the next one. */
+/**
+ * The read route is never paused. It leads to the primary only while no standby serves, so RESUME would wait in vain
+ * for it to reach the next primary.
+ */
 const isReadRoute = ({ name, dbname }: Database): boolean => name === `${dbname}${READ_SUFFIX}`;
 
 /** SHOW DATABASES omits a database in use if PgBouncer found it idle during its first client's login. */

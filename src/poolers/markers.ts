@@ -90,7 +90,7 @@ export class Markers {
     signal.addEventListener('abort', () => watch.stop());
   }
 
-  /** As last seen, so that a pooler can be resumed while etcd is unreachable. */
+  /** The markers as they were last seen, so that a pooler can be resumed while etcd is unreachable. */
   all(): StoredMarker[] {
     return [...this.#stored.values()];
   }
@@ -134,7 +134,7 @@ export class Markers {
     this.#drop(key);
   }
 
-  /** Their addresses. */
+  /** The addresses of the poolers that are marked as read-only. */
   readOnlyPoolers(): string[] {
     return [...this.#readOnly].map((key) => key.slice(this.#readOnlyPrefix.length));
   }

@@ -56,7 +56,9 @@ export class Pause {
   }
 
   /**
-   * Writes the marker over `modRevision`. False: another member was first.
+   * Takes the responsibility for the pause by writing its marker.
+   * @param modRevision that of the abandoned marker to take over, or 0 for a new one
+   * @returns false if another member was first
    * @throws Error etcd did not confirm the write
    */
   async claim(modRevision: number): Promise<boolean> {
@@ -172,7 +174,8 @@ export class Pause {
     const refreshing = this.#markers.refresh(this.key, this.#marker);
     const held = await attempt(clock, COMMAND_MS, 'etcd', refreshing);
     if (!held.known) return;
-    // A marker that is lost before it was overdue was deleted by hand, and no other member resumes.
+    // No member takes over a marker before it is overdue. One that is lost earlier was deleted by hand, so this daemon
+    // still has to resume the pooler.
     if (held.value || !this.#isOverdue()) this.#refreshedAt = sentAt;
     else {
       this.#takenOver = true;

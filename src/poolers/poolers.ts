@@ -22,11 +22,11 @@ import { Recovery } from './recovery.ts';
 import { poll, waitForPrimary } from './route-check.ts';
 import { noLoginInProgress } from './server-logins.ts';
 
-/** For all that precedes PAUSE on one pooler, ms. Clients are served meanwhile. */
+/** The time limit for everything that precedes PAUSE on one pooler. Clients are served meanwhile. */
 const PREPARE_MS = 10_000;
-/** For the previous move to resume a pooler, ms. */
+/** How long a new pause waits for the previous one to be resumed. */
 const PREVIOUS_PAUSE_MS = 5000;
-/** For a growing pool to finish its server logins, ms. */
+/** How long a pause waits for a growing pool to finish its server logins. */
 const LOGINS_MS = 1000;
 const DIAGNOSE_MS = 5000;
 const CACHE_MS = 950;
@@ -75,7 +75,8 @@ export class Poolers {
 
   /**
    * Returns when the poolers are paused, their time is up or `signal` aborts. Never rejects.
-   * @param over resolves when the next primary to be found is the one to resume on
+   * @param over resolves when the old primary has stopped or the move is given up. The poolers are resumed as soon as
+   * they reach a primary after that.
    */
   pause(over: Promise<void>, signal: AbortSignal, hold?: Hold): Promise<void> {
     if (signal.aborted) return Promise.resolve();
@@ -137,7 +138,10 @@ export class Poolers {
     deadline.abort();
   }
 
-  /** Ends the hold again if it has caught a pooler's own login, which PAUSE would turn into a failure. */
+  /**
+   * Makes the proxies hold new connections. If that has caught one of a pooler's own server logins, the hold is ended
+   * again, because PAUSE would turn that login into a failure.
+   */
   async #holdLogins(hold: Hold, pauses: readonly Pause[], signal: AbortSignal): Promise<void> {
     await hold.begin(signal);
     await poll(
@@ -177,7 +181,8 @@ export class Poolers {
     const { endpoint } = pooler;
     if (!(await pooler.isAdmin()))
       throw new Error(`${endpoint.url.user.username} is not in PgBouncer's admin_users`);
-    // Otherwise the previous move's pause would pass for an operator's, and end during this move.
+    // Wait until the previous move has resumed this pooler. Its pause would otherwise be mistaken for an operator's,
+    // and would then end in the middle of this move.
     await poll(
       this.#context,
       AbortSignal.timeout(PREVIOUS_PAUSE_MS),

@@ -9,9 +9,15 @@ import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
 import { waitForPrimary } from './route-check.ts';
 
 const RETRY_MS = { first: 500, longest: 5000 };
-/** For a move that is nearly complete, ms. A failover would keep the clients waiting for a ttl. */
+/**
+ * How long an abandoned pause waits for a primary. That is enough for a move that is nearly complete. Waiting for a
+ * failover would hold the clients for a whole ttl.
+ */
 const ROUTE_MS = 2000;
-/** A pooler that no member has reached for this long no longer exists, ms. It outlasts a repair. */
+/**
+ * A pooler that no member has reached for this long is taken to be gone. The time is long enough for a machine's
+ * repair.
+ */
 const EXPIRY_MS = 7 * 24 * 3_600_000;
 
 export class Recovery {
@@ -19,9 +25,12 @@ export class Recovery {
   readonly #markers: Markers;
   readonly #closed: AbortSignal;
   readonly #followed = new Set<string>();
-  /** By key. The pooler may have left the configuration or DNS since this daemon paused it. */
+  /**
+   * The poolers that this daemon has failed to resume, by their marker's key. One may have left the configuration or
+   * DNS since it was paused.
+   */
   readonly #unresumed = new Map<string, Endpoint>();
-  /** Keys that only remain to be deleted. */
+  /** The keys of the markers whose pooler is resumed, and that only remain to be deleted. */
   readonly #resumed = new Set<string>();
 
   constructor(context: Context, markers: Markers, closed: AbortSignal) {
@@ -76,13 +85,19 @@ export class Recovery {
     for (const keys of [this.#followed, this.#unresumed, this.#resumed]) keys.delete(key);
   }
 
-  /** The daemon that paused the poolers for an upgrade or a restore has replaced itself, and its primary is starting. */
+  /**
+   * Whether an upgrade or a restore has just switched, and the new primary is still starting. The daemon that paused
+   * the poolers restarts at that point.
+   */
   #followsSwitch(): boolean {
     const { upgrade, restore } = this.#context.status.snapshot().cluster ?? {};
     if (restore?.last?.served === false) return true;
     return upgrade?.phase === 'switched' && !upgrade.rollback && upgrade.ready.length <= 1;
   }
 
+  /**
+   * Whether this member's previous process left the marker on purpose, when it restarted for an upgrade or a restore.
+   */
   #isInherited({ key, marker }: StoredMarker): boolean {
     const { name, cluster } = this.#context.status.snapshot();
     const hasRestarted = this.#followsSwitch() || cluster?.restore?.last?.finished === false;

@@ -28,7 +28,8 @@ export class Renewal {
   async advance(pooler: PgBouncer, discover: () => Promise<Discovery>): Promise<void> {
     if (!this.#hasAllDatabases) {
       const tracks = await tracksMode(pooler);
-      // Otherwise the server's own value applies, and only a cached "on" does harm: libpq would reject the pool.
+      // If PgBouncer does not track the setting, the server's own value applies, and entering the mode needs nothing.
+      // Leaving it still does: libpq would reject a pool that goes on reporting "on".
       this.#hasAllDatabases =
         (this.isReadOnly && !tracks) || (await this.#reconnect(pooler, await discover(), tracks));
     }
@@ -77,7 +78,7 @@ export class Renewal {
     );
   }
 
-  /** Lets the transactions end that were open at RECONNECT. */
+  /** Disconnects the earlier clients. One whose transaction was open at RECONNECT is left until that has ended. */
   async #disconnect(pooler: PgBouncer): Promise<void> {
     const clients = (await pooler.show('CLIENTS')).filter(({ id }) => this.#earlier.has(id ?? ''));
     const servers = (await pooler.show('SERVERS')).filter((one) => one.close_needed === '1');
