@@ -1,8 +1,8 @@
 /** Commands for the tests of two sites to type: those of the guide, and those that `doctor` prints. */
-import { match } from '../../e2e/containers/transcript.ts';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
+import { match } from '../../e2e/containers/transcript.ts';
 import { CHECKOUT, waitFor } from '../../support/lab/index.ts';
 import type { TestMachine } from '../site.ts';
 
