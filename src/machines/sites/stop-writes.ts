@@ -1,11 +1,13 @@
 /** Carries out the automatic transitions of roles.ts. Above all, a primary site that meets a later one stops accepting writes. */
+import { join } from 'node:path';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { exists } from '../../base/files.ts';
 import { type Cluster, type Snapshot, withCluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
-import { isStandby, localSql } from '../postgres/sql.ts';
-import { stopServer } from '../recovery/local-server.ts';
+import { daemonConfig, stopServer } from '../recovery/local-server.ts';
 import { type Machine, readMachine } from '../settings.ts';
+import { isListening } from '../system/own-address.ts';
 import { findOtherPrimary } from './other-primary.ts';
 import { heardFrom, type Side } from './report.ts';
 import { changeRole, roleAt } from './role-store.ts';
@@ -35,6 +37,12 @@ export async function settleRole(
   return taken;
 }
 
+/** It sends no query, because a primary that refuses new logins still commits for its open sessions. */
+export async function mayAcceptWrites(machine: Machine, dataDir: string): Promise<boolean> {
+  if (await exists(join(dataDir, 'standby.signal'))) return false;
+  return await isListening(machine, machine.address, machine.ports.postgres);
+}
+
 /**
  * Stops this machine's primary if the other site was promoted later and etcd is down here. Failsafe mode would keep it
  * running, and the role cannot be changed in etcd. Afterwards the daemon starts again, and waits in {@link
@@ -45,7 +53,9 @@ export async function stopWithoutEtcd(
   log: (line: string) => void,
 ): Promise<void> {
   const site = await readSite(machine.layout);
-  if (!site?.leads || (await isStandby(await localSql(machine)).catch(() => true))) return;
+  if (!site?.leads || machine.witness) return;
+  const { data_dir: dataDir } = daemonConfig(machine.layout).postgresql;
+  if (!(await mayAcceptWrites(machine, dataDir))) return;
   const other = await askOtherSite(machine, site.other, {}).catch(() => null);
   if (other === null || !isSuperseded(site, other)) return;
   log(`${other.scope} is the primary site, and etcd does not answer here; stopping PostgreSQL`);
