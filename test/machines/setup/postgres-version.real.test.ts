@@ -2,10 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { NEW, NEW_BIN_DIR, OLD, UPGRADE } from '../../ctl/maintenance/upgrade/site.ts';
-import { expectUnchanged } from './repeated.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
 import { needs } from '../../support/needs.ts';
 import { found, INIT, PORTS, siteIn, succeeded, type TestMachine } from '../site.ts';
+import { expectUnchanged } from './repeated.ts';
 
 const MAJOR = "SELECT current_setting('server_version_num')::int / 10000";
 

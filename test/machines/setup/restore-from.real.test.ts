@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { overlay } from '../../../src/config/merge.ts';
 import { RCLONE } from '../../backup/object-storage.ts';
-import { expectUnchanged } from './repeated.ts';
 import { flushArchiver } from '../../support/lab/archive.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import { CHECKOUT, Etcd, Lab, query, waitFor } from '../../support/lab/index.ts';
@@ -14,6 +13,7 @@ import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { OFFSET, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
 import { archiveAll, BUCKET, NO_SCHEDULE, startStorage } from '../storage.ts';
+import { expectUnchanged } from './repeated.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 const INIT = ['init', '--port-offset', String(OFFSET)];
