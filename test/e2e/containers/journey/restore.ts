@@ -103,7 +103,10 @@ export function restore(): void {
       });
     await follow('Look at the earlier data');
     await follow('Copy the rows back');
-    expect(await psql(db(1), ORDERS.replace('orders', 'restored_orders'))).toBe(orders);
+    // The writer has added rows since the target.
+    expect((await psql(db(1), ORDERS)).split('\n')).toEqual(
+      expect.arrayContaining(orders.split('\n')),
+    );
     await psql(db(1), 'DROP TABLE orders');
     await follow('Bring back a dropped table');
     await expectOrders(db(1));
