@@ -6,7 +6,8 @@ import { expect, it } from 'vitest';
 import { daemonRecord } from '../../../src/machines/system/processes.ts';
 import { servedCertificate } from '../../../src/machines/tls/served-certificate.ts';
 import { Authority, PostgresServer, withLab } from '../../support/lab/index.ts';
-import { INIT, siteIn, succeeded, tokenIn } from '../site.ts';
+import { found, INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { valuesOn } from '../sites/two-sites.ts';
 
 const SOON = { timeout: 30_000 };
 
@@ -86,4 +87,39 @@ it(
       const streaming = "SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'";
       await expect.poll(() => old.query(streaming), SOON).toHaveLength(1);
     }),
+);
+
+it('reaches a second site, at its founding and at a change of the CA', { timeout: 240_000 }, () =>
+  withLab(async (lab) => {
+    const machine = siteIn(lab);
+    const [db1, dr1] = [machine('db1'), machine('dr1')];
+    const set = async (on: TestMachine, name: string) => {
+      const ca = new Authority(lab.path('company'), `${name}-ca`);
+      const { certfile, keyfile } = ca.issue(name, { names: ['db.example.com'] });
+      return await on.run(
+        'certificate',
+        'set',
+        certfile,
+        '--key',
+        keyfile,
+        '--ca',
+        ca.file,
+        '--force',
+      );
+    };
+    const presented = () => servedCertificate({ host: dr1.address, port: PORTS.postgres });
+    const token = await found([db1]);
+    succeeded(await set(db1, 'first'));
+    await dr1.setUp('init', '--standby-of', db1.contact, '--token', token, '--scope', 'west');
+    expect(await presented()).toMatchObject({ certificate: { subject: 'CN=first' } });
+
+    expect((await set(dr1, 'refused')).text).toContain('run this at the primary site');
+    expect(succeeded(await set(db1, 'second'))).toContain('west follows by itself');
+    await expect.poll(presented, SOON).toMatchObject({ certificate: { subject: 'CN=second' } });
+    await valuesOn(db1, 'SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_replication');
+    await valuesOn(db1, 'CREATE TABLE later ()');
+    await expect
+      .poll(() => valuesOn(dr1, "SELECT to_regclass('later')::text"), SOON)
+      .toEqual(['later']);
+  }),
 );
