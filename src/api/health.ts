@@ -41,7 +41,7 @@ const RULES: readonly Rule[] = [
   { matches: contains('replica'), passes: isReplica, tagged: true },
   {
     matches: (path) => path.includes('read-only') && !contains('sync', 'quorum')(path),
-    passes: (snapshot, query) => isLeader(snapshot) || isReplica(snapshot, query),
+    passes: (snapshot, query) => isLeaderForReads(snapshot) || isReplica(snapshot, query),
     tagged: true,
   },
   // An unresponsive PostgreSQL counts as `unknown`, not as running (C-3.3).
@@ -52,7 +52,8 @@ const RULES: readonly Rule[] = [
 /**
  * 200 when the check that `path` asks for passes, else 503. Query parameters: `lag`, `tag_…`, `drain`. With `drain`,
  * a replica that fails only for `noloadbalance` or `maximum_lag_on_reads` answers 404, on which HAProxy keeps its
- * sessions (`disable-on-404`). It answers 503 once it has been beyond that limit for some seconds.
+ * sessions (`disable-on-404`). It answers 503 once it has been beyond that limit for some seconds, and at once if it
+ * sorts text differently.
  */
 export function check(
   path: string,
@@ -62,14 +63,20 @@ export function check(
   const status = plainCheck(path, query, snapshot);
   const { settings } = snapshot;
   if (status === 200 || !isWithoutReads(snapshot) || !query.has('drain')) return status;
+  if (snapshot.sortOrder === 'different') return status;
   const tags = { ...settings.tags, noloadbalance: false };
   const lagsForReads = snapshot.overdueForReads === true;
-  const withReads = { ...snapshot, lagsForReads, settings: { ...settings, tags } };
+  const withReads: Snapshot = {
+    ...snapshot,
+    lagsForReads,
+    sortOrder: 'same',
+    settings: { ...settings, tags },
+  };
   return plainCheck(path, query, withReads) === 200 ? 404 : 503;
 }
 
-function isWithoutReads({ settings, lagsForReads = false }: Snapshot): boolean {
-  return settings.tags.noloadbalance || lagsForReads;
+function isWithoutReads({ settings, lagsForReads = false, sortOrder = 'same' }: Snapshot): boolean {
+  return settings.tags.noloadbalance || lagsForReads || sortOrder !== 'same';
 }
 
 function plainCheck(path: string, query: URLSearchParams, snapshot: Snapshot): HealthStatus {
@@ -107,6 +114,11 @@ function isLeader(snapshot: Snapshot): boolean {
   return isPrimary(snapshot) || isStandbyLeader(snapshot);
 }
 
+/** A standby leader may sort text differently than its primary in the other cluster. */
+function isLeaderForReads(snapshot: Snapshot): boolean {
+  return isLeader(snapshot) && (snapshot.sortOrder ?? 'same') === 'same';
+}
+
 function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   if (isStandbyLeader(snapshot)) return false;
   const sql = servingPostgres(snapshot);
@@ -138,9 +150,11 @@ function passesSyncCheck(snapshot: Snapshot, query: URLSearchParams, path: strin
       return role === null && isReplica(snapshot, query);
     case '/read-only-sync':
     case '/read-only-synchronous':
-      return isLeader(snapshot) || (role === 'sync_standby' && isReplica(snapshot, query));
+      return isLeaderForReads(snapshot) || (role === 'sync_standby' && isReplica(snapshot, query));
     case '/read-only-quorum':
-      return isLeader(snapshot) || (role === 'quorum_standby' && isReplica(snapshot, query));
+      return (
+        isLeaderForReads(snapshot) || (role === 'quorum_standby' && isReplica(snapshot, query))
+      );
     default:
       return false;
   }

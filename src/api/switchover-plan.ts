@@ -9,7 +9,7 @@ import {
   objection,
 } from '../core/operations/switchover.ts';
 import { memberNamed } from '../core/situation.ts';
-import { lackWarning, unloggedWarning } from '../protocol/inventory.ts';
+import { collationWarning, lackWarning, unloggedWarning } from '../protocol/inventory.ts';
 import type { SwitchoverPlan } from '../protocol/switchover-plan.ts';
 import { type ClusterSample, ClusterSampler } from './cluster-sampler.ts';
 import { PROBLEMS } from './errors.ts';
@@ -119,6 +119,7 @@ async function warningsOf(
     ? unloggedWarning(own.value)
     : own && `unlogged tables were not checked: ${own.why}`;
   return [
+    ...candidates.flatMap((name) => collationWarning(memberNamed(cluster, name)) ?? []),
     ...candidates.flatMap((name) => lackWarning(memberNamed(cluster, name)) ?? []),
     ...(unlogged ? [unlogged] : []),
   ];

@@ -1,5 +1,6 @@
 /** The leader's decision: which job runs next, on which member, and when to give up. Pure. */
 import { parseBoolean } from '../config/schema/values.ts';
+import { sortsDifferently } from '../core/model/collations.ts';
 import type { Member } from '../core/model/model.ts';
 import { isHeldBack } from '../core/model/replay-obstacle.ts';
 import { dueJob, type Schedule } from './schedule.ts';
@@ -97,17 +98,19 @@ function chooseMember(job: Job, facts: PlanFacts): { member: string; why: string
       (a, b) => Number(synchronous.includes(a.name)) - Number(synchronous.includes(b.name)),
     );
   for (const replica of failed.length < REPLICA_ATTEMPTS ? replicas : []) {
-    const unfit = whyUnfit(replica, leader);
+    const unfit = whyUnfit(replica, leader, job);
     if (unfit === null) return { member: replica.name, why: 'a healthy replica' };
     reasons.push(`${replica.name} ${unfit}`);
   }
   return onPrimary(reasons.join('; ') || 'there is no replica');
 }
 
-function whyUnfit(replica: Member, leader: Member | undefined): string | null {
+function whyUnfit(replica: Member, leader: Member | undefined, { kind }: Job): string | null {
   if (replica.tenure === null) return 'runs Patroni';
   if (replica.tags.raw.drained === true) return 'is drained';
   if (parseBoolean(replica.tags.raw.nobackup)) return 'has the tag nobackup';
+  // Its amcheck could find sound indexes out of order, and mark the backup as damaged.
+  if (kind === 'verify' && sortsDifferently(replica)) return 'has other collation versions';
   if (replica.state !== 'running' || replica.replicationState !== 'streaming')
     return 'is not streaming';
   // pgBackRest would wait until it has replayed the start of the backup.

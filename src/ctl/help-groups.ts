@@ -21,6 +21,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'drain',
     'undrain',
     'upgrade',
+    'reindex',
     'reinit',
     'rotate',
     'renew-pools',

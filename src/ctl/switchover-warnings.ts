@@ -9,10 +9,12 @@ import { memberNamed } from '../core/situation.ts';
 import { ANSWER_MS, fieldsOf, lacksRoute, refusalOf } from '../peers/member-status.ts';
 import type { Session } from '../procedures/session.ts';
 import {
+  collationWarning,
   describeMissing,
   type Inventory,
   inventorySchema,
   lackWarning,
+  publishedSoftware,
   unloggedWarning,
 } from '../protocol/inventory.ts';
 import { aboutSettings } from './switchover-settings.ts';
@@ -50,7 +52,7 @@ export async function switchoverWarnings(
   const candidates = reports.filter(({ member }) => !leads(member));
   const isPublished = (now: ClusterView): boolean =>
     candidates.every(({ member, inventory }) => {
-      const published = memberNamed(now, member.name)?.tenure?.missing;
+      const published = publishedSoftware(memberNamed(now, member.name));
       return (
         !inventory?.known || (published?.length === 0) === (inventory.value.missing.length === 0)
       );
@@ -67,6 +69,7 @@ export async function switchoverWarnings(
   const leaderFirst = [...reports.filter(({ member }) => leads(member)), ...candidates];
   const members = candidates.map(({ member }) => member);
   const warnings = [
+    ...members.flatMap((member) => collationWarning(member) ?? []),
     ...candidates.flatMap(aboutSoftware),
     ...(await aboutSettings(session, view, reports)),
     ...aboutUnlogged(leaderFirst),

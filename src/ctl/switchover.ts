@@ -13,7 +13,7 @@ import type { Answer } from '../peers/member-api.ts';
 import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
 import type { Done, Failed, Session } from '../procedures/session.ts';
-import { lackWarning } from '../protocol/inventory.ts';
+import { collationWarning, lackWarning } from '../protocol/inventory.ts';
 import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { postAndWait } from './long-request.ts';
 import { printMembers } from './member-table.ts';
@@ -71,7 +71,11 @@ async function warningsOf(
 ): Promise<readonly string[]> {
   if (action === 'switchover') return (await switchoverWarnings(session, view, candidate)).lines;
   const member = memberNamed(view, candidate ?? '');
-  const warnings = [lackWarning(member) ?? [], aboutLostSlots(view, member)].flat();
+  const warnings = [
+    collationWarning(member) ?? [],
+    lackWarning(member) ?? [],
+    aboutLostSlots(view, member),
+  ].flat();
   return warnings.map((warning) => `Warning: ${warning}.`);
 }
 

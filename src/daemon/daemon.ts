@@ -216,12 +216,19 @@ export class Daemon {
   }
 
   #newRequirements(): RequirementsWatch {
+    const { status } = this.#runtime;
+    status.sortOrder.expectReads();
     return new RequirementsWatch({
       parts: this.#postgres.parts,
       callbacks: () => this.#policy.scripts.callbacks,
       onChange: (missing) => {
-        this.#runtime.status.missing = missing.map(({ what }) => what);
+        status.missing = missing.map(({ what }) => what);
         this.#runtime.hint('the missing software has changed');
+      },
+      onCollations: (collations, postmasterStartTime) => {
+        status.sortOrder.read(collations, postmasterStartTime);
+        status.changed();
+        this.#runtime.hint('the collations have been read');
       },
     });
   }

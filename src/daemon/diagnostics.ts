@@ -111,6 +111,7 @@ export async function collectDiagnostics(
     ...server,
     ...(earlier && loginsOf(earlier, server.logicalSlots)),
     software: inventory,
+    ...(snapshot.sortOrder === 'different' && { sortsDifferently: true }),
     access: accessOf(snapshot),
     backup,
     formerData: await formerData,

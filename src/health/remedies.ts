@@ -41,7 +41,8 @@ const needsSudo = ({ services, options }: Facts): boolean =>
 const PRIVILEGED = /^(tenurectl|systemctl|journalctl|sed) /;
 
 /** These commands find the machine's files by `--root`, and not by `-c`. */
-const TAKES_ROOT = /^(\w+ )?tenurectl (rotate|migrate-config|connection|member (list|remove))\b/;
+const TAKES_ROOT =
+  /^(\w+ )?tenurectl (rotate|reindex|migrate-config|connection|member (list|remove))\b/;
 
 /** The directory of the machine's files, as the option `-c` of this run names it. */
 export function filesOf({ options }: Facts): string | undefined {

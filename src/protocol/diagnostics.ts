@@ -375,6 +375,8 @@ export function diagnosticsSchema() {
     namedCollations: known(
       z.array(mismatch.extend({ name: z.string(), indexes: names() })),
     ).optional(),
+    /** The member keeps reads away because of its collation versions. */
+    sortsDifferently: z.literal(true).optional(),
     archive: known(archive()),
     /** Older daemons omit it. */
     software: known(inventorySchema()).optional(),

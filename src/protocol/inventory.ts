@@ -1,5 +1,6 @@
 /** The body of `GET /api/db/inventory`: what a change of the primary would cost the data, as one member sees it. */
 import * as z from 'zod';
+import { PRIMARY_COLLATIONS, sortsDifferently } from '../core/model/collations.ts';
 import type { Member } from '../core/model/model.ts';
 import type { Parsed } from './parsed.ts';
 import { refusedCheck } from './refusals.ts';
@@ -39,10 +40,22 @@ export function unloggedWarning({ unlogged: { count, names } }: Inventory): stri
   return `the switchover empties unlogged tables and resets unlogged sequences: ${names.join(', ')}${more}`;
 }
 
+/** Null: the member has not published that it sorts text differently. */
+export function collationWarning(member: Member | null): string | null {
+  return sortsDifferently(member)
+    ? `${member?.name} lacks ${PRIMARY_COLLATIONS}; if it leads, indexes on text can miss rows and admit duplicates until you rebuild them (docs/guide/operating-system.md)`
+    : null;
+}
+
 /** From the member key, which has no packages' names. Null: the member reports nothing. */
 export function lackWarning(member: Member | null): string | null {
-  const missing = member?.tenure?.missing ?? [];
+  const missing = publishedSoftware(member) ?? [];
   return missing.length === 0
     ? null
     : `${member?.name} lacks ${missing.join(', ')}; tenurectl doctor shows the remedy`;
+}
+
+/** The part of `tenure.missing` that the member's inventory has too. */
+export function publishedSoftware(member: Member | null): readonly string[] | undefined {
+  return member?.tenure?.missing?.filter((what) => what !== PRIMARY_COLLATIONS);
 }

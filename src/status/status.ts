@@ -16,6 +16,7 @@ import {
   rememberServerAnswer,
 } from '../core/memory/last-answer.ts';
 import { isOutdated } from '../core/model/binaries.ts';
+import { PRIMARY_COLLATIONS } from '../core/model/collations.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type {
@@ -49,6 +50,7 @@ import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
 import { knowsLeaderPosition, NO_READ_LAG, readVerdict, rememberReadLag } from './read-lag.ts';
+import { SortOrder, type SortVerdict } from './sort-order.ts';
 
 export interface Snapshot {
   /** The time of this snapshot in monotonic ms, for comparison with the deadlines below. */
@@ -74,6 +76,8 @@ export interface Snapshot {
   readonly lagsForReads?: boolean;
   /** It has been for so long that its sessions must end. */
   readonly overdueForReads?: boolean;
+  /** Whether this standby sorts text as the primary does. */
+  readonly sortOrder?: SortVerdict;
   /** When a query of the HA loop last timed out, in monotonic ms. */
   readonly timedOutAt?: number | undefined;
   readonly state: MemberState;
@@ -199,6 +203,7 @@ export class Status implements StatusSource {
   writesUnbounded: () => boolean = () => false;
   /** What the data or the settings need, and this machine was last found to lack. */
   missing: readonly string[] = [];
+  readonly sortOrder = new SortOrder();
 
   constructor(
     identity: Identity,
@@ -268,6 +273,7 @@ export class Status implements StatusSource {
   observedCluster(cluster: Known<ClusterView>, memory: Memory): void {
     if (cluster.known) {
       this.#cluster = cluster.value;
+      this.sortOrder.observedCluster(cluster.value, this.#settings);
       this.#clusterReadAt = this.#clock.now();
       this.#storeLastSeen = Math.floor(this.#clock.wall().getTime() / 1000);
     }
@@ -410,11 +416,14 @@ export class Status implements StatusSource {
     const member = this.#member(postgres);
     const memory = this.#memory;
     const cloneError = this.#cloneError?.();
+    const sortOrder = this.sortOrder.verdict(sql);
     return {
       now,
       scope: this.#identity.scope,
       name: this.#identity.name,
-      settings: this.#settings,
+      settings:
+        sortOrder === 'different' ? this.sortOrder.withoutReads(this.#settings) : this.#settings,
+      sortOrder,
       cluster: this.#cluster,
       clusterReadAt: this.#clusterReadAt,
       storeLastSeen: this.#storeLastSeen,
@@ -515,6 +524,11 @@ export class Status implements StatusSource {
     const binaries = postgres?.binaries;
     const isBusy = this.#withdrawing || this.#job()?.outcome === null;
     const obstacle = postgres && memory && promotionObstacle({ ...now, postgres, memory });
+    const missing = [
+      ...(now.sortOrder === 'different' ? [PRIMARY_COLLATIONS] : []),
+      ...this.missing,
+    ];
+    const collations = this.sortOrder.published();
     return {
       version: TENURE_VERSION,
       standbyCluster: now.settings.standbyCluster,
@@ -524,7 +538,8 @@ export class Status implements StatusSource {
       failoverSlots: true,
       siteRoles: true,
       usableSlots: this.#usableSlots,
-      missing: this.missing.slice(0, PUBLISHED_MISSING),
+      missing: missing.slice(0, PUBLISHED_MISSING),
+      ...(collations && { collations }),
       ...(postgres?.copyableSlots && { slotCopy: isBusy ? 'restarting' : 'waiting' }),
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),

@@ -144,7 +144,7 @@ export function readOutdated(
       ${changes.map(rowOf).join(' UNION ALL ')}), ${CHANGED}, ${USES}, ${OUTDATED}
     SELECT ${namesOf('value')} AS "values", ${namesOf('condition')} AS conditions,
       ARRAY(SELECT json_build_object('name', indexrelid::regclass, 'tableOid', indrelid::int8,
-          'bytes', relpages * current_setting('block_size')::int8, 'isExclusion', indisexclusion)
+          'bytes', relpages * current_setting('block_size')::int8, 'isUnique', indisunique, 'isExclusion', indisexclusion)
         FROM outdated JOIN pg_index ON indexrelid = index JOIN pg_class c ON c.oid = indexrelid
         WHERE relkind = 'i' AND relpersistence <> 't' AND indisvalid ORDER BY indisunique DESC, relname) AS indexes`;
   return select(parts, sql, database);

@@ -2,7 +2,12 @@
  * The new programs may use another ICU or C library, which may sort text differently. The catalogs of the new cluster
  * keep the old versions until the indexes are rebuilt, so that any later primary can see what is left to do.
  */
-import type { UsedCollation } from '../postgres/sql/collations.ts';
+import {
+  providedVersionIn,
+  providedVersionStatements,
+  textOf,
+  type UsedCollation,
+} from '../postgres/sql/collations.ts';
 import { readCollations } from './inventory.ts';
 import type { Conversion } from './pg-upgrade.ts';
 import { runSingleUser } from './single-user.ts';
@@ -12,10 +17,6 @@ export interface CollationChange extends UsedCollation {
   /** The version that the new programs provide. */
   readonly target: string;
 }
-
-/** An expression without quotes or line breaks, which would end a statement in single-user mode. */
-const textOf = (value: string): string =>
-  `convert_from(decode('${Buffer.from(value).toString('hex')}', 'hex'), 'UTF8')`;
 
 /** Compares the running server with the empty new cluster. */
 export async function findCollationChanges(conversion: Conversion): Promise<CollationChange[]> {
@@ -32,21 +33,12 @@ export async function findCollationChanges(conversion: Conversion): Promise<Coll
   return changes;
 }
 
-/** Uses a row that is rolled back. CREATE COLLATION would refuse a locale that does not suit the template's encoding. */
 async function providedVersion(
   conversion: Conversion,
   { provider, locale }: UsedCollation,
 ): Promise<string> {
-  const row = { oid: 1, collname: 'tenure', collprovider: provider };
-  const locales = { collcollate: locale, colliculocale: locale, colllocale: locale };
-  const fields = `${textOf(JSON.stringify({ ...row, ...locales }))}::json`;
-  const output = await runInNewCluster(conversion, 'template1', [
-    'BEGIN',
-    `INSERT INTO pg_collation SELECT r.* FROM pg_collation c, json_populate_record(c, ${fields}) r WHERE c.collname = 'C'`,
-    "SELECT coalesce(pg_collation_actual_version(1), '') AS provided",
-    'ROLLBACK',
-  ]);
-  const version = /provided = "([^"]*)"/.exec(output)?.[1];
+  const statements = providedVersionStatements(provider, locale);
+  const version = providedVersionIn(await runInNewCluster(conversion, 'template1', statements));
   if (version !== undefined) return version;
   throw new Error(`PostgreSQL ${conversion.version} reports no version for the locale ${locale}`);
 }

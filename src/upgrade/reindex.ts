@@ -1,7 +1,7 @@
 /** Rebuilds the indexes whose collation or functions have changed with an upgrade. Can be repeated after a crash. */
 import { messageOf } from '../base/errors.ts';
 import type { Reindexing } from '../core/model/upgrade.ts';
-import type { DependentIndex } from '../postgres/sql/collations.ts';
+import { type Maintenance, rebuildAndRefresh } from '../postgres/sql/reindex.ts';
 import { select } from '../replacement/inspect.ts';
 import { readOutdated, type Versions } from './changed-functions.ts';
 import { type ClusterInventory, readCluster, readCollations } from './inventory.ts';
@@ -52,45 +52,18 @@ async function rebuildIn(
 ): Promise<Reindexing> {
   const collations = await readCollations(work.parts, inventory, database, 'mismatched');
   const computed = await readOutdated(work.parts, database, versions);
-  const causes = [...collations, computed];
-  const indexes = new Map(causes.flatMap((one) => one.indexes).map((one) => [one.name, one]));
-  const left: string[] = [];
-  const failed = new Set<string>();
-  for (const [name, index] of indexes) {
-    const failure = await rebuildIndex(work, database, index);
-    if (failure === null) continue;
-    failed.add(name);
-    left.push(`REINDEX INDEX ${name}; -- ${failure}`);
-  }
-  for (const { refresh, indexes: dependent } of collations)
-    if (dependent.some((one) => failed.has(one.name))) left.push(`${refresh};`);
-    else await runMaintenance(work, database, refresh);
-  const unverified = [...new Set(causes.flatMap((one) => one.conditions))];
-  return { rebuilt: indexes.size - failed.size, left, unverified, outdated: computed.values };
+  const maintenance: Maintenance = {
+    select: (sql) => select(work.parts, sql, database),
+    run: (statement) => runMaintenance(work, database, statement),
+    announce: (statement) =>
+      work.parts.log('info', `running ${statement} in the database ${database}`),
+  };
+  const { rebuilt, left } = await rebuildAndRefresh(maintenance, collations, computed.indexes);
+  const unverified = [...new Set([...collations, computed].flatMap((one) => one.conditions))];
+  return { rebuilt, left, unverified, outdated: computed.values };
 }
 
 function shortened(lines: readonly string[]): readonly string[] {
   if (lines.length <= MAX_LINES) return lines;
   return [...lines.slice(0, MAX_LINES), `${lines.length - MAX_LINES} more in the primary's log`];
-}
-
-/** @returns why PostgreSQL refused, or null */
-async function rebuildIndex(
-  work: Work,
-  database: string,
-  { name, tableOid, isExclusion }: DependentIndex,
-): Promise<string | null> {
-  const statement = `REINDEX INDEX ${isExclusion ? '' : 'CONCURRENTLY '}${name}`;
-  work.parts.log('info', `running ${statement} in the database ${database}`);
-  const failure = await runMaintenance(work, database, statement).then(() => null, messageOf);
-  // A failed or interrupted REINDEX CONCURRENTLY leaves an invalid copy, which slows writes.
-  const { copies } = await select<{ copies: string[] }>(
-    work.parts,
-    `SELECT ARRAY(SELECT indexrelid::regclass FROM pg_index JOIN pg_class c ON c.oid = indexrelid
-      WHERE indrelid = ${tableOid} AND NOT indisvalid AND relname ~ '_cc(new|old)[0-9]*$') AS copies`,
-    database,
-  );
-  for (const copy of copies)
-    await runMaintenance(work, database, `DROP INDEX CONCURRENTLY IF EXISTS ${copy}`);
-  return failure;
 }

@@ -53,6 +53,14 @@ test('a replica beyond maximum_lag_on_reads gets no new sessions, and later lose
   expect(ask(replica({ lagsForReads: true, stuck: true }), '/replica?drain')).toBe(503);
 });
 
+test('a standby that sorts differently loses its sessions, and an unchecked one gets no new ones', () => {
+  const urls = ['/replica', '/replica?drain', '/read-only', '/async', '/health'];
+  const answers = (sortOrder: 'different' | 'unchecked') =>
+    urls.map((url) => ask(replica({ sortOrder }), url));
+  expect(answers('different')).toEqual([503, 503, 503, 503, 200]);
+  expect(answers('unchecked')).toEqual([503, 404, 503, 503, 200]);
+});
+
 test('a standby whose WAL disk is full is no replica for clients', () => {
   const full = replica({ streamObstacle: 'disk-full' });
   expect(['/replica', '/read-only', '/health'].map((url) => ask(full, url))).toEqual([

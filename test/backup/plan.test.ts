@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { type PlanFacts, plan } from '../../src/backup/plan.ts';
 import { dueJob, statusOf } from '../../src/backup/schedule.ts';
 import { initialState, type Job, type State } from '../../src/backup/state.ts';
+import { PRIMARY_COLLATIONS } from '../../src/core/model/collations.ts';
 import { DAY, member, SCHEDULE } from './fixtures.ts';
 
 function planned(job: Partial<Job>, facts: Partial<PlanFacts> = {}): State {
@@ -53,6 +54,13 @@ it.each<[string, Partial<Job>, Partial<PlanFacts>, string]>([
   ],
 ])('chooses %s', (_, job, facts, expected) => {
   expect(planned(job, facts).job?.attempt?.member).toBe(expected);
+});
+
+it('lets a replica with other collation versions take a backup, but verify none', () => {
+  const tenure = { version: '1', missing: [PRIMARY_COLLATIONS] };
+  const members = [member('n1'), member('n2', { tenure })];
+  expect(planned({}, { members }).job?.attempt?.member).toBe('n2');
+  expect(planned({ kind: 'verify' }, { members }).job?.attempt?.member).toBe('n1');
 });
 
 it.each([

@@ -46,6 +46,8 @@ export interface NodeOptions {
   readonly clockRate: number;
   readonly narrow: boolean;
   readonly unguarded?: boolean;
+  /** The version of its C library. Absent: the data use no collation. */
+  readonly libc?: string | undefined;
   readonly watchdog?: Setup | null;
   /** Absent: the daemon maintains no logical slots. */
   readonly slots?: SlotChecks | undefined;
@@ -396,6 +398,12 @@ export class Node implements Machine {
       scripts: this.prePromote.scripts(world.scheduler, clock),
       log: say,
     });
+    const { libc } = this.#options;
+    if (libc !== undefined)
+      runtime.status.sortOrder.read(
+        { used: [{ name: 'libc', recorded: 'old' }], provided: { libc } },
+        '',
+      );
     told = (why) => runtime.guardKilledPostgres(why);
     return { process, clock, runtime, policy, client, guard, postgres };
   }

@@ -84,6 +84,8 @@ export interface Schedule {
   readonly modes: Modes;
   /** What members are tagged with at first; absent: nothing. */
   readonly tags?: TagsOfAll;
+  /** The collation version of each member. The catalogs record `old`. */
+  readonly libc?: Readonly<Record<string, 'old' | 'new'>>;
   readonly faults: readonly Fault[];
   /** From here on nothing is disturbed any more, virtual ms. */
   readonly quietAt: number;

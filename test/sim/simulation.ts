@@ -117,6 +117,7 @@ export class Simulation {
           config: configOf(name, schedule),
           clockRate: 1 + random(`clock ${name}`).between(-0.0005, 0.0005),
           narrow: schedule.narrow.includes(name),
+          libc: schedule.libc?.[name],
           unguarded: schedule.modes.unguarded === true,
           watchdog: schedule.modes.watchdog ? (schedule.modes.device ?? 'tight') : null,
           slots: this.#consumers?.checks,

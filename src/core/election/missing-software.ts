@@ -1,7 +1,11 @@
 /** How much of the software that the data need each failover candidate lacks. */
 import type { ClusterView } from '../model/cluster.ts';
+import { sortsDifferently } from '../model/collations.ts';
 import { memberNamed } from '../situation.ts';
 import { mayLead } from './candidacy.ts';
+
+/** Other collation versions corrupt indexes without an error, so they outweigh all other software that a member can lack. */
+export const OTHER_SORT_ORDER = 1000;
 
 /**
  * All members read the numbers from the member keys, and so arrive at the same order. While a candidate ranks without
@@ -9,7 +13,9 @@ import { mayLead } from './candidacy.ts';
  */
 export function missingOn(name: string, cluster: ClusterView): number {
   const { members, leader } = cluster;
-  const missing = memberNamed(cluster, name)?.tenure?.missing?.length ?? 0;
+  const member = memberNamed(cluster, name);
+  const missing =
+    (member?.tenure?.missing?.length ?? 0) + (sortsDifferently(member) ? OTHER_SORT_ORDER : 0);
   const allReport = (): boolean =>
     members.every(
       (one) => one.name === leader?.name || !mayLead(one) || one.tenure?.missing !== undefined,

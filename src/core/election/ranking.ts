@@ -4,6 +4,7 @@
  * every commit is decided elsewhere.
  */
 import { isHeldBack, type ReplayLag } from '../model/replay-obstacle.ts';
+import { OTHER_SORT_ORDER } from './missing-software.ts';
 
 /** WAL that a standby replays in a fraction of a second, bytes. */
 const SMALL_BACKLOG = 16 * 1024 * 1024;
@@ -22,13 +23,23 @@ export interface Contender {
   readonly fastForwards: boolean;
   /** How many of the primary's logical slots would survive its promotion. */
   readonly slotCopies: number;
-  /** How many of the extensions, libraries, locales and files that the data need its machine lacks. */
+  /** How many of the extensions, libraries, locales and files that the data need its machine lacks, as `missingOn` counts them. */
   readonly missing: number;
 }
 
 /** Whether the candidate's promotion would have to wait for replay. */
 export function isSlow({ replay }: Pick<Contender, 'replay'>): boolean {
   return replay !== undefined && (replay.obstacle !== null || replay.bytes > SMALL_BACKLOG);
+}
+
+export function hasOtherSortOrder({ missing }: Pick<Contender, 'missing'>): boolean {
+  return missing >= OTHER_SORT_ORDER;
+}
+
+/** A member that sorts text differently would corrupt indexes, which is worse than any wait for replay. */
+export function withoutOtherSortOrders(all: readonly Contender[]): readonly Contender[] {
+  const others = all.filter((one) => !hasOtherSortOrder(one));
+  return others.length > 0 ? others : all;
 }
 
 /** Negative: `one` is the better candidate. Zero: they are tied. */
@@ -45,11 +56,10 @@ export function compareContenders(one: Contender, other: Contender): number {
 /** The candidates that are tied for the first place, sorted by name. */
 export function bestContenders(all: readonly Contender[]): readonly Contender[] {
   const end = Math.max(...all.map(({ lsn }) => lsn));
-  const near = withoutSlowLeads(
-    all.filter(
-      ({ lsn, fastForwards }) => lsn === end || (fastForwards && end - lsn <= FAST_FORWARD_BYTES),
-    ),
+  const withAllWal = all.filter(
+    ({ lsn, fastForwards }) => lsn === end || (fastForwards && end - lsn <= FAST_FORWARD_BYTES),
   );
+  const near = withoutSlowLeads(withoutOtherSortOrders(withAllWal));
   // Operators expect a synchronous standby to be promoted: the others may be at a distant site.
   const willDo = near.filter((one) => one.listed && !isSlow(one));
   const ranked = near
@@ -94,6 +104,8 @@ export function whyPreferred(best: Contender, own: Contender): string {
 }
 
 function advantage(best: Contender, own: Contender): string {
+  if (hasOtherSortOrder(own) && !hasOtherSortOrder(best))
+    return `${own.name} has other collation versions`;
   if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
   if (best.missing < own.missing) return `${own.name} lacks software that the data need`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';

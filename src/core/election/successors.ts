@@ -1,5 +1,6 @@
 /** Lists the failover candidates of a leader that is about to step down. */
 
+import { sortsDifferently } from '../model/collations.ts';
 import type { ClusterView } from '../model/model.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
@@ -24,6 +25,7 @@ export function rankedFailoverCandidates(
     .filter((member) => !bySync || isSynchronous(member.name, cluster))
     .sort(
       (a, b) =>
+        Number(sortsDifferently(a)) - Number(sortsDifferently(b)) ||
         Number(isHeldBack(a.tenure?.replay)) - Number(isHeldBack(b.tenure?.replay)) ||
         missingOn(a.name, cluster) - missingOn(b.name, cluster) ||
         b.tags.failoverPriority - a.tags.failoverPriority ||

@@ -105,6 +105,8 @@ export interface TenureRecord {
   readonly usableSlots?: readonly string[];
   /** Some of what the data or the settings need and its machine lacks. Absent: its version neither reports nor considers that. */
   readonly missing?: readonly string[];
+  /** The collation versions that its PostgreSQL provides. Absent: they have not been read, or its version does not report them. */
+  readonly collations?: Readonly<Record<string, string>>;
   /** The standby needs a restart to copy logical slots. */
   readonly slotCopy?: 'waiting' | 'restarting';
   /** Absent: replay runs freely, or its version does not report this. */

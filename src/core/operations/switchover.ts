@@ -4,7 +4,7 @@
  */
 
 import { missingOn } from '../election/missing-software.ts';
-import { bestContenders, type Contender } from '../election/ranking.ts';
+import { bestContenders, type Contender, withoutOtherSortOrders } from '../election/ranking.ts';
 import { isRequestFinished, requestedFailover } from '../election/requested-candidate.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import { rankedFailoverCandidates } from '../election/successors.ts';
@@ -220,7 +220,7 @@ function soonest(
   peers: readonly PeerFacts[],
   cluster: ClusterView,
 ): readonly string[] {
-  const contenders = names.flatMap((name): Contender[] => {
+  const answering = names.flatMap((name): Contender[] => {
     const answer = peers.find((peer) => peer.name === name)?.answer;
     if (!answer?.known) return [];
     const { replay, tags } = answer.value;
@@ -230,6 +230,7 @@ function soonest(
     const missing = missingOn(name, cluster);
     return [{ ...equal, name, missing, priority: tags.failoverPriority, ...(lags && { replay }) }];
   });
+  const contenders = withoutOtherSortOrders(answering);
   // Unlike a failover, a switchover can wait for a backlog while the primary serves.
   const replaying = contenders.filter(({ replay }) => !isHeldBack(replay?.obstacle));
   const least = Math.min(...replaying.map(({ missing }) => missing));

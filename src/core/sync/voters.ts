@@ -12,6 +12,7 @@
  */
 
 import { mayLead } from '../election/candidacy.ts';
+import { sortsDifferently } from '../model/collations.ts';
 import type { Member, SqlFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
@@ -120,6 +121,8 @@ function rankedStandbys(situation: Situation, sql: SqlFacts): readonly Member[] 
       rank(heldUp(a)) - rank(heldUp(b)) ||
       reserveRank(situation, sql, a) - reserveRank(situation, sql, b) ||
       b.tags.syncPriority - a.tags.syncPriority ||
+      // It stays eligible, because a switchover needs a synchronous standby.
+      rank(sortsDifferently(a)) - rank(sortsDifferently(b)) ||
       rank(late(a)) - rank(late(b)) ||
       rank(includesName(named, b.name)) - rank(includesName(named, a.name)) ||
       rank(includesName(requiredNames, b.name)) - rank(includesName(requiredNames, a.name)) ||

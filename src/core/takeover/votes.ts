@@ -1,7 +1,13 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
 import { missingOn } from '../election/missing-software.ts';
-import { bestContenders, type Contender, isSlow, whyPreferred } from '../election/ranking.ts';
+import {
+  bestContenders,
+  type Contender,
+  hasOtherSortOrder,
+  isSlow,
+  whyPreferred,
+} from '../election/ranking.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
 import type { Vote } from '../model/takeover.ts';
@@ -13,7 +19,7 @@ import { without } from '../sync/quorum.ts';
 const LATE_VOTE_MS = 250;
 /** How long to wait for a better candidate, which may have failed since it voted. */
 const BETTER_CANDIDATE_MS = 1000;
-/** The wait for a better candidate if it has to fast-forward, or if this member's promotion would be slow. */
+/** The wait for a better candidate if it has to fast-forward, or if this member's promotion would be slow or change the sort order. */
 const LONG_WAIT_MS = 5000;
 
 export type CastVote = Vote & { readonly lsn: number };
@@ -66,16 +72,16 @@ export function tally(own: CastVote, cluster: ClusterView, sync: SyncKey): Tally
  */
 export function whyYield(own: CastVote, cluster: ClusterView, waitedMs: number): string | null {
   const cast = castVotes(cluster);
-  const slow = isSlow(own);
+  const isLastChoice = isSlow(own) || hasOtherSortOrder(contender(own, cluster));
   const missing = without(expectedVoters(cluster), namesOf(cast));
   const copies = slotCopiesOf(own.name, cluster);
-  const patient = slow || missing.some((name) => slotCopiesOf(name, cluster) > copies);
+  const patient = isLastChoice || missing.some((name) => slotCopiesOf(name, cluster) > copies);
   if (missing.length > 0 && waitedMs < (patient ? BETTER_CANDIDATE_MS : LATE_VOTE_MS))
     return `${missing.join(', ')} may still vote`;
   const candidates = cast.filter((vote) => vote.priority > 0 || vote.name === own.name);
   const [best] = bestContenders(candidates.map((vote) => contender(vote, cluster)));
   if (best === undefined || best.name === own.name) return null;
-  const long = slow || cast.some(({ lsn }) => lsn > best.lsn);
+  const long = isLastChoice || cast.some(({ lsn }) => lsn > best.lsn);
   if (waitedMs >= (long ? LONG_WAIT_MS : BETTER_CANDIDATE_MS)) return null;
   return whyPreferred(best, contender(own, cluster));
 }

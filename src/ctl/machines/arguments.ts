@@ -18,6 +18,8 @@ export interface SetupOptions extends RootOption, ResultOption {
   readonly dataDir?: string;
   readonly memory?: string;
   readonly stopPostgresql?: boolean;
+  /** For `join`, and for `init --standby-of`. */
+  readonly allowCollationMismatch?: boolean;
   readonly timeout?: number;
   readonly dryRun?: boolean;
 }
@@ -91,6 +93,11 @@ export type AdoptOptions = ProcedureOptions & {
 };
 export type LeaveOptions = ProcedureFlags & { readonly local?: boolean };
 export type MigrateOptions = RootOption & ProcedureOptions & { readonly unify?: readonly string[] };
+export type ReindexOptions = RootOption & {
+  readonly all?: boolean;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+};
 export type ListingOptions = RootOption & { readonly format: Format };
 
 export const DRIVERS = [
@@ -144,6 +151,7 @@ export interface MachineCommands {
   removeMachine(name: string, options: ProcedureFlags): Promise<void>;
   rotate(options: RotateOptions): Promise<void>;
   renewPools(options: RenewPoolsOptions): Promise<void>;
+  reindex(options: ReindexOptions): Promise<void>;
   migrateConfig(options: MigrateOptions): Promise<void>;
   serve(options: RootOption): Promise<void>;
   prepareEtcd(options: RootOption): Promise<void>;
@@ -180,30 +188,9 @@ export function addMachineCommands(program: Command, load: Load, remove: Remove)
   addMigration(program, run);
   addRotate(program, run);
   addRenewal(program, run);
+  addReindex(program, run);
   addJoin(program, run);
   addMembership(program, run, remove);
-}
-
-function addJoin(program: Command, run: Run): void {
-  setup(program, 'join', 'add this machine to a cluster that init created')
-    .argument('<host>', 'any database machine of the cluster')
-    .option('--token <token>', 'the join token')
-    .addOption(tokenFileOption())
-    .option('--witness', 'run only etcd, as the third machine beside two database machines')
-    .addOption(
-      new Option(
-        '--read-only',
-        "add a standby for reports, which never leads, confirms commits or gets the applications' reads",
-      ).conflicts(['witness', 'adopt']),
-    )
-    .option('--delay <duration>', 'with --read-only: replay each commit this much later')
-    .addOption(
-      new Option(
-        '--adopt',
-        'bring in the running member of the cluster that is being adopted',
-      ).conflicts(['witness', 'stopPostgresql']),
-    )
-    .action(run('join'));
 }
 
 function addMembership(program: Command, run: Run, remove: Remove): void {
@@ -248,6 +235,29 @@ function addMembership(program: Command, run: Run, remove: Remove): void {
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')
     .action(run('serveRoot'));
+}
+
+function addJoin(program: Command, run: Run): void {
+  setup(program, 'join', 'add this machine to a cluster that init created')
+    .argument('<host>', 'any database machine of the cluster')
+    .option('--token <token>', 'the join token')
+    .addOption(tokenFileOption())
+    .option('--witness', 'run only etcd, as the third machine beside two database machines')
+    .addOption(
+      new Option(
+        '--read-only',
+        "add a standby for reports, which never leads, confirms commits or gets the applications' reads",
+      ).conflicts(['witness', 'adopt']),
+    )
+    .option('--allow-collation-mismatch', 'join although this machine may sort text differently')
+    .option('--delay <duration>', 'with --read-only: replay each commit this much later')
+    .addOption(
+      new Option(
+        '--adopt',
+        'bring in the running member of the cluster that is being adopted',
+      ).conflicts(['witness', 'stopPostgresql']),
+    )
+    .action(run('join'));
 }
 
 function addRemove(member: Command, remove: Remove): void {
@@ -347,6 +357,17 @@ function addRenewal(program: Command, run: Run): void {
     .action(run('renewPools'));
 }
 
+function addReindex(program: Command, run: Run): void {
+  local(program, 'reindex', 'rebuild the indexes whose collation has a new version')
+    .option(
+      '--all',
+      'rebuild every index that depends on libc or ICU, whatever version is recorded',
+    )
+    .option('--dry-run', 'list the indexes without changing anything')
+    .option('--force', 'do not ask for confirmation')
+    .action(run('reindex'));
+}
+
 function addRotate(program: Command, run: Run): void {
   const command = local(
     program,
@@ -439,6 +460,10 @@ function addInit(program: Command, run: Run): void {
     )
     .option('--token <token>', 'with --standby-of: a join token of that cluster')
     .addOption(tokenFileOption())
+    .option(
+      '--allow-collation-mismatch',
+      'with --standby-of: go on although this machine may sort text differently',
+    )
     .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
     .addOption(external('--etcd-cacert <file>', 'its CA'))
     .addOption(external('--etcd-cert <file>', 'a client certificate'))

@@ -24,6 +24,7 @@ import { migrateConfig } from './migrate-config/command.ts';
 import { durationFrom, wholeFrom } from './option-values.ts';
 import { recover } from './recover/command.ts';
 import { setAddress } from './recover/set-address.ts';
+import { reindex } from './reindex.ts';
 import { renewPools } from './renew-pools.ts';
 import { updateServices } from './root/units.ts';
 import { serveRootTasks } from './root/worker.ts';
@@ -98,6 +99,7 @@ export function machineCommands(terminal: Terminal): MachineCommands {
       on(options, (one) => removeMachine(terminal, one, name, options)),
     rotate: (options) => on(options, (one) => rotate(terminal, one.machine, options)),
     renewPools: (options) => on(options, (one) => renewPools(terminal, one, options)),
+    reindex: (options) => on(options, (one) => reindex(terminal, one, options)),
     recover: (options) => recover(options, terminal),
     setAddress: (address, options) => setAddress(address, options, terminal),
     adopt: (options) => adopt(options, terminal),

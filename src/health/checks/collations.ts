@@ -11,9 +11,15 @@ export const COLLATION_FINDINGS: FindingKinds = {
 
 const IMPACT = 'If the sort order differs, indexes on text miss rows and admit duplicates.';
 
+/** For the machines of `init` and `join`. Elsewhere, the statements are printed. */
+function reindexStep(facts: Facts, leader: string): Step | null {
+  if (facts.services === undefined) return null;
+  return step(`On ${leader}, rebuild the affected indexes`, 'tenurectl reindex');
+}
+
 export function* checkCollations(facts: Facts): Results {
   let reference: (CollationFacts & { readonly name: string }) | undefined;
-  for (const { name, collations, namedCollations } of yield* diagnosed(facts)) {
+  for (const { name, collations, namedCollations, sortsDifferently } of yield* diagnosed(facts)) {
     const own = yield* need(name, collations);
     if (own === null) continue;
     if (namedCollations !== undefined && name === leaderOf(facts))
@@ -33,17 +39,25 @@ export function* checkCollations(facts: Facts): Results {
         `Install ${what} on ${name}, then restart PostgreSQL`,
         tenurectl(facts, 'restart', [name]),
       );
-    for (const library of ['libc', 'icu'] as const)
-      if (own[library] !== reference[library])
-        yield {
-          id: 'collation.library-differs',
-          subject: library,
-          severity: 'warning',
-          member: name,
-          problem: `The ${library} collation version is ${own[library] ?? 'none'} on ${name} and ${reference[library] ?? 'none'} on ${reference.name}.`,
-          impact: IMPACT,
-          remedy: [install(`the ${library} version of ${reference.name}`)],
-        };
+    const primary = reference;
+    const differing = (['libc', 'icu'] as const).filter((one) => own[one] !== primary[one]);
+    for (const library of differing)
+      yield {
+        id: 'collation.library-differs',
+        subject: library,
+        severity: 'warning',
+        member: name,
+        problem: `The ${library} collation version is ${own[library] ?? 'none'} on ${name} and ${reference[library] ?? 'none'} on ${reference.name}.`,
+        impact: sortsDifferently
+          ? `${name} gets no reads, and leads only as the last choice or on request. ${IMPACT}`
+          : IMPACT,
+        remedy: [
+          install(`the ${library} version of ${reference.name}`),
+          step('Or give all members the new version, as docs/guide/operating-system.md describes.'),
+        ],
+      };
+    // The findings above name the cause, and no client reads these databases here.
+    if (sortsDifferently && differing.length > 0) continue;
     if (own.mismatches === null)
       yield {
         member: null,
@@ -70,10 +84,11 @@ export function* checkCollations(facts: Facts): Results {
         impact: IMPACT,
         remedy: [
           name === leaderOf(facts)
-            ? step(
+            ? (reindexStep(facts, name) ??
+              step(
                 'Rebuild the indexes, which blocks queries on each table in turn',
                 psql(facts, name, rebuild, database),
-              )
+              ))
             : install("the primary's collation library"),
         ],
       };
@@ -95,10 +110,11 @@ function* checkNamed(facts: Facts, leader: string, mismatches: NamedCollationFac
       problem: `The collation ${name} in database ${database} records version ${recorded}, but ${leader} provides ${actual}.`,
       impact: IMPACT,
       remedy: [
-        step(
-          'Rebuild its indexes, which blocks queries on each table in turn',
-          psql(facts, leader, rebuild, database),
-        ),
+        reindexStep(facts, leader) ??
+          step(
+            'Rebuild its indexes, which blocks queries on each table in turn',
+            psql(facts, leader, rebuild, database),
+          ),
       ],
     };
   }

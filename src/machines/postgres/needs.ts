@@ -4,6 +4,8 @@ import { requirementsSchema } from '../../postgres/requirements/read.ts';
 
 export const needsSchema = z.object({
   postgres: requirementsSchema,
+  /** The version of each collation in use. Absent: the release of the answering machine does not report them. */
+  collations: z.record(z.string(), z.string()).optional(),
   tablespaces: z.array(z.object({ name: z.string(), path: z.string(), bytes: z.number() })),
   /** By the setting that names them. */
   programs: z.record(z.string(), z.string()),

@@ -6,8 +6,14 @@ import { messageOf } from '../../base/errors.ts';
 import { isObject, valueAt } from '../../base/objects.ts';
 import { readBackupSection, sharedBackup } from '../../config/cluster-backup.ts';
 import type { Tree } from '../../config/merge.ts';
+import {
+  type Collations,
+  type CollationVersions,
+  neededVersion,
+} from '../../core/model/collations.ts';
+import type { ClusterView } from '../../core/model/model.ts';
 import { filesIn, programsIn } from '../../postgres/requirements/named-files.ts';
-import { readRequirements } from '../../postgres/requirements/read.ts';
+import { readWithCollations } from '../../postgres/requirements/read.ts';
 import type { Snapshot } from '../cluster.ts';
 import { localAddress } from '../layout.ts';
 import { type Machine, readDocument } from '../settings.ts';
@@ -27,10 +33,10 @@ const treeAt = (tree: unknown, ...path: string[]): Tree => {
 
 export async function readNeeds(
   machine: Machine,
-  { view: { config } }: Snapshot,
+  { view }: Snapshot,
   limitMs: number = STALL_MS,
 ): Promise<Needs> {
-  const dynamic = config.kind === 'valid' ? config.values : {};
+  const dynamic = view.config.kind === 'valid' ? view.config.values : {};
   // The machine inherits from an adopted member's file too.
   const own: unknown =
     machine.cluster.former && (await readDocument(machine.layout.tenure))?.toJS();
@@ -45,7 +51,7 @@ export async function readNeeds(
   ]);
   const mapped = JSON.stringify(dynamic).includes('tablespace-mapping');
   const tablespaces = mapped ? [] : await readTablespaces(sql).catch(messageOf);
-  const postgres = await readRequirements(sql, parameters);
+  const { requirements: postgres, collations } = await readWithCollations(sql, parameters);
   if (typeof tablespaces === 'string') postgres.unknown.push(`the tablespaces (${tablespaces})`);
   const settings = {
     ...parameters,
@@ -61,6 +67,7 @@ export async function readNeeds(
     );
   return {
     postgres,
+    collations: neededVersions(collations, view),
     tablespaces: typeof tablespaces === 'string' ? [] : tablespaces,
     programs: others(programsIn(settings, backup ? /^on_/ : /^on_|^(archive|restore)_command$/)),
     files: others(
@@ -72,6 +79,20 @@ export async function readNeeds(
     writable: writablePaths(own),
     backup,
   };
+}
+
+/** If neither the primary nor the catalogs give a version, this machine's own counts. */
+function neededVersions({ used, provided }: Collations, view: ClusterView): CollationVersions {
+  const primary = view.members.find(
+    ({ role, name }) => role === 'primary' && name === view.leader?.name,
+  );
+  return Object.fromEntries(
+    used.flatMap((use) => {
+      const version =
+        neededVersion(use, provided, primary?.tenure?.collations ?? {}) ?? provided[use.name];
+      return version === undefined ? [] : [[use.name, version]];
+    }),
+  );
 }
 
 /** From the sections that a new machine inherits. Without its watchdog, a member with `required` could never lead. */

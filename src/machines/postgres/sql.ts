@@ -22,6 +22,15 @@ const SESSION = [
   'jit=off',
 ];
 
+interface SessionOptions {
+  readonly settings: readonly string[];
+  readonly timeoutMs: number;
+}
+
+function optionsOf(session?: SessionOptions): string {
+  return [...SESSION, ...(session?.settings ?? [])].map((one) => `-c ${one}`).join(' ');
+}
+
 function sqlAt(
   host: string,
   port: number,
@@ -47,10 +56,9 @@ export function socketSql(
   directory: string,
   port: number,
   superuser: string,
-  session?: { readonly settings: readonly string[]; readonly timeoutMs: number },
+  session?: SessionOptions,
 ): Sql {
-  const options = [...SESSION, ...(session?.settings ?? [])].map((one) => `-c ${one}`);
-  return sqlAt(directory, port, superuser, { PGOPTIONS: options.join(' ') }, session?.timeoutMs);
+  return sqlAt(directory, port, superuser, { PGOPTIONS: optionsOf(session) }, session?.timeoutMs);
 }
 
 /** With the password and TLS settings of a daemon's file. */
@@ -58,25 +66,34 @@ export function superuserSql(
   host: string,
   port: number,
   login: Readonly<Record<string, unknown>>,
+  session?: SessionOptions,
 ): Sql {
   const variables = Object.entries(VARIABLES).map(([key, name]) => [name, textAt(login, key)]);
   const env = {
     ...Object.fromEntries(variables),
-    PGOPTIONS: SESSION.map((one) => `-c ${one}`).join(' '),
+    PGOPTIONS: optionsOf(session),
   };
   // The certificate does not name the loopback address.
   if (env.PGSSLMODE === 'verify-full') env.PGSSLMODE = 'verify-ca';
-  return sqlAt(host, port, String(login.username), env);
+  return sqlAt(host, port, String(login.username), env, session?.timeoutMs);
 }
 
-export async function localSql({ layout, ports, cluster }: Machine): Promise<Sql> {
+export async function localSql(
+  { layout, ports, cluster }: Machine,
+  session?: SessionOptions,
+): Promise<Sql> {
   const config = await readDocument(layout.tenure);
   const setting = (...path: string[]): unknown => config?.getIn(['postgresql', ...path]);
   const sockets = setting('parameters', 'unix_socket_directories');
   const [directory = ''] = String(sockets ?? layout.sockets).split(',');
   const password = setting('authentication', 'superuser', 'password');
   const folder = resolve(String(setting('data_dir')), directory.trim());
-  return superuserSql(folder, ports.postgres, { username: cluster.roles.superuser, password });
+  return superuserSql(
+    folder,
+    ports.postgres,
+    { username: cluster.roles.superuser, password },
+    session,
+  );
 }
 
 export function tlsVariables(machine: Machine, port: number): NodeJS.ProcessEnv {

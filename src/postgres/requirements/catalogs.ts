@@ -4,12 +4,15 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import type { Collations } from '../../core/model/collations.ts';
 import type { Inventory } from '../../protocol/inventory.ts';
 import type { RefusedCheck } from '../../protocol/refusals.ts';
 import { refusalOfCheck } from '../sql/server-errors.ts';
 import {
+  collationsIn,
   openDatabases,
   type Query,
+  readCollations,
   readServer,
   readUses,
   type ServerCatalog,
@@ -57,6 +60,7 @@ const UNREAD: Database = {
 export interface Contents extends Pick<Inventory, 'unlogged' | 'unknown' | 'refusals'> {
   readonly server: ServerCatalog;
   readonly uses: readonly Use[];
+  readonly collations: Collations;
   /** Every database was read at the present WAL position. */
   readonly isCurrent: boolean;
 }
@@ -79,10 +83,11 @@ export class Catalogs {
    */
   async refresh(again: number): Promise<Contents> {
     const end = this.#clock.now() + REFRESH_MS;
-    const [position, server] = await this.#connect(
-      undefined,
-      async (query) => [String((await query(POSITION))[0]?.[0]), await readServer(query)] as const,
-    );
+    const { position, server, collations } = await this.#connect(undefined, async (query) => {
+      const position = String((await query(POSITION))[0]?.[0]);
+      const server = await readServer(query);
+      return { position, server, collations: await readCollations(query, server) };
+    });
     this.#databases = new Map(
       openDatabases(server)
         .sort()
@@ -108,6 +113,10 @@ export class Catalogs {
     return {
       server,
       uses: all.flatMap(({ uses }) => uses),
+      collations: collationsIn(
+        collations,
+        all.toSorted((a, b) => a.turn - b.turn).flatMap(({ uses }) => uses),
+      ),
       unlogged: {
         count: all.reduce((sum, { unlogged }) => sum + unlogged.count, 0),
         names: all.flatMap(({ unlogged }) => unlogged.names).slice(0, NAMED_UNLOGGED),

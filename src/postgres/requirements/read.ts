@@ -1,6 +1,14 @@
 /** Reads what a machine must have to run a copy of a server. */
 import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
+import type { Collations } from '../../core/model/collations.ts';
+import {
+  collationIn,
+  collationsOf,
+  NAMED_COLLATIONS,
+  readServerCollations,
+  type ServerCollations,
+} from './collations.ts';
 
 const names = z.array(z.string()).default([]);
 
@@ -54,7 +62,8 @@ const OF_DATABASE = `SELECT 'extension' AS kind, extname::pg_catalog.text AS nam
   UNION SELECT collprovider::pg_catalog.text, locale::pg_catalog.text, NULL
     FROM pg_catalog.pg_collation c, LATERAL (VALUES (collcollate), (collctype)) l (locale)
     WHERE EXISTS (SELECT FROM pg_catalog.pg_depend
-      WHERE refclassid ${EQUALS} c.tableoid AND refobjid ${EQUALS} c.oid)`;
+      WHERE refclassid ${EQUALS} c.tableoid AND refobjid ${EQUALS} c.oid)
+  UNION ${NAMED_COLLATIONS}`;
 
 export interface ServerCatalog {
   readonly settings: Awaited<ReturnType<Query>>;
@@ -79,21 +88,38 @@ export function openDatabases({ databases }: ServerCatalog): string[] {
 /** What one database uses. */
 export interface Use {
   readonly database: string;
-  /** `extension`, `library`, or the provider of a collation. */
+  /** `extension`, `library`, `collation` for a row of pg_collation, or the provider of a locale. */
   readonly kind: unknown;
   readonly name: string;
-  /** Of a library: the extension whose functions load it. */
-  readonly extension: unknown;
+  /** Of a library: the extension whose functions load it. Of a collation: its actual version. */
+  readonly detail: unknown;
 }
 
 export async function readUses(query: Query, database: string): Promise<Use[]> {
   const rows = await query(OF_DATABASE, database);
-  return rows.map(([kind, name, extension]) => ({
+  return rows.map(([kind, name, detail]) => ({
     database,
     kind,
     name: String(name ?? ''),
-    extension,
+    detail,
   }));
+}
+
+export function readCollations(
+  query: Query,
+  { settings }: ServerCatalog,
+): Promise<ServerCollations> {
+  const version = settings.find(([name]) => name === 'server_version_num')?.[1];
+  return readServerCollations(query, Number(version ?? 0));
+}
+
+/** @param uses oldest first */
+export function collationsIn(server: ServerCollations, uses: readonly Use[]): Collations {
+  const named = uses.filter(({ kind }) => kind === 'collation');
+  return collationsOf(
+    server,
+    named.flatMap(({ name, detail }) => collationIn(name, detail)),
+  );
 }
 
 /**
@@ -104,6 +130,14 @@ export async function readRequirements(
   query: Query,
   parameters: Readonly<Record<string, unknown>> = {},
 ): Promise<Requirements> {
+  return (await readWithCollations(query, parameters)).requirements;
+}
+
+/** A restore can rebuild indexes, so only a copy that follows this server needs its collation versions. */
+export async function readWithCollations(
+  query: Query,
+  parameters: Readonly<Record<string, unknown>>,
+): Promise<{ readonly requirements: Requirements; readonly collations: Collations }> {
   const unknown: string[] = [];
   const noted =
     (what: string) =>
@@ -114,6 +148,7 @@ export async function readRequirements(
   const server = await readServer((sql) =>
     query(sql).catch(noted(sql === DATABASES ? 'the databases' : 'the settings')),
   );
+  const ofServer = await readCollations((sql) => query(sql).catch(noted('the collations')), server);
   const waiting = openDatabases(server).values();
   const uses: Use[] = [];
   const visit = async (): Promise<void> => {
@@ -121,7 +156,10 @@ export async function readRequirements(
       uses.push(...(await readUses(query, database).catch(noted(`the database ${database}`))));
   };
   await Promise.all(Array.from({ length: CONNECTIONS }, visit));
-  return { ...requirementsOf(server, uses, parameters), unknown };
+  return {
+    requirements: { ...requirementsOf(server, uses, parameters), unknown },
+    collations: collationsIn(ofServer, uses),
+  };
 }
 
 export function requirementsOf(
@@ -136,7 +174,7 @@ export function requirementsOf(
       .map((one) => one.trim().replace(/^"(.*)"$/, '$1'));
   const named = (kind: string, extension: string | null = null): string[] =>
     uses.flatMap((one) =>
-      one.kind === kind && (one.extension ?? null) === extension ? one.name : [],
+      one.kind === kind && (one.detail ?? null) === extension ? one.name : [],
     );
   const locales = [
     ...databases.flatMap((one) => [one.datcollate, one.datctype]),

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../../base/attempt.ts';
 import { SingleFlight } from '../../base/single-flight.ts';
+import type { Collations } from '../../core/model/collations.ts';
 import type { Known } from '../../core/model/known.ts';
 import type { SqlFacts } from '../../core/model/model.ts';
 import type { Inventory, Missing } from '../../protocol/inventory.ts';
@@ -14,6 +15,8 @@ import { filesIn, missingFiles, type NamedFiles, programsIn } from './named-file
 import { type Query, requirementsOf } from './read.ts';
 
 const ROUND_MS = 30_000;
+/** After a failure of the first read of a server, which keeps reads away from a standby. */
+const RETRY_MS = 1000;
 /** How many databases are read again for each purpose. */
 const DATABASES = { round: 5, checks: 20, plan: Number.POSITIVE_INFINITY };
 /** Between two reads. It bounds the load that callers can cause. */
@@ -29,6 +32,8 @@ interface WatchOptions {
   /** The commands of `postgresql.callbacks`. */
   readonly callbacks: () => Readonly<Record<string, unknown>>;
   readonly onChange: (missing: readonly Missing[]) => void;
+  /** Called after the first read of each postmaster, and after each change. */
+  readonly onCollations: (collations: Collations, postmasterStartTime: string) => void;
 }
 
 export class RequirementsWatch {
@@ -48,6 +53,10 @@ export class RequirementsWatch {
   /** The replay position at which a round last found everything read. */
   #currentAt: number | null | undefined;
   #isCurrent = false;
+  /** The start time of the postmaster that the HA loop saw last. */
+  #postmaster: string | null = null;
+  #reported: { readonly collations: Collations; readonly postmaster: string } | null = null;
+  #firstReadAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: WatchOptions) {
     const { clock } = options.parts;
@@ -64,8 +73,13 @@ export class RequirementsWatch {
   }
 
   /** Called in each HA cycle. An election needs a standby's result beforehand. Without new WAL, a round costs nothing. */
-  observed({ inRecovery, walReceiver, replayLsn }: SqlFacts): void {
+  observed({ inRecovery, walReceiver, replayLsn, postmasterStartTime }: SqlFacts): void {
     const { clock } = this.#options.parts;
+    this.#postmaster = postmasterStartTime;
+    if (this.#reported?.postmaster !== postmasterStartTime) {
+      this.#readNewServer();
+      return;
+    }
     if (clock.now() < this.#nextRoundAt) return;
     const follows =
       inRecovery && walReceiver?.status === 'streaming' && replayLsn !== this.#currentAt;
@@ -82,10 +96,33 @@ export class RequirementsWatch {
     );
   }
 
+  /** A restart may have loaded other libraries, so this does not wait for a round. */
+  #readNewServer(): void {
+    const { clock } = this.#options.parts;
+    if (clock.now() < this.#firstReadAt) return;
+    this.#firstReadAt = Number.POSITIVE_INFINITY;
+    this.#wanted = DATABASES.plan;
+    const ended = (pauseMs: number): void => {
+      this.#firstReadAt = clock.now() + pauseMs;
+    };
+    this.#flight.run().then(
+      () => ended(0),
+      () => ended(RETRY_MS),
+    );
+  }
+
+  #report(collations: Collations, postmaster: string | null): void {
+    if (postmaster === null || isDeepStrictEqual({ collations, postmaster }, this.#reported))
+      return;
+    this.#reported = { collations, postmaster };
+    this.#options.onCollations(collations, postmaster);
+  }
+
   async #read(): Promise<Inventory> {
-    const wanted = this.#wanted;
+    const [wanted, postmaster] = [this.#wanted, this.#postmaster];
     this.#wanted = 0;
     const contents = await this.#catalogs.refresh(wanted || DATABASES.round);
+    this.#report(contents.collations, postmaster);
     const needs = this.#needsOf(contents);
     if (wanted > 0 || this.#missing.length > 0 || !isDeepStrictEqual(needs, this.#compared)) {
       const missing = await this.#compare(needs);

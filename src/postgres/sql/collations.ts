@@ -11,18 +11,22 @@ export interface UsedCollation {
   readonly actual: string | null;
   /** initdb creates the record of its version, and pg_upgrade does not carry it over. */
   readonly isPredefined: boolean;
-  /** The statement that records the present version. */
-  readonly refresh: string;
+  /** The statement that records the present version. Null: none is recorded. */
+  readonly refresh: string | null;
   readonly indexes: readonly DependentIndex[];
   /** Descriptions of the partition bounds and constraints that compare with it. */
   readonly conditions: readonly string[];
 }
+
+/** From a filter that admits collations without a recorded version, as with musl or before PostgreSQL 15. */
+export type AnyCollation = Omit<UsedCollation, 'recorded'> & { readonly recorded: string | null };
 
 export interface DependentIndex {
   /** Quoted and qualified. */
   readonly name: string;
   readonly tableOid: number;
   readonly bytes: number;
+  readonly isUnique: boolean;
   readonly isExclusion: boolean;
 }
 
@@ -81,6 +85,7 @@ const FILTERS = {
   all: 'recorded IS NOT NULL',
   mismatched: 'recorded <> actual',
   'also unversioned': 'true',
+  'from a library': `provider = 'i' OR provider = 'c' AND locale !~* '^(C|C[.].*|POSIX)$'`,
 };
 
 /**
@@ -90,10 +95,10 @@ const FILTERS = {
 export function collationsQuery(version: number, which: keyof typeof FILTERS): string {
   return `WITH RECURSIVE ${types(version)}, ${INDEXES}, ${CONDITIONS}, ${candidates(version, which === 'also unversioned')}, used AS MATERIALIZED (
     SELECT k.*, name IS NOT NULL AND id < ${FIRST_USER_OID} AS "isPredefined",
-      coalesce('ALTER COLLATION ' || name || ' REFRESH VERSION',
-        format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())) AS refresh,
+      CASE WHEN recorded IS NOT NULL THEN coalesce('ALTER COLLATION ' || name || ' REFRESH VERSION',
+        format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())) END AS refresh,
       ARRAY(SELECT json_build_object('name', indexrelid::regclass, 'tableOid', indrelid::int8,
-          'bytes', relpages * current_setting('block_size')::int8, 'isExclusion', indisexclusion)
+          'bytes', relpages * current_setting('block_size')::int8, 'isUnique', indisunique, 'isExclusion', indisexclusion)
         FROM indexes i JOIN pg_index USING (indexrelid) JOIN pg_class c ON c.oid = indexrelid
         WHERE i.id = k.id AND c.oid >= ${FIRST_USER_OID} AND relkind = 'i' AND relpersistence <> 't' AND indisvalid
         ORDER BY indisunique DESC, relname) AS indexes,
@@ -101,4 +106,29 @@ export function collationsQuery(version: number, which: keyof typeof FILTERS): s
     FROM candidates k WHERE ${FILTERS[which]})
   SELECT ARRAY(SELECT to_json(u) FROM used u WHERE name IS NULL OR id >= ${FIRST_UNPINNED_OID}
     OR cardinality(indexes) + cardinality(conditions) > 0 ORDER BY name NULLS FIRST) AS collations`;
+}
+
+/** An expression without quotes or line breaks, which would end a statement in single-user mode. */
+export const textOf = (value: string): string =>
+  `convert_from(decode('${Buffer.from(value).toString('hex')}', 'hex'), 'UTF8')`;
+
+/**
+ * Statements for single-user mode that print the version of a locale. They use a row that is rolled back, because
+ * CREATE COLLATION would refuse a locale that does not suit the database's encoding.
+ */
+export function providedVersionStatements(provider: string, locale: string): string[] {
+  const row = { oid: 1, collname: 'tenure', collprovider: provider };
+  const locales = { collcollate: locale, colliculocale: locale, colllocale: locale };
+  const fields = `${textOf(JSON.stringify({ ...row, ...locales }))}::json`;
+  return [
+    'BEGIN',
+    `INSERT INTO pg_collation SELECT r.* FROM pg_collation c, json_populate_record(c, ${fields}) r WHERE c.collname = 'C'`,
+    "SELECT coalesce(pg_collation_actual_version(1), '') AS provided",
+    'ROLLBACK',
+  ];
+}
+
+/** Empty: the locale has no version. Undefined: the statements have failed. */
+export function providedVersionIn(output: string): string | undefined {
+  return /provided = "([^"]*)"/.exec(output)?.[1];
 }

@@ -63,6 +63,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     site_roles: tenure.siteRoles,
     usable_slots: tenure.usableSlots,
     missing: tenure.missing,
+    collations: tenure.collations,
     slot_copy: tenure.slotCopy,
     replay: tenure.replay,
     stream_obstacle: tenure.streamObstacle,
@@ -133,6 +134,14 @@ function names(value: unknown): readonly string[] | null {
   return Array.isArray(value) ? value.filter((name) => typeof name === 'string') : null;
 }
 
+function texts(value: unknown): Readonly<Record<string, string>> | null {
+  if (!isObject(value)) return null;
+  const entries = Object.entries(value);
+  return Object.fromEntries(
+    entries.flatMap(([name, text]) => (typeof text === 'string' ? [[name, text]] : [])),
+  );
+}
+
 function decodeTenure(value: unknown): TenureRecord | null {
   if (!isObject(value) || typeof value.version !== 'string') return null;
   const incarnation = typeof value.incarnation === 'string' ? value.incarnation : null;
@@ -142,7 +151,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const streamObstacle = STREAM_OBSTACLES.find((one) => one === value.stream_obstacle);
   const promotionObstacle = PROMOTION_OBSTACLES.find((one) => one === value.promotion_obstacle);
   const [awaited, usableSlots] = [names(value.awaited), names(value.usable_slots)];
-  const missing = names(value.missing);
+  const [missing, collations] = [names(value.missing), texts(value.collations)];
   const outdated = binariesOf(value.outdated);
   return {
     version: value.version,
@@ -156,6 +165,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.site_roles === true && { siteRoles: true }),
     ...(usableSlots && { usableSlots }),
     ...(missing && { missing }),
+    ...(collations && { collations }),
     ...((value.slot_copy === 'waiting' || value.slot_copy === 'restarting') && {
       slotCopy: value.slot_copy,
     }),

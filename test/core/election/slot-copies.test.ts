@@ -6,6 +6,7 @@ import {
   rankedFailoverCandidates,
   switchoverPreference,
 } from '../../../src/core/election/successors.ts';
+import { PRIMARY_COLLATIONS } from '../../../src/core/model/collations.ts';
 import type { ClusterView, Member, SlotFacts, SyncKey } from '../../../src/core/model/model.ts';
 import type { ReplayLag } from '../../../src/core/model/replay-obstacle.ts';
 import { candidatesFor } from '../../../src/core/operations/switchover.ts';
@@ -34,6 +35,7 @@ const KEEPS: Standby = { slots: ['cdc'] };
 const COMPLETE: Standby = { slots: [], missing: [] };
 const INCOMPLETE: Standby = { slots: [], missing: ['the extension vector'] };
 const SLOW: Standby = { ...COMPLETE, replay: { bytes: 18 * MB, obstacle: null } };
+const OTHER_ORDER: Standby = { slots: [], missing: [PRIMARY_COLLATIONS] };
 const tagsOf = ({ priority = 1 }: Standby) => ({ ...given.plainTags, failoverPriority: priority });
 
 function scene(standbys: readonly Standby[], view: Partial<ClusterView> = {}) {
@@ -112,6 +114,32 @@ describe.each<[string, Standby[], string, Partial<ClusterView>?]>([
     'n3',
   ],
   ['a missing extension everywhere', [INCOMPLETE, { ...INCOMPLETE, lsn: LSN - 1 }], 'n2'],
+  ['other collations and a higher priority', [{ ...OTHER_ORDER, priority: 2 }, COMPLETE], 'n3'],
+  ['other collations and a copy', [{ ...OTHER_ORDER, ...KEEPS }, COMPLETE], 'n3'],
+  [
+    'other collations against two missing extensions',
+    [OTHER_ORDER, { slots: [], missing: ['a', 'b'] }],
+    'n3',
+  ],
+  ['other collations against a large backlog', [OTHER_ORDER, SLOW], 'n3'],
+  [
+    'other collations against paused replay',
+    [OTHER_ORDER, { ...COMPLETE, replay: { bytes: 0, obstacle: 'paused' } }],
+    'n3',
+  ],
+  ['other collations and more WAL', [OTHER_ORDER, { ...COMPLETE, lsn: LSN - MB }], 'n3'],
+  [
+    'other collations and WAL that cannot be fetched in time',
+    [OTHER_ORDER, { ...COMPLETE, lsn: LSN - 65 * MB }],
+    'n2',
+  ],
+  [
+    'other collations on the only synchronous standby',
+    [OTHER_ORDER, COMPLETE],
+    'n3',
+    listing(['n2']),
+  ],
+  ['other collations everywhere', [OTHER_ORDER, { ...OTHER_ORDER, lsn: LSN - 1 }], 'n2'],
   ['a candidate that ranks without software', [INCOMPLETE, { ...LACKS, lsn: LSN - 1 }], 'n2'],
 ])('%s', (_what, standbys, winner, view) => {
   const { cluster, votes, peers } = scene(standbys, view);
@@ -173,6 +201,23 @@ it('waits no longer for the vote of a standby with all software than for any oth
   const [own] = votes as [CastVote];
   expect(whyYield(own, { ...cluster, votes: [own] }, 249)).toContain('n3');
   expect(whyYield(own, { ...cluster, votes: [own] }, 250)).toBeNull();
+});
+
+it('gives up no commit to avoid other collations', () => {
+  const { cluster, votes } = scene([OTHER_ORDER, { ...COMPLETE, lsn: LSN - 1 }], listing(['n2']));
+  const [voted, sync] = [{ ...cluster, votes }, cluster.sync as SyncKey];
+  expect(tally(votes[1] as CastVote, voted, sync)).toHaveProperty('waitFor');
+  expect(whyYield(votes[0] as CastVote, voted, 4999)).toContain('n2 has other collation versions');
+  expect(whyYield(votes[0] as CastVote, voted, 5000)).toBeNull();
+});
+
+it('switches over to a standby with other collations only on request, even for its slots', () => {
+  const { cluster, peers } = scene([{ ...OTHER_ORDER, ...KEEPS }, SLOW]);
+  const settings = given.settings({ synchronousMode: 'quorum' });
+  const leader = { name: 'n1', from: { position: LSN, timeline: 1 }, cluster, settings, peers };
+  const request = { leader: 'n1', candidate: null, scheduledAt: null, modRevision: 9 };
+  expect(candidatesFor(leader, request).able).toEqual(['n3']);
+  expect(candidatesFor(leader, { ...request, candidate: 'n2' }).able).toEqual(['n2']);
 });
 
 it('switches over to a standby that lacks software only on request', () => {

@@ -1,6 +1,7 @@
 /** Which standbys the leader lists in `/sync`, and how long commits wait for a lost one. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
+import { PRIMARY_COLLATIONS } from '../../../src/core/model/collations.ts';
 import type { Member, Observation, SqlFacts, TenureRecord } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import {
@@ -45,6 +46,14 @@ const silentFor = (ms: number, name: string, bent: Bent): Observation => ({
 const DROPS_N3 = ['names ANY 1 ("n2")'];
 const ADDS_N3 = ['sync n1:n2,n3/1@40', 'names ANY 1 ("n2","n3")'];
 const CONTINUES_ALONE = ['sync n1:/0@40', 'names '];
+
+it('lists a standby with other collations in quorum mode, and otherwise replaces it', () => {
+  const other = members(reporting('n3', { missing: [PRIMARY_COLLATIONS] }));
+  expect(done(scene({ ...both, members: other }))).toEqual([]);
+  const chosen = (bent: Bent) => done(leading({ sync: named(['n3']), names: '"n3"', ...bent }));
+  expect(chosen({})).toEqual([]);
+  expect(chosen({ members: other }).join()).toContain('n2');
+});
 
 describe('in quorum mode', () => {
   it.each<[string, Bent, readonly string[]]>([

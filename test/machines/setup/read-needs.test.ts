@@ -17,7 +17,9 @@ vi.mock('../../../src/machines/postgres/sql.ts', () => ({
 async function read(limitMs?: number) {
   vi.spyOn(clock, 'now').mockImplementation(() => time.now);
   const machine = { cluster: {}, layout: { tenure: '/nonexistent' } };
-  return (await readNeeds(machine as never, { view: { config: {} } } as never, limitMs)).postgres;
+  return (
+    await readNeeds(machine as never, { view: { config: {}, members: [] } } as never, limitMs)
+  ).postgres;
 }
 
 it('reads every database for a machine that waits', async () => {

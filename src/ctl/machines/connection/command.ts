@@ -2,6 +2,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { accessListOf, proxiesAreClosed } from '../../../config/access.ts';
+import { sortsDifferently } from '../../../core/model/collations.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
 import { clientsCa, companyCa } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
@@ -49,8 +50,13 @@ export async function printConnection(
     );
   terminal.say(settings ? settings.text(target) : overview(machine, snapshot, options));
   if (settings?.note) terminal.warn(`Note: ${settings.note}`);
-  if (target.direct && target.replicas && driver !== 'tenure-client')
+  if (target.direct && target.replicas && driver !== 'tenure-client') {
     terminal.warn(NO_LAG_LIMIT_NOTE);
+    for (const { name } of snapshot.view.members.filter(sortsDifferently))
+      terminal.warn(
+        `Warning: ${name} has other collation versions, so its answers may be wrong. Leave out its address, or read through the proxies.`,
+      );
+  }
   if (driver && !target.direct && proxiesAreClosed(snapshot.view))
     terminal.warn(`Warning: clients may connect from ${clientsOf(snapshot)}.`);
   if (machine.cluster.former?.own_certificate && !pgbouncer)

@@ -57,7 +57,7 @@ import {
   stopDebianSteps,
   writeFilesStep,
 } from './install.ts';
-import { needProblems, withPresentBackup } from './need-checks.ts';
+import { collationProblems, needProblems, withPresentBackup } from './need-checks.ts';
 import { findPostgres } from './postgres-version.ts';
 import { isFinished, recordEnd } from './progress.ts';
 import { resultOf, type SetupResult, unchanged } from './result.ts';
@@ -241,6 +241,7 @@ export async function checkJoin(
       ? await adoptionProblems(host, machine, found)
       : await fileProblems(machine, host, offer.needs === undefined)),
     ...(clones ? await needProblems(machine, offer, host) : []),
+    ...(await collationProblems(machine, offer, host, options.allowCollationMismatch === true)),
     ...clocks,
     ...(await networkProblems(tested, address.host, machine.address)),
   ]);

@@ -2,6 +2,7 @@
 import { constants, existsSync } from 'node:fs';
 import { clock } from '../../../base/clock.ts';
 import { isContainerMachine } from '../../../base/container.ts';
+import { messageOf } from '../../../base/errors.ts';
 import { mayAccess } from '../../../base/users/account.ts';
 import { shell } from '../../../health/remedies.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
@@ -9,6 +10,7 @@ import type { Offer } from '../../../machines/protocol.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { isEmpty, nearestExisting } from '../../../machines/system/folders.ts';
 import { requirementProblems } from '../../../postgres/requirements/check.ts';
+import { collationDifferences } from '../../../postgres/requirements/installed-collations.ts';
 import { missingFiles } from '../../../postgres/requirements/named-files.ts';
 import { describeMissing } from '../../../protocol/inventory.ts';
 import { pathsToSetAside } from '../leave/former-data.ts';
@@ -24,6 +26,37 @@ export function withPresentBackup(machine: Machine, { needs }: Offer): Machine {
     cluster: { ...machine.cluster, backup_repository: needs.backup?.repository },
     ports: { ...machine.ports, backup: needs.backup?.port ?? machine.ports.backup },
   };
+}
+
+/** @param isAllowed the operator has given --allow-collation-mismatch */
+export async function collationProblems(
+  { bin_dir: binDir, name }: Machine,
+  { needs, postgresVersion: version }: Offer,
+  { terminal }: Pick<Host, 'terminal'>,
+  isAllowed: boolean,
+): Promise<string[]> {
+  if (needs === undefined || binDir === undefined) return [];
+  if (needs.collations === undefined) {
+    terminal.warn(
+      'Warning: collation versions were not compared, because the cluster runs an older Tenure.',
+    );
+    return [];
+  }
+  const differences = await collationDifferences(needs.collations, {
+    binDir,
+    version,
+    clock,
+  }).catch((error: unknown) => [`its collation versions cannot be read: ${messageOf(error)}`]);
+  if (differences.length === 0) return [];
+  const fact = `this machine may sort text differently than the indexes expect (${differences.join('; ')})`;
+  if (!isAllowed)
+    return [
+      `${fact}; use the cluster's operating system, or follow docs/guide/operating-system.md and add --allow-collation-mismatch`,
+    ];
+  terminal.warn(
+    `Warning: ${fact}. ${name} gets no reads, and leads only as the last choice or on request.`,
+  );
+  return [];
 }
 
 export async function needProblems(

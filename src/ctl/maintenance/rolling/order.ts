@@ -1,6 +1,7 @@
 /** Which members need a restart, and whose turn it is. Pure. */
 
 import { isOutdated, outdatedText } from '../../../core/model/binaries.ts';
+import { sortsDifferently } from '../../../core/model/collations.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import { whyLeftEmpty } from '../../../core/model/in-progress.ts';
 import { isHeldBack } from '../../../core/model/replay-obstacle.ts';
@@ -125,6 +126,8 @@ export function whyInPlace(cluster: LiveCluster, state: State): string | null {
   const standbys = cluster.view.sync?.leader
     ? synchronousCapable(cluster)
     : participatingStandbys(cluster);
-  const able = standbys.some((member) => !staysOutOfRace(member.tags) && !lagsOnPurpose(member));
-  return able ? null : 'no standby can take over';
+  const able = standbys.filter((member) => !staysOutOfRace(member.tags) && !lagsOnPurpose(member));
+  if (able.length === 0) return 'no standby can take over';
+  if (!able.every(sortsDifferently)) return null;
+  return `the collation versions differ on ${able.map(({ name }) => name).join(', ')}`;
 }

@@ -1,11 +1,9 @@
 /** Finds the databases whose indexes were built with another C library or ICU, and rebuilds them. */
 import { identifier, literal, type Sql } from '../../../../machines/postgres/sql.ts';
-import { collationsQuery, type UsedCollation } from '../../../../postgres/sql/collations.ts';
+import { type AnyCollation, collationsQuery } from '../../../../postgres/sql/collations.ts';
 
-/** musl has no collation versions. */
-type Collation = Omit<UsedCollation, 'recorded'> & { readonly recorded: string | null };
 /** By database. */
-export type ChangedCollations = ReadonlyMap<string, readonly Collation[]>;
+export type ChangedCollations = ReadonlyMap<string, readonly AnyCollation[]>;
 
 const DATABASES =
   'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1';
@@ -13,21 +11,21 @@ const DATABASES =
 const RECORDS_VERSION = 15;
 
 export async function changedCollations(sql: Sql, version: number): Promise<ChangedCollations> {
-  const isChanged = ({ name, locale, recorded, actual }: Collation): boolean =>
+  const isChanged = ({ name, locale, recorded, actual }: AnyCollation): boolean =>
     name === null && version < RECORDS_VERSION
       ? !/^(C|C\..*|POSIX)$/i.test(locale)
       : recorded !== actual;
   const query = `SELECT to_json(collations)::text FROM (${collationsQuery(version, 'also unversioned')}) q`;
-  const found = new Map<string, Collation[]>();
+  const found = new Map<string, AnyCollation[]>();
   for (const database of (await sql(DATABASES)).flat().map(String)) {
     const [text] = (await sql(query, database)).flat();
-    const changed = (JSON.parse(String(text)) as Collation[]).filter(isChanged);
+    const changed = (JSON.parse(String(text)) as AnyCollation[]).filter(isChanged);
     if (changed.length > 0) found.set(database, changed);
   }
   return found;
 }
 
-function describe({ locale, provider, recorded, actual }: Collation): string {
+function describe({ locale, provider, recorded, actual }: AnyCollation): string {
   const library = provider === 'i' ? 'ICU' : 'glibc';
   const former = recorded
     ? `${library} ${recorded}`
