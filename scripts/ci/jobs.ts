@@ -121,13 +121,14 @@ export const JOBS: readonly Job[] = [
   containers('tutorial-unstable', '--debian unstable-19 tutorial', 'tutorial', 'getting-started'),
   containers('applications', 'applications', 'applications'),
   containers('sites', 'sites', 'sites'),
+  containers('os', 'os', 'os'),
   containers('ansible', 'ansible', 'ansible'),
   containers('hosts', 'hosts', 'hosts'),
   containers('hosts-sites', 'hosts', 'hosts.sites'),
   containers(
     'images',
     '--no-tutorial tests',
-    '!(tutorial*|hosts|adoption|applications|ansible|*sites)',
+    '!(tutorial*|hosts|adoption|applications|ansible|os|*sites)',
   ),
   ...Object.entries({
     guide: 'Autobase with the guide',

@@ -8,6 +8,7 @@
 #   applications Redmine, a job queue and pg_recvlogical on the tutorial's cluster
 #   sites        the journey of two sites
 #   ansible      the example playbook, with Debian's Ansible
+#   os           the move of a cluster from Debian 12 to 13
 #   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
 #                ARGS: which files
 #   run IMAGES FILE   a Node.js script beside the containers; ARGS: its options. IMAGES is machine, benchmark, chaos
@@ -26,7 +27,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 . scripts/env/images.sh
 usage() {
-  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications | sites | ansible] [postgres N] [ARGS FOR VITEST]
+  echo "usage: containers.sh [--buildkit] [--debian N] [--from COMMIT] [--no-tutorial] [tests | tutorial | hosts | adoption | applications | sites | ansible | os] [postgres N] [ARGS FOR VITEST]
        containers.sh [--buildkit] [--debian N] run machine|benchmark|chaos|patroni|hosts|compose FILE [ARGS]" >&2
   exit 2
 }
@@ -39,7 +40,7 @@ while [ $# -gt 0 ]; do
     --buildkit) buildkit=--buildkit; shift; continue ;;
     --no-tutorial) no_tutorial=--no-tutorial; shift; continue ;;
     --debian) debian_release=${2:?--debian needs 12, 13 or unstable-MAJOR}; shift 2; continue ;;
-    tests | tutorial | hosts | adoption | applications | sites | ansible) tasks="$tasks $1"; shift; continue ;;
+    tests | tutorial | hosts | adoption | applications | sites | ansible | os) tasks="$tasks $1"; shift; continue ;;
     run)
       case ${2:-} in machine | benchmark | chaos | patroni | hosts | compose) ;; *) usage ;; esac
       [ -z "$tasks" ] && [ -f "${3:-}" ] || usage
@@ -148,6 +149,14 @@ prepare_applications() {
 }
 prepare_sites() { prepare_machine; }
 prepare_ansible() { prepare_machine; machine=ansible; image_on machine ansible $here/ansible.Dockerfile; }
+prepare_os() {
+  checkout_deb
+  for one in bookworm trixie; do
+    machine_image "$one"
+    image_on machine "os-$one" $here/os.Dockerfile
+  done
+  machine=os-bookworm
+}
 prepare_run() { "prepare_$script_images"; }
 prepare_tutorial() {
   prepare_machine
@@ -180,14 +189,14 @@ beside_containers() {
   [ -z "$own" ] || set -- nsenter --net="/proc/$engine_pid/ns/net" "$@"
   env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
     TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$images/trixie" TENURE_TEST_COMPOSE="$compose" \
-    TENURE_TEST_MACHINE="$images/$machine" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
+    TENURE_TEST_MACHINE="$images/$machine" TENURE_TEST_NEWER_MACHINE="$images/os-trixie" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
     TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni${conda_postgres:+-conda}" TENURE_TEST_IMAGE_FILE="$image_file" \
     TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="$report" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-
 }
 run_vitest() { beside_containers vitest run --configLoader native --project containers "$@"; }
-run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' --exclude='**/ansible.*' --exclude='**/*sites.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
+run_tests() { run_vitest --exclude='**/hosts.*' --exclude='**/adoption.*' --exclude='**/applications.*' --exclude='**/ansible.*' --exclude='**/os.*' --exclude='**/*sites.*' ${no_tutorial:+--exclude='**/tutorial.*'} "$@"; }
 # The given files, or else those named like the task.
 run_files() {
   case ${1:--} in -*) set -- "$here/$task" "$@" ;; esac

@@ -215,7 +215,7 @@ export class Machines {
   }
 
   /** Boots a new machine, in place of the one with that name if there is one. dr1, of a second site, is at .111. */
-  async bootNew(name: string): Promise<Machine> {
+  async bootNew(name: string, image?: string): Promise<Machine> {
     await this.discard(name);
     const number = Number(name.slice('db'.length));
     const address = `${this.subnet}${(name.startsWith('dr') ? 110 : 10) + number}`;
@@ -228,7 +228,7 @@ export class Machines {
       name,
       address,
       container: `${this.#network}-${name}`,
-      image: system.image,
+      image: image ?? system.image,
       log: system.log,
       user: 'dba',
       flags: [
