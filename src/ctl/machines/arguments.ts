@@ -399,6 +399,22 @@ const FROM_FIRST_SITE = [
   ...['clientNetworks', 'dnsName', 'pgbouncer', 'backupRepository', 'backupOption', 'secretsFile'],
 ];
 
+function withSiteOptions(init: Command): Command {
+  return init
+    .addOption(
+      new Option(
+        '--standby-of <host>',
+        'found a second site, which follows the cluster of this database machine',
+      ).conflicts(FROM_FIRST_SITE),
+    )
+    .option('--token <token>', 'with --standby-of: a join token of that cluster')
+    .addOption(tokenFileOption())
+    .option(
+      '--allow-collation-mismatch',
+      'with --standby-of: go on although this machine may sort text differently',
+    );
+}
+
 function addInit(program: Command, run: Run): void {
   const external = (flags: string, text: string): Option =>
     new Option(flags, `with --etcd: ${text}`);
@@ -451,19 +467,8 @@ function addInit(program: Command, run: Run): void {
     .option(
       '--reindex',
       'with --adopt of a volume: rebuild the indexes if the sort order may differ',
-    )
-    .addOption(
-      new Option(
-        '--standby-of <host>',
-        'found a second site, which follows the cluster of this database machine',
-      ).conflicts(FROM_FIRST_SITE),
-    )
-    .option('--token <token>', 'with --standby-of: a join token of that cluster')
-    .addOption(tokenFileOption())
-    .option(
-      '--allow-collation-mismatch',
-      'with --standby-of: go on although this machine may sort text differently',
-    )
+    );
+  withSiteOptions(init)
     .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
     .addOption(external('--etcd-cacert <file>', 'its CA'))
     .addOption(external('--etcd-cert <file>', 'a client certificate'))
