@@ -109,11 +109,9 @@ describe('from Debian 12 to 13', { timeout: STEP_MS }, () => {
     const [time = '', rows = ''] = (await inShop(db(1), 'SELECT now(), max(id) FROM orders')).split(
       '|',
     );
-    beforeTheMove = {
-      time,
-      rows,
-      backup: FULL_BACKUP.exec(await ctl(1, 'backup list'))?.[0] ?? '',
-    };
+    // The backup that the guide has just taken. The retention removes the cluster's first one.
+    const backup = FULL_BACKUP.exec(tutorial.transcript.at(-2) ?? '')?.[0] ?? '';
+    beforeTheMove = { time, rows, backup };
   });
 
   it('join refuses Debian 13, and changes nothing', async () => {
@@ -215,7 +213,7 @@ describe('from Debian 12 to 13', { timeout: STEP_MS }, () => {
     }
   });
 
-  it('the archive has no gap from the first backup to the end', async () => {
+  it('the archive has no gap from the backup before the move to the end', async () => {
     await archiveWal(db(4));
     await ctl(4, `backup verify --backup ${beforeTheMove.backup}`);
   });
