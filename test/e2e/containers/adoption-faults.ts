@@ -126,11 +126,11 @@ export function testContinuedCommands(scene: AdoptionScene): void {
     const before = await scene.servers();
     expect(await killAtEachStep(db(1), 'init --adopt')).toBeGreaterThanOrEqual(5);
     await expectUnchanged(db(1), 'init --adopt');
-    // A change of the former settings has to be converted, but calls for no new token.
-    await db(1).run(`${scene.ctl} edit-config --force -q -s maximum_lag_on_failover=2000000`);
-    const converted = await db(1).run('sudo tenurectl init --adopt');
-    expect(converted).toContain('Yet to join');
-    expect(converted).not.toContain('--token');
+    // The switch needs the waiting daemon, so a repeated init starts it again, but creates no new token.
+    await db(1).run('sudo systemctl stop tenure@main');
+    const prepared = await db(1).run('sudo tenurectl init --adopt');
+    expect(prepared).toContain('Yet to join');
+    expect(prepared).not.toContain('--token');
     const join = await joinFrom(db(1), 'join-token create --uses 2');
     await db(2).run(`sudo tenurectl ${join}`);
     await expectUnchanged(db(2), join);
