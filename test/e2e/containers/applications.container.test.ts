@@ -250,10 +250,9 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
       async () => {
         await answeredBy(2, 3);
         await psql(db(2), 'SELECT pg_wal_replay_pause()');
-        await answeredBy(3).finally(() => {
-          process.stdout.write(`Oldest read: ${ages.oldestSeconds.toFixed(1)} s\n`);
-          return psql(db(2), 'SELECT pg_wal_replay_resume()');
-        });
+        await answeredBy(3);
+        process.stdout.write(`Oldest read: ${ages.oldestSeconds.toFixed(1)} s\n`);
+        await psql(db(2), 'SELECT pg_wal_replay_resume()');
         await answeredBy(2, 3);
       },
     );
