@@ -169,7 +169,7 @@ function slowCluster(facts: Facts, findings: readonly Finding[]): Finding | null
     id: SLOW,
     severity: 'warning',
     member: null,
-    problem: `Requests to ${listed(slow)} time out, although no lease of theirs has expired.${others && ` So do those of ${others}.`}`,
+    problem: `Requests to ${listed(slow)} time out, although no lease of theirs has expired.${others && ` The same timeouts explain ${others}.`}`,
     impact:
       'Commits may go on, but the checks cannot confirm that a failover would work. Load balancers may drop a slow member, and a slow leader may be replaced.',
     remedy: [

@@ -29,10 +29,10 @@ const unknown = (why: string): Resilience => ({
   resilience: `Whether the cluster can survive the loss of a machine is unknown: ${why}.`,
 });
 
-/** The other machines may have a quorum behind a broken network. */
+/** The other machines may have a quorum behind a broken network, or every request may merely have timed out. */
 const NO_QUORUM: Resilience = {
   survivesMachineLoss: null,
-  resilience: `etcd has lost its quorum, or this machine is cut off from it. Start or reconnect the voters' machines; if they are lost for good, run ${sudo('tenurectl recover')}.`,
+  resilience: `etcd has lost its quorum, or this machine is cut off from it. An overloaded machine can also look like this, so repeat the check on another one. Start or reconnect the voters that are down. Only if they are lost for good, run ${sudo('tenurectl recover')}.`,
 };
 
 export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resilience {

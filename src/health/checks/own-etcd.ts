@@ -31,7 +31,10 @@ export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
       member: null,
       problem: `This machine reaches no quorum of etcd's voters (${names(voters)}).`,
       impact: 'Without a quorum there is no failover, and no etcd member can be replaced.',
-      remedy: [step('Start or reconnect those machines, and read their logs', LOGS), REBUILD],
+      remedy: [
+        step('Start or reconnect the voters that are down, and read their logs', LOGS),
+        REBUILD,
+      ],
     };
   for (const { name, fault } of machines)
     if (fault?.startsWith(ETCD_DISK))
