@@ -317,17 +317,12 @@ async function changed(
     values = merge(values, patch);
   }
   for (const pair of pairs) values = withPair(values, pair, tools.parse);
-  for (const { edit, pair } of items) values = withItem(values, edit, pair, terminal);
+  for (const { edit, pair } of items) values = withItem(values, edit, pair);
   return values;
 }
 
 /** The item is text, not YAML, so that a pg_hba rule needs no further quotes. */
-function withItem(
-  values: Fields,
-  edit: (typeof LIST_EDITS)[number],
-  pair: string,
-  terminal: Session['terminal'],
-): Fields {
+function withItem(values: Fields, edit: (typeof LIST_EDITS)[number], pair: string): Fields {
   const [, key, item] = /^\s*([\w.-]{1,100})\s*=\s*(\S.*)$/.exec(pair) ?? [];
   if (key === undefined || item === undefined)
     throw new CtlError(
@@ -337,11 +332,7 @@ function withItem(
   if (keys.length >= MAX_DEPTH) throw new CtlError(`${keys[0]} would be ${TOO_DEEP}`);
   const managed = valueAt(values, ['postgresql', 'pg_hba']) !== undefined;
   const list = valueAt(values, keys) ?? undefined;
-  const edited = editedList({ key, list, managed }, edit, item);
-  if (edited !== null) return withValue(values, keys, edited);
-  // This is no error, so that a script can repeat the command.
-  terminal.warn(`Warning: ${key} has no item ${JSON.stringify(item)}; see tenurectl show-config`);
-  return values;
+  return withValue(values, keys, editedList({ key, list, managed }, edit, item));
 }
 
 /** Permanent slots that are named without a value. */

@@ -29,6 +29,7 @@ it.each([
   [`--add=${HBA}=local all all peer`, /has no postgresql.pg_hba.*migrate-config/],
   ['--add=host all all all ldap ldapserver=x', /needs KEY=ITEM/],
   ['--append=ttl=1', /not a list/],
+  ['--remove=ignore_slots=a', /has no item "a"/],
 ])('refuses %s', async (option, cause) => {
   const scene = await Scene.of();
   await scene.change('config', { postgresql: {} });

@@ -11,12 +11,12 @@ async function resultOf(scene: Scene, ...args: string[]): Promise<unknown> {
 it('shows the change and its warnings in a dry run, and neither asks nor stores', async () => {
   const scene = await Scene.of();
   const before = await scene.value('config');
-  const change = ['--dry-run', '-s', 'synchronous_mode=false', '--remove=ignore_slots=a'];
+  const change = ['--dry-run', '-s', 'synchronous_mode=false', '-s', 'tll=20'];
   expect(await scene.said(...EDIT, ...change)).toMatch(/^\+synchronous_mode: false.*Dry run/ms);
   expect(await resultOf(scene, ...change)).toEqual({
     changed: true,
     dryRun: true,
-    warnings: expect.arrayContaining([expect.stringContaining('has no item "a"')]),
+    warnings: expect.arrayContaining([expect.stringContaining('tll')]),
   });
   expect([await scene.value('config'), scene.person.questions]).toEqual([before, []]);
 });
@@ -32,7 +32,6 @@ it.each([
   ['-p', 'work_mem=16MB'],
   ['--apply', '-'],
   ['--append', 'postgresql.pg_hba=c'],
-  ['--remove', 'postgresql.pg_hba=a'],
 ])('changes nothing when %s %s is repeated', async (...change) => {
   const scene = await Scene.of();
   await scene.change('config', { postgresql: { pg_hba: ['a', 'b'] } });

@@ -10,7 +10,6 @@ const spaced = (item: unknown): string => String(item).trim().replace(/\s+/g, ' 
 
 /**
  * @param managed `/config` has `postgresql.pg_hba`
- * @returns null if the item to remove is not in the list
  */
 export function editedList(
   {
@@ -20,7 +19,7 @@ export function editedList(
   }: { readonly key: string; readonly list: unknown; readonly managed: boolean },
   edit: (typeof LIST_EDITS)[number],
   item: string,
-): unknown[] | null {
+): unknown[] {
   if (list === undefined && RULES.test(key) && !(managed && key === 'postgresql.pg_ident'))
     throw new CtlError(
       `the dynamic configuration has no ${key}; set the whole list with --set or --apply, or run tenurectl migrate-config if tenurectl init made the cluster`,
@@ -31,7 +30,8 @@ export function editedList(
   const others = items.filter((one) => spaced(one) !== spaced(item));
   if (edit === 'add') return [item, ...others];
   if (edit === 'append') return [...others, item];
-  if (others.length === items.length) return null;
+  if (others.length === items.length)
+    throw new CtlError(`${key} has no item ${JSON.stringify(item)}; see tenurectl show-config`);
   // An empty list would leave the file as it is, with the removed line.
   return others.length === 0 && RULES.test(key) ? ['# empty'] : others;
 }
