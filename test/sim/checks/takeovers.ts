@@ -33,7 +33,10 @@ export class Takeovers {
     // Without the setting nothing is excused.
     if (!this.#enabled) return;
     this.#deposed.set(old.name, { timeline: old.disk.wal.timeline, end: winner.disk.wal.end });
-    if (this.#wasReachable(old, winner))
+    // A winner outside /sync goes by the votes of those in it, without whom the primary cannot commit.
+    const listed = nodes.filter((node) => truth.sync?.standbys.includes(node.name));
+    const voters = listed.includes(winner) ? [winner] : [winner, ...listed];
+    if (voters.every((voter) => this.#wasReachable(old, voter)))
       violate('needless takeover', `${name} deposed ${old.name}, whose daemon it could reach`);
   }
 
