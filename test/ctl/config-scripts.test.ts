@@ -11,12 +11,12 @@ async function resultOf(scene: Scene, ...args: string[]): Promise<unknown> {
 it('shows the change and its warnings in a dry run, and neither asks nor stores', async () => {
   const scene = await Scene.of();
   const before = await scene.value('config');
-  const change = ['--dry-run', '-s', 'synchronous_mode=false', '-s', 'tll=20'];
+  const change = ['--dry-run', '-s', 'synchronous_mode=false', '-p', 'recovery_min_apply_delay=1h'];
   expect(await scene.said(...EDIT, ...change)).toMatch(/^\+synchronous_mode: false.*Dry run/ms);
   expect(await resultOf(scene, ...change)).toEqual({
     changed: true,
     dryRun: true,
-    warnings: expect.arrayContaining([expect.stringContaining('tll')]),
+    warnings: expect.arrayContaining([expect.stringContaining('recovery_min_apply_delay')]),
   });
   expect([await scene.value('config'), scene.person.questions]).toEqual([before, []]);
 });
