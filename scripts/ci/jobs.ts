@@ -75,6 +75,26 @@ const chaos = (name: string, options: string, inContainers = false): Job =>
     inContainers,
   });
 
+/** The simulator's modes, as options of `npm run sim`. The first draws the cluster's settings from the seed. */
+const SIMULATIONS: Readonly<Record<string, string>> = {
+  mixed: '',
+  swarm: '--swarm --nodes 3..5',
+  takeovers: '--takeovers --nodes 3..5',
+  survivors: '--survivors',
+  synchronous: `--modes '{"synchronous":"on"}'`,
+  quorum: `--modes '{"synchronous":"quorum"}'`,
+  'takeover-after': `--modes '{"takeover":true}'`,
+  failsafe: `--modes '{"failsafe":true}'`,
+  watchdog: `--modes '{"watchdog":true}'`,
+  tags: `--modes '{"tagged":true}'`,
+  'standby-cluster': `--modes '{"standbyCluster":true}'`,
+  slots: `--modes '{"slots":true}'`,
+  logins: "--kinds 'logins fail,all logins fail'",
+};
+
+const simulator = (name: string, options: string): Job =>
+  job(`simulator-${name}`, `npm run sim -- ${options}`, { inputs: ['scripts/sim/*'] });
+
 const ROOT_ONLY = 'test/config/command-line.test.ts';
 const moved = Object.values(MOVED).flatMap(real);
 
@@ -87,6 +107,10 @@ export const JOBS: readonly Job[] = [
   job('mutants', 'npm run guards', {
     inputs: ['scripts/mutants/*', ...mutants.map(({ test }) => test)],
   }),
+  simulator('mutants', '--variants'),
+  ...Object.entries(SIMULATIONS).map(([name, options]) =>
+    simulator(name, `--schedules 2000 --seed 60 --out .ci/logs/simulator-${name} ${options}`),
+  ),
   chaos('takeovers', 'takeovers -- --count 6'),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
     chaos(`chaos-${mode}`, `chaos -- --mode ${mode} --seed 20 --minutes 0.5`),
@@ -96,6 +120,7 @@ export const JOBS: readonly Job[] = [
     'chaos -- --machines --seed 1 --minutes 3 --logs .ci/logs/chaos-machines',
     true,
   ),
+  chaos('one-hour', 'chaos -- --machines --seed 2 --minutes 60 --logs .ci/logs/one-hour', true),
   job('site', 'npm run docs:site', { inputs: PAGES, atOnce: 3 }),
   job('install', 'npm run test:install', {
     files: find('test/e2e/install/*.test.ts'),

@@ -17,20 +17,31 @@ function positive(text: string): number {
 const program = new Command('npm run ledger --')
   .description('Runs the jobs that lack a pass, and records each as it ends.')
   .argument('[text...]', 'only the jobs whose name contains one of these')
+  .option('--exact', 'only the jobs with exactly these names')
   .option('--check', 'run nothing: list what is missing, and fail unless nothing is')
   .option('--minutes <n>', 'start no job that, by its last time, would end later', positive)
   .option('--at-once <n>', 'run at most this many jobs side by side', positive, 3)
   .option('--shard <k/n>', 'only every Nth job, starting with the Kth')
   .option('--again', 'also run the jobs that have a pass')
   .parse();
-type Options = { check?: true; minutes?: number; atOnce: number; shard?: string; again?: true };
+interface Options {
+  exact?: true;
+  check?: true;
+  minutes?: number;
+  atOnce: number;
+  shard?: string;
+  again?: true;
+}
 const options = program.opts<Options>();
 
 function chosenJobs(): readonly Job[] {
   const texts = program.args;
-  const unknown = texts.find((text) => !JOBS.some(({ name }) => name.includes(text)));
-  if (unknown !== undefined) program.error(`error: no job has "${unknown}" in its name`);
-  const isNamed = ({ name }: Job): boolean => texts.some((text) => name.includes(text));
+  const matches = ({ name }: Job, text: string): boolean =>
+    options.exact ? name === text : name.includes(text);
+  const unknown = texts.find((text) => !JOBS.some((job) => matches(job, text)));
+  if (unknown !== undefined)
+    program.error(`error: no job has "${unknown}" ${options.exact ? 'as' : 'in'} its name`);
+  const isNamed = (job: Job): boolean => texts.some((text) => matches(job, text));
   try {
     return shareOf(texts.length > 0 ? JOBS.filter(isNamed) : JOBS, options.shard);
   } catch (error) {
