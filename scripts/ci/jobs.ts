@@ -95,6 +95,10 @@ const SIMULATIONS: Readonly<Record<string, string>> = {
 const simulator = (name: string, options: string): Job =>
   job(`simulator-${name}`, `npm run sim -- ${options}`, { inputs: ['scripts/sim/*'] });
 
+/** `npm run release` builds the last commit, so the work tree must not differ from it. */
+const RELEASE =
+  "git diff --exit-code --stat HEAD ':!.ci' && sh scripts/env/system-packages.sh rpm && npm run release";
+
 const ROOT_ONLY = 'test/config/command-line.test.ts';
 const moved = Object.values(MOVED).flatMap(real);
 
@@ -168,12 +172,10 @@ export const JOBS: readonly Job[] = [
     files: find('test/**/*.kubernetes.test.ts'),
     inContainers: true,
   }),
-  // `npm run release` builds the last commit, so the work tree must not differ from it.
   ...['files', 'rpm', 'arm64'].map((part) =>
-    job(
-      `release-${part}`,
-      `git diff --exit-code --stat HEAD ':!.ci' && npm run release && npm run test:release -- ${part}`,
-      { files: [`test/e2e/release/${part}.release.test.ts`], inContainers: true },
-    ),
+    job(`release-${part}`, `${RELEASE} && npm run test:release -- ${part}`, {
+      files: [`test/e2e/release/${part}.release.test.ts`],
+      inContainers: true,
+    }),
   ),
 ];

@@ -63,6 +63,7 @@ why() {
     python3-sqlalchemy | libpostgresql-jdbc-java | default-jdk-headless) echo "with which the printed connection settings are tested" ;;
     spin) echo "Spin, which checks the model of a takeover" ;;
     gcc | libc6-dev) echo "the C compiler that Spin needs" ;;
+    rpm) echo "rpmbuild, which builds the .rpm of a release" ;;
     wrk) echo "wrk, with which the bench asks for health checks" ;;
     chromium) echo "Chromium, in which the dashboard is tested" ;;
     prometheus) echo "Prometheus, with which the alert rules are tested" ;;
