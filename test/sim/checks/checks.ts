@@ -324,6 +324,8 @@ export class Checks implements Witness {
   }
 
   lacksWal(machine: Machine, upstream: Machine): void {
+    // No slot is kept for a nostream member. It asks for WAL only during an election, and gives that up.
+    if (this.#nodes.some(({ name, tags }) => name === machine.name && tags.nostream)) return;
     const patronis = this.#nodes.some(({ changedOver }) => changedOver);
     this.keptWal.lacks(machine, upstream, patronis);
   }
