@@ -61,6 +61,6 @@ for part; do
   [ "$part" != arm64 ] || register_qemu
   # The part files needs the npm registry.
   if [ "$part" = files ]; then enter=; else enter="nsenter --net=/proc/$engine_pid/ns/net"; fi
-  $enter vitest run --configLoader native --project release --reporter=verbose "test/e2e/release/$part." 9<&- || status=1
+  $enter vitest run --configLoader native --project release "test/e2e/release/$part." 9<&- || status=1
 done
 exit "$status"
