@@ -5,7 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
 import { signalProcess } from '../base/proc.ts';
 import type { Activity } from '../core/model/activity.ts';
-import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model.ts';
+import type { PostgresFacts, SlotsOnDisk, Upstream, UpstreamFacts } from '../core/model/model.ts';
 import type { FailedLogin } from '../protocol/refusals.ts';
 import { archiverFacts } from './archive/at-shutdown.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
@@ -319,7 +319,7 @@ export class LocalPostgres implements Postgres {
     return await protectedSlots(this.#parts);
   }
 
-  async logicalSlotsOnDisk(): Promise<readonly string[] | null> {
+  async logicalSlotsOnDisk(): Promise<SlotsOnDisk | null> {
     return await slotsAfterShutdown(this.#parts);
   }
 

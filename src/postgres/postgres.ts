@@ -9,6 +9,7 @@ import type { Backup } from '../core/model/backup.ts';
 import type {
   JobStage,
   PostgresFacts,
+  SlotsOnDisk,
   Upstream,
   UpstreamFacts,
   WalPoint,
@@ -272,8 +273,8 @@ export interface Postgres {
   /** The logical slots that the standbys are to copy at this moment, each with its `SlotFacts.definition`. Never rejects. */
   protectedSlots?(): Promise<Readonly<Record<string, string>>>;
 
-  /** The names of the logical slots after a clean shutdown. Null: unknown. Never rejects. */
-  logicalSlotsOnDisk?(): Promise<readonly string[] | null>;
+  /** The logical slots after a clean shutdown. Null: unknown. Never rejects. */
+  logicalSlotsOnDisk?(): Promise<SlotsOnDisk | null>;
 
   /**
    * Waits until a candidate has a usable copy of every failover or copied slot, and returns the candidates that do.

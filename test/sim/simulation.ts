@@ -110,7 +110,10 @@ export class Simulation {
     witness = this.#checks;
     const violate = (kind: string, text: string): void => this.#checks.violate(kind, text);
     if (schedule.modes.slots)
-      this.#consumers = new Consumers({ world, nodes, truth: this.#truth, violate });
+      this.#consumers = new Consumers(
+        { world, nodes, truth: this.#truth, violate },
+        (name) => this.#checks.last.get(name)?.rule ?? '',
+      );
     for (const name of nodeNames(schedule.nodes)) {
       nodes.push(
         new Node(world, name, {

@@ -111,6 +111,9 @@ export interface SlotFacts {
   readonly forkLsn?: number;
 }
 
+/** The logical slots of a stopped server by name, each with its `SlotFacts.definition`. Null: that is unknown. */
+export type SlotsOnDisk = ReadonlyMap<string, string | null>;
+
 /** The results of one round of queries to a running PostgreSQL. */
 export interface SqlFacts {
   readonly inRecovery: boolean;

@@ -9,6 +9,7 @@ import type {
   Observation,
   PostgresFacts,
   SlotFacts,
+  SlotsOnDisk,
   SqlFacts,
   Step,
 } from '../model/model.ts';
@@ -399,26 +400,27 @@ export function slotsStatus(observation: Observation): SlotsStatus {
 }
 
 /**
- * The slots in `/status` when the primary releases the leader key. Consumers create and drop slots until the shutdown,
- * which may be minutes after the observation.
+ * The slots in `/status` when the primary releases the leader key. Consumers create, change and drop slots until the
+ * shutdown, which may be minutes after the observation.
  * @param onDisk the logical slots of the stopped server; null: unknown
  */
-export function slotsAtShutdown(
-  observation: Observation,
-  onDisk: readonly string[] | null,
-): SlotsStatus {
+export function slotsAtShutdown(observation: Observation, onDisk: SlotsOnDisk | null): SlotsStatus {
   const { postgres } = observation;
   if (onDisk === null || !postgres.sql.known) return slotsStatus(observation);
   const { slots: observed, currentLsn } = postgres.sql.value;
   const remaining = observed.filter(
-    (slot) => slot.type === 'physical' || (onDisk.includes(slot.name) && !isBeingCreated(slot)),
+    (slot) => slot.type === 'physical' || (onDisk.has(slot.name) && !isBeingCreated(slot)),
   );
-  const added = onDisk
+  const added = [...onDisk.keys()]
     .filter((name) => !remaining.some((slot) => slot.name === name))
     .map((name): SlotFacts => {
       return { name, type: 'logical', active: false, restartLsn: null, confirmedLsn: currentLsn };
     });
-  const value = { ...postgres.sql.value, slots: [...remaining, ...added] };
+  const slots = [...remaining, ...added].map((slot) => {
+    const definition = onDisk.get(slot.name);
+    return definition ? { ...slot, definition } : slot;
+  });
+  const value = { ...postgres.sql.value, slots };
   return slotsStatus({ ...observation, postgres: { ...postgres, sql: { known: true, value } } });
 }
 

@@ -7,7 +7,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS, ProgressWatch } from '../../base/progress.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
-import type { Upstream, WalPoint } from '../../core/model/model.ts';
+import type { SlotsOnDisk, Upstream, WalPoint } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
 import type { Postgres, Progress } from '../../postgres/postgres.ts';
 import { NotBegun, PostgresError } from '../../postgres/postgres.ts';
@@ -79,7 +79,7 @@ export interface SwitchoverOptions {
    * The slots to keep in `/status`. A Patroni successor at once drops member slots that are not listed there.
    * @param onDisk the logical slots after the shutdown; null: unknown
    */
-  readonly kept: (onDisk: readonly string[] | null) => Omit<StatusContent, 'optime'>;
+  readonly kept: (onDisk: SlotsOnDisk | null) => Omit<StatusContent, 'optime'>;
   readonly log: Log;
 }
 

@@ -3,8 +3,8 @@
 import { chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
-import type { SlotMark } from '../../core/model/server.ts';
-import { isLogical, slotFlags } from './slot-state.ts';
+import type { SlotMark, SlotsOnDisk } from '../../core/model/server.ts';
+import { isLogical, slotDefinition, slotFlags } from './slot-state.ts';
 
 /**
  * The file that holds a slot's `SlotMark`. It is in the slot's directory, so it disappears with the slot and is in no
@@ -41,10 +41,13 @@ export async function slotsOnDisk(dataDir: string): Promise<readonly string[]> {
   return (await readdir(pathOf(dataDir))).filter((name) => !name.includes('.'));
 }
 
-export async function logicalSlotsOnDisk(dataDir: string): Promise<readonly string[]> {
-  const names = await slotsOnDisk(dataDir);
-  const states = await Promise.all(names.map((name) => readState(dataDir, name)));
-  return names.filter((_name, index) => isLogical(states[index]));
+export async function logicalSlotsOnDisk(dataDir: string): Promise<SlotsOnDisk> {
+  const slots = new Map<string, string | null>();
+  for (const name of await slotsOnDisk(dataDir)) {
+    const state = await readState(dataDir, name);
+    if (isLogical(state)) slots.set(name, slotDefinition(state));
+  }
+  return slots;
 }
 
 export async function writeMark(

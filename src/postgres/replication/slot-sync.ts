@@ -5,7 +5,7 @@ import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { identify, signalProcess } from '../../base/proc.ts';
 import { pollUntil } from '../../base/wait.ts';
-import type { Upstream } from '../../core/model/model.ts';
+import type { SlotsOnDisk, Upstream } from '../../core/model/model.ts';
 import { isLasting } from '../../core/slots/consumer-slots.ts';
 import { HAS_FAILOVER_SLOTS } from '../../core/slots/logical-plan.ts';
 import { tryLogin } from '../diagnostics/logins.ts';
@@ -126,12 +126,9 @@ export async function protectedSlots({
 }
 
 /** See {@link Postgres.logicalSlotsOnDisk}. The cluster has no primary meanwhile, so a slow disk is not awaited. */
-export async function slotsAfterShutdown({
-  clock,
-  places,
-}: Parts): Promise<readonly string[] | null> {
-  const names = logicalSlotsOnDisk(places.dataDir);
-  return await within(clock, QUERY_MS, 'pg_replslot', names).catch(() => null);
+export async function slotsAfterShutdown({ clock, places }: Parts): Promise<SlotsOnDisk | null> {
+  const slots = logicalSlotsOnDisk(places.dataDir);
+  return await within(clock, QUERY_MS, 'pg_replslot', slots).catch(() => null);
 }
 
 /** See {@link Postgres.awaitSlotCopies}. */

@@ -180,9 +180,13 @@ it('drop_unknown_slots spares the slot of an initial copy', () => {
 
 it('the release of the leader key lists the slots that the stopped server has', () => {
   const { observation } = seenBy('primary', { slots: [SLOT], logical: BEFORE });
-  const lists = (onDisk: string[] | null) => slotsAtShutdown(observation, onDisk).logical;
-  expect(lists(['late'])).toMatchObject({ otherSlots: ['late'], consumerSlots: ['late'] });
-  expect(lists([])).toBeUndefined();
+  const lists = (onDisk: Record<string, string | null> | null) =>
+    slotsAtShutdown(observation, onDisk && new Map(Object.entries(onDisk))).logical;
+  expect(lists({ late: null })).toMatchObject({ otherSlots: ['late'], consumerSlots: ['late'] });
+  expect(lists({ feed: '5 pgoutput two_phase' })?.definitions).toEqual({
+    feed: '5 pgoutput two_phase',
+  });
+  expect(lists({})).toBeUndefined();
   expect(lists(null)?.otherSlots).toEqual(['feed']);
 });
 

@@ -12,12 +12,14 @@ import type { Machine } from '../world.ts';
 import { type Definition, definitionOf, type LogicalSlot, slotsOn } from './slot.ts';
 
 const BINDING_WRITES = 2;
-/** The primary notes beside a slot that it has listed it, in the HA cycle after that write. */
+/** The primary notes beside a slot that it has listed it, in the HA cycle after that write, unless it is stepping down. */
 const NOTED_WRITES = 4;
 
 class SlotEvent {
   readonly on: Machine;
   writes = 0;
+  /** Those of `writes` that the primary made while it ran no job and was not shutting down. */
+  idleWrites = 0;
   released = false;
 
   constructor(on: Machine) {
@@ -47,6 +49,7 @@ export class SlotChecks {
   /** The entry of `slots` that `/config` has now. */
   entry: string | null = null;
   readonly #watched: Watched;
+  readonly #lastRuleOf: (name: string) => string;
   /** The latest life under each name. */
   readonly #lives = new Map<string, Life>();
   readonly #lifeOf = new WeakMap<LogicalSlot, Life>();
@@ -58,8 +61,9 @@ export class SlotChecks {
   #primary: Machine | null = null;
   #lost: readonly string[] = [];
 
-  constructor(watched: Watched) {
+  constructor(watched: Watched, lastRuleOf: (name: string) => string) {
     this.#watched = watched;
+    this.#lastRuleOf = lastRuleOf;
     const { world, truth } = watched;
     world.store.watch({
       prefix: truth.keys.prefix,
@@ -168,7 +172,7 @@ export class SlotChecks {
 
   /** Its primary stopped too soon after the creation. The slot then stays there, as one that Tenure does not manage. */
   #wasNeverNoted(machine: Machine, { creation }: Life): boolean {
-    return creation.on === machine && creation.writes < NOTED_WRITES;
+    return creation.on === machine && creation.idleWrites < NOTED_WRITES;
   }
 
   #published({ optime, logical }: Status): void {
@@ -181,6 +185,7 @@ export class SlotChecks {
     const isRelease = control.state === 'shut down' && optime === wal.end && leader === undefined;
     for (const event of this.#events) {
       event.writes += 1;
+      if (!/^(busy|leave)\./.test(this.#lastRuleOf(primary.name))) event.idleWrites += 1;
       event.released ||= isRelease;
     }
     const lost = logical?.lost ?? [];

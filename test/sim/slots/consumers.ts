@@ -19,9 +19,9 @@ export class Consumers {
   #tables = 0;
   #hadEntry = false;
 
-  constructor(watched: Watched) {
+  constructor(watched: Watched, lastRuleOf: (name: string) => string) {
     this.#watched = watched;
-    this.checks = new SlotChecks(watched);
+    this.checks = new SlotChecks(watched, lastRuleOf);
   }
 
   /** Connected consumers confirm the primary's WAL from now on. */

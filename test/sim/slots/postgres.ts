@@ -1,6 +1,6 @@
 /** The simulated PostgreSQL with what `LocalPostgres` does for logical slots. */
 import type { Clock } from '../../../src/base/clock.ts';
-import type { PostgresFacts, Upstream } from '../../../src/core/model/model.ts';
+import type { PostgresFacts, SlotsOnDisk, Upstream } from '../../../src/core/model/model.ts';
 import { isLasting } from '../../../src/core/slots/consumer-slots.ts';
 import {
   type HintListener,
@@ -75,9 +75,10 @@ export class SlotPostgres extends SimPostgres implements Postgres {
     return Object.fromEntries(this.#protected());
   }
 
-  async logicalSlotsOnDisk(): Promise<readonly string[] | null> {
+  async logicalSlotsOnDisk(): Promise<SlotsOnDisk | null> {
     await this.#clock.wait(1);
-    return this.#machine.disk.hangs === 'all' ? null : [...slotsOn(this.#machine).keys()];
+    if (this.#machine.disk.hangs === 'all') return null;
+    return new Map([...slotsOn(this.#machine)].map(([name, slot]) => [name, definitionOf(slot)]));
   }
 
   /** As in src/postgres/replication/slot-sync.ts. */
