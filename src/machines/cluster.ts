@@ -8,7 +8,7 @@ import { parseJson } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { ETCD_DISK } from '../protocol/machine-services.ts';
 import { drainedKey } from '../store/codec/drained-keys.ts';
-import { type Keys, keysOf } from '../store/codec/keys.ts';
+import { type Keys, keysOf, memberKey } from '../store/codec/keys.ts';
 import { machinesKey, removedKey, secretsKey } from '../store/codec/machine-keys.ts';
 import { decodeView } from '../store/codec/view.ts';
 import { EtcdAdmin, type EtcdMember, type EtcdReading } from '../store/etcd/admin.ts';
@@ -138,6 +138,14 @@ export class Cluster {
         return { ...snapshot, registry };
     }
     throw new Error(`the key ${machines} keeps changing; try again`);
+  }
+
+  /** Deletes the member key of a removed machine, unless another machine has taken its name. */
+  async deleteMemberKey(name: string): Promise<void> {
+    const { registry, registryRevision } = await this.read();
+    if (!vacated(registry, 'name').includes(name)) return;
+    const deletion = { [memberKey(this.#keys, name)]: null };
+    await this.etcd.replace(machinesKey(this.#keys), registryRevision, deletion);
   }
 
   /** Asks every etcd member for its state, and the machines without a member whether they could run one. */

@@ -182,6 +182,7 @@ describe('the services of three machines', { timeout: 400_000 }, () => {
   it('lets a standby leave and join again, but not the leader', async () => {
     expect((await db2.run('leave', '--force')).text).toContain('db2 is the leader');
     expect(succeeded(await db1.run(...LEAVE))).toContain('db1 is out of service');
+    expect(succeeded(await db2.ctl('list'))).not.toContain('db1');
     await db1.stopped();
     expect(Object.keys(await db2.etcdRoles())).toEqual(['db2', 'w']);
     expect(await db1.join(db2, await db2.newToken())).toContain('db1 is a streaming standby');

@@ -40,11 +40,9 @@ export async function leave(options: LeaveOptions, terminal: Terminal): Promise<
   const host = await becomeOwner(options, terminal, []);
   const earlier = await readLeaveRecord(host.layout);
   const { record, steps } = earlier ? { record: earlier, steps: [] } : await begin(host, options);
+  const all = [...steps, ...localSteps(host, record, steps.length > 0)];
   // A server that was started after a finished run is the operator's.
-  if (
-    record.finished ||
-    (await runSteps(terminal, [...steps, ...localSteps(host, record)], options.dryRun))
-  )
+  if (record.finished || (await runSteps(terminal, all, options.dryRun)))
     terminal.say(await report(host, record));
 }
 
@@ -171,9 +169,11 @@ const isReleased: ready.Condition = ({ machine }, { members }) =>
     ? "etcd still has this machine's member"
     : null;
 
+/** @param isAnnounced the cluster has just answered, and goes on without this machine */
 function localSteps(
   { layout, systemd, asRoot, terminal, timeout }: Host,
   record: LeaveRecord,
+  isAnnounced: boolean,
 ): Step[] {
   const { name, scope, server, aside } = record;
   return [
@@ -184,6 +184,9 @@ function localSteps(
         await writeAtomically(layout.removed, `${name} has left ${scope}.\n`, 0o644);
         if (systemd) await asRoot('disableServices');
         await waitFor(terminal, stopper(layout, server, systemd), timeout);
+        // Until its key expires, the member counts as down, which holds up maintenance. A failure costs only that ttl.
+        if (isAnnounced && server)
+          await withCluster(layout, (one) => one.deleteMemberKey(name)).catch(() => undefined);
       },
     },
     {
