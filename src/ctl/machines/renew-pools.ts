@@ -17,6 +17,9 @@ import type { Row } from '../../postgres/sql/session.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import type { RenewPoolsOptions } from './arguments.ts';
 
+/** tenure-machine looks at the pools once a second, so it reports a stale password for a moment after a new login. */
+const LOGIN_WAIT = { limitMs: 5000, everyMs: 250 };
+
 interface Outcome {
   readonly isComplete: boolean;
   readonly text: string;
@@ -69,8 +72,14 @@ async function renewOn(
       dbname === undefined
         ? !isOwnName(name)
         : (entries.find((one) => one.name === name)?.database ?? name) === dbname;
-    const stale = ((await statusOf(machine, host))?.stalePasswords ?? []).filter(({ database }) =>
-      isChosen(database),
+    const stale = await pollUntil(
+      clock,
+      LOGIN_WAIT,
+      async () =>
+        ((await statusOf(machine, host))?.stalePasswords ?? []).filter(({ database }) =>
+          isChosen(database),
+        ),
+      (pools) => pools.length === 0,
     );
     const isRenewed = ({ database }: Row): boolean =>
       isChosen(database ?? '') && !stale.some((one) => one.database === database);
