@@ -6,6 +6,15 @@ import { followRunbook } from './runbook.ts';
 
 const DATA = '/var/lib/postgresql/shop';
 
+const seeFailsafeMode = (): Promise<boolean[]> =>
+  Promise.all(
+    [db(2), db(3)].map(async (one) => {
+      const url = `https://${one.address}:8008/health`;
+      const body = await one.run(`curl -sS --cacert /etc/tenure/tls/ca.crt ${url}`);
+      return JSON.parse(body).failsafe_mode_is_active === true;
+    }),
+  );
+
 export function incidents(): void {
   it('clients cannot connect', async () => {
     const page = 'incidents/clients-cannot-connect';
@@ -45,6 +54,7 @@ export function incidents(): void {
     for (const number of [2, 3]) await db(number).run('sudo systemctl stop tenure-etcd');
     await followRunbook(page, 'Find the cause');
     await writer.acknowledges(20);
+    await expect.poll(seeFailsafeMode, PATIENTLY).toEqual([true, true]);
     await followRunbook(page, 'Start etcd');
     await followRunbook(page, 'Start etcd', { playedBy: ['db2', 'db3'] });
     await followRunbook(page, 'The way back');
@@ -54,6 +64,8 @@ export function incidents(): void {
   it('a failover happened, because a machine is lost', async () => {
     const [failover, lost] = ['incidents/failover-happened', 'incidents/machine-lost'];
     await leadFromDb1();
+    // The standbys make no takeover within one ttl of the outage above.
+    await expect.poll(seeFailsafeMode, PATIENTLY).toEqual([false, false]);
     await db(1).cutPower();
     await eventually(db(2), 'sudo tenurectl list', /db[23] .* Leader/);
     const winner = /(db[23]) .* Leader/.exec(await ctl(2, 'list'))?.[1] ?? '';
