@@ -49,15 +49,18 @@ test('bootstrap.users creates no role, as in Patroni 4', async () => {
 });
 
 test('a reload applies log.loggers', async () => {
-  await reload({ log: { level: 'ERROR', loggers: { 'patroni.config': 'INFO' } } }, /reloading/);
+  await reload(
+    { log: { level: 'ERROR', loggers: { 'patroni.config': 'INFO' } } },
+    /reloading the local/,
+  );
   const mark = logMark(primary);
   await primary.rest('/reload', { method: 'POST', deadlineMs: 20_000 });
-  await logged(primary, mark, /reloading/);
-  await reload({ log: { loggers: { 'patroni.api': 'INFO' } } }, /reloading/);
+  await logged(primary, mark, /reloading the local/);
+  await reload({ log: { loggers: { 'patroni.api': 'INFO' } } }, /reloading the local/);
   expect(mark.since()).not.toContain('POST /reload');
   await primary.rest('/reload', { method: 'POST', deadlineMs: 20_000 });
   await logged(primary, mark, /POST \/reload/);
-  await reload({ log: undefined }, /reloading/);
+  await reload({ log: undefined }, /reloading the local/);
 });
 
 test('a reload to an occupied restapi.listen keeps the previous address', async () => {
