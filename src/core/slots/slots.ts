@@ -424,12 +424,11 @@ export function slotsAtShutdown(observation: Observation, onDisk: SlotsOnDisk | 
   return slotsStatus({ ...observation, postgres: { ...postgres, sql: { known: true, value } } });
 }
 
-/** Whether `/status` lacks a logical slot, which a new leader would create again, or a change to `logical`. */
+/** Whether `/status` lacks a slot, which a new leader has to know, or a change to `logical`. */
 export function hasUnpublishedSlot(observation: Observation, { status }: ClusterView): boolean {
   if (JSON.stringify(logicalStatus(observation)) !== JSON.stringify(status.logical ?? null))
     return true;
-  return (observation.settings.logicalSlots ?? []).some(
-    ({ name }) =>
-      !Object.hasOwn(status.slots, name) && Object.hasOwn(publishedSlots(observation), name),
+  return Object.keys(publishedSlots(observation)).some(
+    (name) => !Object.hasOwn(status.slots, name),
   );
 }
