@@ -168,12 +168,7 @@ export class Daemon {
     this.#etcdMembers = members;
     this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
     this.#store = this.#newStore();
-    this.#callbacks = new Callbacks({
-      commands: () => this.#policy.scripts.callbacks,
-      scope: config.scope,
-      clock,
-      log: named('callbacks', log),
-    });
+    this.#callbacks = this.#newCallbacks();
     this.#runtime = new Runtime({
       identity: identityOf(() => this.#local),
       clock,
@@ -199,6 +194,7 @@ export class Daemon {
       poolers: () => withLoginHold(clock, this.#loginHold, this.#poolerLoader.poolers),
       beforeCycle,
       onSeen: () => this.#onObserved(),
+      onServerSeen: (sql) => this.#requirements.observed(sql),
       exclusiveWork: (seen) => this.#replacements.see(seen),
     });
     this.#postgres.awaitTurn = cloneTurnWaiter({
@@ -213,6 +209,15 @@ export class Daemon {
     [this.#tokens, this.#fullDisk] = [this.#newTokens(), this.#newFullDisk()];
     this.#replacements = this.#newReplacements();
     [this.#requirements, this.#health] = [this.#newRequirements(), this.#newHealth(machines)];
+  }
+
+  #newCallbacks(): Callbacks {
+    return new Callbacks({
+      commands: () => this.#policy.scripts.callbacks,
+      scope: this.#config.scope,
+      clock: this.#clock,
+      log: named('callbacks', this.#log),
+    });
   }
 
   #newRequirements(): RequirementsWatch {
@@ -356,10 +361,8 @@ export class Daemon {
   }
 
   #onObserved(): Promise<void> {
-    const { postgres, cluster, job } = this.#runtime.status.snapshot();
+    const { postgres, cluster } = this.#runtime.status.snapshot();
     this.#postgres.archive.receiveReports(cluster?.members ?? []);
-    if (postgres?.sql.known && job?.outcome !== null)
-      this.#requirements.observed(postgres.sql.value);
     const saving = this.#policy.saveCache(postgres?.incarnation);
     // A hung data disk must not block the HA loop.
     return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);

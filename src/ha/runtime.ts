@@ -9,7 +9,7 @@ import { Measures } from '../base/measures.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
-import type { JobState, RequestAnswer } from '../core/model/model.ts';
+import type { JobState, RequestAnswer, SqlFacts } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { longestCycleMs } from '../core/model/timing.ts';
 import { isPrimaryStopping } from '../core/operations/switchover.ts';
@@ -76,6 +76,8 @@ export interface RuntimeOptions {
   readonly measures?: Measures;
   /** Called in every HA cycle that finds this cluster's data directory. */
   readonly onSeen?: () => Promise<void>;
+  /** Called in every HA cycle in which PostgreSQL answers and no job runs, also while etcd is unreachable. */
+  readonly onServerSeen?: (sql: SqlFacts) => void;
   readonly exclusiveWork?: LoopOptions['exclusiveWork'];
   /** Awaited before anything is done with an observation. */
   readonly beforeCycle?: BeforeCycle | undefined;
@@ -413,6 +415,7 @@ export class Runtime {
       holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
       standbyCluster: this.#options.policy.settings.standbyCluster,
     });
+    if (postgres.sql.known && !this.#jobs.running) this.#options.onServerSeen?.(postgres.sql.value);
     if (!cluster.known) return null;
     const { identity, peers, nodeState, log } = this.#options;
     if (!this.#nameChecked) {
