@@ -294,6 +294,12 @@ export class Status implements StatusSource {
     });
   }
 
+  /** Also while a job is about to stop the server, or a client that waits for the restart would go on too early. */
+  #pendingRestart(): readonly PendingSetting[] {
+    const sql = this.#postgres?.sql;
+    return sql?.known ? sql.value.pendingRestart : NOTHING_PENDING;
+  }
+
   #reads(now: number): Pick<Snapshot, 'lagsForReads' | 'overdueForReads'> {
     const limitMs = this.#settings.maximumLagOnReadsMs;
     const sql = this.#postgres?.sql;
@@ -445,7 +451,7 @@ export class Status implements StatusSource {
       job: this.#job(),
       cloneError: cloneError && this.#mask(cloneError),
       nextTickDue: this.#nextTickDue,
-      pendingRestart: sql?.pendingRestart ?? NOTHING_PENDING,
+      pendingRestart: this.#pendingRestart(),
       configRevision: this.#configRevision(),
       scheduledRestart: this.#scheduledRestart(),
       elections: this.#elections,

@@ -5,7 +5,7 @@ import { AnswerCache } from '../../src/api/http/answer-cache.ts';
 import { RealClock } from '../../src/base/clock.ts';
 import { Measures } from '../../src/base/measures.ts';
 import { memberState } from '../../src/core/model/member-state.ts';
-import type { LeaseFacts } from '../../src/core/model/model.ts';
+import type { JobState, LeaseFacts } from '../../src/core/model/model.ts';
 import type { Settings } from '../../src/core/model/settings.ts';
 import { Status } from '../../src/status/status.ts';
 import * as given from '../core/observations.ts';
@@ -14,7 +14,11 @@ import * as given from '../core/observations.ts';
 const clock = new RealClock();
 const plain = { ...given.plainTags, syncPriority: 4, raw: { sync_priority: 4, zone: 'a' } };
 
-function made(facts: LeaseFacts = given.ownLease('n2'), change: Partial<Settings> = {}): Status {
+function made(
+  facts: LeaseFacts = given.ownLease('n2'),
+  change: Partial<Settings> = {},
+  job: JobState | null = null,
+): Status {
   const identity = {
     scope: 's',
     name: 'n2',
@@ -24,7 +28,7 @@ function made(facts: LeaseFacts = given.ownLease('n2'), change: Partial<Settings
   return new Status(identity, given.settings({ tags: plain, ...change }), {
     clock,
     lease: { facts: () => facts },
-    job: () => null,
+    job: () => job,
     guard: () => ({ state: 'armed', pid: 7 }),
     watchdog: () => ({ state: 'off', failure: null }),
     scheduledRestart: () => null,
@@ -64,6 +68,22 @@ it('does not report a server as running before it has been observed (S4)', () =>
   expect(status.record(true).state).toBe('starting');
   status.observedPostgres({ ...given.running(given.standbySql()), postmaster }, 1);
   expect(status.record(true).state).toBe('running');
+});
+
+it('reports a pending restart until the former server has stopped answering', () => {
+  const pendingRestart = [{ name: 'max_connections', oldValue: '100', newValue: '120' }];
+  const restart = {
+    kind: 'restart',
+    startedAt: 0,
+    phase: 'stopping',
+    stoppingSince: 0,
+    outcome: null,
+  };
+  const status = made(undefined, {}, restart as JobState);
+  status.observedPostgres(given.running(given.primarySql({ pendingRestart })), 0);
+  expect(status.record(true)).toMatchObject({ state: 'restarting', pendingRestart: true });
+  status.observedPostgres(given.stopped('shut down'), 1);
+  expect(status.record(true).pendingRestart).toBe(false);
 });
 
 it('reports a promotion at once, and ignores observations that began earlier (F4)', () => {
