@@ -13,6 +13,8 @@ import { AwaitedEnd } from './shutdown-lsn.ts';
 
 /** A member counts as living when nothing has disturbed it for this long, ms. */
 const STEADY_MS = 4000;
+/** A standby is no candidate for this long after its promotion has failed (docs/guide/failover.md). */
+const NO_CANDIDATE_MS = 30_000;
 
 /** By name of the member, bytes. */
 type Ends = ReadonlyMap<string, number>;
@@ -50,6 +52,11 @@ export class Losses {
    * test/sim/found/unpromoted-heir-tries-again.json.
    */
   #filled: Vacancy | null = null;
+  /**
+   * When the vacancy ended that each member left without having been promoted. See
+   * test/sim/found/failed-promotion-before-the-last-leader.json.
+   */
+  readonly #unpromotedAt = new Map<string, number>();
   readonly #end: AwaitedEnd;
   /** The timeline that each member was promoted to by hand. */
   readonly #strays = new Map<string, number>();
@@ -104,6 +111,9 @@ export class Losses {
     this.#askedAt = at;
     this.#endsKnown = ends;
     this.#filled = this.#truth.vacancy;
+    const former = this.#nodes.find((node) => node.name === this.#filled?.by);
+    if (former?.server.state === 'standby' && this.#filled?.floor === null)
+      this.#unpromotedAt.set(former.name, this.#world.scheduler.now);
     this.#end.elected();
   }
 
@@ -267,6 +277,8 @@ export class Losses {
       if (failsafe.length > 0 && !failsafe.includes(node.name)) return false;
       // Whoever gives the key back without a floor has said that it cannot lead, as with a full disk.
       if ([this.#filled, vacancy].some((one) => one?.by === node.name && one.floor === null))
+        return false;
+      if (this.#campaignedAt - (this.#unpromotedAt.get(node.name) ?? -Infinity) < NO_CANDIDATE_MS)
         return false;
       if (missed.end > (this.#endsKnown.get(node.name) ?? Number.POSITIVE_INFINITY)) return false;
       if (node === machine || this.#cameLate(node.name, machine.name)) return false;
