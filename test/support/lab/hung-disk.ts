@@ -25,6 +25,8 @@ const NEXT_SEGMENT = `
   SELECT pg_walfile_name(pg_current_wal_insert_lsn() + setting::numeric) AS name, setting::int AS bytes
   FROM pg_settings WHERE name = 'wal_segment_size'`;
 
+const SEGMENT = 'SELECT pg_walfile_name(pg_current_wal_insert_lsn()) AS name';
+
 type EndHang = () => Promise<void>;
 
 /** The hang lasts until it is ended or the lab closes. */
@@ -36,7 +38,12 @@ export async function hangDisk(lab: Lab, primary: Node): Promise<EndHang> {
   ftruncateSync(file, next.bytes);
   closeSync(file);
   const end = await holdLeases(lab, [segment, join(primary.dataDir, 'PG_VERSION')]);
-  await primary.query('SELECT pg_switch_wal()');
+  // The switch itself hangs if its flush includes a later record of another session.
+  primary.query('SELECT pg_switch_wal()').catch(() => undefined);
+  await waitFor('the switch to the next segment', 5000, async () => {
+    const [now] = await primary.query<{ name: string }>(SEGMENT);
+    return now?.name === next.name;
+  });
   return end;
 }
 
