@@ -30,6 +30,13 @@ function tenure(...words: readonly string[]) {
   return { code: run.status, out: run.stdout, error: run.stderr };
 }
 
+/** Started by root, the program reads the configuration's files as the user postgres. */
+function readableFolder() {
+  const path = folder();
+  chmodSync(path, 0o755);
+  return path;
+}
+
 it('lists everything that is wrong, and ends with 1', () => {
   const wrong = MINIMAL.replace('scope: bench', 'log: {level: loud, mode: rw}').replace(
     '127.0.0.1:8008',
@@ -83,7 +90,7 @@ it('refuses protected reads without a login', () => {
 
 it('says what is different in the settings that all members share', () => {
   const slots = { own: { type: 'logical', database: 'a' } };
-  const data = folder();
+  const data = readableFolder();
   const own = MINIMAL.replace('/srv/n1/data', data);
   const path = file(`${own}bootstrap: {dcs: {slots: ${JSON.stringify(slots)}}}\n`);
   const warned = (): string => tenure('--validate-config', '-i', path).error;
@@ -115,7 +122,7 @@ it('finds that the daemon may not make its own folder', async () => {
 });
 
 it('finds callbacks that would do nothing', () => {
-  const script = join(folder(), 'move-address');
+  const script = join(readableFolder(), 'move-address');
   writeFileSync(script, '#!/bin/sh\n[ "$2" != master ] || ip address add 10.0.0.9/24 dev eth0\n', {
     mode: 0o755,
   });
