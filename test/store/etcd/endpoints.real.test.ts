@@ -253,8 +253,10 @@ function disk() {
 describe('with one of three members configured', () => {
   test('the others are discovered, so the configured member may fail', async () => {
     const etcd = await Etcd.start(lab, 3);
-    const store = cluster(connect({ urls: [etcd.member(0).url] }));
+    const { members, learnt } = disk();
+    const store = cluster(connect({ urls: [etcd.member(0).url], members }));
     const leadership = await lead(store);
+    await learnt();
     await etcd.member(0).kill();
     const renewal = await store.renew('n1', leadership);
     expect(renewal).toMatchObject({ proven: true });
@@ -293,8 +295,10 @@ describe('with one of three members configured', () => {
     const elsewhere = Lab.open();
     try {
       const other = await Etcd.start(elsewhere);
-      const store = cluster(connect({ urls: [etcd.member(0).url, ...other.urls] }));
+      const { members, learnt } = disk();
+      const store = cluster(connect({ urls: [etcd.member(0).url, ...other.urls], members }));
       const leadership = await lead(store);
+      expect((await learnt()).urls).toHaveLength(2);
       await etcd.member(0).kill();
       expect(await store.renew('n1', leadership)).toMatchObject({ proven: true, lost: false });
     } finally {
