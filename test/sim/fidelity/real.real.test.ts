@@ -26,6 +26,11 @@ class RealRig implements Rig {
           async () => (await lab.ask(node, state))[0]?.state === 'paused',
         );
       },
+      delayReplay: async () => {
+        await node.postgres.configure(
+          settings({ recoveryConf: { recovery_min_apply_delay: '1h' } }),
+        );
+      },
       rows: async () => {
         const [there] = await lab.ask(node, "SELECT to_regclass('written') IS NOT NULL AS yes");
         if (there?.yes !== true) return [];

@@ -1,4 +1,4 @@
-/** What the simulated PostgreSQL and the real one must have in common while replay is paused. */
+/** What the simulated PostgreSQL and the real one must have in common while replay is paused or delayed. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { SqlFacts } from '../../../src/core/model/model.ts';
 import type { Rig, Subject } from './scenarios.ts';
@@ -54,5 +54,41 @@ export function describeReplay(name: string, build: () => Rig): void {
 
     await paused.postgres.resumeReplay?.();
     await rig.until('b streams again', () => streams(paused));
+  });
+
+  test(`${name} delayed standby reports the timeline of its received WAL after it lost the primary`, async () => {
+    const rig = build();
+    onTestFinished(() => rig.close());
+    const [former, primary, delayed] = [
+      await rig.node('a'),
+      await rig.node('b'),
+      await rig.node('c'),
+    ];
+    const stop = { becomeStandby: true, timeoutMs: TIMEOUT_MS };
+    await former.postgres.bootstrap(quiet, never);
+    for (const node of [primary, delayed]) {
+      await node.postgres.clone(former.upstream, quiet, never);
+      await node.postgres.start('standby', former.upstream, TIMEOUT_MS, quiet, never);
+      await rig.until(`${node.name} streams`, () => streams(node));
+    }
+    await former.postgres.stop('fast', stop);
+    await primary.postgres.promote(2, TIMEOUT_MS, async () => undefined);
+    await delayed.delayReplay();
+    await delayed.postgres.follow(primary.upstream);
+    await primary.write(1);
+    const written = (await facts(primary)).currentLsn ?? Number.NaN;
+    await rig.until(
+      'c has the WAL',
+      async () => ((await facts(delayed)).receiveLsn ?? 0) >= written,
+    );
+    await primary.postgres.stop('fast', stop);
+    await rig.until(
+      'c has no walreceiver',
+      async () => (await facts(delayed)).walReceiver === null,
+    );
+
+    const { replayLsn, timeline } = await facts(delayed);
+    expect(replayLsn).toBeLessThan(written);
+    expect(timeline).toBe(2);
   });
 }

@@ -16,6 +16,8 @@ export interface Subject {
   /** The writes that it shows, in order. The server must run. */
   rows(): Promise<readonly number[]>;
   pauseReplay(): Promise<void>;
+  /** Sets recovery_min_apply_delay to one hour. */
+  delayReplay(): Promise<void>;
 }
 
 export interface Rig {

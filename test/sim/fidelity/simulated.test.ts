@@ -30,6 +30,7 @@ class SimulatedRig implements Rig {
         if (!node.server.commit(number, 128)) throw new Error(`${name} takes no writes`);
       },
       pauseReplay: async () => node.server.replay.change({ paused: true }),
+      delayReplay: async () => node.server.replay.change({ delayMs: 3_600_000 }),
       rows: async () => {
         node.server.replication.advance();
         return node.disk.wal.records.flatMap(({ write }) => (write === null ? [] : [write]));

@@ -92,7 +92,8 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
   const isFoundOnDisk =
     replication.received === null && disk.upstream === null && disk.wal.end > replay.position.end;
   const received = isFoundOnDisk ? disk.wal.end : replication.received;
-  const replays = inRecovery && walReceiver === null && !isFoundOnDisk;
+  // As in the probe, the timeline of the last walreceiver still counts after that has exited.
+  const replays = inRecovery && walReceiver === null && received === null;
   const { timeline } = replays ? replay.position : disk.wal;
   const { delayMs } = replay.conditions;
   return {
