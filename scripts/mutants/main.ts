@@ -77,7 +77,8 @@ async function passes(copy: string, ...some: readonly Mutant[]): Promise<boolean
   const result = await execa(
     process.execPath,
     ['node_modules/vitest/vitest.mjs', 'run', '--configLoader', 'native', ...files, '-t', names],
-    { cwd: copy, reject: false, all: true, env: { NO_COLOR: '1' } },
+    // These tests are meant to fail, so the ledger must not get their results.
+    { cwd: copy, reject: false, all: true, env: { NO_COLOR: '1', TENURE_TEST_REPORT: undefined } },
   );
   if (/No test files found|\b0 passed|no tests|Tests\s+\d+ skipped/i.test(result.all))
     throw new Error(`${files.join(', ')} has no test named "${names}"`);
