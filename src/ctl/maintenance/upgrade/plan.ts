@@ -25,7 +25,7 @@ const CLONE_MB_PER_SECOND = 100;
 const CLONE_START_SECONDS = 5;
 /** A standby that links copies the catalogs of each database. */
 const LINK_SECONDS_PER_DATABASE = 0.5;
-/** For the estimate of pg_upgrade's duration, on two slow processors (docs/design/performance.md). */
+/** For the estimate of pg_upgrade's duration, as `npm run bench:tutorial -- --operations` measures it on two slow processors. */
 const SECONDS_PER = { database: 0.6, table: 0.006 };
 /** The default of `pooler_pause_timeout`, after which clients get errors. */
 const LONG_OUTAGE_SECONDS = 30;
