@@ -13,6 +13,11 @@ export const coreVariants: readonly Variant[] = [
         find: '    behindPeer(situation) ??\n',
         replace: '',
       },
+      // The preference for the better candidate compares positions too, and would hide the bug in most schedules.
+      {
+        find: '    awaitBetterCandidate(situation) ??\n',
+        replace: '',
+      },
     ],
   },
   {

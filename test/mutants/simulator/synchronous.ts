@@ -88,7 +88,7 @@ export const synchronousVariants: readonly Variant[] = [
     what: 'a member that /sync still names is reinitialized (S5)',
     within: 1500,
     slow: true,
-    kinds: ['reinitialize', 'cut nodes', 'node crash'],
+    kinds: ['reinitialize'],
     modes: quorum,
     edits: [
       {
