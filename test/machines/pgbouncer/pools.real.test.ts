@@ -371,9 +371,11 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
     expect(await db1.edit(...args)).toContain('Applied on db1, db2');
     await db3.powerOn();
     for (const one of all()) {
-      await expect
-        .poll(() => entryOn(one, 'wiki'), SOON)
-        .toMatchObject({ pool_mode: 'session', pool_size: '4' });
+      await expect.poll(() => entryOn(one, 'wiki'), SOON).toMatchObject({ pool_mode: 'session' });
+      // A pool without work may stay below its size.
+      for (let sessions = 0; sessions < 4; sessions++)
+        await (await connect(one, PORTS.pgbouncer, 'wiki')).query('SELECT 1');
+      await expect.poll(() => entryOn(one, 'wiki'), SOON).toMatchObject({ pool_size: '4' });
       const jobs = await connect(one, PORTS.pgbouncer, 'shop', 'jobs');
       await expect(jobs.query('BEGIN')).rejects.toThrow('statement pooling mode');
     }
