@@ -87,12 +87,18 @@ it("moves all machines, without etcd's data and without a clone", async () => {
   expect(succeeded(await db1.run(...command, '--dry-run'))).toMatch(
     /db1 is known to hold every.*from the copy.*The pause ends/s,
   );
-  await killAt(db1, command, '[2/6]');
-  await db2.powerOff();
-  await db2.powerOn();
-  expect(await refused(db2, 'recover', ...FORCE)).toContain(
-    'tenurectl recover on db1 has not finished',
-  );
+  // After the second interruption, db1 answers only at its new address.
+  for (const [step, rebooted] of [
+    ['[2/6]', db2],
+    ['[3/6]', db1],
+  ] as const) {
+    await killAt(db1, command, step);
+    await rebooted.powerOff();
+    await rebooted.powerOn();
+    expect(await refused(db2, 'recover', ...FORCE)).toContain(
+      'tenurectl recover on db1 has not finished',
+    );
+  }
   expect(succeeded(await db1.run(...command))).toContain('etcd: 3 voters');
   for (const [index, one] of all.entries()) Object.assign(one, { address: at(21 + index) });
   await expect

@@ -115,9 +115,11 @@ export async function survey(machine: Machine, moves: Moves): Promise<Answer[]> 
   const answers: Answer[] = [];
   const patienceWith = (address: string): number =>
     own.hold?.survivors.some((one) => one.address === address) ? RESTART_MS.held : RESTART_MS.any;
-  const knownTo = ({ peers, former, keys }: SurvivorReport): string[] => [
+  const knownTo = ({ peers, former, keys, hold }: SurvivorReport): string[] => [
     former,
     ...peers,
+    // An interrupted command may already have moved its machine to a new address.
+    ...(hold?.survivors.map(({ address }) => address) ?? []),
     ...(registryOf(machine.scope, keys?.values ?? {})?.machines.map(({ address }) => address) ??
       []),
   ];
