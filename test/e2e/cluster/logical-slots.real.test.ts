@@ -3,26 +3,30 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { OLD } from '../../ctl/maintenance/upgrade/site.ts';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { binDir } from '../../support/lab/binaries.ts';
 import {
-  CHECKOUT,
-  Cluster,
+  type Cluster,
   guarantee,
   Lab,
   type Node,
-  PostgresServer,
-  SteadyWriter,
+  type PostgresServer,
+  type SteadyWriter,
   waitFor,
 } from '../../support/lab/index.ts';
-import { needs } from '../../support/needs.ts';
 import { saidBy, tellOnFailure } from '../daemon/watching.ts';
 import { commitInIsolation, slotFindings, startReceiver } from './consumers.ts';
+import {
+  copiesAreSafe,
+  markOn,
+  POLL,
+  send,
+  startPublisher,
+  switchOver,
+  TEST_MS,
+  WAIT_MS,
+} from './publisher.ts';
 
-const WAIT_MS = 90_000;
-const TEST_MS = 300_000;
-const POLL = { timeout: WAIT_MS, interval: 250 };
 const LOGICAL = { type: 'logical', database: 'postgres', plugin: 'pgoutput' };
 
 let lab: Lab;
@@ -32,19 +36,7 @@ let writer: SteadyWriter;
 
 beforeAll(async () => {
   lab = Lab.open();
-  const copied = OLD >= 17 && { sync_replication_slots: 'off' };
-  const twoPhase = { max_prepared_transactions: 2 };
-  const postgresql = {
-    use_pg_rewind: true,
-    parameters: { wal_level: 'logical', ...twoPhase, ...copied },
-  };
-  const synchronous = { synchronous_mode: true, synchronous_mode_strict: true };
-  const dcs = { ttl: 15, loop_wait: 1, retry_timeout: 5, ...synchronous, postgresql };
-  cluster = await Cluster.start(lab, { dcs });
-  const parameters = { wal_retrieve_retry_interval: 200, ...twoPhase };
-  subscriber = await PostgresServer.start(lab, { name: 'subscriber', parameters });
-  await cluster.healthy(WAIT_MS);
-  writer = await SteadyWriter.start({ port: cluster.haproxy.ports.primary, everyMs: 20 });
+  ({ cluster, subscriber, writer } = await startPublisher(lab));
 }, TEST_MS);
 
 beforeEach(() => tellOnFailure(cluster.nodes));
@@ -53,15 +45,6 @@ afterAll(async () => {
   await writer?.stop();
   await lab.close();
 });
-
-async function send(node: Node, method: string, path: string, body: object): Promise<void> {
-  const answer = await node.rest(path, { method, body, deadlineMs: WAIT_MS });
-  expect(answer.status, answer.text).toBe(200);
-}
-
-function switchOver(leader: Node, candidate: Node): Promise<void> {
-  return send(leader, 'POST', '/switchover', { leader: leader.name, candidate: candidate.name });
-}
 
 /** The states that the node reports while `work` runs. A wrong one may last only a few milliseconds. */
 async function statesDuring(node: Node, work: () => Promise<unknown>): Promise<string[]> {
@@ -77,27 +60,7 @@ async function statesDuring(node: Node, work: () => Promise<unknown>): Promise<s
   return [...states];
 }
 
-/** Undefined: the node has no such slot. */
-async function markOn(node: Node, slot: string): Promise<unknown> {
-  const sql = `SELECT pg_read_file('pg_replslot/' || slot_name || '/tenure', 0, 16, true) AS mark
-    FROM pg_replication_slots WHERE slot_name = $1`;
-  return (await node.query(sql, [slot]))[0]?.mark;
-}
-
-/** Waits for the copies and for a synchronous standby. */
-async function settled(slots = ['sub', 'cdc']): Promise<{ primary: Node; standby: Node }> {
-  const primary = await cluster.healthy(WAIT_MS);
-  for (const node of cluster.others(primary.name))
-    for (const slot of slots)
-      await guarantee('no recovery', () =>
-        expect.poll(() => markOn(node, slot), POLL).toBe('safe'),
-      );
-  await cluster.healthy(WAIT_MS);
-  const { name } = await waitFor('a synchronous standby', WAIT_MS, async () =>
-    (await cluster.members())?.find(({ role }) => role === 'sync_standby'),
-  );
-  return { primary, standby: cluster.node(name) };
-}
+const settled = () => copiesAreSafe(cluster, ['sub', 'cdc']);
 
 async function subscriberCatchesUp(): Promise<void> {
   await writer.acknowledges(20, WAIT_MS);
@@ -255,103 +218,3 @@ it(
   },
   TEST_MS,
 );
-
-const WITH_TWO_PHASE = needs(OLD >= 15, 'PostgreSQL 15 or later', { timeout: TEST_MS });
-
-describe("a subscription's own slot", WITH_TWO_PHASE, () => {
-  const ids = async () =>
-    (await subscriber.query('SELECT id FROM orders ORDER BY 1')).map(({ id }) => id);
-
-  async function planOn({ configFile }: Node): Promise<string> {
-    const command = ['-c', configFile, 'switchover', '--dry-run'];
-    return (await execa(join(CHECKOUT, 'bin', 'tenurectl'), command, { all: true })).all;
-  }
-
-  async function logicalSlotsOn(node: Node): Promise<unknown[]> {
-    const sql = "SELECT slot_name FROM pg_replication_slots WHERE slot_name ~ '^(orders|pg_)'";
-    return (await node.query(sql)).map(({ slot_name }) => slot_name);
-  }
-
-  beforeAll(async () => {
-    for (const node of cluster.nodes) {
-      await node.query('ALTER SYSTEM RESET hot_standby_feedback');
-      await node.query('SELECT pg_reload_conf()');
-    }
-    const primary = await cluster.healthy(WAIT_MS);
-    await send(primary, 'PATCH', '/config', { tenure: { keep_logical_slots: true } });
-    await primary.query(`CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);
-      CREATE PUBLICATION orders FOR TABLE orders`);
-    await subscriber.query('CREATE TABLE orders (id int PRIMARY KEY)');
-  }, TEST_MS);
-
-  it('survives the remedies of doctor during the initial copy, which the plan names', async () => {
-    const primary = await cluster.healthy(WAIT_MS);
-    // The copy waits for this row's transaction.
-    const blocker = await subscriber.connect();
-    await blocker.query('BEGIN; INSERT INTO orders VALUES (1)');
-    try {
-      await subscriber.query(`CREATE SUBSCRIPTION orders
-        CONNECTION 'host=127.0.0.1 port=${cluster.haproxy.ports.primary} user=postgres dbname=postgres'
-        PUBLICATION orders WITH (two_phase)`);
-      await settled(['orders']);
-      const slots = await logicalSlotsOn(primary);
-      expect(slots).toHaveLength(2);
-      expect.soft(await planOn(primary)).toMatch(/Warning: .*initial copy.*pg_\d+_sync_/);
-      const steps = (await slotFindings(primary)).flatMap(({ remedy }) => remedy);
-      for (const { command } of steps)
-        if (command?.includes('_sync_')) await execa('sh', ['-c', command]);
-      expect(await logicalSlotsOn(primary)).toEqual(slots);
-    } finally {
-      await blocker.end();
-    }
-    await expect.poll(ids, POLL).toEqual([1]);
-  });
-
-  it('gets a prepared transaction once across a switchover, which cancels a waiting creation', async () => {
-    const first = await cluster.healthy(WAIT_MS);
-    const enabled = "SELECT FROM pg_replication_slots WHERE slot_name = 'orders' AND two_phase";
-    await expect.poll(() => first.query(enabled), POLL).toHaveLength(1);
-    await first.query("BEGIN; INSERT INTO orders VALUES (2); PREPARE TRANSACTION 'second'");
-    await expect
-      .poll(() => subscriber.query('SELECT FROM pg_prepared_xacts'), POLL)
-      .toHaveLength(1);
-    // The creation waits for the prepared transaction.
-    const creation = first
-      .query("SELECT pg_create_logical_replication_slot('waiting', 'pgoutput')")
-      .catch(() => 'cancelled');
-    await expect.poll(() => markOn(first, 'waiting'), POLL).toBeNull();
-    const [now] = await first.query('SELECT pg_current_wal_lsn() AS lsn');
-    const advanced = `SELECT FROM pg_replication_slots
-      WHERE slot_name = 'orders' AND confirmed_flush_lsn > '${now?.lsn}'`;
-    for (const node of cluster.nodes)
-      await expect.poll(() => node.query(advanced).catch(() => []), POLL).toHaveLength(1);
-    const { primary, standby } = await settled(['orders']);
-    expect.soft(await planOn(primary)).not.toContain('waiting');
-    await switchOver(primary, standby);
-    expect(await creation).toBe('cancelled');
-    await standby.query("COMMIT PREPARED 'second'");
-    await standby.query('INSERT INTO orders VALUES (3)');
-    expect.soft(JSON.stringify(await slotFindings(standby))).not.toContain('waiting');
-    await expect.poll(ids, { ...POLL, timeout: 30_000 }).toEqual([1, 2, 3]);
-  });
-
-  it('does not return with a former primary that was off when it was dropped', async () => {
-    const { primary: former } = await settled(['orders']);
-    await former.stop(WAIT_MS);
-    const successor = await cluster.waitForPrimary({ not: former.name, deadlineMs: WAIT_MS });
-    await subscriber.query('ALTER SUBSCRIPTION orders DISABLE');
-    await waitFor('the drop', WAIT_MS, () =>
-      successor.query("SELECT pg_drop_replication_slot('orders')"),
-    );
-    for (const node of cluster.others(former.name).filter((one) => one !== successor)) {
-      await expect.poll(() => logicalSlotsOn(node), POLL).toEqual([]);
-      node.configure({ tags: { nosync: true } });
-      await node.rest('/reload', { method: 'POST', body: {} });
-    }
-    await former.start();
-    await expect.poll(async () => (await settled([])).standby.name, POLL).toBe(former.name);
-    await switchOver(successor, former);
-    await cluster.healthy(WAIT_MS);
-    for (const node of cluster.nodes) expect(await logicalSlotsOn(node)).toEqual([]);
-  });
-});
