@@ -120,6 +120,11 @@ describe("a subscription's own slot", WITH_TWO_PHASE, () => {
     const { primary: former } = await copiesAreSafe(cluster, ['orders']);
     await former.stop(WAIT_MS);
     const successor = await cluster.waitForPrimary({ not: former.name, deadlineMs: WAIT_MS });
+    // A slot that is gone before the new primary has listed it counts as lost, and its copies stay.
+    const status = async () => (await cluster.etcd.get(`/service/${cluster.scope}/status`))?.value;
+    await expect
+      .poll(async () => JSON.parse((await status()) ?? '{}').logical, POLL)
+      .toMatchObject({ primary: successor.name, consumer_slots: ['orders'] });
     await subscriber.query('ALTER SUBSCRIPTION orders DISABLE');
     await waitFor('the drop', WAIT_MS, () =>
       successor.query("SELECT pg_drop_replication_slot('orders')"),
