@@ -29,7 +29,11 @@ async function sync(path: string): Promise<void> {
 }
 
 /** Temporary file, fsync, rename, fsync of the folder. `mode` is exact, whatever the umask. */
-export async function writeAtomically(path: string, text: string, mode: number): Promise<void> {
+export async function writeAtomically(
+  path: string,
+  text: string | Buffer,
+  mode: number,
+): Promise<void> {
   await replaceFile(path, text, mode);
   await syncFolder(dirname(path));
 }
@@ -49,7 +53,11 @@ export async function createEmpty(path: string, mode: number): Promise<void> {
 }
 
 /** As {@link writeAtomically}, but the rename is only durable once the folder is synced. */
-export async function replaceFile(path: string, text: string, mode: number): Promise<void> {
+export async function replaceFile(
+  path: string,
+  text: string | Buffer,
+  mode: number,
+): Promise<void> {
   await replace(path, text, mode, true);
 }
 
@@ -60,7 +68,12 @@ export async function replaceWithoutSync(path: string, text: string, mode: numbe
   await replace(path, text, mode, false);
 }
 
-async function replace(path: string, text: string, mode: number, durable: boolean): Promise<void> {
+async function replace(
+  path: string,
+  text: string | Buffer,
+  mode: number,
+  durable: boolean,
+): Promise<void> {
   const temporary = join(dirname(path), `.${process.pid}.${counter++}.tenure-new`);
   let handle: FileHandle | null = null;
   try {
@@ -98,7 +111,7 @@ export async function writeIfChanged(
   path: string,
   text: string,
   mode: number,
-  write = writeAtomically,
+  write: typeof replaceWithoutSync = writeAtomically,
 ): Promise<boolean> {
   if ((await readIfThere(path)) === text) return false;
   await write(path, text, mode);

@@ -1,5 +1,5 @@
 /** Writes the local server's configuration files atomically, and only when they change. */
-import { copyFile, mkdir, realpath, rename } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, realpath, rename, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import {
   createEmpty,
@@ -9,6 +9,7 @@ import {
   readIfThere,
   removeIfThere,
   replaceWithoutSync,
+  syncFolder,
   writeAtomically,
   writeIfChanged,
 } from '../../base/files.ts';
@@ -179,9 +180,18 @@ async function keepCopies(places: Places): Promise<void> {
   const keep = async (path: string): Promise<void> => {
     const copy = copyOf(path, places);
     const [text, kept] = await Promise.all([readIfThere(path), readIfThere(copy)]);
-    if (text !== null && text !== kept) await copyFile(path, copy);
+    if (text === null || text === kept) return;
+    // The generated file changes with every promotion, and no clone reads its copy.
+    if (path === places.conf) await copyFile(path, copy);
+    else await copyAtomically(path, copy);
   };
   await Promise.all([places.conf, places.baseConf, places.hba, places.ident].map(keep));
+}
+
+/** After a power loss, a copy that was not synced is empty, and would pass for the file. */
+async function copyAtomically(from: string, to: string): Promise<void> {
+  const [content, { mode }] = await Promise.all([readFile(from), stat(from)]);
+  await writeAtomically(to, content, mode & 0o777);
 }
 
 /** A restore looks for the usual name of the generated file. */
@@ -200,7 +210,7 @@ export async function restoreCopies(places: Places): Promise<void> {
   for (const path of [places.baseConf, places.hba, places.ident]) {
     if (await exists(path)) continue;
     const copy = join(places.dataDir, `${basename(path)}.backup`);
-    if (await exists(copy)) await copyFile(copy, path);
+    if (await exists(copy)) await copyAtomically(copy, path);
     else if (path !== places.baseConf || !(await exists(places.conf)))
       await copyOriginal(path, places);
   }
@@ -212,7 +222,8 @@ async function makeIncludedFolders({ configDir, baseConf }: Places): Promise<voi
   const lines = ((await readIfThere(baseConf)) ?? '').matchAll(
     /^\s*include_dir[\s=]+'?([\w.][\w.-]*)/gim,
   );
-  for (const [, name = ''] of lines) await mkdir(join(configDir, name), { recursive: true });
+  for (const [, name = ''] of lines)
+    if (await mkdir(join(configDir, name), { recursive: true })) await syncFolder(configDir);
 }
 
 async function copyOriginal(path: string, { dataDir, baseConf }: Places): Promise<void> {

@@ -200,7 +200,7 @@ async function appendHba({ options, places, configuration }: Parts): Promise<voi
   const added = `\n${lines.join('\n')}\n`;
   // A failed bootstrap may have left these lines in a file outside the data directory.
   if ((await readIfThere(places.hba))?.endsWith(added)) return;
-  await appendFile(places.hba, added);
+  await appendFile(places.hba, added, { flush: true });
 }
 
 async function runPostBootstrap(parts: Parts, command: string, signal: AbortSignal): Promise<void> {

@@ -11,10 +11,11 @@ import { REPOSITORY } from '../../core/model/job-texts.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { withoutRecoverySettings } from '../conf/conftext.ts';
+import { restoreCopies } from '../conf/files.ts';
 import type { KeepWal } from '../discarded/keeper.ts';
 import { methodLimits, Source } from '../exec/tool-progress.ts';
 import { refuseOld } from '../exec/tools.ts';
-import type { CustomMethod, Places } from '../options.ts';
+import { type CustomMethod, type Places, placesOf } from '../options.ts';
 import { ctlTimeout, type Parts, readControl, timeoutsOf } from '../parts.ts';
 import { PostgresError, type Progress } from '../postgres.ts';
 import { refuseInvisibleServer } from '../process/start.ts';
@@ -326,7 +327,8 @@ async function withCustomMethod(request: CopyRequest, method: CustomMethod): Pro
   request.parts.log('info', `creating the replica with ${method.name}`);
   request.progress(`running ${method.name}`);
   await runProgram(request, method, []);
-  await acceptCopy(request, marker, request.layout);
+  // Programs such as cp, tar and rsync leave their files in the page cache.
+  await acceptCopy(request, marker, request.layout, { isSynced: false });
 }
 
 interface Restore {
@@ -368,7 +370,7 @@ async function withRepository(
   method: CustomMethod,
   { plan, placement, isDelta }: Restore,
 ): Promise<void> {
-  const { parts, progress, signal } = request;
+  const { parts, progress } = request;
   // pg_basebackup must remain possible once the old data are gone.
   if (isDelta) await refuseIrreplaceable(parts);
   const marker = await beginProgram(request, isDelta, placement.basebackup);
@@ -388,12 +390,8 @@ async function withRepository(
     await plan.checkWal();
     await requireReplayTo(parts, plan.end);
   }
-  if (isDelta) {
-    progress('syncing the copy');
-    // pgBackRest syncs only the files that it writes. The others may have matched only in the page cache.
-    await syncEachFile({ parts, folder: parts.places.dataDir, signal });
-  }
-  await acceptCopy(request, marker, placement.layout);
+  // pgBackRest syncs only the files that it writes. The others may have matched only in the page cache.
+  await acceptCopy(request, marker, placement.layout, { isSynced: !isDelta });
 }
 
 const restoringText = ({ name }: CustomMethod, percent: number): string =>
@@ -434,16 +432,22 @@ async function runProgram(
   );
 }
 
-/** Accepts a program's result if it is a copy of the leader's cluster. */
+/** Accepts a program's result if it is a copy of the leader's cluster. It is complete only once it is durable (S8). */
 async function acceptCopy(
   request: CopyRequest,
   marker: Pick<WorkMarker, 'incarnation' | 'elsewhere'>,
   layout: Layout,
+  { isSynced } = { isSynced: true },
 ): Promise<void> {
-  const { places, markers } = request.parts;
+  const { parts, progress, signal } = request;
+  const { places, markers } = parts;
   await refuseAbandonedTimeline(request);
   await makeStandby(request, places.dataDir);
-  await applyLayout(request.parts, places.dataDir, layout, marker.elsewhere ?? []);
+  await applyLayout(parts, places.dataDir, layout, marker.elsewhere ?? []);
+  if (!isSynced) {
+    progress('syncing the copy');
+    await syncEachFile({ parts, folder: places.dataDir, signal });
+  }
   if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
   await markers.end();
 }
@@ -563,6 +567,15 @@ async function makeStandby(
   }
   await restoreMemberFiles(parts, folder);
   await restoreOwnFiles(await realDataDir(parts.places), folder);
+  // Nothing would bring these files after a crash that leaves the copy complete.
+  const { configDir, dataDir } = parts.places;
+  await restoreCopies(
+    placesOf({
+      ...parts.options,
+      dataDir: folder,
+      configDir: configDir === dataDir ? folder : configDir,
+    }),
+  );
   const auto = join(folder, 'postgresql.auto.conf');
   // Keep the source's group read access, which backups may need.
   const mode = await fileMode(folder);

@@ -16,6 +16,7 @@ import { startServer } from '../process/start.ts';
 import { stopServer } from '../process/stop.ts';
 import { localTarget } from '../sql/connect.ts';
 import { runMethod } from './methods.ts';
+import { syncEachFile } from './syncfs.ts';
 
 /** Recovery may replay the whole archive, so in practice only cancellation limits it. */
 const RECOVERY_MS = 20 * 24 * 3_600_000;
@@ -55,6 +56,9 @@ export async function runBootstrapMethod(
     throw new PostgresError(
       `${program.name} exited with code 0 but left no cluster in ${places.dataDir}`,
     );
+  // PostgreSQL syncs a data directory at its start only after a crash, and the program may not have (S8).
+  progress('syncing the copy');
+  await syncEachFile({ parts, folder: places.dataDir, signal });
 }
 
 /**
