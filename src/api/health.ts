@@ -53,7 +53,7 @@ const RULES: readonly Rule[] = [
  * 200 when the check that `path` asks for passes, else 503. Query parameters: `lag`, `tag_…`, `drain`. With `drain`,
  * a replica that fails only for `noloadbalance` or `maximum_lag_on_reads` answers 404, on which HAProxy keeps its
  * sessions (`disable-on-404`). It answers 503 once it has been beyond that limit for some seconds, and at once if it
- * sorts text differently.
+ * sorts text differently or has damaged data.
  */
 export function check(
   path: string,
@@ -63,7 +63,7 @@ export function check(
   const status = plainCheck(path, query, snapshot);
   const { settings } = snapshot;
   if (status === 200 || !isWithoutReads(snapshot) || !query.has('drain')) return status;
-  if (snapshot.sortOrder === 'different') return status;
+  if (snapshot.sortOrder === 'different' || snapshot.isDamaged) return status;
   const tags = { ...settings.tags, noloadbalance: false };
   const lagsForReads = snapshot.overdueForReads === true;
   const withReads: Snapshot = {

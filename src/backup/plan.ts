@@ -1,6 +1,7 @@
 /** The leader's decision: which job runs next, on which member, and when to give up. Pure. */
 import { parseBoolean } from '../config/schema/values.ts';
 import { sortsDifferently } from '../core/model/collations.ts';
+import { HAS_DAMAGED_DATA, isDamaged } from '../core/model/damage.ts';
 import type { Member } from '../core/model/model.ts';
 import { isHeldBack } from '../core/model/replay-obstacle.ts';
 import { dueJob, type Schedule } from './schedule.ts';
@@ -50,6 +51,14 @@ export function plan(state: State, facts: PlanFacts): State {
   const error = problem ?? finalError(job, primary);
   if (error !== null) return endJob(state, now, false, error);
   const { member, why } = chooseMember(job, facts);
+  // A backup of damaged data would also let the retention expire the sound ones.
+  if (job.kind !== 'verify' && isDamagedMember(member, facts))
+    return endJob(
+      state,
+      now,
+      false,
+      `${member} ${HAS_DAMAGED_DATA}, and no replica can take the backup`,
+    );
   const attempt = {
     id,
     member,
@@ -62,9 +71,14 @@ export function plan(state: State, facts: PlanFacts): State {
   return { ...state, job: { ...job, attempt } };
 }
 
+function isDamagedMember(name: string | undefined, { members }: PlanFacts): boolean {
+  return isDamaged(members.find((member) => member.name === name));
+}
+
 function interruption({ kind, attempt }: Job, facts: PlanFacts): string | null {
   const { primary, members, silentMs } = facts;
   if (kind !== 'verify' && attempt?.primary !== primary) return 'the primary changed';
+  if (kind !== 'verify' && isDamagedMember(attempt?.member, facts)) return `it ${HAS_DAMAGED_DATA}`;
   // A drained primary would get the job again, so its attempt lasts until the switchover.
   const member = members.find(({ name }) => name === attempt?.member && name !== primary);
   if (member?.tags.raw.drained === true) return 'it was drained';
@@ -108,6 +122,7 @@ function chooseMember(job: Job, facts: PlanFacts): { member: string; why: string
 function whyUnfit(replica: Member, leader: Member | undefined, { kind }: Job): string | null {
   if (replica.tenure === null) return 'runs Patroni';
   if (replica.tags.raw.drained === true) return 'is drained';
+  if (isDamaged(replica)) return HAS_DAMAGED_DATA;
   if (parseBoolean(replica.tags.raw.nobackup)) return 'has the tag nobackup';
   // Its amcheck could find sound indexes out of order, and mark the backup as damaged.
   if (kind === 'verify' && sortsDifferently(replica)) return 'has other collation versions';

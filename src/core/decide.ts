@@ -3,6 +3,8 @@
  * always gives the same decision, which names its rule and its reason.
  */
 
+import { repairStandby, withoutDamagedSource } from './damage/repair.ts';
+import { leaveDamagedPrimary } from './damage/switchover.ts';
 import { leaderRaceRules } from './election/race.ts';
 import { crashLoopRules, leavesAfterCrashes } from './leader/crashes.ts';
 import { leaderRules } from './leader/leading.ts';
@@ -65,6 +67,8 @@ const rules: readonly Rule[] = [
   ...joinRules,
   ...only(inStandbyCluster, clusterDemotionRules),
   ...switchoverRules,
+  leaveDamagedPrimary,
+  repairStandby,
   ...only(inStandbyCluster, standbyLeaderRules),
   unknownConfig,
   ...synchronousRules,
@@ -82,8 +86,9 @@ export function decide(observation: Observation): Decision {
   if (!observation.cluster.known) return decideWithoutEtcd(observation, observation.cluster.why);
   const view = situation(withPendingSync(observation), observation.cluster.value);
   for (const rule of rules) {
-    const decided = rule(view);
-    if (decided === null) continue;
+    const chosen = rule(view);
+    if (chosen === null) continue;
+    const decided = withoutDamagedSource(chosen, view);
     // A primary that is not demoted yet keeps its synchronous standbys, although the mode counts as off.
     const served = inStandbyCluster(view)
       ? decided

@@ -340,7 +340,7 @@ export interface Postgres {
    * Clones into a marked directory, and swaps that in when it is complete. The server must not be running.
    * @param basebackup use only pg_basebackup; default: follow `create_replica_methods`
    * @param oldData `keep`: moved aside, or the clone is refused; `discard`: left-over WAL and tablespace directories
-   * are cleared too; default: the data directory and what it links to are replaced
+   * are cleared too; `damaged`: the copy is made beside the data directory, which is then kept; default: the data directory and what it links to are replaced
    * @returns the name of the source, if that was not `from`
    */
   clone(
@@ -348,7 +348,7 @@ export interface Postgres {
     progress: Progress,
     signal: AbortSignal,
     basebackup?: boolean,
-    oldData?: 'keep' | 'discard',
+    oldData?: 'keep' | 'discard' | 'damaged',
   ): Promise<string | undefined> | Promise<void>;
 
   /**

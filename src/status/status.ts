@@ -17,6 +17,7 @@ import {
 } from '../core/memory/last-answer.ts';
 import { isOutdated } from '../core/model/binaries.ts';
 import { PRIMARY_COLLATIONS } from '../core/model/collations.ts';
+import type { DamageReport } from '../core/model/damage.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type {
@@ -49,6 +50,7 @@ import { usableSlots } from '../core/slots/logical-slots.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import { withDamagedTags } from './damage.ts';
 import { knowsLeaderPosition, NO_READ_LAG, readVerdict, rememberReadLag } from './read-lag.ts';
 import { SortOrder, type SortVerdict } from './sort-order.ts';
 
@@ -78,6 +80,8 @@ export interface Snapshot {
   readonly overdueForReads?: boolean;
   /** Whether this standby sorts text as the primary does. */
   readonly sortOrder?: SortVerdict;
+  /** This member's data are damaged, or its new copy has not passed a scan yet. */
+  readonly isDamaged?: boolean;
   /** When a query of the HA loop last timed out, in monotonic ms. */
   readonly timedOutAt?: number | undefined;
   readonly state: MemberState;
@@ -204,6 +208,8 @@ export class Status implements StatusSource {
   /** What the data or the settings need, and this machine was last found to lack. */
   missing: readonly string[] = [];
   readonly sortOrder = new SortOrder();
+  /** What the daemon has found out about the local data. */
+  damageReport: DamageReport = {};
 
   constructor(
     identity: Identity,
@@ -423,13 +429,15 @@ export class Status implements StatusSource {
     const memory = this.#memory;
     const cloneError = this.#cloneError?.();
     const sortOrder = this.sortOrder.verdict(sql);
+    const isDamaged = this.damageReport.damage !== undefined;
+    const settings = isDamaged ? withDamagedTags(this.#settings) : this.#settings;
     return {
       now,
       scope: this.#identity.scope,
       name: this.#identity.name,
-      settings:
-        sortOrder === 'different' ? this.sortOrder.withoutReads(this.#settings) : this.#settings,
+      settings: sortOrder === 'different' ? this.sortOrder.withoutReads(settings) : settings,
       sortOrder,
+      isDamaged,
       cluster: this.#cluster,
       clusterReadAt: this.#clusterReadAt,
       storeLastSeen: this.#storeLastSeen,
@@ -552,6 +560,7 @@ export class Status implements StatusSource {
       ...(obstacle && { promotionObstacle: obstacle }),
       ...(this.#awaited && { awaited: this.#awaited }),
       ...(binaries && isOutdated(binaries) && { outdated: binaries }),
+      ...this.damageReport,
       incarnation: now.postgres?.incarnation ?? null,
       ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
     };

@@ -5,6 +5,7 @@ import { decide } from '../../src/core/decide.ts';
 import { promotionPending } from '../../src/core/leader/pending-promotion.ts';
 import type { Decision, Observation } from '../../src/core/model/model.ts';
 import { RULES } from '../../src/core/model/rules.ts';
+import { primaryCases, repairCases, sourceCases } from './damage/cases.ts';
 import { cases as fastForwardCases } from './election/fast-forward-cases.ts';
 import { unpromotableCases } from './election/unpromotable-cases.ts';
 import * as given from './observations.ts';
@@ -25,6 +26,7 @@ function leavesWriters({ steps }: Decision, { postgres, memory }: Observation): 
 
 function* situations(): Generator<Observation> {
   yield* all();
+  yield* [...primaryCases, ...repairCases, ...sourceCases].map((one) => one.observation);
   const paused = given.standbySql('n1', { walReceiver: null, replayPaused: true });
   const detached = { leader: 'n1', since: 0, sample: { lsn: 5000, at: 0 }, slow: false };
   const memory = given.memory({ notStreamingSince: 0, detached });

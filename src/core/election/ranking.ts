@@ -3,8 +3,9 @@
  * race, takeovers, switchovers and the forecast share this order. It is only a preference: whether a candidate holds
  * every commit is decided elsewhere.
  */
+import { HAS_DAMAGED_DATA } from '../model/damage.ts';
 import { isHeldBack, type ReplayLag } from '../model/replay-obstacle.ts';
-import { OTHER_SORT_ORDER } from './missing-software.ts';
+import { DAMAGED, OTHER_SORT_ORDER } from './missing-software.ts';
 
 /** WAL that a standby replays in a fraction of a second, bytes. */
 const SMALL_BACKLOG = 16 * 1024 * 1024;
@@ -32,14 +33,17 @@ export function isSlow({ replay }: Pick<Contender, 'replay'>): boolean {
   return replay !== undefined && (replay.obstacle !== null || replay.bytes > SMALL_BACKLOG);
 }
 
-export function hasOtherSortOrder({ missing }: Pick<Contender, 'missing'>): boolean {
+/** The candidate has damaged data, or sorts text differently. */
+export function wouldCorrupt({ missing }: Pick<Contender, 'missing'>): boolean {
   return missing >= OTHER_SORT_ORDER;
 }
 
-/** A member that sorts text differently would corrupt indexes, which is worse than any wait for replay. */
-export function withoutOtherSortOrders(all: readonly Contender[]): readonly Contender[] {
-  const others = all.filter((one) => !hasOtherSortOrder(one));
-  return others.length > 0 ? others : all;
+/** A primary that corrupts tables or indexes is worse than any wait for replay. */
+export function withoutLastChoices(all: readonly Contender[]): readonly Contender[] {
+  const preferred = [OTHER_SORT_ORDER, DAMAGED].map((limit) =>
+    all.filter(({ missing }) => missing < limit),
+  );
+  return preferred.find((some) => some.length > 0) ?? all;
 }
 
 /** Negative: `one` is the better candidate. Zero: they are tied. */
@@ -59,7 +63,7 @@ export function bestContenders(all: readonly Contender[]): readonly Contender[] 
   const withAllWal = all.filter(
     ({ lsn, fastForwards }) => lsn === end || (fastForwards && end - lsn <= FAST_FORWARD_BYTES),
   );
-  const near = withoutSlowLeads(withoutOtherSortOrders(withAllWal));
+  const near = withoutSlowLeads(withoutLastChoices(withAllWal));
   // Operators expect a synchronous standby to be promoted: the others may be at a distant site.
   const willDo = near.filter((one) => one.listed && !isSlow(one));
   const ranked = near
@@ -104,8 +108,8 @@ export function whyPreferred(best: Contender, own: Contender): string {
 }
 
 function advantage(best: Contender, own: Contender): string {
-  if (hasOtherSortOrder(own) && !hasOtherSortOrder(best))
-    return `${own.name} has other collation versions`;
+  if (own.missing >= DAMAGED && best.missing < DAMAGED) return `${own.name} ${HAS_DAMAGED_DATA}`;
+  if (wouldCorrupt(own) && !wouldCorrupt(best)) return `${own.name} has other collation versions`;
   if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
   if (best.missing < own.missing) return `${own.name} lacks software that the data need`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';

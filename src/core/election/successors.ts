@@ -1,6 +1,7 @@
 /** Lists the failover candidates of a leader that is about to step down. */
 
 import { sortsDifferently } from '../model/collations.ts';
+import { isDamaged } from '../model/damage.ts';
 import type { ClusterView } from '../model/model.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
@@ -25,6 +26,7 @@ export function rankedFailoverCandidates(
     .filter((member) => !bySync || isSynchronous(member.name, cluster))
     .sort(
       (a, b) =>
+        Number(isDamaged(a)) - Number(isDamaged(b)) ||
         Number(sortsDifferently(a)) - Number(sortsDifferently(b)) ||
         Number(isHeldBack(a.tenure?.replay)) - Number(isHeldBack(b.tenure?.replay)) ||
         missingOn(a.name, cluster) - missingOn(b.name, cluster) ||
@@ -127,7 +129,8 @@ export function successors(
   settings: SyncSettings,
 ): readonly string[] {
   const able = rankedFailoverCandidates(cluster, leader, settings);
-  if (able.length > 0) return able;
+  const sound = able.filter((name) => !isDamaged(memberNamed(cluster, name)));
+  if (able.length > 0) return sound.length > 0 ? sound : able;
   if (activeSync({ settings, cluster }) === null)
     return awaitedCandidates(cluster, leader, settings);
   // A member that is not in /sync yet may still be promoted, but only if it has the shutdown checkpoint.

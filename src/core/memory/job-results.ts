@@ -60,6 +60,11 @@ export function failedHandover(
   return { request: ended.request, why: ended.outcome.why };
 }
 
+export function failedAt(before: Memory, { ended }: CycleObservation): Memory['failedAt'] {
+  if (ended?.outcome?.ok !== false) return before.failedAt;
+  return { ...before.failedAt, [ended.kind]: ended.outcome.endedAt };
+}
+
 export function promotionRefused(
   before: Memory,
   { ended }: CycleObservation,

@@ -25,6 +25,7 @@ import { rememberElection } from './election.ts';
 import { NO_MEMBERS, rememberMembers } from './former-members.ts';
 import {
   answeredSince,
+  failedAt,
   failedHandover,
   failures,
   promotionRefused,
@@ -154,6 +155,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     senders: rememberSenders(before.senders, cycle.since ?? now, postgres),
     stopRefusedSince: stopRefusedSince(before, cycle),
     failedHandover: failedHandover(before, cycle),
+    failedAt: failedAt(before, cycle),
     promotionRefused: promotionRefused(before, cycle),
     answeredSince: answeredSince(before, cycle),
     streaming: rememberStreaming(before.streaming, cycle.since ?? now, postgres, cycle.cluster, {

@@ -2,6 +2,7 @@
 
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
+import type { DamageReport } from './damage.ts';
 import type { DrainedMember } from './drain.ts';
 import type { HealthLists } from './health-lists.ts';
 import type { HistoryEntry } from './history.ts';
@@ -83,7 +84,7 @@ export interface SiteTimelines {
 }
 
 /** The `tenure` object in the member key. Unknown fields of newer versions are ignored. */
-export interface TenureRecord {
+export interface TenureRecord extends DamageReport {
   readonly version: string;
   /** Identifies the data directory. It changes with every initdb and clone (rule S5). */
   readonly incarnation: string | null;

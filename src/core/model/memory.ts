@@ -159,6 +159,8 @@ interface JobMemory {
   readonly stopRefusedSince: number | null;
   /** The last requested switchover that failed: the request's mod_revision, and the reason. */
   readonly failedHandover: { readonly request: number; readonly why: string } | null;
+  /** When a job of each kind last failed. Unlike `failures`, this outlasts a server that runs again. */
+  readonly failedAt?: Readonly<Partial<Record<JobKind, number>>> | undefined;
   /** PostgreSQL has answered since the last job ended, so that job does not explain its current state. */
   readonly answeredSince: boolean;
 }

@@ -296,8 +296,11 @@ export type Job =
       readonly from: Upstream | Backup;
       readonly why: string;
       readonly basebackup?: true;
-      /** The operator has not allowed the removal of the present data directory. */
-      readonly oldData?: 'keep';
+      /**
+       * `keep`: the operator has not allowed the removal of the present data directory. `damaged`: it stays until the
+       * new copy has passed a scan.
+       */
+      readonly oldData?: 'keep' | 'damaged';
     }
   | { readonly kind: 'rewind'; readonly from: Upstream; readonly why: string }
   /** `door` closes the client gate: only the daemon and standbys can connect until `openDoor` (field D39). */

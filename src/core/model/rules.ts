@@ -348,6 +348,10 @@ export const RULES_BY_SUBJECT = {
       outcomes: ['warning', 'error'],
       text: 'A standby that cannot follow is stopped for a rewind or clone, or reported if neither is allowed.',
     },
+    'follow.repair': {
+      level: 'warning',
+      text: 'A standby with damaged data is cloned again, once the leader has passed a scan.',
+    },
     'follow.lost-way': {
       level: 'warning',
       text: 'The standby is restarted because its recovery waits for a timeline or LSN that the leader will not send.',
@@ -426,6 +430,10 @@ export const RULES_BY_SUBJECT = {
       waits: true,
       text: 'An empty data directory is cloned from the leader or a `clonefrom` member.',
     },
+    'join.damaged-source': {
+      level: 'error',
+      text: 'A clone does not begin, because its source has damaged data.',
+    },
     'join.no-leader': {
       level: 'info',
       text: 'With no leader, an empty data directory is restored by a `no_leader` replica method.',
@@ -463,6 +471,10 @@ export const RULES_BY_SUBJECT = {
     'hand-over.requested': {
       level: 'info',
       text: 'The leader starts a requested switchover or failover.',
+    },
+    'hand-over.damaged': {
+      level: 'warning',
+      text: 'A leader with damaged data switches over to a member on which the same places are sound.',
     },
     'hand-over.refused': {
       level: 'warning',

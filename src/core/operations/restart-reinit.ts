@@ -1,5 +1,7 @@
 /** Rules for an operator's request to restart or reinitialize this member (rules S7, S9). */
 
+import { ownDamage } from '../damage/own-damage.ts';
+import { whyNoSource } from '../damage/repair.ts';
 import type { Decision, JobKind, Upstream } from '../model/model.ts';
 import type {
   ReinitializeRequest,
@@ -239,10 +241,16 @@ function beginReinitialize(
   request: ReinitializeRequest,
   otherLeader: NonNullable<Situation['otherLeader']>,
 ): Decision | null {
-  const { observation } = situation;
-  const from = request.fromLeader ? upstreamOf(otherLeader) : cloneSource(situation, otherLeader);
+  const { observation, cluster } = situation;
+  // A damaged copy is replaced by the leader's, which is scanned for that purpose. A backup may have the same damage.
+  const damage = ownDamage(observation, cluster);
+  const fromLeader = request.fromLeader || damage !== null;
+  const from = fromLeader ? upstreamOf(otherLeader) : cloneSource(situation, otherLeader);
+  const unscanned = damage === null || request.force ? null : whyNoSource(otherLeader, damage);
   const problem =
-    from === null ? `${otherLeader.name} has no usable conn_url` : sourceProblem(situation);
+    from === null
+      ? `${otherLeader.name} has no usable conn_url`
+      : (sourceProblem(situation) ?? unscanned);
   // Patroni does not check the source first, so it has no text for this case.
   if (from === null || problem !== null)
     return answer(
@@ -254,7 +262,7 @@ function beginReinitialize(
   const leaving = withdraw(situation, 'request.reinitialize', 'reinitializing');
   if (leaving !== null) return leaving;
   // pg_basebackup is used then, because the archive may be the problem or may be too old (see cloneSource).
-  const alone = request.fromLeader || isListedInSync(situation);
+  const alone = fromLeader || isListedInSync(situation);
   const job = { kind: 'reinitialize', from, request: request.id } as const;
   return decision(
     observation,

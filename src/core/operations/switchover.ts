@@ -4,15 +4,17 @@
  */
 
 import { missingOn } from '../election/missing-software.ts';
-import { bestContenders, type Contender, withoutOtherSortOrders } from '../election/ranking.ts';
+import { bestContenders, type Contender, withoutLastChoices } from '../election/ranking.ts';
 import { isRequestFinished, requestedFailover } from '../election/requested-candidate.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import { rankedFailoverCandidates } from '../election/successors.ts';
+import { HAS_DAMAGED_DATA, isDamaged } from '../model/damage.ts';
 import { whyOutOfRace } from '../model/drain.ts';
 import type {
   ClusterView,
   Decision,
   FailoverRequest,
+  Job,
   Member,
   PeerFacts,
   Step,
@@ -43,12 +45,16 @@ export const switchoverRules: readonly Rule[] = [
   (situation) => withRequest(situation, requested),
 ];
 
-/** The pending request, if this member is the running leader and has a confirmed lease. */
-function pendingRequest(situation: Situation): FailoverRequest | null {
+/** This member is the running leader and has a confirmed lease. */
+export function leadsAndRuns(situation: Situation): boolean {
   const runs = situation.observation.settings.standbyCluster
     ? runsAsStandby(situation)
     : runsAsPrimary(situation);
-  return situation.ours && situation.mayWrite && runs ? situation.cluster.failover : null;
+  return situation.ours && situation.mayWrite && runs;
+}
+
+function pendingRequest(situation: Situation): FailoverRequest | null {
+  return leadsAndRuns(situation) ? situation.cluster.failover : null;
 }
 
 /** Whether the leader is about to shut down its primary on request, or is doing so. */
@@ -118,7 +124,7 @@ export interface LeaderFacts {
   readonly peers: readonly PeerFacts[];
 }
 
-function leaderFacts({
+export function leaderFacts({
   observation: { name, settings, peers },
   cluster,
   sql,
@@ -153,34 +159,28 @@ export function objection(leader: LeaderFacts, request: FailoverRequest): string
 }
 
 function requested(situation: Situation, request: FailoverRequest): Decision | null {
-  const leader = leaderFacts(situation);
-  const { able: candidates } = candidatesFor(leader, request);
+  const { able: candidates } = candidatesFor(leaderFacts(situation), request);
   const kind = requestedFailover({ failover: request }) === null ? 'switchover' : 'manual failover';
   const why = `stepping down on request, for a ${kind} to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`;
+  const to = { candidates, named: request.candidate, request: request.modRevision };
+  return stepDown(situation, 'hand-over.requested', why, to);
+}
+
+/** The leader hands its role to one of the candidates, and stays a member. */
+export function stepDown(
+  situation: Situation,
+  rule: RuleId,
+  why: string,
+  to: Pick<Extract<Job, { kind: 'handover' }>, 'candidates' | 'named' | 'request'>,
+): Decision {
   if (situation.observation.settings.standbyCluster) {
     // A standby leader has no writes to stop, so its PostgreSQL keeps running.
-    const { position: floorLsn, timeline } = leader.from;
-    const step: Step = { do: 'resign', floorLsn, timeline, candidate: candidates[0] ?? null };
-    return decision(situation.observation, 'hand-over.requested', why, [step], SOON_MS);
+    const { position: floorLsn, timeline } = leaderFacts(situation).from;
+    const step: Step = { do: 'resign', floorLsn, timeline, candidate: to.candidates[0] ?? null };
+    return decision(situation.observation, rule, why, [step], SOON_MS);
   }
-  return decision(
-    situation.observation,
-    'hand-over.requested',
-    why,
-    [
-      {
-        do: 'startJob',
-        job: {
-          kind: 'handover',
-          candidates,
-          named: request.candidate,
-          thenStandby: true,
-          request: request.modRevision,
-        },
-      },
-    ],
-    SOON_MS,
-  );
+  const job: Job = { kind: 'handover', ...to, thenStandby: true };
+  return decision(situation.observation, rule, why, [{ do: 'startJob', job }], SOON_MS);
 }
 
 export function candidatesFor(
@@ -230,7 +230,7 @@ function soonest(
     const missing = missingOn(name, cluster);
     return [{ ...equal, name, missing, priority: tags.failoverPriority, ...(lags && { replay }) }];
   });
-  const contenders = withoutOtherSortOrders(answering);
+  const contenders = withoutLastChoices(answering);
   // Unlike a failover, a switchover can wait for a backlog while the primary serves.
   const replaying = contenders.filter(({ replay }) => !isHeldBack(replay?.obstacle));
   const least = Math.min(...replaying.map(({ missing }) => missing));
@@ -265,6 +265,9 @@ export function candidateProblem(
   if (staysOutOfRace(tags)) return whyOutOfRace(cluster, member.name, tags.raw);
   const obstacle = member.tenure?.promotionObstacle;
   if (needsRepair(obstacle)) return describePromotionObstacle(obstacle);
+  // Between two damaged members, only the operator can tell which damage hurts less.
+  const leavesSoundData = !isDamaged(memberNamed(cluster, cluster.leader?.name ?? ''));
+  if (isDamaged(member) && leavesSoundData && !manual) return HAS_DAMAGED_DATA;
   const answer = peers.find((peer) => peer.name === member.name)?.answer;
   if (answer === undefined) return 'has not been queried';
   if (!answer.known) return `does not answer: ${answer.why}`;

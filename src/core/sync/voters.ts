@@ -13,6 +13,7 @@
 
 import { mayLead } from '../election/candidacy.ts';
 import { sortsDifferently } from '../model/collations.ts';
+import { isDamaged } from '../model/damage.ts';
 import type { Member, SqlFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
@@ -120,6 +121,8 @@ function rankedStandbys(situation: Situation, sql: SqlFacts): readonly Member[] 
     (a, b) =>
       rank(heldUp(a)) - rank(heldUp(b)) ||
       reserveRank(situation, sql, a) - reserveRank(situation, sql, b) ||
+      // Its WAL is as good as any, but a failover should find a sound member in /sync.
+      rank(isDamaged(a)) - rank(isDamaged(b)) ||
       b.tags.syncPriority - a.tags.syncPriority ||
       // It stays eligible, because a switchover needs a synchronous standby.
       rank(sortsDifferently(a)) - rank(sortsDifferently(b)) ||

@@ -4,9 +4,9 @@ import { missingOn } from '../election/missing-software.ts';
 import {
   bestContenders,
   type Contender,
-  hasOtherSortOrder,
   isSlow,
   whyPreferred,
+  wouldCorrupt,
 } from '../election/ranking.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
@@ -19,7 +19,7 @@ import { without } from '../sync/quorum.ts';
 const LATE_VOTE_MS = 250;
 /** How long to wait for a better candidate, which may have failed since it voted. */
 const BETTER_CANDIDATE_MS = 1000;
-/** The wait for a better candidate if it has to fast-forward, or if this member's promotion would be slow or change the sort order. */
+/** The wait for a better candidate if it has to fast-forward, or if this member's promotion would be slow or corrupt data. */
 const LONG_WAIT_MS = 5000;
 
 export type CastVote = Vote & { readonly lsn: number };
@@ -72,7 +72,7 @@ export function tally(own: CastVote, cluster: ClusterView, sync: SyncKey): Tally
  */
 export function whyYield(own: CastVote, cluster: ClusterView, waitedMs: number): string | null {
   const cast = castVotes(cluster);
-  const isLastChoice = isSlow(own) || hasOtherSortOrder(contender(own, cluster));
+  const isLastChoice = isSlow(own) || wouldCorrupt(contender(own, cluster));
   const missing = without(expectedVoters(cluster), namesOf(cast));
   const copies = slotCopiesOf(own.name, cluster);
   const patient = isLastChoice || missing.some((name) => slotCopiesOf(name, cluster) > copies);

@@ -5,6 +5,7 @@
 
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { soundSuccessors } from '../../core/damage/switchover.ts';
 import { withRememberedReports } from '../../core/dcs-reset/peer-reports.ts';
 import { hasLapsed, wasRecentlyReset } from '../../core/dcs-reset/restored.ts';
 import { awaitsNamedCandidate } from '../../core/election/candidates.ts';
@@ -209,6 +210,7 @@ function needsPeers(
   const { leader, failover } = cluster;
   // A member key shows neither when a login last worked, nor whether its daemon tries any.
   if (memory.workingLogins !== undefined) return true;
+  if (soundSuccessors({ name, lease, settings }, cluster).length > 0) return true;
   // A key from a previous run or from before an outage may come from an etcd backup; others may have led since.
   const doubtful = hasLapsed({ memory, lease }) || !lease.holdsLeaderKey;
   if (leader?.name === name && doubtful && (!sql.known || sql.value.inRecovery)) return true;

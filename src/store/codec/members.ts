@@ -11,6 +11,7 @@ import { REPLAY_OBSTACLES } from '../../core/model/replay-obstacle.ts';
 import type { Tags } from '../../core/model/settings.ts';
 import { STREAM_OBSTACLES } from '../../core/model/stream-obstacle.ts';
 import { parseTags } from '../../core/model/tags.ts';
+import { decodeDamage, encodeDamage } from './damage.ts';
 import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
 import type { Report } from './problems.ts';
 
@@ -70,6 +71,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     promotion_obstacle: tenure.promotionObstacle,
     awaited: tenure.awaited,
     outdated: tenure.outdated,
+    ...encodeDamage(tenure),
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
@@ -174,6 +176,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(promotionObstacle && { promotionObstacle }),
     ...(awaited && { awaited }),
     ...(outdated && { outdated }),
+    ...decodeDamage(value),
   };
 }
 
