@@ -55,6 +55,7 @@ interface Sources {
   readonly postgres: DiagnosticsReader;
   readonly software?: () => Promise<Known<Inventory>>;
   readonly backups?: () => Promise<Diagnostics['backup']>;
+  readonly data?: () => Diagnostics['data'];
   readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
@@ -68,6 +69,7 @@ export async function collectDiagnostics(
     postgres,
     software,
     backups,
+    data,
     poolers: readPoolers,
   }: Sources,
   { unattended, earlier, earlierEtcd }: CollectionOptions,
@@ -112,6 +114,7 @@ export async function collectDiagnostics(
     ...(earlier && loginsOf(earlier, server.logicalSlots)),
     software: inventory,
     ...(snapshot.sortOrder === 'different' && { sortsDifferently: true }),
+    data: data?.(),
     access: accessOf(snapshot),
     backup,
     formerData: await formerData,

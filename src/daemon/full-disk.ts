@@ -1,5 +1,6 @@
 /** Keeps PostgreSQL running on a disk that fills up. It works beside the HA loop, which never waits for it. */
 import { stat, statfs } from 'node:fs/promises';
+import { Background } from '../base/background.ts';
 import { untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { isMissing } from '../base/files.ts';
@@ -70,7 +71,8 @@ export class FullDisk {
   readonly #data: Reserve;
   readonly #wal: Reserve;
   readonly #failures = new WarnOnce((text) => this.#parts.log('warning', text));
-  readonly #running = new Set<string>();
+  /** A slow server must not delay a measurement. */
+  readonly #background: Background;
   #wake = new AbortController();
   #closed = false;
   #isMeasured = false;
@@ -85,6 +87,11 @@ export class FullDisk {
     this.#options = options;
     this.#parts = options.postgres.parts;
     const { clock, places } = this.#parts;
+    this.#background = new Background(clock, (what, error) => {
+      // The message may hold a temporary file's name, which differs each time.
+      const why = (error as NodeJS.ErrnoException).code ?? messageOf(error);
+      if (!this.#closed) this.#failures.warn(`could not ${what}: ${why}`);
+    });
     this.#data = new Reserve(clock, places.stateDir, 'data');
     this.#wal = new Reserve(clock, places.stateDir, 'wal');
     options.postgres.onHint(() => this.#wake.abort());
@@ -114,7 +121,7 @@ export class FullDisk {
       const { disks } = this.status;
       const leads = this.#options.snapshot().leaderDeadline !== null;
       if (disks.some(leads ? isNearlyFull : isReleased))
-        this.#background('compare the disks of the members', CLUSTER_MS, async () => {
+        this.#background.start('compare the disks of the members', CLUSTER_MS, async () => {
           this.#cluster = await clusterStatus();
           await this.#switchOver(this.#cluster, clusterStatus);
         });
@@ -222,7 +229,7 @@ export class FullDisk {
     this.#relief ??= new Relief(this.#parts);
     this.#options.onRefusal();
     const full = this.status.disks.find(isReleased);
-    this.#background(`log why ${refuses} are refused`, 0, async () => {
+    this.#background.start(`log why ${refuses} are refused`, 0, async () => {
       const cause = full ? await this.#describe(full) : 'the disks of all standbys are full';
       log(
         'error',
@@ -245,7 +252,7 @@ export class FullDisk {
     const relief = this.#relief;
     const { state, postgres } = this.#options.snapshot();
     const apply = (): Promise<void> => applyTemporarySettings(this.#parts);
-    this.#background('apply the settings for a full disk', 0, apply);
+    this.#background.start('apply the settings for a full disk', 0, apply);
     if (
       relief === null ||
       this.status.refuses === null ||
@@ -255,12 +262,16 @@ export class FullDisk {
       return;
     const isPrimary = !postgres.sql.value.inRecovery;
     if (isPrimary)
-      this.#background('stop the sessions that write', WRITERS_MS, () => relief.stopWriters());
+      this.#background.start('stop the sessions that write', WRITERS_MS, () =>
+        relief.stopWriters(),
+      );
     const devices = this.#shortDisks().map(({ device }) => device);
-    this.#background('stop the sessions with temporary files', WRITERS_MS, () =>
+    this.#background.start('stop the sessions with temporary files', WRITERS_MS, () =>
       relief.stopSorts(devices),
     );
-    this.#background('remove old WAL', 0, () => apply().then(() => relief.removeOldWal(isPrimary)));
+    this.#background.start('remove old WAL', 0, () =>
+      apply().then(() => relief.removeOldWal(isPrimary)),
+    );
   }
 
   async #switchOver(cluster: ClusterStatus, again: () => Promise<ClusterStatus>): Promise<void> {
@@ -284,19 +295,5 @@ export class FullDisk {
       'warning',
       `requested a switchover to ${candidate}: it has room, and this member's disk is full`,
     );
-  }
-
-  /** Starts `work` unless it runs or ended less than `pauseMs` ago. A slow server must not delay a measurement. */
-  #background(what: string, pauseMs: number, work: () => Promise<void>): void {
-    if (this.#running.has(what)) return;
-    this.#running.add(what);
-    void work()
-      .catch((error: unknown) => {
-        // The message may hold a temporary file's name, which differs each time.
-        const why = (error as NodeJS.ErrnoException).code ?? messageOf(error);
-        if (!this.#closed) this.#failures.warn(`could not ${what}: ${why}`);
-      })
-      .then(() => (pauseMs > 0 && !this.#closed ? this.#parts.clock.wait(pauseMs) : undefined))
-      .then(() => this.#running.delete(what));
   }
 }

@@ -4,6 +4,8 @@ export interface FindingKind {
   readonly cluster?: true;
   /** Replaces texts that quote what only an admin may read. The status may be open to anyone. */
   readonly publicProblem?: string;
+  /** Goes with `publicProblem`. The default speaks of logins. */
+  readonly publicImpact?: string;
   /**
    * As an error, it can keep a member from being elected, from serving or from rejoining. That is the default of the
    * checks `failover`, `etcd`, `timing` and `rewind`. False: it concerns one standby, which the forecast leaves out, or

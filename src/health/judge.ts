@@ -45,12 +45,12 @@ const order = ({ severity, id, member, subject }: TrackedFinding): string =>
   [severity, id, member, subject].join(' ');
 
 function forViewers(facts: Facts, finding: TrackedFinding): TrackedFinding {
-  const problem = kindOf(finding.id).publicProblem;
+  const { publicProblem: problem, publicImpact } = kindOf(finding.id);
   if (problem === undefined) return finding;
   return {
     ...finding,
     problem,
-    impact: 'The wrong clients may be admitted or rejected.',
+    impact: publicImpact ?? 'The wrong clients may be admitted or rejected.',
     remedy: [step('Show the details and the remedy, as an admin', tenurectl(facts, 'doctor'))],
   };
 }

@@ -1,5 +1,6 @@
 /** The cluster's state and the list of its problems. Pure. */
 
+import { HAS_DAMAGED_DATA, isDamaged } from '../core/model/damage.ts';
 import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
 import {
@@ -173,6 +174,7 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
     report,
     goneSince = null,
   } = collected.members.find((one) => one.name === name) ?? {};
+  if (isDamaged(key)) yield ['data.damaged', `${name} ${HAS_DAMAGED_DATA}`];
   // The cluster does not rely on a drained standby, and its machine is expected to go down.
   if (member.drained) yield ['note', `${name} is drained`];
   if (member.drained && name !== collected.snapshot.cluster?.leader?.name) return;

@@ -400,7 +400,7 @@ export class LocalPostgres implements Postgres {
       await this.archive.saveBacklog({ progress, signal });
       return await cloneServer(this.#parts, from, progress, signal, {
         basebackup: basebackup || this.requiresBasebackup,
-        oldData: oldData === 'damaged' ? 'keep' : oldData,
+        oldData,
         awaitTurn: this.awaitTurn,
         planReplica: this.planReplica,
         reuseData: this.reuseData,

@@ -38,6 +38,7 @@ export type FaultId =
   | 'failover.not-streaming'
   | 'failover.commits-wait'
   | 'failover.lagging'
+  | 'data.damaged'
   | 'archive.failing'
   | 'slots.logical-unusable';
 

@@ -1,6 +1,7 @@
 /** The body of `POST /api/db/diagnostics`, for `tenurectl doctor`. It holds no password, command or pg_hba option. */
 import * as z from 'zod';
 import type { Known } from '../core/model/known.ts';
+import { dataHealth } from './damage.ts';
 import { inventorySchema } from './inventory.ts';
 import type { Parsed } from './parsed.ts';
 import { failedLogin, refusedCheck } from './refusals.ts';
@@ -377,6 +378,7 @@ export function diagnosticsSchema() {
     ).optional(),
     /** The member keeps reads away because of its collation versions. */
     sortsDifferently: z.literal(true).optional(),
+    data: dataHealth().optional(),
     archive: known(archive()),
     /** Older daemons omit it. */
     software: known(inventorySchema()).optional(),

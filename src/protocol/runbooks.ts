@@ -33,6 +33,7 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'failover.not-streaming',
     'failover.wal-gone',
   ],
+  'docs/incidents/damaged-data.md': ['data.damaged', 'data.repaired'],
   'docs/incidents/disk-filling.md': ['disk.full', 'disk.inodes', 'disk.space', 'slots.idle'],
   'docs/incidents/etcd-down.md': [
     'etcd.alarm',

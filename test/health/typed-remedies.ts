@@ -20,6 +20,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     'failover.logins-fail rewind.inaccessible-files',
   ),
   'test/e2e/cluster/causes.real.test.ts': ids('failover.wal-gone'),
+  'test/e2e/cluster/damage.real.test.ts': ids('data.damaged'),
   'test/e2e/cluster/failover-slots.real.test.ts': ids('slots.not-synchronized'),
   'test/e2e/cluster/logical-slots.real.test.ts': ids('slots.consumer-ahead'),
   'test/e2e/cluster/slot-consumers.real.test.ts': ids('slots.logical-unusable'),
@@ -50,8 +51,8 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`
   archive.backlog archive.failing archive.recovery-command backup.member-cannot-archive backup.not-configured
-  backup.repository-unreadable backup.retention-not-set certificates.locked-out certificates.unreadable disk.ephemeral
-  disk.inodes etcd.data-lost etcd.no-quorum etcd.slow etcd.slow-disk etcd.unreachable etcd.version
+  backup.repository-unreadable backup.retention-not-set certificates.locked-out certificates.unreadable data.repaired
+  disk.ephemeral  disk.inodes etcd.data-lost etcd.no-quorum etcd.slow etcd.slow-disk etcd.unreachable etcd.version
   failover.cluster-unreadable failover.commits-wait failover.lagging failover.no-access failover.no-daemon
   failover.no-leader failover.no-member-key failover.no-primary failover.no-remote-stream
   failover.no-synchronous-standby failover.no-takeover failover.not-demoted failover.not-promotable

@@ -140,6 +140,7 @@ describe('the architecture', () => {
         [
           'src/postgres/exec/run.ts',
           'src/postgres/process/postmaster.ts',
+          'src/postgres/damage/log-relay.ts',
           'src/fence/guard-start.ts',
           'src/ctl/editor.ts',
         ].includes(file),

@@ -15,6 +15,8 @@ export type LogEvent =
   | 'backup.started'
   | 'backup.finished'
   | 'backup.failed'
+  | 'data.damaged'
+  | 'data.repaired'
   | 'decision.changed'
   | 'decision.waiting'
   | 'step.failed'

@@ -258,7 +258,7 @@ export class HealthService {
       this.#reloads,
       cluster?.config.kind === 'valid' && cluster.config.modRevision,
       cluster?.leader?.name,
-      cluster?.members.map(({ name, tenure }) => [name, tenure?.missing]),
+      cluster?.members.map(({ name, tenure }) => [name, tenure?.missing, tenure?.damage]),
       this.#collections.ruleChanges,
     ]);
   }

@@ -57,7 +57,7 @@ const FAULTS = {
   'damaged-backup': {
     id: 'backup.damaged',
     advice:
-      'Reinitialize a replica whose own files are damaged, or switch over from such a primary.',
+      'The member that took it scans its own files, and is repaired if they are damaged. Wait for that.',
   },
   'damaged-repository': { id: 'backup.damaged', advice: "Check the repository's storage." },
 } as const satisfies Record<RecoveryFault['kind'], { id: string; advice: string }>;

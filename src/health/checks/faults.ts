@@ -68,6 +68,10 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     advice:
       'On that member, look for paused replay, a query that blocks it, or a slow disk or network.',
   },
+  'data.damaged': {
+    severity: 'error',
+    impact: 'It gets no reads as a standby, takes no backups, and leads only as the last choice.',
+  },
   'archive.failing': { severity: 'error', impact: 'The waiting WAL files fill the disk.' },
   'slots.logical-unusable': { severity: 'error', impact: 'Its consumer receives no changes.' },
 };

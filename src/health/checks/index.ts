@@ -9,6 +9,7 @@ import { wantsBackups } from './backup-members.ts';
 import { CERTIFICATES_FINDINGS, checkCertificates } from './certificates.ts';
 import { COLLATION_FINDINGS, checkCollations } from './collations.ts';
 import { CONNECTIONS_FINDINGS, checkConnections } from './connections.ts';
+import { checkData, DATA_FINDINGS } from './damage.ts';
 import { checkDisks, DISK_FINDINGS } from './disks.ts';
 import { checkEtcd, ETCD_FINDINGS } from './etcd.ts';
 import { checkFailover, FAILOVER_FINDINGS } from './failover.ts';
@@ -44,6 +45,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   api: { run: checkApi, finds: API_FINDINGS },
   certificates: { run: checkCertificates, finds: CERTIFICATES_FINDINGS },
   software: { run: checkSoftware, finds: SOFTWARE_FINDINGS },
+  data: { run: checkData, finds: DATA_FINDINGS },
   disk: { run: checkDisks, finds: DISK_FINDINGS },
   wraparound: { run: checkWraparound, finds: WRAPAROUND_FINDINGS },
   transactions: { run: checkPreparedTransactions, finds: TRANSACTIONS_FINDINGS },

@@ -321,10 +321,9 @@ export class Configuration {
   }
 
   async #hbaRules(settings: ServerSettings, role: RunsAs['role']): Promise<string[] | null> {
-    const rules =
-      role === 'primary' && this.temporary.refuses === 'clients'
-        ? await rulesWithoutClients(this.#options, settings, this.#places.hba)
-        : settings.pgHba;
+    const rules = this.temporary.refusesClients(role)
+      ? await rulesWithoutClients(this.#options, settings, this.#places.hba)
+      : settings.pgHba;
     return rules && [...this.#rejectLines, ...rules];
   }
 

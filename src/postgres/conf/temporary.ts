@@ -1,4 +1,4 @@
-/** Settings that override the operator's while a disk lacks room. */
+/** Settings that override the operator's while a disk lacks room, or the data are damaged. */
 import type { Refusal } from '../../protocol/disk-reserve.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';
@@ -19,6 +19,8 @@ export class TemporarySettings {
   refuses: Refusal | null = null;
   /** pg_wal has unarchived files that a restartpoint would delete. */
   keepsWal = false;
+  /** As a standby, the member refuses clients. */
+  isDamaged = false;
   version = 0;
   /** The version that a running server is known to have. */
   applied = 0;
@@ -30,10 +32,14 @@ export class TemporarySettings {
     this.keepsWal = conf.includes('wal_keep_size', withoutTemporary(conf).length);
   }
 
-  set<K extends 'refuses' | 'keepsWal'>(key: K, value: this[K]): void {
+  set<K extends 'refuses' | 'keepsWal' | 'isDamaged'>(key: K, value: this[K]): void {
     if (this[key] !== value) this.version++;
     this[key] = value;
     if (key === 'keepsWal') this.#backlogChecked = true;
+  }
+
+  refusesClients(role: 'primary' | 'standby' | 'recovering'): boolean {
+    return role === 'primary' ? this.refuses === 'clients' : this.isDamaged;
   }
 
   parameters(role: 'primary' | 'standby'): Readonly<Record<string, string>> {
@@ -54,7 +60,7 @@ export function networkRoles(
 }
 
 /**
- * The pg_hba rules of a primary that refuses clients. Null: Tenure does not write that file.
+ * The pg_hba rules of a server that refuses clients. Null: Tenure does not write that file.
  * @param path of pg_hba.conf, for the files that the rules name
  */
 export async function rulesWithoutClients(

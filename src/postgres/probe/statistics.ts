@@ -7,7 +7,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Limits } from '../../protocol/resources.ts';
 import type { Statistics, StatisticsResult } from '../../protocol/statistics.ts';
 import type { Parts } from '../parts.ts';
-import { LoginPending } from '../postgres.ts';
+import { LoginPending, PostgresError } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { DiskWatch } from '../space/disk-watch.ts';
 import { memberDisks } from '../space/holders.ts';
@@ -100,6 +100,10 @@ SELECT json_build_object(
 )::text AS tenure_statistics, current_setting('superuser_reserved_connections') AS reserved
 FROM server, backlog`.replace(/\s+/g, ' ');
 
+/** The failures of the shared catalogs are counted under 0. */
+const CHECKSUM_FAILURE_SQL = `SELECT ${iso('max(pg_stat_get_db_checksum_last_failure(oid))')} AS at
+  FROM (SELECT oid FROM pg_database UNION ALL SELECT 0) databases`;
+
 export class StatisticsReader {
   readonly disks: DiskWatch;
   readonly #parts: Parts;
@@ -140,6 +144,13 @@ export class StatisticsReader {
           : undefined;
       return { known: false, why: messageOf(error), serving, noConnection };
     }
+  }
+
+  /** When PostgreSQL last counted a checksum failure. Null: it has not since its statistics were reset. @throws Error */
+  async lastChecksumFailure(): Promise<string | null> {
+    if (this.#closed) throw new PostgresError('the daemon is stopping');
+    const [row] = await this.#query(CHECKSUM_FAILURE_SQL);
+    return row?.at ?? null;
   }
 
   close(): void {

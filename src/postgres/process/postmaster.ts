@@ -10,6 +10,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isMissing } from '../../base/files.ts';
 import { identify, isAlive, type ProcessIdentity, readProcess } from '../../base/proc.ts';
 import type { PostmasterProcess } from '../../core/model/model.ts';
+import { startLogRelay } from '../damage/log-relay.ts';
 import { lowerPriority } from '../exec/priority.ts';
 import { serverEnvironment } from '../exec/run.ts';
 import type { Places } from '../options.ts';
@@ -100,22 +101,24 @@ export class Postmaster {
   }
 
   /**
-   * Starts a postmaster that outlives the daemon. It inherits the daemon's output, so that in a container the server's
+   * Starts a postmaster that outlives the daemon. It writes to the daemon's output, so that in a container the server's
    * log is the container's log.
    * @throws PostgresError it could not be executed
    */
   start(file: string, args: readonly string[]): Started {
+    const relay = startLogRelay(this.#places);
     const child = execa(file, [...args], {
       detached: true,
       cleanup: false,
       stdin: 'ignore',
       stdout: 'inherit',
-      stderr: 'inherit',
+      stderr: relay ?? 'inherit',
       buffer: false,
       reject: false,
       extendEnv: false,
       env: postmasterEnvironment(),
     });
+    relay?.destroy();
     const exited = child.then(
       (result) => ({ code: result.exitCode ?? null, signal: result.signal ?? null }),
       () => ({ code: null, signal: null }),

@@ -76,7 +76,7 @@ export interface CloneOptions {
   readonly awaitTurn: AwaitTurn;
   readonly reuseData?: ReuseData | undefined;
   readonly basebackup: boolean;
-  readonly oldData: 'keep' | 'discard' | undefined;
+  readonly oldData: 'keep' | 'discard' | 'damaged' | undefined;
   readonly planReplica: ReplicaPlanner;
   readonly keepWal: KeepWal;
 }
@@ -113,12 +113,13 @@ export async function cloneServer(
   if ((await unfinishedIn(parts)) === null) await saveMemberFiles(parts);
   if (oldData === 'keep') await moveAside(parts);
   const discard = oldData === 'discard';
-  const request = { parts, ...origin, layout, progress, signal, discard, awaitTurn };
+  const keepsOld = oldData === 'damaged';
+  const request = { parts, ...origin, layout, progress, signal, discard, keepsOld, awaitTurn };
   let failure = new PostgresError(
     `create_replica_methods names no method${origin.source === null ? ' with no_leader' : ''}`,
   );
   let made: (typeof methods)[number] | undefined;
-  const reused = !request.discard && (await reuseData?.(progress, signal));
+  const reused = !discard && !keepsOld && (await reuseData?.(progress, signal));
   if (reused) await acceptCopy(request, { incarnation: newIncarnation() }, layout);
   for (const method of reused ? [] : methods) {
     try {
@@ -201,6 +202,8 @@ type CopyRequest = Origin & {
   readonly parts: Parts;
   /** The operator has asked for this clone. Left-over WAL and tablespace directories are cleared too. */
   readonly discard: boolean;
+  /** The clone fails rather than delete the old data. */
+  readonly keepsOld: boolean;
   readonly awaitTurn: AwaitTurn;
   /** The member's links before the clone. */
   readonly layout: Layout;
@@ -258,6 +261,7 @@ async function markerFor(
     swapping: false,
     incarnation,
     replaces: unfinished,
+    ...(request.keepsOld && { keepsOld: true }),
     ...(former?.made !== undefined && { made: former.made }),
     elsewhere,
     ...(Object.keys(layout).length > 0 && { layout }),
@@ -288,9 +292,15 @@ async function withBasebackup(
     chosen,
   );
   const { folder } = marker;
-  if (folder === null || (await beside(copy, marker, folder)) === 'no space') {
-    await inPlace(copy, { ...marker, folder: null });
-  }
+  if (folder !== null && (await beside(copy, marker, folder)) === 'done') return;
+  if (request.keepsOld)
+    throw new PostgresError('clone: the new copy does not fit beside the damaged data, which stay');
+  if (folder !== null)
+    parts.log(
+      'warning',
+      'not enough free space for a copy beside the data directory; deleting its contents and cloning in place',
+    );
+  await inPlace(copy, { ...marker, folder: null });
 }
 
 /**
@@ -487,13 +497,7 @@ async function beside(
   } catch (error) {
     await clearBeside(places, folder, marker);
     await markers.abandon(marker);
-    if (!copy.signal.aborted && /No space left on device/.test(messageOf(error))) {
-      log(
-        'warning',
-        'not enough free space for a copy beside the data directory; deleting its contents and cloning in place',
-      );
-      return 'no space';
-    }
+    if (!copy.signal.aborted && /No space left on device/.test(messageOf(error))) return 'no space';
     throw error;
   }
   await swapIn(places, markers, marker, folder);

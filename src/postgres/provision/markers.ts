@@ -34,6 +34,8 @@ const markerSchema = z.object({
   replaces: work.nullable().catch(null),
   /** The system identifier of the cluster that a bootstrap made, once it is known. */
   made: optional(z.string()),
+  /** The data that this clone replaces are damaged. They are kept until the new copy has passed a scan. */
+  keepsOld: optional(z.boolean()),
   /** A custom method works in the data directory, so its links may lead to another server's files. */
   program: optional(z.boolean()),
   /** A rewind that has not got beyond crash recovery: the data directory is intact. */

@@ -35,6 +35,8 @@ import { removePostgresFiles } from './tablespaces.ts';
 
 const COPY = 'clone.';
 const OLD = 'old.';
+/** In place of `old.`, for data that a repair keeps. */
+const KEPT = 'damaged.';
 /** Prefix of a copy inside the data directory whose entries are being moved up. */
 const MOVING_UP = 'rising.';
 
@@ -170,10 +172,11 @@ export async function finishSwap(
 ): Promise<void> {
   const dataDir = await realDataDir(places);
   const { folder } = marker;
+  const oldPrefix = marker.keepsOld ? KEPT : OLD;
   try {
     if (folder !== null && dirname(folder) === dataDir)
-      await exchange(dataDir, basename(folder).slice(COPY.length));
-    else if (folder !== null && (await exists(folder))) await replace(dataDir, folder);
+      await exchange(dataDir, basename(folder).slice(COPY.length), oldPrefix);
+    else if (folder !== null && (await exists(folder))) await replace(dataDir, folder, oldPrefix);
   } catch (error) {
     if (error instanceof SwapUndone) await markers.abandon(marker);
     throw error;
@@ -183,8 +186,8 @@ export async function finishSwap(
 }
 
 /** Renames the data directory into the directory that holds the copy, and the copy into its place. */
-async function replace(dataDir: string, copy: string): Promise<void> {
-  const old = join(dirname(copy), `${OLD}${basename(copy).slice(COPY.length)}`);
+async function replace(dataDir: string, copy: string, oldPrefix: string): Promise<void> {
+  const old = join(dirname(copy), `${oldPrefix}${basename(copy).slice(COPY.length)}`);
   try {
     if (await exists(dataDir)) await rename(dataDir, old);
     await rename(copy, dataDir);
@@ -211,9 +214,10 @@ export async function lostMarker(places: Places): Promise<WorkMarker | null> {
   const names = await entriesOf(dataDir);
   for (const name of names.filter(isWorkDirectory)) {
     const incarnation = name.slice(name.indexOf('.') + 1);
+    const keepsOld = names.includes(`${KEPT}${incarnation}`);
+    const old = join(dataDir, `${keepsOld ? KEPT : OLD}${incarnation}`);
     const complete =
-      name.startsWith(MOVING_UP) ||
-      (name.startsWith(COPY) && (await holdsCluster(join(dataDir, `${OLD}${incarnation}`))));
+      name.startsWith(MOVING_UP) || (name.startsWith(COPY) && (await holdsCluster(old)));
     if (!complete || !(await holdsCluster(join(dataDir, name)))) continue;
     return {
       kind: 'clone',
@@ -223,6 +227,7 @@ export async function lostMarker(places: Places): Promise<WorkMarker | null> {
       swapping: true,
       incarnation,
       replaces: null,
+      ...(keepsOld && { keepsOld }),
     };
   }
   return null;
@@ -232,8 +237,8 @@ export async function lostMarker(places: Places): Promise<WorkMarker | null> {
  * Moves the old entries out, renames the copy, and moves its entries up. After a crash, the copy's name shows
  * which half to resume. `global` leaves first and arrives last, so that PostgreSQL cannot start in between.
  */
-async function exchange(dataDir: string, id: string): Promise<void> {
-  const [copy, old, rising] = [COPY, OLD, MOVING_UP].map((prefix) =>
+async function exchange(dataDir: string, id: string, oldPrefix: string): Promise<void> {
+  const [copy, old, rising] = [COPY, oldPrefix, MOVING_UP].map((prefix) =>
     join(dataDir, `${prefix}${id}`),
   ) as [string, string, string];
   if (await exists(copy)) {
@@ -291,7 +296,7 @@ async function moveEntries(
 
 /** Whether the entry is lost+found or one of Tenure's directories, rather than part of a cluster. */
 export function isNonClusterEntry(name: string): boolean {
-  return name === 'lost+found' || isWorkDirectory(name);
+  return name === 'lost+found' || isWorkDirectory(name) || isKeptData(name);
 }
 
 /**
@@ -321,7 +326,13 @@ export async function removeLeftovers(
 }
 
 function isWorkDirectory(name: string): boolean {
-  return [COPY, OLD, MOVING_UP].some(
-    (prefix) => name.startsWith(prefix) && isIncarnation(name.slice(prefix.length)),
-  );
+  return [COPY, OLD, MOVING_UP].some((prefix) => isGenerated(name, prefix));
+}
+
+export function isKeptData(name: string): boolean {
+  return isGenerated(name, KEPT);
+}
+
+function isGenerated(name: string, prefix: string): boolean {
+  return name.startsWith(prefix) && isIncarnation(name.slice(prefix.length));
 }

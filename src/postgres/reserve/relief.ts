@@ -3,9 +3,9 @@
 import { wakeArchiver } from '../archive/archiver.ts';
 import { marked } from '../archive/wal-files.ts';
 import { applyTemporarySettings } from '../conf/reconfigure.ts';
-import { networkRoles } from '../conf/temporary.ts';
 import { type Parts, timeoutsOf } from '../parts.ts';
 import { checkpointServer } from '../process/checkpoint.ts';
+import { isClientSession } from '../sql/client-sessions.ts';
 import { localSession } from '../sql/local-session.ts';
 import { ACTIVITY, SLOTS } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
@@ -16,8 +16,6 @@ const QUERY_MS = 5000;
 const CHECKPOINT_EVERY_MS = 5000;
 /** For a reload to reach every backend. */
 const RELOAD_MS = 500;
-
-const hex = (text: string): string => `'\\x${Buffer.from(text).toString('hex')}'`;
 
 /** A commit that waits for a standby has nothing left to roll back. */
 const MAY_BE_ENDED = `pid <> pg_backend_pid() AND application_name <> 'Tenure' AND wait_event IS DISTINCT FROM 'SyncRep'`;
@@ -96,7 +94,7 @@ export class Relief {
    * while clients are admitted, as they may be the operator's.
    */
   async stopWriters(): Promise<void> {
-    const { clock, configuration, options } = this.#parts;
+    const { clock, configuration } = this.#parts;
     // The server may belong to another cluster.
     if (!configuration.hasSettings) return;
     try {
@@ -104,15 +102,12 @@ export class Relief {
       this.#readOnlySince ??= clock.now() + RELOAD_MS;
     } finally {
       const agoMs = Math.round(clock.now() - (this.#readOnlySince ?? clock.now()));
-      const roles = networkRoles(options, configuration.settings).map(hex);
       await this.#session.query(
         `SELECT pg_terminate_backend(pid) FROM ${ACTIVITY}
         WHERE backend_type = 'autovacuum worker' AND query NOT LIKE '%(to prevent wraparound)'
           OR backend_type = 'client backend' AND ${MAY_BE_ENDED} AND (
             least(xact_start, query_start) < now() - interval '${agoMs} ms' AND backend_xid IS NOT NULL
-            OR ${configuration.temporary.refuses === 'clients'}
-              AND convert_to(pg_get_userbyid(usesysid), 'UTF8') NOT IN (${roles})
-              AND NOT (client_port = -1 AND pg_get_userbyid(usesysid) = session_user))`,
+            OR ${configuration.temporary.refuses === 'clients'} AND ${isClientSession(this.#parts)})`,
         QUERY_MS,
       );
     }

@@ -1,0 +1,274 @@
+/**
+ * Finds damage to this member's data, and publishes it in the member key. The rules in core/damage then move the
+ * primary's role and clone the member. This works beside the HA loop, which never waits for it.
+ */
+import { Background } from '../../base/background.ts';
+import { untilTick } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import { removeTree } from '../../base/remove-tree.ts';
+import { WarnOnce } from '../../base/warn-once.ts';
+import {
+  type Damage,
+  type DamagedPlace,
+  type Place,
+  PUBLISHED_PLACES,
+} from '../../core/model/damage.ts';
+import { isHeldBack, replayObstacle } from '../../core/model/replay-obstacle.ts';
+import { applyTemporarySettings } from '../../postgres/conf/reconfigure.ts';
+import { keptData, whyNotBeside } from '../../postgres/damage/kept-data.ts';
+import { endReads } from '../../postgres/damage/refuse-reads.ts';
+import type { LocalPostgres } from '../../postgres/local.ts';
+import type { BackupStatus } from '../../protocol/backup-status.ts';
+import type { DataHealth, RepairState } from '../../protocol/damage.ts';
+import type { Snapshot, Status } from '../../status/status.ts';
+import { type DueScan, dueScan } from './due-scan.ts';
+import { OwnData } from './own-data.ts';
+import { repairState } from './repair-state.ts';
+import type { Scans } from './scans.ts';
+import { Signs } from './signs.ts';
+import { type OthersDamage, othersDamage, SoundnessResults } from './soundness.ts';
+
+const ROUND_MS = 2000;
+/** While any member is damaged. */
+const QUICK_ROUND_MS = 250;
+const COUNTER_MS = 10_000;
+const RECHECK_MS = 15_000;
+const END_READS_MS = 5000;
+const SCAN_PAUSE_MS = 5000;
+/** How long `doctor` mentions a repair. */
+const RECENT_MS = 24 * 3_600_000;
+
+export interface DamageWatchOptions {
+  readonly postgres: LocalPostgres;
+  readonly scanner: Scans;
+  readonly status: Pick<Status, 'snapshot' | 'damageReport' | 'changed'>;
+  readonly backups: () => BackupStatus | undefined;
+  readonly wakeLoop: (why: string) => void;
+}
+
+export class DamageWatch {
+  readonly #options: DamageWatchOptions;
+  readonly #own: OwnData;
+  readonly #signs: Signs;
+  readonly #results = new SoundnessResults();
+  readonly #background: Background;
+  readonly #closed = new AbortController();
+  /** What is known about the damage with this id. */
+  #assessed: {
+    readonly id: string;
+    readonly looksSound: boolean;
+    readonly obstacle: string | null;
+  } | null = null;
+  #listedFor: string | null | undefined;
+
+  constructor(options: DamageWatchOptions) {
+    const { postgres } = options;
+    this.#options = options;
+    this.#own = new OwnData(postgres.parts, () => this.#publish());
+    this.#signs = new Signs(postgres, this.#own, (places) => this.#check(places));
+    const failures = new WarnOnce((text) => postgres.parts.log('warning', text));
+    this.#background = new Background(postgres.parts.clock, (what, error) => {
+      if (!this.#closed.signal.aborted) failures.warn(`could not ${what}: ${messageOf(error)}`);
+    });
+  }
+
+  /** Before the first HA cycle, so that a damaged member never returns to service with a restart. @throws an I/O error */
+  load(): Promise<void> {
+    return this.#own.load();
+  }
+
+  /** Runs until {@link close}. Never rejects. */
+  async run(): Promise<void> {
+    const { clock } = this.#options.postgres.parts;
+    while (!this.#closed.signal.aborted) {
+      const now = this.#options.status.snapshot();
+      const others = othersDamage(now.name, now.cluster);
+      this.#round(now, others);
+      const everyMs = now.isDamaged || others.length > 0 ? QUICK_ROUND_MS : ROUND_MS;
+      await clock.wait(untilTick(clock, everyMs), this.#closed.signal);
+    }
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  /** Takes damage that a scan or a check has confirmed. */
+  found(places: readonly DamagedPlace[]): void {
+    this.#own.found(places, this.#incarnation());
+  }
+
+  /** For `doctor`. */
+  health(): DataHealth {
+    const { damage, repaired } = this.#own.record;
+    const state = this.#repairState(this.#options.status.snapshot());
+    if (damage !== undefined && state !== null)
+      return { damaged: { places: damage.places, ...state } };
+    const ageMs =
+      this.#options.postgres.parts.clock.wall().getTime() - Date.parse(repaired?.at ?? '');
+    return Math.abs(ageMs) < RECENT_MS ? { repaired } : {};
+  }
+
+  #round(now: Snapshot, others: readonly OthersDamage[]): void {
+    const start = this.#background.start.bind(this.#background);
+    this.#own.save();
+    this.#results.keep(others, this.#incarnation());
+    this.#publish();
+    this.#keepClientsAway(now);
+    // The files of a clone or a rewind are not consistent before PostgreSQL has started on them.
+    const isBusy = now.job?.outcome === null && now.job.kind !== 'start';
+    if (isBusy || now.postgres?.dataDirectory.kind !== 'cluster' || now.postgres.interrupted)
+      return;
+    start("read PostgreSQL's log", 0, () => this.#signs.readLog());
+    const { damage } = this.#own.record;
+    if (damage !== undefined && !this.#isReplaced())
+      start(`examine the damage ${damage.id}`, RECHECK_MS, () => this.#assess(damage, now));
+    if (!now.postgres.sql.known) return;
+    start('read the checksum failures', COUNTER_MS, () => this.#signs.readChecksumFailures());
+    this.#signs.seeBackups(now.name, this.#options.backups());
+    const unchecked = others.filter(({ id }) => this.#results.isDue(id, 'places', now.now));
+    if (damage === undefined && unchecked.length > 0)
+      start("check the places of another member's damage", ROUND_MS, () =>
+        this.#checkOthers(unchecked),
+      );
+    const due = this.#dueScan(now, others);
+    if (due !== null) start('scan the data', SCAN_PAUSE_MS, () => this.#scan(due, others));
+  }
+
+  #incarnation(): string | null {
+    return this.#options.status.snapshot().postgres?.incarnation ?? null;
+  }
+
+  #isReplaced(): boolean {
+    const { postgres } = this.#options.status.snapshot();
+    const { damage } = this.#own.record;
+    return postgres !== null && damage !== undefined && damage.incarnation !== postgres.incarnation;
+  }
+
+  #assessment(): { readonly looksSound: boolean; readonly obstacle: string | null } | null {
+    return this.#assessed?.id === this.#own.record.damage?.id ? this.#assessed : null;
+  }
+
+  #damage(): Damage | null {
+    const { damage } = this.#own.record;
+    if (damage === undefined) return null;
+    const assessed = this.#assessment();
+    const repairsItself =
+      assessed?.obstacle === null && !assessed.looksSound && !this.#isReplaced();
+    const places = damage.places
+      .slice(0, PUBLISHED_PLACES)
+      .map(({ file, block }) => ({ file, block }));
+    return { ...damage, places, ...(repairsItself && { repairsItself }) };
+  }
+
+  #repairState(now: Snapshot): RepairState | null {
+    const damage = this.#damage();
+    const obstacle = this.#assessment()?.obstacle ?? null;
+    return damage && repairState({ ...now, damage, obstacle, isReplaced: this.#isReplaced() });
+  }
+
+  #publish(): void {
+    const { status, postgres, wakeLoop } = this.#options;
+    const damage = this.#damage();
+    const sound = this.#results.published(postgres.parts.clock.now());
+    const report = damage ? { damage } : Object.keys(sound).length > 0 ? { sound } : {};
+    if (JSON.stringify(report) === JSON.stringify(status.damageReport)) return;
+    status.damageReport = report;
+    status.changed();
+    wakeLoop('what is known about damaged data has changed');
+  }
+
+  /** A leader keeps its clients: it is the last choice, or is about to switch over. */
+  #keepClientsAway({ isDamaged = false, leaderDeadline, postgres }: Snapshot): void {
+    const { parts } = this.#options.postgres;
+    const { temporary } = parts.configuration;
+    temporary.set('isDamaged', isDamaged && leaderDeadline === null);
+    if (!postgres?.sql.known) return;
+    if (temporary.isDamaged)
+      this.#background.start('end the reads', END_READS_MS, () => endReads(parts));
+    else if (temporary.version !== temporary.applied)
+      this.#background.start('admit clients again', 0, () => applyTemporarySettings(parts));
+  }
+
+  /** Records the places that are damaged. @returns whether all are sound @throws Error it cannot be told */
+  async #check(places: readonly Place[]): Promise<boolean> {
+    const incarnation = this.#incarnation();
+    const damaged = await this.#options.scanner.check(places, this.#closed.signal);
+    if (!damaged.known) throw new Error(damaged.why);
+    this.#own.found(damaged.value, incarnation);
+    return damaged.value.length === 0;
+  }
+
+  async #checkOthers(others: readonly OthersDamage[]): Promise<void> {
+    const { clock } = this.#options.postgres.parts;
+    for (const { id, places } of others)
+      if (places.length > 0 && (await this.#check(places)))
+        this.#results.passed(id, 'places', clock.now());
+    this.#publish();
+  }
+
+  /** WAL replay or the operator may have mended the places, and room for a second copy comes and goes. */
+  async #assess(
+    { id, places }: { id: string; places: readonly DamagedPlace[] },
+    now: Snapshot,
+  ): Promise<void> {
+    const obstacle = await this.#whyCloneDeletes(now).catch(messageOf);
+    const looksSound = await this.#check(places).catch(() => false);
+    this.#assessed = { id, looksSound, obstacle };
+    this.#publish();
+  }
+
+  async #whyCloneDeletes({ postgres }: Snapshot): Promise<string | null> {
+    const { places } = this.#options.postgres.parts;
+    const replay = postgres?.sql.known ? replayObstacle(postgres.sql.value) : null;
+    if (isHeldBack(replay)) return `its replay is ${replay}, and a clone would end that`;
+    const [kept] = await keptData(places);
+    if (kept !== undefined)
+      return `its new copy is damaged too, so its disk is probably at fault; the former data are in ${kept}`;
+    return await whyNotBeside(places);
+  }
+
+  #dueScan(now: Snapshot, others: readonly OthersDamage[]): DueScan | null {
+    const { record } = this.#own;
+    const isSource = now.cluster?.leader?.name === now.name;
+    const waiting = others.filter(
+      ({ id, incarnation, member }) =>
+        isSource &&
+        this.#results.isDue(id, 'scan', now.now) &&
+        now.cluster?.members.some(
+          (one) => one.name === member && one.tenure?.incarnation === incarnation,
+        ),
+    );
+    return dueScan({
+      record,
+      isReplaced: this.#isReplaced(),
+      looksSound: this.#assessment()?.looksSound === true,
+      needsList:
+        this.#repairState(now)?.repair === 'no-sound-copy' &&
+        this.#listedFor !== record.damage?.incarnation,
+      waiting: waiting.map(({ member }) => member),
+    });
+  }
+
+  async #scan({ pace, why }: DueScan, others: readonly OthersDamage[]): Promise<void> {
+    const { clock, log, places } = this.#options.postgres.parts;
+    const [before, incarnation] = [this.#own.record, this.#incarnation()];
+    const mayEndDamage = this.#isReplaced() || this.#assessment()?.looksSound === true;
+    log('info', `scanning the data, because ${why}`);
+    const result = await this.#options.scanner.scan({ pace }, this.#closed.signal);
+    if (result.outcome === 'failed') throw new Error(result.why);
+    if (result.outcome === 'damaged' || (before.damage !== undefined && !mayEndDamage)) {
+      this.#listedFor = incarnation;
+      if (this.#assessed !== null) this.#assessed = { ...this.#assessed, looksSound: false };
+      return;
+    }
+    if (incarnation !== this.#incarnation()) return;
+    for (const { id } of others) this.#results.passed(id, 'scan', clock.now());
+    this.#own.passed(before);
+    if (this.#own.record.damage !== undefined) return;
+    for (const path of await keptData(places)) {
+      log('info', `removing the damaged data in ${path}, because the new copy has passed its scan`);
+      await removeTree(path);
+    }
+  }
+}

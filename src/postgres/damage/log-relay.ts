@@ -1,0 +1,47 @@
+/**
+ * Passes PostgreSQL's standard error on unchanged, and copies the lines that hint at damaged data into a file.
+ *
+ * The daemon cannot read that output itself. PostgreSQL outlives it, and would then write into a closed pipe. So each
+ * postmaster gets a small process of its own, which ends when the last server process has closed the pipe.
+ */
+import { join } from 'node:path';
+import type { Writable } from 'node:stream';
+import { execa } from 'execa';
+import type { Places } from '../options.ts';
+import { HINT_PATTERN } from './log-lines.ts';
+
+/** The signals are those for the daemon's process group. The file is bounded, because the daemon may be down. */
+const RELAY = String.raw`
+use Fcntl;
+my ($file, $pattern) = @ARGV;
+$0 = "tenure-log $file";
+$SIG{$_} = 'IGNORE' for qw(HUP INT QUIT TERM PIPE USR1 USR2 TSTP TTOU);
+my $rest = '';
+while (sysread STDIN, my $text, 65536) {
+  print STDERR $text;
+  my @lines = split /\n/, $rest . $text, -1;
+  $rest = substr pop(@lines), 0, 1000;
+  @lines = grep { /$pattern/o } map { substr $_, 0, 1000 } @lines or next;
+  next if (-s $file || 0) > 262144;
+  sysopen my $out, $file, O_WRONLY | O_CREAT | O_APPEND, 0600 or next;
+  syswrite $out, join "\n", @lines, '';
+}`.replace(/\s*\n\s*/g, ' ');
+
+export const hintFile = ({ stateDir }: Places): string => join(stateDir, 'damage-hints.log');
+
+/** Returns the stream for the server's standard error, which the caller closes after the start. Null: perl is missing. */
+export function startLogRelay(places: Places): Writable | null {
+  const relay = execa('perl', ['-e', RELAY, hintFile(places), HINT_PATTERN], {
+    cwd: '/',
+    detached: true,
+    cleanup: false,
+    stdio: ['pipe', 'ignore', 'inherit'],
+    buffer: false,
+    reject: false,
+    extendEnv: false,
+    env: { PATH: process.env.PATH },
+  });
+  if (relay.pid === undefined) return null;
+  relay.nodeChildProcess.unref();
+  return relay.stdin;
+}
