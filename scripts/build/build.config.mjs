@@ -30,7 +30,7 @@ const UNUSED = [
   'light-my-request',
 ];
 
-export default ['agent', 'cli', 'machine'].map((program) => ({
+const programs = ['agent', 'cli', 'machine'].map((program) => ({
   input: `src/${program}.ts`,
   plugins: [ready, notices],
   platform: 'node',
@@ -46,3 +46,12 @@ export default ['agent', 'cli', 'machine'].map((program) => ({
     },
   },
 }));
+
+/** The child process of a scan. It is small and uses no library, so Node.js runs it as it is. */
+const scanReader = {
+  input: 'src/scan/reader/main.ts',
+  platform: 'node',
+  output: { file: `${process.env.BUILD_FOLDER}/lib/scan-reader.cjs`, format: 'cjs' },
+};
+
+export default [...programs, scanReader];

@@ -23,6 +23,7 @@ import type { TestReply } from '../protocol/notifications.ts';
 import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { PublicKeys } from '../protocol/public-keys.ts';
 import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
+import type { ScanService } from '../protocol/scan.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
@@ -70,6 +71,7 @@ export interface StatusMonitor {
 
 export interface Operator {
   readonly monitor?: StatusMonitor;
+  readonly scanner?: ScanService;
   /** About a second old at most. Undefined: no pooler is configured. */
   readonly pools?: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
   readonly clock: Clock;

@@ -49,6 +49,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'PUT /api/db/keys/drained': 'operator',
   'PUT /api/db/keys/silences': 'operator',
   'GET /api/db/inventory': 'operator',
+  'POST /api/db/scan': 'operator',
   'GET /api/db/etcd': 'operator',
   'PUT /api/db/etcd/leader': 'operator',
   'POST /failover/check-health': 'operator',
@@ -77,6 +78,11 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /api/db/report': 'admin',
   // Runs the notification command, and shows its output.
   'POST /api/db/notifications/test': 'admin',
+  // The digests of pages are derived from the rows.
+  'POST /api/db/scan/digests': 'admin',
+  'POST /api/db/scan/pages': 'admin',
+  'POST /api/db/scan/flush': 'admin',
+  'POST /api/db/scan/suspects': 'admin',
   'GET /api/db/tokens': 'admin',
   'POST /api/db/tokens': 'admin',
   'DELETE /api/db/tokens/:name': 'admin',

@@ -28,6 +28,7 @@ import { patroniBody } from './patroni.ts';
 import { REPLACEMENT_ROUTES } from './replacements.ts';
 import { REPORT_ROUTE } from './report.ts';
 import type { LazySchema, Route } from './route.ts';
+import { SCAN_ROUTES } from './scan.ts';
 import { switchoverPlanRoute } from './switchover-plan.ts';
 import { TOKEN_ROUTES } from './tokens.ts';
 import { patchConfig, putConfig } from './write/config.ts';
@@ -291,6 +292,7 @@ export const ROUTES: readonly Route[] = [
   CONFIG_HISTORY_ROUTE,
   DIAGNOSTICS_ROUTE,
   INVENTORY_ROUTE,
+  ...SCAN_ROUTES,
   REPORT_ROUTE,
   ...NOTIFICATION_ROUTES,
   ...TOKEN_ROUTES,

@@ -8,6 +8,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'why',
     'history',
     'doctor',
+    'scan',
     'report',
     'silence',
     'connection',

@@ -99,6 +99,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   const commands = new Commands(program, wiring);
   addViews(program, commands);
   addDoctor(program, commands);
+  addScan(program, commands);
   addReport(program, commands);
   addLeaderChanges(program, commands);
   addMemberCommands(program, commands);
@@ -291,6 +292,21 @@ function addDoctor(program: Command, commands: Commands): void {
         return complete;
       }),
     );
+}
+
+function addScan(program: Command, commands: Commands): void {
+  program
+    .command('scan')
+    .description('check and compare the data of members; exit with 1 unless all pass')
+    .usage('[options] [cluster] [members...]')
+    .argument('[names...]')
+    .option('--limited', 'read at the limited rate of the weekly scan')
+    .addOption(formatOption().choices(FORMATS.filter((format) => format !== 'tsv')))
+    .action(async (names: string[], { format, limited }: { format: Format; limited?: true }) => {
+      const { scan } = await import('./scan.ts');
+      const options = { format, pace: limited ? 'limited' : 'full' } as const;
+      commands.failed = !(await scan((clusters) => commands.sessions(clusters), names, options));
+    });
 }
 
 function addQuery(program: Command, commands: Commands): void {

@@ -11,7 +11,7 @@ import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts'
 import { type Format, printRows } from './formats.ts';
 import { ETCD_WAIT_MS, type ListedMember, listMembers, type MemberList } from './member-list.ts';
 
-type Open = (clusters: readonly string[]) => Promise<readonly Session[]>;
+export type Open = (clusters: readonly string[]) => Promise<readonly Session[]>;
 
 interface Target {
   readonly session: Session;
@@ -62,7 +62,7 @@ async function showWayOut(session: Session, { caveat, leader }: MemberList): Pro
 }
 
 /** The first word is a cluster name, unless the configured cluster has a member of that name. */
-async function targetOf(open: Open, words: readonly string[]): Promise<Target> {
+export async function targetOf(open: Open, words: readonly string[]): Promise<Target> {
   const target = async (clusters: string[], names: readonly string[]): Promise<Target> => {
     const [session] = await open(clusters);
     if (session === undefined) throw new NoClusterName();

@@ -210,6 +210,17 @@ export function forkSelf(args: readonly string[]): ChildProcess {
   });
 }
 
+/** Starts a small script with a channel for binary messages. It does not inherit the options that turn optimizations off. */
+export function forkScript(script: string, args: readonly string[]): ChildProcess {
+  return fork(script, args, {
+    cwd: '/',
+    env: {},
+    execArgv: ['--max-semi-space-size=2'],
+    serialization: 'advanced',
+    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+  });
+}
+
 type Ending = 'ended' | 'timeout' | 'stalled' | 'cancelled';
 
 async function boundedEnd(
