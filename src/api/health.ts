@@ -4,7 +4,7 @@
  * `/`, `/primary` and `/leader` require both proven leadership and a PostgreSQL that accepts writes. Patroni checks
  * only the leader key, so its checks also pass during a promotion or demotion (D7).
  */
-import { replicationState } from '../core/model/replication-state.ts';
+import { AHEAD, replicationState } from '../core/model/replication-state.ts';
 import { textOf } from '../core/model/text.ts';
 import { syncRole } from '../protocol/cluster-body.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -124,7 +124,8 @@ function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   const sql = servingPostgres(snapshot);
   if (sql === null || !sql.inRecovery || isWithoutReads(snapshot)) return false;
   if (snapshot.streamObstacle === 'disk-full' || snapshot.stuck) return false;
-  if (snapshot.postgres?.brokenLogins) return false;
+  if (snapshot.postgres?.brokenLogins || snapshot.postgres?.doorShut) return false;
+  if (sql.walReceiver?.status === AHEAD) return false;
   const wanted = query.get('replication_state') || null;
   if (wanted !== null && wanted !== replicationState(sql) && wanted !== sql.walReceiver?.status)
     return false;

@@ -126,6 +126,10 @@ function tenureFields(snapshot: Snapshot): Fields {
     job: job && jobFields(job, now),
     ...(snapshot.cloneError && { clone_error: snapshot.cloneError }),
     ...receivingFields(snapshot),
+    ...(snapshot.walUnverifiedMs !== undefined && {
+      wal_unverified_ms: Math.floor(snapshot.walUnverifiedMs),
+    }),
+    ...(snapshot.walEnd && { wal_end: snapshot.walEnd }),
     ...(isDiskStalled(snapshot) && { disk_stalled: true }),
     ...loginField(snapshot),
     ...claimedField(snapshot),

@@ -34,7 +34,7 @@ import { followWithoutEtcd, standbyLeaderRules } from './standby-cluster/leader.
 import { unknownConfig, withPendingSync } from './standby-cluster/promotion.ts';
 import { catchUp } from './standby-cluster/rejoin.ts';
 import { awaitSiteCopy } from './standby-cluster/site-copy.ts';
-import { openGateSteps } from './sync/client-gate.ts';
+import { openGateSteps, withStandbyGateOpened } from './sync/client-gate.ts';
 import { syncDuringCheckpoint, synchronousRules, withAwaited } from './sync/synchronous.ts';
 import { stopDeposed } from './takeover/deposed.ts';
 import { firstStandbyMs, takeoverRules } from './takeover/rules.ts';
@@ -93,7 +93,7 @@ export function decide(observation: Observation): Decision {
     const served = inStandbyCluster(view)
       ? decided
       : withAwaited(syncDuringCheckpoint(decided, view), view);
-    return withWakeTime(withAbandonedSenders(served, view), view);
+    return withWakeTime(withAbandonedSenders(withStandbyGateOpened(served, view), view), view);
   }
   return decision(
     observation,

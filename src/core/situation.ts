@@ -145,7 +145,11 @@ export function stopHangs({ job, postgres, memory }: Observation): boolean {
 }
 
 /** PostgreSQL is down after a failed switchover or restart. */
-export function isDownAfterFailedJob({ job, postgres, memory }: Observation): boolean {
+export function isDownAfterFailedJob({
+  job,
+  postgres,
+  memory,
+}: Pick<Observation, 'job' | 'postgres' | 'memory'>): boolean {
   const planned = job?.kind === 'handover' || job?.kind === 'restart';
   const failed = planned && job.outcome?.ok === false && !memory.answeredSince;
   return failed && postgres.postmaster.kind === 'none';

@@ -233,6 +233,8 @@ const PeerReportBody = z.object({
     claimed: z.number().int().nonnegative().optional(),
     may_write: z.boolean().optional(),
     promised_to: z.string().optional(),
+    wal_unverified_ms: z.number().nonnegative().optional(),
+    wal_end: z.enum(['recovering', 'unknown']).optional().catch('unknown'),
     store_read_ms: z.number().nonnegative().optional(),
     new_store: z.object({ ms: z.number().nonnegative(), leader: z.string().nullable() }).optional(),
     sync: z
@@ -264,6 +266,8 @@ export function peerFacts(name: string, text: string): PeerFacts {
       may_write: mayWrite,
       promised_to: promisedTo,
       store_read_ms: readMs,
+      wal_unverified_ms: unverifiedMs,
+      wal_end: walEnd,
       ...rest
     } = tenure;
     const leadsMs = lease?.time_left_ms ?? 0;
@@ -273,6 +277,8 @@ export function peerFacts(name: string, text: string): PeerFacts {
       ...(mayWrite && { mayWrite }),
       ...(promisedTo && { promisedTo }),
       ...(readMs && { readMs }),
+      ...(unverifiedMs !== undefined && { unverifiedMs }),
+      ...(walEnd && { walEnd }),
       ...(lease?.holder && { holder: lease.holder }),
       ...(newStore && { newStore }),
     };

@@ -158,6 +158,9 @@ export interface ServerSuspension {
   end(): void;
 }
 
+/** `unbroken` takes longer: it reads every record since the last checkpoint, and so stops at a gap. */
+export type WalSearchDepth = boolean | 'unbroken';
+
 export interface Postgres {
   readonly suspension?: ServerSuspension;
 
@@ -166,7 +169,7 @@ export interface Postgres {
    * unknown, never as absent. `searchWalEnd` also finds the end of a stopped server's WAL, which means reading it from
    * the last checkpoint on.
    */
-  observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts>;
+  observe(ask: { readonly searchWalEnd: WalSearchDepth }): Promise<PostgresFacts>;
 
   /**
    * One cheap query of a running primary. Null: only {@link observe} can tell its state, because something failed or
@@ -211,7 +214,7 @@ export interface Postgres {
 
   /**
    * Kills orphans, starts the server and waits up to `timeoutMs` until it accepts connections. `primary` removes
-   * standby.signal, and `standby` writes it. With `behindGate`, a primary starts behind the client gate: it admits only the
+   * standby.signal, and `standby` writes it. With `behindGate`, the server starts behind the client gate: it admits only the
    * daemon's users and standbys until {@link openClientGate}. If the gate cannot be set up, that is logged and the server
    * starts without it.
    * @throws PostgresError the server exited or is not ready in time

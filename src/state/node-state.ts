@@ -46,6 +46,7 @@ const nodeSchema: z.ZodType<NodeRecord> = z.object({
       timeline: z.number().int().positive(),
       why: z.string(),
       stray: z.literal(true).optional(),
+      replayed: z.literal(true).optional(),
     })
     .nullish()
     .catch(null),

@@ -15,9 +15,11 @@ import {
   lateAnswer,
   rememberServerAnswer,
 } from '../core/memory/last-answer.ts';
+import { unverifiedMs, walEndObstacle } from '../core/memory/verified-wal.ts';
 import { isOutdated } from '../core/model/binaries.ts';
 import { PRIMARY_COLLATIONS } from '../core/model/collations.ts';
 import type { DamageReport } from '../core/model/damage.ts';
+import type { PeerReport } from '../core/model/dcs-records.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type {
@@ -72,6 +74,9 @@ export interface Snapshot {
   readonly lastHeard: PostgresFacts | null;
   /** Why this standby will not stream soon. */
   readonly streamObstacle?: StreamObstacle | null;
+  /** As in the peer report. */
+  readonly walUnverifiedMs?: PeerReport['unverifiedMs'];
+  readonly walEnd?: PeerReport['walEnd'];
   /** This standby is behind and gets no WAL. */
   readonly stuck?: boolean;
   /** This standby is beyond `tenure.maximum_lag_on_reads`. */
@@ -444,6 +449,7 @@ export class Status implements StatusSource {
       postgres,
       lastHeard: lateAnswer(this.#lastHeard, now, this.#job()),
       streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
+      ...this.#walReport(postgres, now),
       stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
       ...this.#reads(now),
       timedOutAt: this.#timedOutAt,
@@ -473,6 +479,16 @@ export class Status implements StatusSource {
       watchdog: this.#watchdog(),
       measures: this.#measures,
     };
+  }
+
+  #walReport(
+    postgres: PostgresFacts | null,
+    now: number,
+  ): Pick<Snapshot, 'walUnverifiedMs' | 'walEnd'> {
+    const memory = this.#memory;
+    if (postgres === null || memory === null) return { walUnverifiedMs: 0, walEnd: 'recovering' };
+    const walEnd = walEndObstacle({ postgres, job: this.#job(), memory, now });
+    return { walUnverifiedMs: unverifiedMs(memory, now), walEnd };
   }
 
   #isDeposed({ leaderModRevision }: LeaseFacts): boolean {

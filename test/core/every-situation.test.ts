@@ -39,6 +39,10 @@ function* situations(): Generator<Observation> {
     postgres: given.running(given.standbySql(), { copyableSlots: { names: ['a'], since: 0 } }),
   });
   yield given.leader({
+    postgres: given.running(given.standbySql()),
+    memory: given.memory({ wal: { wholeAt: null, unverifiedSince: given.NOW } }),
+  });
+  yield given.leader({
     postgres: given.stopped('in production'),
     memory: given.memory({ lastRole: 'primary', crashes: [1, 2, 3].map((ago) => given.NOW - ago) }),
   });

@@ -49,6 +49,10 @@ export interface CandidateSituation {
   /** Why the required watchdog cannot be used; null if no failure is known. */
   readonly watchdogFailure: string | null;
   readonly obstacle?: PromotionObstacle | undefined;
+  /** For how long this member's WAL has been unverified; undefined if it is verified. */
+  readonly unverifiedMs?: number | undefined;
+  /** This member has not reached the end of its own WAL, which may break off earlier than its files suggest. */
+  readonly recovering?: boolean | undefined;
 }
 
 export const yes = (why: string): Candidacy => ({ eligible: true, why, waiting: false });

@@ -44,11 +44,12 @@ import { missingOn } from './missing-software.ts';
 import { awaitBetterCandidate, betterCandidate, furthestPeer } from './preferred.ts';
 import { patroniSwitchoverCandidate } from './requested-candidate.ts';
 import { behindUnmetShutdownLsn } from './shutdown-lsn.ts';
+import { compareWal } from './wal-comparison.ts';
 
 /** Whether this member may take the free leader key. The first check that returns a result decides. */
 export function candidacy(given: CandidateSituation): Candidacy {
   const situation = given.settings.standbyCluster ? withRemoteTimelines(given) : given;
-  return (
+  const verdict =
     barred(situation) ??
     behindPrimary(situation) ??
     requestedMember(situation) ??
@@ -62,8 +63,30 @@ export function candidacy(given: CandidateSituation): Candidacy {
     behindSilentPeer(situation) ??
     behindAbsentMember(situation) ??
     awaitBetterCandidate(situation) ??
-    yes(`at ${at(situation.position)}, no reachable candidate is ahead`)
-  );
+    yes(`at ${at(situation.position)}, no reachable candidate is ahead`);
+  const isChosen = situation.requested === situation.name;
+  return verdict.eligible && !isChosen ? afterWalComparison(situation, verdict) : verdict;
+}
+
+/** The checks above take each member's word for its WAL. This one allows for a member that has lost some (rule S14). */
+function afterWalComparison(situation: CandidateSituation, eligible: Candidacy): Candidacy {
+  const { handover, name, position } = situation;
+  // A member cannot vouch for itself: its shutdown checkpoint may be that of an older snapshot.
+  if (handover?.leader !== name && hasShutdownLsn(handover, position)) return eligible;
+  const verdict = compareWal(situation);
+  switch (verdict.is) {
+    case 'sufficient':
+      return eligible;
+    case 'unconfirmed':
+      return yes(`${eligible.why}; not waiting any longer, although ${verdict.why}`);
+    case 'undecided':
+      return wait(verdict.why);
+    case 'behind':
+      return {
+        ...wait(`${verdict.why}; ${MANUAL_FAILOVER_ADVICE}`),
+        ...(verdict.peer && { behind: verdict.peer }),
+      };
+  }
 }
 
 /** The standby to fast-forward from: it is ahead, and with its WAL this member would be promoted. */

@@ -22,6 +22,7 @@ import { anotherCanBePromoted } from '../leader/failed-promotion.ts';
 import { hadRecentEtcdOutage } from '../memory/former-members.ts';
 import { failedPromotion } from '../memory/job-results.ts';
 import { validHandover } from '../memory/last-leader.ts';
+import { unverifiedMs, walEndObstacle } from '../memory/verified-wal.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { replayLag } from '../model/replay-obstacle.ts';
@@ -273,6 +274,8 @@ function ownFacts(situation: Situation): CandidateSituation | null {
     lastLeader: observation.memory.lastLeader,
     watchdogFailure: observation.watchdogFailure,
     obstacle: promotionObstacle(observation),
+    unverifiedMs: unverifiedMs(observation.memory, observation.now),
+    recovering: walEndObstacle(observation) === 'recovering',
   };
   // This also applies to the first race after standby_cluster was removed.
   return observation.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts);

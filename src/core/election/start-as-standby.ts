@@ -1,4 +1,5 @@
 /** Starts a stopped PostgreSQL as a standby so that it can join the leader race (field D13). */
+import { startWithoutUpstream } from '../leader/restart.ts';
 import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import { validHandover } from '../memory/last-leader.ts';
 import type { Decision } from '../model/model.ts';
@@ -84,7 +85,7 @@ export function startStandby(situation: Situation): Decision | null {
     observation,
     'campaign.start-standby',
     'no leader; starting as a standby to join the leader race',
-    [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
+    [{ do: 'startJob', job: startWithoutUpstream(situation) }],
     SOON_MS,
   );
 }

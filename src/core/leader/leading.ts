@@ -8,7 +8,7 @@ import {
 } from '../election/successors.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
-import type { ClusterView, Decision, Observation, Step } from '../model/model.ts';
+import type { ClusterView, Decision, Observation, Step, SyncKey } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import {
   decision,
@@ -23,7 +23,6 @@ import {
 import { firstSlots } from '../slots/slots.ts';
 import { freeTimeline } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
-import { clientGateFor } from '../sync/client-gate.ts';
 import { activeSync, isOwnSync } from '../sync/eligibility.ts';
 import { waitsFor, watchMs } from '../sync/synchronous.ts';
 import { fateOf } from '../sync/unconfirmed-commits.ts';
@@ -31,8 +30,8 @@ import { nextTimeline } from '../timeline/reservations.ts';
 import { CRASH_WINDOW_MS, leavesAfterCrashes, recentCrashes } from './crashes.ts';
 import { promoteFailed } from './failed-promotion.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
-import { olderData } from './older-data.ts';
 import { killAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
+import { compareBeforePromotion, restartInPlace, startThenPromote } from './restart.ts';
 import { historyIsBehind, upkeep } from './upkeep.ts';
 
 const SOON_MS = 200;
@@ -46,8 +45,8 @@ export const leaderRules: readonly Rule[] = [
   steady,
   promotionRefused,
   promoteFailed,
+  (situation) => compareBeforePromotion(situation, promote),
   promote,
-  olderData,
   giveUp,
   crashLoop,
   failOverToSyncStandby,
@@ -296,13 +295,8 @@ function crashLoop(situation: Situation): Decision | null {
  */
 function failOverToSyncStandby(situation: Situation): Decision | null {
   const { observation, ours, cluster } = situation;
-  const sync = activeSync({ settings: observation.settings, cluster });
-  if (!ours || sync === null || observation.postgres.postmaster.kind !== 'none') return null;
-  // If this daemon has not seen the primary run, /sync may come from a backup and list standbys that lack commits.
-  if (observation.memory.lastRole !== 'primary' || isDownAfterFailedJob(observation)) return null;
-  // The standbys would rely on the /sync in etcd, which an earlier leader wrote.
-  if (!isOwnSync(sync, observation.name)) return null;
-  if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
+  const sync = ours ? syncToFailOverTo(observation, cluster) : null;
+  if (sync === null) return null;
   const [best = null] = rankedFailoverCandidates(cluster, observation.name, observation.settings);
   // If no candidate is named, the race ranks the standbys.
   const isBest = !mayBeOutranked(best ?? '', cluster, observation.name);
@@ -314,6 +308,20 @@ function failOverToSyncStandby(situation: Situation): Decision | null {
     killAndResign({ ...resignation(observation), candidate }),
     SOON_MS,
   );
+}
+
+/** `/sync`, if this leader's PostgreSQL is down and those standbys can replace it; otherwise null. */
+export function syncToFailOverTo(
+  observation: Pick<Observation, 'name' | 'settings' | 'postgres' | 'memory' | 'job'>,
+  cluster: ClusterView,
+): SyncKey | null {
+  const sync = activeSync({ settings: observation.settings, cluster });
+  if (sync === null || observation.postgres.postmaster.kind !== 'none') return null;
+  // If this daemon has not seen the primary run, /sync may come from a backup and list standbys that lack commits.
+  if (observation.memory.lastRole !== 'primary' || isDownAfterFailedJob(observation)) return null;
+  // The standbys would rely on the /sync in etcd, which an earlier leader wrote.
+  if (!isOwnSync(sync, observation.name)) return null;
+  return failoverPossible(cluster, observation.name, observation.settings) ? sync : null;
 }
 
 function failedStarts({ memory }: Observation): Memory['failures'] {
@@ -340,47 +348,6 @@ function pauseBetweenStarts({ observation, ours }: Situation): Decision | null {
     `starting PostgreSQL failed (${last.why}), and no other member can take over; trying again in ${Math.ceil(pause / 1000)} s`,
     [],
     Math.min(pause, 1000),
-  );
-}
-
-const PRIMARY_STATES = [
-  'in production',
-  'shutting down',
-  'shut down',
-  'in crash recovery',
-  'starting up',
-];
-
-/** The data directory was last a primary's and this member never lost the key, so no other member can have written. */
-export function restartInPlace({ observation, ours, cluster }: Situation): Decision | null {
-  const { postmaster, control, interrupted, standbySignal } = observation.postgres;
-  if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
-  if (!PRIMARY_STATES.includes(control.value.state) || observation.memory.lastRole === 'replica')
-    return null;
-  // The other site may have continued from the shutdown checkpoint, so this timeline has ended.
-  if (observation.memory.standbyCluster !== undefined) return null;
-  // A fresh clone is "in production" too. standby.signal is ignored only if this daemon saw the server as a primary.
-  if (standbySignal && observation.memory.lastRole !== 'primary') return null;
-  const door = clientGateFor(cluster);
-  return decision(
-    observation,
-    'lead.restart-in-place',
-    `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', rejecting clients until the synchronous standbys catch up' : ''}`,
-    [{ do: 'startJob', job: { kind: 'start', as: 'primary', ...door } }],
-    SOON_MS,
-  );
-}
-
-/** A standby's data directory has to be promoted, so that it gets a new timeline. */
-function startThenPromote({ observation, ours }: Situation): Decision | null {
-  const { postmaster, control, interrupted } = observation.postgres;
-  if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
-  return decision(
-    observation,
-    'lead.start-then-promote',
-    `PostgreSQL is down (pg_control: ${control.value.state}); starting it as a standby, then promoting it`,
-    [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
-    SOON_MS,
   );
 }
 

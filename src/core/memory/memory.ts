@@ -44,6 +44,7 @@ import {
   rememberUnresponsiveness,
   SERVER_RESPONSIVE,
 } from './unresponsive.ts';
+import { rememberWalVerification } from './verified-wal.ts';
 
 export function newMemory(
   startedAt: number,
@@ -150,7 +151,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     replay,
     detached: rememberDetached(before.detached, cycle),
     stranded: stranded(before, cycle, replay),
-    ...serverFailures(before, cycle),
+    ...rememberServer(before, cycle),
     streamAttempts: before.streamAttempts ?? null,
     senders: rememberSenders(before.senders, cycle.since ?? now, postgres),
     stopRefusedSince: stopRefusedSince(before, cycle),
@@ -169,6 +170,14 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     silence: rememberUnresponsiveness(before.silence, now, postgres, busy, cycle.since),
     diskSilence: rememberDisk(before.diskSilence, now, postgres, cycle.since),
   };
+}
+
+function rememberServer(
+  before: Memory,
+  cycle: CycleObservation,
+): ReturnType<typeof serverFailures> & Pick<Memory, 'wal'> {
+  const server = serverFailures(before, cycle);
+  return { ...server, wal: rememberWalVerification(before, cycle, server.unplannedStop) };
 }
 
 /** Resets only after two cycles of streaming, because one may catch a connection that fails at once. */

@@ -47,6 +47,10 @@ export interface PeerReport {
   readonly claimed?: number | undefined;
   /** `/sync` as the peer last read it. Absent if it has seen none. */
   readonly sync?: SeenSync | undefined;
+  /** For how long the peer has not known whether its WAL is whole. Absent: it knows, or its version does not report this. */
+  readonly unverifiedMs?: number | undefined;
+  /** Set while the peer cannot say where its WAL ends. `recovering`: its PostgreSQL is working towards that. */
+  readonly walEnd?: 'recovering' | 'unknown' | undefined;
   /** The holder of the leader key, as far as the peer knows. */
   readonly holder?: string | undefined;
   /** Set if the peer saw etcd restored or replaced: how long ago, and which member led before that. */
@@ -71,6 +75,8 @@ export interface TimelineDivergence {
   readonly why: string;
   /** The timeline comes from a manual promotion, without an election. */
   readonly stray?: true | undefined;
+  /** The standby has replayed records that its primary lacks. The walreceiver may since have overwritten them in pg_wal. */
+  readonly replayed?: true | undefined;
 }
 
 /** The member that was elected for a timeline. */

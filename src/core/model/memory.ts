@@ -14,6 +14,7 @@ import type {
   TimelineDivergence,
   TimelineOwner,
 } from './dcs-records.ts';
+import type { Position } from './history.ts';
 import type { JobKind } from './job-kind.ts';
 import type { Successor } from './server.ts';
 import type { Upstream } from './upstream.ts';
@@ -133,6 +134,8 @@ interface HealthMemory {
   /** Pid of the checkpointer; null from a crash until PostgreSQL answers again. */
   readonly checkpointer?: number | null;
   readonly unplannedStop?: UnplannedStop | null;
+  /** Absent before the first cycle. */
+  readonly wal?: WalVerification;
   /** Tracks how long the running PostgreSQL has been unresponsive. */
   readonly silence: ServerUnresponsiveness;
   /** Tracks how long the disk of a running primary has been unresponsive. */
@@ -198,6 +201,14 @@ interface ReplicationMemory {
   readonly memberSlots: Readonly<Record<string, number>>;
   /** Slots of this server that are, or were, permanent slots of the configuration. */
   readonly configuredSlots?: readonly string[];
+}
+
+/** What the daemon knows about the completeness of the local WAL (rule S14). */
+export interface WalVerification {
+  /** The WAL is whole if it reaches this position. Null: no such position is known. */
+  readonly wholeAt: Position | null;
+  /** Absent: the WAL is verified. */
+  readonly unverifiedSince?: number;
 }
 
 /** PostgreSQL went down although no job of this daemon was stopping it. */

@@ -305,7 +305,12 @@ export type Job =
   | { readonly kind: 'rewind'; readonly from: Upstream; readonly why: string }
   /** `door` closes the client gate: only the daemon and standbys can connect until `openDoor` (field D39). */
   | { readonly kind: 'start'; readonly as: 'primary'; readonly door?: true }
-  | { readonly kind: 'start'; readonly as: 'standby'; readonly upstream: Upstream | null }
+  | {
+      readonly kind: 'start';
+      readonly as: 'standby';
+      readonly upstream: Upstream | null;
+      readonly door?: true;
+    }
   /** `becomeStandby`: write standby.signal before the stop (rule S8). */
   | {
       readonly kind: 'stop';

@@ -1,5 +1,11 @@
 /** Where a standby gets its WAL from, as `replication_state` reports it. */
 
+/**
+ * Replaces `streaming` in the state of a walreceiver or walsender if the standby has replayed more than its upstream has
+ * written. PostgreSQL accepts such a connection within one segment, but the standby holds other data than its upstream.
+ */
+export const AHEAD = 'ahead';
+
 interface Standby {
   readonly inRecovery: boolean;
   readonly walReceiver: { readonly status: string } | null;

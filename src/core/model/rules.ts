@@ -195,7 +195,11 @@ export const RULES_BY_SUBJECT = {
     },
     'lead.older-data': {
       level: 'error',
-      text: "The leader key is released because the data directory is an older copy than a standby's.",
+      text: 'The leader key is released because the data directory has lost WAL, or is an older copy.',
+    },
+    'lead.compare-wal': {
+      level: 'info',
+      text: 'A leader that may have lost WAL is not promoted until other members have said where their WAL ends.',
     },
     'lead.hung': {
       level: 'error',

@@ -185,7 +185,7 @@ export interface PostgresFacts {
   /** Since when a read or write of the data disk has been pending. Absent if none is. */
   readonly diskPendingSince?: number;
   readonly sql: Known<SqlFacts>;
-  /** The client gate is closed: this primary admits only the daemon's accounts and standbys (field D39). */
+  /** The client gate is closed: this server admits only the daemon's accounts and standbys (field D39). */
   readonly doorShut?: true;
   /** Set if replay is paused because settings are lower than on the primary: the minimum value of each. */
   readonly replayNeeds?: Readonly<Record<string, number>>;

@@ -6,13 +6,14 @@
 import { awaitMembers } from '../dcs-reset/emptied.ts';
 import { resolveOwnRestoredKey } from '../dcs-reset/restored.ts';
 import { racePaused, whyPrimaryIsOutdated } from '../election/race.ts';
-import { moveLeaderKey, promote, restartInPlace } from '../leader/leading.ts';
+import { moveLeaderKey, promote } from '../leader/leading.ts';
 import {
   mayStillPromote,
   resignAsStandby,
   resignation,
   wonButNeverPromoted,
 } from '../leader/pending-promotion.ts';
+import { restartInPlace } from '../leader/restart.ts';
 import { upkeep } from '../leader/upkeep.ts';
 import { failedPromotion } from '../memory/job-results.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';

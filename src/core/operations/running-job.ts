@@ -61,7 +61,10 @@ function upstreamGone(situation: Situation): Decision | null {
   // A backup that was restored without a leader may need WAL that is not in the archive.
   const { clonesWithoutLeader, tags, paused } = observation.settings;
   const restored = clonesWithoutLeader && !tags.nostream && !paused && job.role === 'standby';
-  if (!restored && job.upstream === undefined) return null;
+  // So does a standby that has lost WAL below its minimum recovery point. It makes no progress then (rule S14).
+  const stalled = observation.now - Math.max(job.startedAt, job.heardAt ?? 0) >= STARTING_MS;
+  const waits = stalled && !tags.nostream && !paused && job.role === 'standby';
+  if (!restored && !waits && job.upstream === undefined) return null;
   const upstream = job.upstream ?? 'no upstream';
   if (upstream === otherLeader.name) return null;
   if (

@@ -2,6 +2,7 @@
 
 import type { TimelineDivergence } from '../model/dcs-records.ts';
 import { type Position, sharedUntil } from '../model/history.ts';
+import { formatLsn } from '../model/lsn.ts';
 import type { Known, Member, Observation, UpstreamFacts } from '../model/model.ts';
 import { memberNamed, type Situation } from '../situation.ts';
 import { promotedByHand } from '../timeline/manual-promotion.ts';
@@ -38,7 +39,13 @@ export function rememberDivergence(observation: Observed): TimelineDivergence | 
   // once a leader uses the same timeline number.
   const confirmed = memory.parted?.stray === true ? null : memory.parted;
   if (!upstream.known || upstream.value.inRecovery || !walEnd.known || !cluster.known)
-    return confirmed ?? secondPrimary(observation) ?? memory.parted ?? promotedByHand(observation);
+    return (
+      confirmed ??
+      secondPrimary(observation) ??
+      aheadOfPrimary(observation) ??
+      memory.parted ??
+      promotedByHand(observation)
+    );
   // The leader may have been upgraded during a pause. If that is rolled back, the local data is still valid.
   if (!control.known || control.value.systemIdentifier !== upstream.value.systemIdentifier)
     return memory.parted;
@@ -85,6 +92,17 @@ function secondPrimary({ name, cluster, postgres, memory }: Observed): TimelineD
     timeline,
     why: `this server accepted writes on timeline ${timeline} while ${leader.name} was the primary of that timeline`,
   };
+}
+
+/** A primary sends only WAL that it has flushed, so it has lost whatever a standby has replayed beyond its end (rule S14). */
+function aheadOfPrimary({ postgres: { sql }, upstream }: Observed): TimelineDivergence | null {
+  if (!sql.known || !upstream.known || upstream.value.inRecovery) return null;
+  const { name, systemIdentifier, timeline, lsn } = upstream.value;
+  const own = sql.value;
+  if (own.systemIdentifier !== systemIdentifier || own.timeline !== timeline) return null;
+  if (own.replayLsn === null || !own.inRecovery || own.replayLsn <= lsn) return null;
+  const why = `this standby has replayed timeline ${timeline} up to ${formatLsn(own.replayLsn)}, but the WAL of ${name} ended at ${formatLsn(lsn)}: ${name} has lost commits`;
+  return { timeline, why, replayed: true };
 }
 
 export function localHistory(observation: Observed, position: Known<Position>): LocalHistory {

@@ -23,7 +23,7 @@ import { withdraw } from '../sync/leave-sync.ts';
 import { whyNoVote } from '../takeover/rules.ts';
 import { cloneJob, cloneSource, pauseAfterFailure, sourceText } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
-import { compareWithLeader, isStranded, lacksWal } from './compare-wal.ts';
+import { compareWithLeader, isStranded, lacksWal, rememberDivergence } from './compare-wal.ts';
 import { startAsCandidate } from './former-primary.ts';
 import { whileDiskFull, whileReplaying } from './obstacles.ts';
 import { describeStandby, WAL_REMOVED, whyNotStreaming } from './standby-state.ts';
@@ -104,6 +104,9 @@ function restartStandby(situation: Situation): Decision | null {
   // The standby was stopped to be rewound, cloned or compared. Starting it again would loop.
   const cause = observation.job?.cause;
   if (cause === 'diverged' || cause === 'lost its way') return null;
+  // PostgreSQL would take the leader's WAL for the continuation of its own, and replay it on top of other data.
+  const parted = rememberDivergence(observation);
+  if (parted && parted.stray !== true) return null;
   const made =
     ['clone', 'reinitialize', 'rewind'].includes(observation.job?.kind ?? '') &&
     observation.job?.outcome?.ok === true;

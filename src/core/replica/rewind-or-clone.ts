@@ -114,7 +114,7 @@ export function hiddenDivergence(
   return (
     takenTwice(name, position, local, claims) ??
     otherBeginning(position, local.history, upstream) ??
-    wroteAsSecondPrimary(position, upstream) ??
+    otherWalOnTimeline(position, upstream) ??
     rememberedDivergence(position, local.parted, upstream)
   );
 }
@@ -128,15 +128,15 @@ interface Divergence {
 
 /**
  * A standby accepted writes while another member led, because `standby.signal` was removed or it was started without
- * the daemon. Its timeline and LSN do not show this, and replaying the leader's WAL would corrupt the data.
+ * the daemon. Or the primary lost the end of its WAL and was started on the same timeline. The timeline and LSN do not show this, and replaying the leader's WAL would corrupt the data.
  */
-function wroteAsSecondPrimary(
+function otherWalOnTimeline(
   { timeline }: Position,
   { name, sameWal }: UpstreamFacts,
 ): Divergence | null {
   if (sameWal !== false) return null;
   return {
-    why: `this server accepted writes on timeline ${timeline} as a second primary: its WAL differs from that of ${name}`,
+    why: `this server accepted writes on timeline ${timeline} as a second primary, or ${name} has lost some: its WAL differs from that of ${name}`,
     discardedBytes: null,
     sameNumber: true,
   };
@@ -148,7 +148,7 @@ function rememberedDivergence(
   parted: TimelineDivergence | null,
   upstream: UpstreamFacts,
 ): Divergence | null {
-  if (parted?.timeline !== timeline || upstream.sameWal === true) return null;
+  if (parted?.timeline !== timeline || (upstream.sameWal === true && !parted.replayed)) return null;
   if (sharedUntil(timeline, upstream) === null) return null;
   return { why: parted.why, discardedBytes: null, sameNumber: true };
 }

@@ -1,11 +1,14 @@
 /**
  * The client gate (`door`): a primary restarted in place rejects clients until the required synchronous standbys have
- * all recovered WAL, which may contain unconfirmed commits (field D39).
+ * all recovered WAL, which may contain unconfirmed commits (field D39). A former primary that may have lost WAL starts
+ * behind the gate as a standby, and keeps it closed through a promotion (rule S14).
  */
+import { isWalUnverified } from '../memory/verified-wal.ts';
 import type { ClusterView } from '../model/cluster.ts';
 import { formatLsn } from '../model/lsn.ts';
-import type { Observation, SqlFacts, Step } from '../model/model.ts';
+import type { Decision, Observation, SqlFacts, Step } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
+import { runningJob, runsAsStandby, type Situation } from '../situation.ts';
 import { includesName, parseRequirement } from './quorum.ts';
 import { confirmedLsn } from './unconfirmed-commits.ts';
 
@@ -69,6 +72,19 @@ export function openGateSteps(
   const sql = postgres.sql.value;
   const free = cluster !== null && requiresNoStandby({ settings, cluster }, sql);
   return free || standbysHaveRecoveredWal(observation, sql) ? [{ do: 'openDoor' }] : [];
+}
+
+/** A former primary that has given way serves reads once it has caught up with the new leader, or in a pause. */
+export function withStandbyGateOpened(decided: Decision, situation: Situation): Decision {
+  const { observation, otherLeader } = situation;
+  const { postgres, memory, settings } = observation;
+  if (postgres.doorShut !== true || !runsAsStandby(situation)) return decided;
+  if (runningJob(observation) !== null || decided.steps.some((step) => step.do === 'startJob'))
+    return decided;
+  // A member that never streams cannot tell when it has caught up.
+  const follows = otherLeader !== null && (!isWalUnverified(memory) || settings.tags.nostream);
+  if (!follows && !settings.paused) return decided;
+  return { ...decided, steps: [...decided.steps, { do: 'openDoor' }] };
 }
 
 /** Explains, for the log, why the client gate stays closed or opens. */

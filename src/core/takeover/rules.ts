@@ -3,6 +3,7 @@ import { wasRecentlyReset } from '../dcs-reset/restored.ts';
 import { isExcludedByFailsafe } from '../election/failsafe-exclusion.ts';
 import { failedFastForward, fastForward } from '../election/fast-forward.ts';
 import { promotionObstacle } from '../election/own-obstacle.ts';
+import { isWalUnverified } from '../memory/verified-wal.ts';
 import { whyOutOfRace } from '../model/drain.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
 import { describePromotionObstacle } from '../model/promotion-obstacle.ts';
@@ -89,6 +90,8 @@ function voterOf(situation: Situation): Voter | string {
     return 'PostgreSQL is not running as a standby';
   // After a restart, WAL that it has confirmed may not be replayed yet.
   if (sql.receiveLsn === null) return "the end of this standby's WAL is not known yet";
+  // Its LSN would vouch for commits that it may have lost (rule S14).
+  if (isWalUnverified(observation.memory)) return 'this standby has not caught up since it started';
   if (observation.request !== null || runningJob(observation) !== null)
     return 'another operation is in progress';
   if (wasRecentlyReset(observation.memory, observation.now, settings.ttlMs))

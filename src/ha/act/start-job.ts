@@ -240,7 +240,7 @@ export class JobStarter {
       await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
       if (job.as === 'primary') this.#mustHoldLease(observation.settings.ttlMs);
       const upstream = job.as === 'standby' ? job.upstream : null;
-      const door = job.as === 'primary' && job.door === true;
+      const door = job.door === true;
       await postgres.start(job.as, upstream, timeoutMs, progress, signal, door, whileAdvancing);
       return `PostgreSQL is up as ${job.as}`;
     });

@@ -9,6 +9,7 @@ import { soundSuccessors } from '../../core/damage/switchover.ts';
 import { withRememberedReports } from '../../core/dcs-reset/peer-reports.ts';
 import { hasLapsed, wasRecentlyReset } from '../../core/dcs-reset/restored.ts';
 import { awaitsNamedCandidate } from '../../core/election/candidates.ts';
+import { syncToFailOverTo } from '../../core/leader/leading.ts';
 import { isLeaderDiskStalled } from '../../core/leader/stalled-disks.ts';
 import {
   answerOfVanishedMember,
@@ -17,6 +18,7 @@ import {
 } from '../../core/memory/former-members.ts';
 import { validHandover } from '../../core/memory/last-leader.ts';
 import { answeredFor } from '../../core/memory/leader-answers.ts';
+import { isWalUnverified } from '../../core/memory/verified-wal.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type {
@@ -203,10 +205,12 @@ export async function completeObservation(
  */
 function needsPeers(
   cluster: ClusterView,
-  { now, postgres: { sql } }: PartialObservation,
-  { name, memory, settings, lease }: ObservationContext,
+  { now, postgres }: PartialObservation,
+  frame: ObservationContext,
   wallNow: number,
 ): boolean {
+  const { sql } = postgres;
+  const { name, memory, settings, lease } = frame;
   const { leader, failover } = cluster;
   // A member key shows neither when a login last worked, nor whether its daemon tries any.
   if (memory.workingLogins !== undefined) return true;
@@ -214,6 +218,9 @@ function needsPeers(
   // A key from a previous run or from before an outage may come from an etcd backup; others may have led since.
   const doubtful = hasLapsed({ memory, lease }) || !lease.holdsLeaderKey;
   if (leader?.name === name && doubtful && (!sql.known || sql.value.inRecovery)) return true;
+  const compares = isWalUnverified(memory) && sql.known && sql.value.inRecovery;
+  if (compares && (leader?.name ?? name) === name) return true;
+  if (mayRestartAfterCrash(cluster, postgres, frame)) return true;
   if (leader !== null)
     return leader.name === name && failover !== null && isNear(failover, wallNow, settings);
   const { lastLeader, leaderlessSince } = memory;
@@ -230,6 +237,18 @@ function needsPeers(
   const holds = activeSync(view) !== null && syncEligibility(name, view) === 'alone';
   if (floor === null) return failover !== null || !inRecovery || !holds;
   return !inRecovery || standbyLsn(sql.value) < floor;
+}
+
+/** Nothing is asked before a failover to a synchronous standby, for which clients are waiting. */
+function mayRestartAfterCrash(
+  cluster: ClusterView,
+  postgres: PostgresFacts,
+  frame: ObservationContext,
+): boolean {
+  const { name, memory } = frame;
+  if (cluster.leader?.name !== name || postgres.postmaster.kind !== 'none') return false;
+  const crashed = memory.lastRole === 'primary' && isWalUnverified(memory);
+  return crashed && syncToFailOverTo({ ...frame, postgres }, cluster) === null;
 }
 
 /** Longer than an HA cycle takes. */
@@ -402,7 +421,7 @@ function hasToCompare(facts: PostgresFacts, frame: ObservationContext): boolean 
 
 /**
  * Searches for the end of the local WAL only if a stopped server is to follow another server, or if this
- * leader's daemon has just started: its data directory may have been replaced.
+ * leader's primary has crashed: it may have lost WAL.
  */
 async function withWalEnd(
   { postgres }: Sources,
@@ -415,10 +434,12 @@ async function withWalEnd(
     facts.postmaster.kind === 'none' &&
     facts.dataDirectory.kind === 'cluster' &&
     facts.orphans === 0;
-  const leads = leader?.name === frame.name && frame.memory.lastRole !== null;
-  const compared = frame.settings.standbyCluster ? cluster !== null : leader !== null && !leads;
-  if (!stopped || !compared || facts.interrupted !== null) return facts;
-  return postgres.observe({ searchWalEnd: true });
+  if (!stopped || cluster === null || facts.interrupted !== null) return facts;
+  if (frame.settings.standbyCluster || (leader !== null && leader.name !== frame.name))
+    return postgres.observe({ searchWalEnd: true });
+  return mayRestartAfterCrash(cluster, facts, frame)
+    ? postgres.observe({ searchWalEnd: 'unbroken' })
+    : facts;
 }
 
 const LEASE_NOT_ASKED = { vanishedLeaseMs: NOT_ASKED, vanishedTtlMs: 0 };

@@ -1,7 +1,8 @@
 /** The status query that each HA cycle sends to a running server, and its parser. */
 
-import { parseLsn } from '../../core/model/lsn.ts';
+import { lacksRecordsUpTo, parseLsn } from '../../core/model/lsn.ts';
 import type { ControlFile, SqlFacts, WalReceiverFacts } from '../../core/model/model.ts';
+import { AHEAD } from '../../core/model/replication-state.ts';
 import { SLOT_MARKS, type SlotFacts } from '../../core/model/server.ts';
 import { STANDBY_MINIMUM_SETTINGS } from '../../core/operations/restart-order.ts';
 import { isRecoverySetting } from '../conf/conftext.ts';
@@ -19,6 +20,10 @@ export const WAITING_COMMITS = `CASE WHEN pg_is_in_recovery() OR current_setting
       THEN '[]' ELSE (SELECT coalesce(json_agg(id), '[]') FROM (SELECT pid || '/' ||
       coalesce(backend_xid::text, query_start::text, '') AS id FROM ${ACTIVITY} a
       WHERE wait_event = 'SyncRep' LIMIT 500) w) END`;
+
+/** The state of the walsender `r`. The primary's LSN is read after the walsenders, so a sound standby is never beyond it. */
+export const SENDER_STATE = `CASE WHEN pg_is_in_recovery() THEN r.state
+      WHEN r.state = 'streaming' AND r.replay_lsn > pg_current_wal_flush_lsn() THEN '${AHEAD}' ELSE r.state END`;
 
 /** PostgreSQL flags such a value for a restart, although the command line overrides it again at the next start. */
 const IGNORED_OVERRIDE = `s.source = 'command line' AND f.sourcefile LIKE '%/postgresql.auto.conf'`;
@@ -40,6 +45,8 @@ export const FACTS_SQL = `SELECT json_build_object(
   'replayedAt', CASE WHEN pg_is_in_recovery() THEN to_char(pg_last_xact_replay_timestamp(), ${TIME}) END,
   'paused', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END,
   'blocked', pg_is_in_recovery() AND ${REPLAY_BLOCKED},
+  'waits', pg_is_in_recovery() AND EXISTS (SELECT FROM ${ACTIVITY} a
+      WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'),
   'has', CASE WHEN pg_is_in_recovery() AND pg_is_wal_replay_paused() THEN json_build_object(
       ${STANDBY_MINIMUM_SETTINGS.map((name) => `'${name}', current_setting('${name}')::int`).join(', ')}) END,
   'delay', CASE WHEN pg_is_in_recovery()
@@ -55,7 +62,7 @@ export const FACTS_SQL = `SELECT json_build_object(
       'host', sender_host, 'port', sender_port, 'slot', slot_name, 'end', latest_end_lsn::text)
       FROM pg_stat_wal_receiver),
   'senders', (SELECT coalesce(json_agg(json_build_object('pid', r.pid, 'name', a.application_name,
-      'user', pg_get_userbyid(a.usesysid), 'address', host(a.client_addr), 'state', r.state,
+      'user', pg_get_userbyid(a.usesysid), 'address', host(a.client_addr), 'state', ${SENDER_STATE},
       'sync', sync_state, 'priority', sync_priority, 'flush', flush_lsn::text, 'slot', s.slot_name,
       'replay', replay_lsn::text, 'replied', to_char(r.reply_time, ${TIME}),
       'started', to_char(a.backend_start, ${TIME})) ORDER BY r.pid), '[]')
@@ -94,6 +101,7 @@ interface Document {
   readonly replayedAt: string | null;
   readonly paused: boolean;
   readonly blocked?: boolean;
+  readonly waits?: boolean;
   /** The current values of the settings that can pause replay. Set only while replay is paused. */
   readonly has?: RequiredSettings | null;
   /** recovery_min_apply_delay, ms. */
@@ -161,6 +169,8 @@ export interface ServerFacts {
   readonly control: ControlFile;
   /** The current values of the settings that can pause replay; null unless replay is paused. */
   readonly has: RequiredSettings | null;
+  /** Recovery has found no further WAL, and sleeps before it looks again. */
+  readonly waitsForWal?: true;
   /** Settings of the command line for which ALTER SYSTEM has another value. */
   readonly ignoredOverrides?: readonly string[];
 }
@@ -187,6 +197,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
     control,
     ...(ignoredOverrides.length > 0 && { ignoredOverrides }),
     has: document.has ?? null,
+    ...(document.waits && { waitsForWal: true as const }),
     sql: {
       inRecovery: document.recovery,
       serverVersion: document.version,
@@ -261,15 +272,20 @@ function slotOf(slot: Document['slots'][number]): SlotFacts {
   };
 }
 
-function receiverOf({ receiver }: Document): WalReceiverFacts | null {
+/** The query reads the replay LSN before the walreceiver, which learns the upstream's LSN with each piece of WAL. */
+function receiverOf({ receiver, replayed }: Document): WalReceiverFacts | null {
   if (receiver === null) return null;
+  const latestEndLsn = position(receiver.end);
+  const replayLsn = position(replayed) ?? 0;
+  const isAhead =
+    receiver.status === 'streaming' && lacksRecordsUpTo(latestEndLsn ?? replayLsn, replayLsn);
   return {
-    status: receiver.status ?? '',
+    status: isAhead ? AHEAD : (receiver.status ?? ''),
     timeline: receiver.timeline,
     host: receiver.host,
     port: receiver.port,
     slotName: receiver.slot,
-    latestEndLsn: position(receiver.end),
+    latestEndLsn,
   };
 }
 

@@ -18,7 +18,7 @@ import type {
 import type { FailedLogin } from '../../protocol/refusals.ts';
 import { isGateClosed } from '../conf/client-gate.ts';
 import { type Parts, readControl, timeoutsOf } from '../parts.ts';
-import { LoginPending } from '../postgres.ts';
+import { LoginPending, type WalSearchDepth } from '../postgres.ts';
 import { isNonClusterEntry } from '../provision/swap.ts';
 import { localReplicationSession, presentTarget } from '../sql/local-session.ts';
 import { isUnresponsiveError, readiness, type Session, sqlState } from '../sql/session.ts';
@@ -146,7 +146,7 @@ export class ServerProbe {
     this.#sessions.close();
   }
 
-  async observe(searchWalEnd: boolean): Promise<PostgresFacts> {
+  async observe(searchWalEnd: WalSearchDepth): Promise<PostgresFacts> {
     const [disk, first] = await Promise.all([this.#observeDisk(), this.#queryServer()]);
     const { instance } = this.#parts;
     const alive = this.#parts.postmaster.current();
@@ -161,7 +161,7 @@ export class ServerProbe {
     const needs = answer.facts.known
       ? await settingsBlockingReplay(this.#parts, answer.facts.value)
       : null;
-    const gateClosed = primary && (await this.#isGateClosed(answer.facts.value.sql));
+    const gateClosed = answer.facts.known && (await this.#isGateClosed(answer.facts.value.sql));
     const inProduction = control.known && control.value.state === 'in production';
     const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
     if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#hangWatch.start();
@@ -192,7 +192,7 @@ export class ServerProbe {
       incarnation: disk.incarnation,
       walEnd:
         searchWalEnd && stopped
-          ? await this.#walEnd(disk)
+          ? await this.#walEnd(disk, searchWalEnd === 'unbroken')
           : unknown(stopped ? 'not requested' : 'PostgreSQL is not stopped'),
     };
   }
@@ -419,7 +419,7 @@ export class ServerProbe {
     if (!sql.inRecovery || received) return facts;
     const timeline = await this.#replayTimeline(sql);
     const known = timeline === null ? sql : { ...sql, timeline };
-    return { ...facts, sql: await this.#receivedWal.added(known) };
+    return { ...facts, sql: await this.#receivedWal.added(known, facts.waitsForWal === true) };
   }
 
   /**
@@ -484,16 +484,16 @@ export class ServerProbe {
     }
   }
 
-  async #walEnd(disk: DiskFacts): Promise<Known<WalPoint>> {
+  async #walEnd(disk: DiskFacts, unbroken: boolean): Promise<Known<WalPoint>> {
     if (disk.dataDirectory.kind !== 'cluster') return unknown('there is no data directory');
     const { places, clock, tools } = this.#parts;
     try {
       const control = await this.#readControl();
       const waldump = tools.find('pg_waldump', disk.dataDirectory.majorVersion);
-      const key = JSON.stringify(control);
+      const key = JSON.stringify([control, unbroken]);
       if (this.#walSearch?.control !== key) {
         const timeoutMs = timeoutsOf(this.#parts).stallMs;
-        const end = findWalEnd({ places, control, waldump, clock, timeoutMs }).then(
+        const end = findWalEnd({ places, control, waldump, clock, timeoutMs, unbroken }).then(
           (value): Known<WalPoint> => ({ known: true, value }),
           (error: unknown) => unknown<WalPoint>(messageOf(error)),
         );

@@ -26,13 +26,17 @@ export class ReceivedWal {
 
   /**
    * Returns `sql` with the end of the WAL on disk as the receive LSN.
+   * @param waitsForWal replay has read all that it can. Segments beyond a gap in the WAL do not count then.
    * @throws PostgresError the search is still running; reporting a lower LSN would be wrong (S4)
    */
-  async added(sql: SqlFacts): Promise<SqlFacts> {
+  async added(sql: SqlFacts, waitsForWal: boolean): Promise<SqlFacts> {
     // PostgreSQL starts a walreceiver only after it has replayed all local WAL.
     if (!sql.inRecovery || sql.follows || sql.receiveLsn !== null) return sql;
     const { postmasterStartTime: by, replayLsn } = sql;
-    if (this.#found?.by !== by) this.#found = { by, end: this.#search() };
+    if (waitsForWal) {
+      this.#found = { by, end: Promise.resolve(null) };
+      this.#retryAt = null;
+    } else if (this.#found?.by !== by) this.#found = { by, end: this.#search() };
     else if (this.#retryAt !== null && this.#parts.clock.now() >= this.#retryAt)
       void this.#searchAgain(by);
     const what = "finding the end of this standby's WAL";

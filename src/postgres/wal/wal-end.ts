@@ -32,6 +32,8 @@ export interface WalSearch {
   readonly clock: Clock;
   /** Longest time for which pg_waldump may make no progress, ms. */
   readonly timeoutMs: number;
+  /** Reads every record since the last checkpoint, so that the WAL ends at a gap, as it would in crash recovery. */
+  readonly unbroken?: boolean;
 }
 
 /** Whether the copy has never been started. The WAL that it needs may still be in the archive or on the leader. */
@@ -111,7 +113,7 @@ async function endOn(search: WalSearch, timeline: number, start: number): Promis
   const end = `--end=${formatLsn(until)}`;
   const ask = (from: number, options: readonly string[]): Promise<RunResult> =>
     dump(search, timeline, { from, until }, options);
-  let from = await lastWritten(search, timeline, start, until);
+  let from = search.unbroken ? start : await lastWritten(search, timeline, start, until);
   let quiet = await ask(from, ['--quiet', end]);
   // No record begins in this segment: it holds the rest of an earlier one.
   while (nothingAfter(quiet.stderr) && from > start) {

@@ -67,12 +67,13 @@ export const unpromotableCases: readonly Case[] = [
     given: 'a leader with an older copy of the data, beside such a standby',
     observation: given.leader({
       cluster: withMembers([given.member('n1'), hindered('n2', 'disk-full', { position: 90_000 })]),
-      postgres: given.stopped('in production'),
-      memory: given.memory({ lastRole: null }),
+      postgres: given.running(given.standbySql()),
+      peers: [given.peer('n2', 90_000)],
+      memory: given.memory({ wal: { wholeAt: null, unverifiedSince: given.NOW } }),
     }),
     rule: 'lead.older-data',
-    steps: ['killEverything', 'markStandby', 'resign'],
-    because: "a start would discard the standby's commits",
+    steps: ['resign'],
+    because: "a promotion would discard the standby's commits",
   },
   {
     given: 'a free leader key and a full disk',

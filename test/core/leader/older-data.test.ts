@@ -1,48 +1,156 @@
-/** A leader whose data directory was replaced by an older copy or snapshot within its ttl. */
+/** Rule S14: a leader whose WAL may have lost its end, or whose data directory may be an older snapshot. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
-import type { Member, Observation } from '../../../src/core/model/model.ts';
+import type { ClusterView, Observation, PeerFacts } from '../../../src/core/model/model.ts';
+import type { Settings } from '../../../src/core/model/settings.ts';
 import * as given from '../observations.ts';
 
-/** The leader has 5000 bytes of WAL, and n2 has the given amount. */
-const back = (
-  replica: Partial<Member>,
-  state: 'in production' | 'shut down' = 'in production',
-  lastRole: Memory['lastRole'] = null,
-): Observation =>
-  given.leader({
-    cluster: given.known(
-      given.cluster({ members: [given.member('n1'), given.member('n2', replica)] }),
-    ),
-    postgres: given.stopped(state, { walEnd: given.known({ timeline: 2, lsn: 5000 }) }),
-    memory: given.memory({ lastRole }),
-  });
+const END = 5_000_000;
+const SYNC = { leader: 'n1', standbys: ['n2', 'n3'], quorum: 1, modRevision: 7 };
 
-describe('a leader whose daemon has just started while PostgreSQL is stopped', () => {
-  it.each(['in production', 'shut down'] as const)(
-    'releases the key to a member that has more of its WAL: %s',
-    (state) => {
-      const decision = decide(back({ position: 5001, timeline: 2 }, state));
-      expect(decision.rule).toBe('lead.older-data');
-      expect(decision.steps.at(-1)).toMatchObject({ do: 'resign', candidate: 'n2' });
-    },
-  );
+const at = (name: string, position: number, told: PeerFacts['told'] = {}): PeerFacts => ({
+  ...given.peer(name, position, { timeline: 2 }),
+  told: { unverifiedMs: 60_000, ...told },
+});
+const starting = (name: string): PeerFacts => ({
+  ...given.silent(name),
+  told: { walEnd: 'recovering' },
+});
+
+interface Scene {
+  readonly peers?: readonly PeerFacts[];
+  readonly waitedMs?: number;
+  readonly cluster?: Partial<ClusterView>;
+  readonly settings?: Partial<Settings>;
+  readonly memory?: Partial<Memory>;
+}
+
+function unverified(postgres: Observation['postgres'], scene: Scene): Observation {
+  const since = given.NOW - (scene.waitedMs ?? 0);
+  const members = ['n1', 'n2', 'n3'].map((name) => given.member(name));
+  const status = { optime: END, slots: {}, retainSlots: [] };
+  return given.leader({
+    settings: given.settings({ synchronousMode: 'quorum', ttlMs: 30_000, ...scene.settings }),
+    cluster: given.known(given.cluster({ members, sync: SYNC, status, ...scene.cluster })),
+    postgres,
+    peers: scene.peers ?? [],
+    memory: given.memory({
+      lastRole: null,
+      memberSince: since,
+      wal: { wholeAt: null, unverifiedSince: since },
+      ...scene.memory,
+    }),
+  });
+}
+
+const ASYNCHRONOUS = { settings: { synchronousMode: 'off' }, cluster: { sync: null } } as const;
+
+describe('a stopped primary with unverified WAL', () => {
+  const stopped = (scene: Scene, state: 'in production' | 'shut down' = 'in production') =>
+    decide(
+      unverified(given.stopped(state, { walEnd: given.known({ timeline: 2, lsn: END }) }), scene),
+    );
+  const crashed = { ...ASYNCHRONOUS, memory: { lastRole: 'primary' } } as const;
 
   it.each([
-    ['no member has more', back({ position: 5000, timeline: 2 })],
-    ['a member is ahead only by the rest of a record', back({ position: 8192, timeline: 2 })],
-    ['a member is ahead only by a switched segment', back({ position: 16_777_216, timeline: 2 })],
-    ['the member that is ahead is on an abandoned timeline', back({ position: 9000, timeline: 1 })],
+    ['the daemon has just started', stopped({})],
+    ['it was shut down cleanly, as a snapshot may have been', stopped({}, 'shut down')],
     [
-      'the member that is ahead cannot lead',
-      back({ position: 9000, timeline: 2, state: 'stopped' }),
+      'it crashed, and a member is ahead',
+      stopped({ ...crashed, peers: [at('n2', END), at('n3', END + 8)] }),
     ],
     [
-      'it is the daemon that saw it crash',
-      back({ position: 9000, timeline: 2 }, undefined, 'primary'),
+      'it crashed, and a member is silent',
+      stopped({ ...crashed, peers: [at('n2', END), given.silent('n3')] }),
     ],
-  ])('starts it in place where %s', (_when, observation) => {
-    expect(decide(observation).rule).toBe('lead.restart-in-place');
+  ])('starts as a standby behind the client gate if %s', (_when, { steps }) => {
+    expect(steps).toEqual([
+      { do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null, door: true } },
+    ]);
+  });
+
+  it.each([
+    [
+      'it crashed, and no member has more',
+      stopped({ ...crashed, peers: [at('n2', END), at('n3', END - 8)] }),
+    ],
+    [
+      'there is no other member',
+      stopped({ cluster: { sync: null, members: [given.member('n1')] } }),
+    ],
+  ])('starts in place if %s', (_when, { rule }) => {
+    expect(rule).toBe('lead.restart-in-place');
+  });
+});
+
+describe('a leader that runs as a standby with unverified WAL', () => {
+  const sql = given.standbySql('n1', {
+    timeline: 2,
+    receiveLsn: null,
+    replayLsn: END,
+    walReceiver: null,
+    follows: false,
+  });
+  const LATE = 31_000;
+  const farAhead = { status: { optime: END + 2 ** 24, slots: {}, retainSlots: [] } };
+
+  it.each<readonly [string, string, Scene]>([
+    ['lead.promote', 'both standbys have no more', { peers: [at('n2', END), at('n3', END - 8)] }],
+    [
+      'lead.promote',
+      'a standby has only the beginning of a further record',
+      {
+        peers: [
+          at('n2', END),
+          given.peer('n3', 611 * 8192, {
+            timeline: 2,
+            replay: { bytes: 611 * 8192 - END, obstacle: null },
+          }),
+        ],
+      },
+    ],
+    [
+      'lead.promote',
+      'the only synchronous standby has no more',
+      { cluster: { sync: { ...SYNC, standbys: ['n2'], quorum: 0 } }, peers: [at('n2', END)] },
+    ],
+    [
+      'lead.promote',
+      'one member has no more in asynchronous mode',
+      { ...ASYNCHRONOUS, peers: [at('n2', END)] },
+    ],
+    ['lead.promote', 'nobody has answered for a ttl', { waitedMs: LATE }],
+    ['lead.compare-wal', 'nobody has answered, whatever the member keys say', {}],
+    ['lead.compare-wal', 'nobody has answered in asynchronous mode', ASYNCHRONOUS],
+    ['lead.compare-wal', 'one of two in the quorum has answered', { peers: [at('n2', END)] }],
+    [
+      'lead.compare-wal',
+      'a standby has not read all its WAL',
+      { peers: [at('n2', END), at('n3', END, { walEnd: 'unknown' })] },
+    ],
+    [
+      'lead.compare-wal',
+      'a standby is still recovering after a ttl',
+      { waitedMs: LATE, peers: [at('n2', END), starting('n3')] },
+    ],
+    [
+      'lead.compare-wal',
+      'it is alone after a ttl in strict mode',
+      { waitedMs: LATE, settings: { synchronousModeStrict: true } },
+    ],
+    ['lead.older-data', 'a standby has more', { peers: [at('n2', END + 8)] }],
+    [
+      'lead.older-data',
+      'a member has more in asynchronous mode',
+      { ...ASYNCHRONOUS, peers: [at('n2', END + 8)] },
+    ],
+    [
+      'lead.older-data',
+      'it is alone, and far behind what it once published',
+      { waitedMs: LATE, cluster: farAhead },
+    ],
+  ])('%s: %s', (rule, _when, scene) => {
+    expect(decide(unverified(given.running(sql), scene)).rule).toBe(rule);
   });
 });

@@ -27,7 +27,7 @@ const FOUND = rememberDivergence(beside({ sameWal: false }));
 test('divergence on the same timeline is remembered until the WAL matches or the data is replaced', () => {
   expect(FOUND).toEqual({
     timeline: 1,
-    why: 'this server accepted writes on timeline 1 as a second primary: its WAL differs from that of n1',
+    why: 'this server accepted writes on timeline 1 as a second primary, or n1 has lost some: its WAL differs from that of n1',
   });
   // The leader does not answer, is still a standby, or has removed that WAL.
   for (const change of [null, { inRecovery: true }, {}])

@@ -25,7 +25,7 @@ it("searches a standby's WAL again after a failure", async () => {
     timeline: 1,
     postmasterStartTime: 'noon',
   } as SqlFacts;
-  const position = async () => (await received.added(sql)).receiveLsn;
+  const position = async () => (await received.added(sql, false)).receiveLsn;
   expect(await position()).toBeNull();
   clock.advance(5000);
   await expect.poll(position).toBe(900);

@@ -1,0 +1,155 @@
+/**
+ * Brings back the primary of a member that still holds the leader key (rule S14).
+ *
+ * Only a server whose WAL is known to be whole starts again as a primary, on its timeline. Any other starts as a
+ * standby, which writes no WAL, and is compared with the other members. It then gives way to one that has more, or is
+ * promoted. The new timeline matters if some member did not answer: should that one have more WAL, its history shows the
+ * fork, so it is rewound and its extra commits are kept as discarded commits.
+ */
+import {
+  compareWal,
+  hasReplacedData,
+  otherCopies,
+  votersOf,
+  walReports,
+} from '../election/wal-comparison.ts';
+import { isWalUnverified, unverifiedMs, walEndObstacle } from '../memory/verified-wal.ts';
+import { formatLsn } from '../model/lsn.ts';
+import type { Decision, Job } from '../model/model.ts';
+import { standbyLsn } from '../model/wal-position.ts';
+import { decision, runsAsStandby, type Situation } from '../situation.ts';
+import { absentSlots } from '../slots/slots.ts';
+import { clientGateFor } from '../sync/client-gate.ts';
+import { includesName, union, without } from '../sync/quorum.ts';
+import { resignAsStandby, wonButNeverPromoted } from './pending-promotion.ts';
+
+const SOON_MS = 200;
+/** Clients are waiting, and no event tells when another member's PostgreSQL is up. */
+const COMPARE_MS = 50;
+
+const PRIMARY_STATES = [
+  'in production',
+  'shutting down',
+  'shut down',
+  'in crash recovery',
+  'starting up',
+];
+
+/** The data directory was last a primary's and this member never lost the key, so no other member can have written. */
+export function restartInPlace(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
+  const { postmaster, control, interrupted, standbySignal } = observation.postgres;
+  if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
+  if (!PRIMARY_STATES.includes(control.value.state) || observation.memory.lastRole === 'replica')
+    return null;
+  // The other site may have continued from the shutdown checkpoint, so this timeline has ended.
+  if (observation.memory.standbyCluster !== undefined) return null;
+  // A fresh clone is "in production" too. standby.signal is ignored only if this daemon saw the server as a primary.
+  if (standbySignal && observation.memory.lastRole !== 'primary') return null;
+  if (mayLackWal(situation) && !isAheadOfAll(situation)) return null;
+  const door = clientGateFor(cluster);
+  return decision(
+    observation,
+    'lead.restart-in-place',
+    `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', rejecting clients until the synchronous standbys catch up' : ''}`,
+    [{ do: 'startJob', job: { kind: 'start', as: 'primary', ...door } }],
+    SOON_MS,
+  );
+}
+
+/** The local WAL is unverified, and another member, present or not, may have more. */
+function mayLackWal(situation: Situation): boolean {
+  const { observation, cluster } = situation;
+  if (!isWalUnverified(observation.memory) || hasReplacedData(observation.name, cluster))
+    return false;
+  return otherMembers(situation).length + absentSlots(cluster, [observation.name]).length > 0;
+}
+
+function otherMembers({ observation: { name, settings }, cluster }: Situation): readonly string[] {
+  const { voters } = votersOf({ name, cluster, settings });
+  return without(union(voters, otherCopies({ name, cluster })), [name]);
+}
+
+/** After a crash under this daemon, all other members usually answer, and none has more than the stopped server. */
+function isAheadOfAll(situation: Situation): boolean {
+  const { observation, cluster } = situation;
+  const { peers, postgres, memory } = observation;
+  if (memory.lastRole !== 'primary' || !postgres.walEnd.known) return false;
+  const reports = walReports({ peers, cluster, position: postgres.walEnd.value });
+  const covered = reports.filter((one) => one.isEnd && one.ahead === null).map(({ name }) => name);
+  return otherMembers(situation).every((name) => includesName(covered, name));
+}
+
+/** The start of a standby without an upstream. A former primary that may lack WAL admits no client. */
+export function startWithoutUpstream(situation: Situation): Job {
+  const { control } = situation.observation.postgres;
+  const wasPrimary = control.known && PRIMARY_STATES.includes(control.value.state);
+  const door = wasPrimary && mayLackWal(situation) && { door: true as const };
+  return { kind: 'start', as: 'standby', upstream: null, ...door };
+}
+
+/** A standby's data directory has to be promoted, so that it gets a new timeline. */
+export function startThenPromote(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
+  const { postmaster, control, interrupted } = observation.postgres;
+  if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
+  const then = mayLackWal(situation)
+    ? "to compare its WAL with the other members' before it is promoted"
+    : 'then promoting it';
+  return decision(
+    observation,
+    'lead.start-then-promote',
+    `PostgreSQL is down (pg_control: ${control.value.state}); starting it as a standby, ${then}`,
+    [{ do: 'startJob', job: startWithoutUpstream(situation) }],
+    SOON_MS,
+  );
+}
+
+/** @param promote the rule that promotes the local standby */
+export function compareBeforePromotion(
+  situation: Situation,
+  promote: (situation: Situation) => Decision | null,
+): Decision | null {
+  const { observation, ours, cluster, sql } = situation;
+  const { name, settings, peers, memory, now } = observation;
+  if (!ours || sql === null || !runsAsStandby(situation)) return null;
+  // The winner of a leader race was compared before it took the key.
+  if (!isWalUnverified(memory) || wonButNeverPromoted(observation)) return null;
+  const lsn = standbyLsn(sql);
+  const verdict = compareWal({
+    name,
+    position: { timeline: sql.timeline ?? 0, lsn },
+    unverifiedMs: unverifiedMs(memory, now),
+    recovering: walEndObstacle(observation) === 'recovering',
+    peers,
+    cluster,
+    settings,
+    leaderlessMs: 0,
+    memberMs: now - (memory.memberSince ?? now),
+  });
+  switch (verdict.is) {
+    case 'sufficient':
+      return null;
+    case 'undecided': {
+      const waiting = observation.postgres.doorShut
+        ? `rejecting client connections: commits after ${formatLsn(lsn)} may be missing here`
+        : 'not promoting yet';
+      const why = `${waiting}; ${verdict.why}`;
+      const soon = peers.some(({ told }) => told?.walEnd === 'recovering');
+      return decision(observation, 'lead.compare-wal', why, [], soon ? COMPARE_MS : SOON_MS);
+    }
+    case 'behind':
+      return decision(
+        observation,
+        'lead.older-data',
+        `releasing the leader key, because the data directory has lost WAL or is an older copy: ${verdict.why}`,
+        resignAsStandby(observation),
+        SOON_MS,
+      );
+    case 'unconfirmed': {
+      const promoted = promote(situation);
+      const why = `${promoted?.why}; not waiting any longer, although ${verdict.why}`;
+      return promoted && { ...promoted, why, level: 'warning' };
+    }
+  }
+}
