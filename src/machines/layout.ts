@@ -36,6 +36,8 @@ export function layoutOf(root: string) {
     baseConf: join(etc, 'postgresql.base.conf'),
     /** Exists on a machine that was removed from its cluster, and keeps the services from starting. */
     removed: join(etc, 'removed'),
+    /** Exists while tenure-machine waits for the machine's address, and keeps tenure-pgbouncer waiting too. */
+    noAddress: join(etc, 'no-address'),
     /** Asks the next start of tenure-etcd to found a cluster. It is deleted before that cluster serves. */
     foundEtcd: join(etc, 'found-etcd'),
     /** Exists once a disk has been mounted at `etcdData`. */

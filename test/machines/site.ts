@@ -1,6 +1,6 @@
 /** Machines for `init` and `join`: each is a directory and a loopback address, and this file stands in for systemd. */
 import { randomInt } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -11,6 +11,7 @@ import { hostPort, type Layout, layoutOf, portsOf } from '../../src/machines/lay
 import { type RestartRule, servicesOf } from '../../src/machines/system/services.ts';
 import { CHECKOUT, killAllIn, type Lab, type LabProcess, waitFor } from '../support/lab/index.ts';
 import type { ConnectOptions } from '../support/lab/postgres.ts';
+import { run } from '../support/lab/run.ts';
 
 /** Keeps every port below those that the lab hands out, and away from the usual ones. */
 export const OFFSET = 1100;
@@ -161,6 +162,18 @@ export class TestMachine {
     client.on('error', () => undefined);
     await client.connect();
     return client;
+  }
+
+  /** Copies the files of this machine, which must be off. The copy has the same name and address in them. */
+  async copyTo(folder: string, enter: readonly string[]): Promise<TestMachine> {
+    const copy = new TestMachine(this.#lab, folder, this.address, this.#env, [...enter]);
+    const [from, to] = [this.layout.root, copy.layout.root];
+    await run(['cp', '-aT', from, to]);
+    const naming = await run(['grep', '-rlIF', '--exclude=*.log', from, to]);
+    for (const file of naming.trim().split('\n'))
+      writeFileSync(file, readFileSync(file, 'utf8').replaceAll(from, to));
+    copy.#commands = this.#commands.map((words) => words.map((word) => word.replace(from, to)));
+    return copy;
   }
 
   async powerOn(): Promise<void> {

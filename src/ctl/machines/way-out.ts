@@ -6,6 +6,7 @@ import { recoveryFiles } from '../../machines/recovery/files.ts';
 import { holdText, readHold } from '../../machines/recovery/hold.ts';
 import { whyLockedOut } from '../../machines/rotation/missed.ts';
 import { knownVoters, type Machine } from '../../machines/settings.ts';
+import { lacksAddress } from '../../machines/system/address-wait.ts';
 import { hasAddress, isListening } from '../../machines/system/own-address.ts';
 
 const RESTORE =
@@ -21,7 +22,7 @@ async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<st
   if (hold !== null) return `${holdText(hold)}.`;
   if (await exists(recoveryFiles(layout).record))
     return `${holdText({ command: 'recover', by: name })}.`;
-  if (!(await hasAddress(machine, address)))
+  if ((await lacksAddress(machine)) || !(await hasAddress(machine, address)))
     return `This machine no longer has the address ${address}. Run tenurectl member set-address or, if etcd has no quorum, tenurectl recover --address.`;
   if (missing === 'primary')
     return `Start the members that are down, and an election follows. If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;

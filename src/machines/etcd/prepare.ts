@@ -15,6 +15,7 @@ import { hostPort, httpsUrl, type Layout } from '../layout.ts';
 import { readHold, waitWhileHeld } from '../recovery/hold.ts';
 import { findExclusion, stopForGood } from '../recovery/left-out.ts';
 import { editYaml, knownVoters, type Machine, readMachine } from '../settings.ts';
+import { waitForAddress } from '../system/address-wait.ts';
 import type { Sample } from './comparison.ts';
 import {
   type EtcdFile,
@@ -48,6 +49,7 @@ export async function prepareEtcd(layout: Layout, log: Log): Promise<boolean> {
   const launcher = process.ppid;
   const isOver = (): boolean => process.ppid !== launcher || existsSync(layout.removed);
   await waitWhileHeld(layout, log, (hold) => hold.allowsEtcd === true || isOver());
+  if (!(await waitForAddress(layout, 'etcdPeer', log, isOver))) return await giveUp(layout);
   await awaitDisk(layout, log, isOver);
   if (process.ppid !== launcher || diskProblem(layout) !== null) return false;
   const machine = await readMachine(layout);
@@ -60,6 +62,12 @@ export async function prepareEtcd(layout: Layout, log: Log): Promise<boolean> {
   }
   const hold = await readHold(layout);
   return ready && (hold === null || hold.time === machine.cluster.recovered_at);
+}
+
+/** The launcher exits once a removed machine has no member. Until then it would start this check again at once. */
+async function giveUp(layout: Layout): Promise<false> {
+  if (existsSync(layout.removed)) await editYaml(layout.etcd, { 'initial-cluster': undefined });
+  return false;
 }
 
 async function awaitDisk(layout: Layout, log: Log, isOver: () => boolean): Promise<void> {

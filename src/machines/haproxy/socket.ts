@@ -22,6 +22,13 @@ export async function askHaproxy(
   return lines;
 }
 
+/** Stops or resumes listening on all of HAProxy's ports. */
+export async function switchFrontends(layout: Layout, action: 'enable' | 'disable'): Promise<void> {
+  const [_heading, ...rows] = await askHaproxy(layout, ['show stat -1 1 -1']);
+  const commands = rows.map((row) => `${action} frontend ${row.split(',')[0]}`);
+  await askHaproxy(layout, commands);
+}
+
 /** 0: the process has no such variable. */
 async function readVariable(layout: Layout, name: string): Promise<number> {
   const [answer] = await askHaproxy(layout, [`get var ${name}`]);

@@ -2,23 +2,30 @@
  * The daemon's part in a recovery. It waits while the machine is held. Before it acts on etcd after a start or an
  * outage, it asks the other machines whether the cluster was recovered without this one: two lost machines that return
  * together have a quorum of the old etcd. A machine that does not answer delays it by about a second.
+ * The daemon also waits while the machine lacks its address, because it may then be a copy.
  */
 import { existsSync } from 'node:fs';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import type { Observation } from '../../core/model/model.ts';
+import { parseBoolean } from '../../config/schema/values.ts';
+import type { ClusterView, Observation } from '../../core/model/model.ts';
 import { waitForSwitch } from '../adoption/files.ts';
-import { hostOf, type Layout } from '../layout.ts';
+import { hostOf, type Layout, listenAddress } from '../layout.ts';
 import { readMachine } from '../settings.ts';
+import { waitForAddress } from '../system/address-wait.ts';
+import { isOwnAddress } from '../system/network.ts';
 import { waitWhileHeld } from './hold.ts';
 import { findExclusion, stopForGood } from './left-out.ts';
-import { daemonConfig, instanceOf } from './local-server.ts';
+import { daemonConfig, instanceOf, stopServer } from './local-server.ts';
 
 /** The longest outage of etcd that needs no check. No recovery fits into it, and an election must not delay a failover. */
 const OUTAGE_MS = 5000;
 const BACKGROUND_MS = 5000;
 
 type Seen = Pick<Observation, 'cluster' | 'postgres'>;
+
+const isPaused = ({ config }: ClusterView): boolean =>
+  config.kind === 'valid' && parseBoolean(config.values.pause) === true;
 
 export class DaemonCheck {
   readonly #layout: Layout;
@@ -27,6 +34,8 @@ export class DaemonCheck {
   #currentAt = Number.NEGATIVE_INFINITY;
   #askedAt = Number.NEGATIVE_INFINITY;
   #hasRead = false;
+  #addressCheckedAt = Number.NEGATIVE_INFINITY;
+  #lacksAddress = false;
   /** Set once the machine is stopping. It never settles, so that the HA loop does nothing more. */
   #stopping: Promise<never> | null = null;
 
@@ -42,6 +51,9 @@ export class DaemonCheck {
     );
     // A server that outlived its daemon may be the primary, whose lease cannot wait.
     const runs = this.#serverRuns();
+    const isRemoved = (): boolean => existsSync(this.#layout.removed);
+    if (!runs && !(await waitForAddress(this.#layout, 'rest', this.#log, isRemoved)))
+      process.exit(0);
     if (!runs && existsSync(this.#layout.site))
       await (await import('../sites/stop-writes.ts')).awaitOwnRole(this.#layout, this.#log);
     await this.#ask(() => !runs);
@@ -59,9 +71,32 @@ export class DaemonCheck {
         : [];
       void this.#ask((address) => wasAway || !present.includes(address));
     }
+    if (cluster.known && !isPaused(cluster.value)) this.#checkAddress(now);
     this.#hasRead ||= cluster.known;
     if (cluster.known) this.#currentAt = clock.now();
     await this.#stopping;
+  }
+
+  /**
+   * A daemon that reads etcd without its address does so from another one: the machine has moved, or is a copy that was
+   * resumed from memory. Nobody can reach it, but it would keep the member's key, slot and leadership. It stops PostgreSQL
+   * and starts again, to wait. A single miss is not enough, because a network service may be setting the address anew.
+   */
+  #checkAddress(now: number): void {
+    if (now - this.#addressCheckedAt < BACKGROUND_MS) return;
+    this.#addressCheckedAt = now;
+    const check = async (): Promise<void> => {
+      const machine = await readMachine(this.#layout);
+      const wasMissing = this.#lacksAddress;
+      this.#lacksAddress = !(await isOwnAddress(listenAddress(machine)));
+      if (!wasMissing || !this.#lacksAddress || this.#stopping !== null) return;
+      this.#log(
+        `stopping PostgreSQL, because this machine has lost the address ${machine.address}`,
+      );
+      const exit = (): never => process.exit(1);
+      this.#stopping = stopServer(this.#layout, 'kill').then(exit, exit);
+    };
+    check().catch(() => undefined);
   }
 
   #serverRuns(): boolean {

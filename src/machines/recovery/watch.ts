@@ -52,6 +52,11 @@ export class RecoveryWatch {
     this.#log = log;
   }
 
+  /** Whether an end of the service or of its listener would interrupt something. */
+  get isAnswering(): boolean {
+    return this.#requests > 0 || this.#stopping !== null;
+  }
+
   exchangeNotices({ recoveries }: z.infer<typeof noticesSchema>): Promise<object> {
     return this.#answer(async (layout) => {
       if (recoveries.length > 0)
@@ -105,15 +110,10 @@ export class RecoveryWatch {
     if (machine.cluster.own_etcd && !machine.witness) await this.#copy.save(machine, snapshot);
   }
 
-  /** Exchanges notices, and restarts the service when the machine is held or its address comes or goes. */
+  /** Exchanges notices, and restarts the service when the machine is held or loses its address. */
   async run(isFinished: () => boolean): Promise<void> {
     const { layout } = this.#machine;
     const address = listenAddress(this.#machine);
-    const hadAddress = await isOwnAddress(address);
-    if (!hadAddress)
-      this.#log(
-        `this machine no longer has the address ${address}; see docs/guide/new-addresses.md`,
-      );
     this.#exchange(isFinished);
     const { hold } = recoveryFiles(layout);
     let checkedAt = clock.now();
@@ -121,8 +121,8 @@ export class RecoveryWatch {
       if (!existsSync(hold) && this.#isCurrent() && clock.now() - checkedAt < ADDRESS_MS) return;
       checkedAt = clock.now();
       const isHeld = (await readHold(layout)) !== null;
-      if (!isHeld && (await isOwnAddress(address)) === hadAddress) return;
-      if (this.#requests > 0 || this.#stopping !== null) return;
+      if (!isHeld && (await isOwnAddress(address))) return;
+      if (this.isAnswering) return;
       this.#log(
         `starting again, because ${isHeld ? 'a command holds this machine' : 'its addresses have changed'}`,
       );

@@ -51,7 +51,7 @@ import { obtainCertificate } from '../tls/renewal.ts';
 import { ensureServerCertificate } from '../tls/server-certificate.ts';
 import { DUTIES } from './duties.ts';
 import { HealthReport } from './health-report.ts';
-import { serveWhileHeld } from './held.ts';
+import { admitClientsAgain, serveUntilReady } from './held.ts';
 import { KeyWatch } from './key-watch.ts';
 import { RoundSchedule } from './round-schedule.ts';
 import type { Backend, Rounds } from './routes.ts';
@@ -71,10 +71,11 @@ export async function serveMachine(layout: Layout, log: (line: string) => void):
   // It rewrites files that the other services must still be able to read.
   if (isRoot()) throw new Error('run tenure-machine as postgres, not as root');
   if (TIME_SCALE.warning) log(TIME_SCALE.warning);
-  await serveWhileHeld(layout, log);
+  const isReady = await serveUntilReady(layout, log);
   const machine = await readMachine(layout);
   const seated = (await readDocument(layout.etcd))?.has('initial-cluster');
-  if (!(await exists(layout.removed)) || seated) await new MachineService(machine, log).run();
+  if (isReady && (!(await exists(layout.removed)) || seated))
+    await new MachineService(machine, log).run();
   log(`${machine.name} was removed from cluster ${machine.scope}`);
 }
 
@@ -217,6 +218,7 @@ class MachineService implements Backend, Rounds {
     const cutOff = this.#cutOff?.run();
     const sites = this.sites.run(() => this.#finished);
     while (!this.#finished) {
+      await this.#attempt('admit clients', () => admitClientsAgain(layout));
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
       this.#etcdFault = await describeFault(layout).catch(() => null);

@@ -13,6 +13,7 @@ import { withCluster } from '../../../machines/cluster.ts';
 import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { isRemoved, vacated } from '../../../machines/registry.ts';
 import { type Machine, readDocument, readMachine } from '../../../machines/settings.ts';
+import { lacksAddress } from '../../../machines/system/address-wait.ts';
 import { marked } from '../../../postgres/archive/wal-files.ts';
 import { readVersions, recordedBinDir } from '../../../postgres/exec/versions.ts';
 import { confirmName } from '../../../procedures/runner.ts';
@@ -53,9 +54,13 @@ async function begin(host: Host, { local, force, dryRun }: LeaveOptions) {
   const machine = await readMachine(layout);
   const { name, scope } = machine;
   const server = machine.witness ? undefined : await serverOf(machine);
-  const { standing, lines, steps } = local
-    ? await unannounced(machine, 'The cluster is not asked.')
-    : await departureOf(host, machine);
+  // The cluster would take a copy for the original, and remove that.
+  const mayBeCopy = await lacksAddress(machine);
+  const why = mayBeCopy
+    ? `The cluster is not asked, because this machine lacks the address ${machine.address} and may be a copy of ${name}.`
+    : 'The cluster is not asked.';
+  const { standing, lines, steps } =
+    local || mayBeCopy ? await unannounced(machine, why) : await departureOf(host, machine);
   for (const line of lines) terminal.say(line);
   const question = `Take ${name} out of service?`;
   if (!force && !dryRun) {
@@ -64,7 +69,8 @@ async function begin(host: Host, { local, force, dryRun }: LeaveOptions) {
   }
   const aside = asideName();
   const ownEtcd = machine.cluster.own_etcd;
-  return { record: { name, scope, standing, ownEtcd, aside, server, finished: false }, steps };
+  const record = { name, scope, standing, mayBeCopy, ownEtcd, aside, server, finished: false };
+  return { record, steps };
 }
 
 async function serverOf(machine: Machine): Promise<Server> {
@@ -202,12 +208,16 @@ function localSteps(
 }
 
 async function report({ layout, owner }: Host, record: LeaveRecord): Promise<string> {
-  const { name, scope, standing, ownEtcd, server, aside } = record;
+  const { name, scope, standing, mayBeCopy, ownEtcd, server, aside } = record;
   const lines = [
     `\n${name} is out of service. Its configuration is in ${join(layout.etc, aside)}.`,
   ];
   if (standing === 'listed')
-    lines.push(`If cluster ${scope} still lists it, run there: tenurectl member remove ${name}`);
+    lines.push(
+      mayBeCopy
+        ? `If this machine is a copy, cluster ${scope} needs no change. Otherwise remove ${name} there with tenurectl member remove.`
+        : `If cluster ${scope} still lists it, run there: tenurectl member remove ${name}`,
+    );
   if (standing !== 'last')
     lines.push(
       'Those files include credentials. To end them, run tenurectl rotate and rotate --finish in the cluster.',

@@ -9,6 +9,8 @@ const recordSchema = z.object({
   scope: z.string(),
   /** `last`: no other database machine is left. `listed`: the cluster was not told. */
   standing: z.enum(['removed', 'last', 'listed']),
+  /** The machine lacked its address. */
+  mayBeCopy: z.boolean().optional(),
   ownEtcd: z.boolean(),
   /** The name or suffix of everything that is set aside. */
   aside: z.string(),

@@ -9,7 +9,8 @@ import { changeAddresses, replaceAddresses } from '../../../machines/recovery/ad
 import { holdText, readHold, releaseHold } from '../../../machines/recovery/hold.ts';
 import { runsPrimary } from '../../../machines/recovery/report.ts';
 import { readMachine } from '../../../machines/settings.ts';
-import { hasAddress } from '../../../machines/system/own-address.ts';
+import { lacksAddress } from '../../../machines/system/address-wait.ts';
+import { answersWithOwnKey, hasAddress } from '../../../machines/system/own-address.ts';
 import { refuseProblems, runSteps, type Step } from '../../../procedures/step-list.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { ProcedureFlags } from '../arguments.ts';
@@ -35,6 +36,10 @@ export async function setAddress(
     throw new Error(`${holdText(earlier)}, with the same arguments`);
   const moves = address !== former;
   if (moves && earlier === null) {
+    if ((await lacksAddress(machine)) && (await answersWithOwnKey(machine)))
+      throw new Error(
+        `${name} still answers at ${former}, so this machine is a copy. To add it to the cluster, run tenurectl leave --local, and then tenurectl join`,
+      );
     refuseProblems(
       terminal,
       await withCluster(layout, (cluster) => problemsOf(cluster, address, terminal)),
