@@ -87,7 +87,7 @@ async function checkMachine(path: string | undefined): Promise<MachineHooks> {
   await check.beforeStart();
   return {
     beforeCycle: (seen, loopWaitMs) => check.beforeCycle(seen, loopWaitMs),
-    machines: new MachineFacts(layout),
+    machines: (clocks) => new MachineFacts(layout, clocks),
   };
 }
 

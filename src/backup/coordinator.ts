@@ -89,6 +89,9 @@ export class Coordinator {
     let isOutdated = false;
     await key.update((state) => {
       const next = { ...afterUpgrade(state, upgradeId, clock.wall().getTime()), ...found };
+      // The state has the true time of a backup that a wrong clock has dated in the repository.
+      for (const mark of ['newest', 'newestFull'] as const)
+        if (next[mark]?.label === state[mark]?.label) next[mark] = state[mark];
       // A backup that was refused for a problem which is now solved must not delay the next one.
       if (found.problem === null && state.results.backup?.text === state.problem)
         next.results = { ...next.results, backup: undefined };

@@ -103,6 +103,7 @@ function retentionOf(section: BackupSection): Retention {
   return {
     limit: limit === undefined ? undefined : Number(limit),
     inDays: optionOf(section, 'repo1-retention-full-type') === 'time',
+    intervalMs: section.schedule.incremental || section.schedule.full,
   };
 }
 

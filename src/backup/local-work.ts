@@ -18,6 +18,7 @@ import {
 } from './catalog.ts';
 import { recordCluster } from './cluster-record.ts';
 import { expire, retentionWarning } from './expiry.ts';
+import { withLaterLabel } from './labels.ts';
 import { loginVariables } from './local-server.ts';
 import { type Options, optionOf, PgBackRest, sectionOf } from './pgbackrest.ts';
 import {
@@ -162,16 +163,18 @@ export class LocalWork implements Work {
       'pg1-database': database,
     };
     // As a variable, backup-standby has the same syntax in all versions of pgBackRest.
-    const extras = { env: { ...env, PGBACKREST_BACKUP_STANDBY: askPrimary ? 'y' : 'n' } };
+    const variables = { ...env, PGBACKREST_BACKUP_STANDBY: askPrimary ? 'y' : 'n' };
     // Files are compared by checksum, so that a sound copy replaces one with page errors.
     const delta = set.some(({ hasPageErrors }) => hasPageErrors) ? ['--delta'] : [];
     const copyOnce = (more: Options): Promise<void> =>
-      tool.copy(
-        task,
-        'copying files',
-        ['backup', '--no-expire-auto', ...delta],
-        { ...local, ...more },
-        extras,
+      withLaterLabel(backupFolder(config), (zone) =>
+        tool.copy(
+          task,
+          'copying files',
+          ['backup', '--no-expire-auto', ...delta],
+          { ...local, ...more },
+          { env: { ...variables, ...zone } },
+        ),
       );
     const archiveEnd = async (): Promise<string | undefined> =>
       (await requireCatalog(task, tool)).archive?.lastSegment;

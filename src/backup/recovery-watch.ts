@@ -27,7 +27,7 @@ import {
 import { PromotionDelay } from './promotion-delay.ts';
 import { gapText, isInHistory } from './restore-window.ts';
 import { isFormerSystem } from './stanza.ts';
-import { type State, shortened } from './state.ts';
+import { isInFuture, type State, shortened } from './state.ts';
 import type { StateKey } from './state-key.ts';
 import { damageFaults, gapFaults, surveyArchive, windowsOf } from './survey.ts';
 import type { Task } from './task.ts';
@@ -98,6 +98,7 @@ function unrestorableOf(
   { unrestorable, newest, recovery }: State,
   needs: Findings['needs'],
   seen: string | undefined,
+  now: number,
 ): State['unrestorable'] {
   if (needs === undefined) return undefined;
   if (unrestorable !== undefined || newest?.label !== seen) return unrestorable;
@@ -105,7 +106,8 @@ function unrestorableOf(
   const { windows = [] } = recovery ?? {};
   const isNew = needs.newestAt === null && newest === null && windows.length === 0;
   // After a recovery, the state may not know the repository's last backups yet.
-  return isNew ? undefined : { newestAt: Math.max(newest?.at ?? 0, needs.newestAt ?? 0) };
+  const newestAt = Math.max(newest?.at ?? 0, needs.newestAt ?? 0);
+  return isNew ? undefined : { newestAt: isInFuture(newestAt, now) ? now : newestAt };
 }
 
 /** Until the primary has archived a file of its timeline, the archive does not show which backups it has left behind. */
@@ -183,7 +185,7 @@ export class RecoveryWatch {
     const checkedAt = clock.wall().toISOString();
     const written = await key.update((before) => ({
       ...before,
-      unrestorable: unrestorableOf(before, needs, last?.label),
+      unrestorable: unrestorableOf(before, needs, last?.label, Date.parse(checkedAt)),
       recovery: { ...findings, checkedAt },
     }));
     if (written?.unrestorable && !status.noUsableBackup)

@@ -1,7 +1,7 @@
 /** What the schedule asks for, and what is overdue. Pure. */
 import { type BackupSection, parseStart } from '../config/schema/backup.ts';
 import type { BackupStatus } from '../protocol/backup-status.ts';
-import { CANCELLED, KIND_NAMES, type Kind, resultKey, type State } from './state.ts';
+import { CANCELLED, isInFuture, KIND_NAMES, type Kind, resultKey, type State } from './state.ts';
 
 export type Schedule = BackupSection['schedule'];
 
@@ -15,7 +15,8 @@ const USELESS_RETRY_MS = 6 * 3_600_000;
 const FIRST_BACKUP_MS = 10 * 60_000;
 
 /** A job is due when its last success precedes the latest scheduled time, so a missed one runs once. */
-export function dueJob(state: State, schedule: Schedule, now: number): Kind | null {
+export function dueJob(recorded: State, schedule: Schedule, now: number): Kind | null {
+  const state = withoutFutureTimes(recorded, now);
   const hasFailed = (kind: Kind, withinMs: number): boolean => {
     const result = state.results[resultKey(kind)];
     return result?.ok === false && now - result.at < withinMs;
@@ -40,6 +41,28 @@ export function dueJob(state: State, schedule: Schedule, now: number): Kind | nu
   return verify ? 'verify' : null;
 }
 
+/**
+ * A time in the future is from a clock that was wrong, and says nothing about when the job really ran. It counts as long
+ * ago, so the job is overdue and runs once. Taken as it is, it would hold back the job and its alerts until that date.
+ */
+function withoutFutureTimes(state: State, now: number): State {
+  const past = (at: number): number => (isInFuture(at, now) ? 0 : at);
+  const dated = <T extends { readonly at: number }>(one: T): T => ({ ...one, at: past(one.at) });
+  const { since, newest, newestFull, verified, unrestorable, results } = state;
+  return {
+    ...state,
+    since: past(since),
+    newest: newest && dated(newest),
+    newestFull: newestFull && dated(newestFull),
+    verified: verified && { ...verified, verifiedAt: past(verified.verifiedAt) },
+    unrestorable: unrestorable && { newestAt: past(unrestorable.newestAt) },
+    results: {
+      backup: results.backup && dated(results.backup),
+      verify: results.verify && dated(results.verify),
+    },
+  };
+}
+
 /** Whatever the schedule says: the present data cannot be restored without it. */
 function needsFullBackup({ upgrade, unrestorable, newest }: State, now: number): boolean {
   if (upgrade?.needsBackup) return true;
@@ -61,7 +84,8 @@ function isOverdue(last: number, interval: number, now: number): boolean {
 }
 
 export function statusOf(state: State, schedule: Schedule, now: number): BackupStatus {
-  const { newest, newestFull, verified, job, results, since } = state;
+  const { newest, verified, job, results } = state;
+  const past = withoutFutureTimes(state, now);
   const iso = (at: number): string => new Date(at).toISOString();
   const errorOf = (result: State['results']['backup']): string | null =>
     result?.ok === false && result.text !== CANCELLED ? result.text : null;
@@ -73,13 +97,13 @@ export function statusOf(state: State, schedule: Schedule, now: number): BackupS
       verifiedAt: iso(verified.verifiedAt),
     },
     backupOverdue:
-      isOverdue(newestFull?.at ?? since, schedule.full, now) ||
-      isOverdue(newest?.at ?? since, schedule.incremental, now),
-    verificationOverdue: isOverdue(verified?.verifiedAt ?? since, schedule.verify, now),
+      isOverdue(past.newestFull?.at ?? past.since, schedule.full, now) ||
+      isOverdue(past.newest?.at ?? past.since, schedule.incremental, now),
+    verificationOverdue: isOverdue(past.verified?.verifiedAt ?? past.since, schedule.verify, now),
     backupError: state.problem ?? errorOf(results.backup),
     verificationError: errorOf(results.verify),
     ...(state.retentionWarning && { retentionWarning: state.retentionWarning }),
-    ...(lacksUsableBackup(state, schedule, now) && { noUsableBackup: true }),
+    ...(lacksUsableBackup(past, schedule, now) && { noUsableBackup: true }),
     ...(state.recovery && { recovery: state.recovery }),
     running: job?.attempt
       ? {

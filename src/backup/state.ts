@@ -129,6 +129,11 @@ export function resultKey(of: Kind, label?: string): keyof State['results'] {
   return label === undefined ? 'verify' : 'named';
 }
 
+/** Clocks that differ by less than this do the schedule no harm. */
+const CLOCK_SLACK_MS = 60_000;
+
+export const isInFuture = (at: number, now: number): boolean => at > now + CLOCK_SLACK_MS;
+
 export const CANCELLED = 'cancelled by an operator';
 
 export function initialState(since: number): State {
@@ -220,11 +225,17 @@ export function finishAttempt(state: State, id: string, mark: BackupMark, now: n
   const verb = state.job.kind === 'verify' ? 'verified' : 'created';
   const ended = endJob(state, at, true, `Backup ${mark.label} ${verb} on ${member} (${why})`);
   if (state.job.kind !== 'verify') {
+    // pgBackRest dates a backup by the primary's clock. If that is wrong, the next backup would be due at once.
+    const isMisdated = isInFuture(mark.at, at) || isInFuture(state.job.at, mark.at);
+    const newest = isMisdated ? { ...mark, at } : mark;
     // The label decides, because pgBackRest makes a full backup when there is none to build on.
-    if (!mark.label.endsWith('F')) return { ...ended, newest: mark };
+    if (!mark.label.endsWith('F')) return { ...ended, newest };
     const upgrade = state.upgrade && { ...state.upgrade, needsBackup: false };
-    return { ...ended, newest: mark, newestFull: mark, ...(upgrade && { upgrade }) };
+    return { ...ended, newest, newestFull: newest, ...(upgrade && { upgrade }) };
   }
-  const isOlder = mark.isEarlier || mark.at < (state.verified?.at ?? 0);
+  // Labels are always in order, and the times only if no clock was wrong.
+  const { verified } = state;
+  const isOlder =
+    mark.isEarlier || (verified !== null && mark.at < verified.at && mark.label < verified.label);
   return isOlder ? ended : { ...ended, verified: { ...mark, verifiedAt: at } };
 }

@@ -1,6 +1,6 @@
 /**
  * The daemon measures time in monotonic milliseconds that include system suspend (rules S1, S10).
- * Wall-clock time is used only for output.
+ * Whatever the wall clock starts or ends uses an `AgreedClock`.
  */
 import { uptime } from 'node:os';
 

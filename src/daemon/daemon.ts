@@ -6,6 +6,7 @@ import { allowedNetworks } from '../api/http/access.ts';
 import { LoginHold } from '../api/http/login-hold.ts';
 import type { Operator } from '../api/operator.ts';
 import { patroniBody } from '../api/patroni.ts';
+import { AgreedClock } from '../base/agreed-clock.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
@@ -88,7 +89,7 @@ const KEYS_INTERVAL_MS = 100;
 /** Only on a machine of `init` or `join`. */
 export interface MachineHooks {
   readonly beforeCycle?: BeforeCycle;
-  readonly machines?: MachineSource;
+  readonly machines?: (clocks: AgreedClock) => MachineSource;
 }
 
 export type DaemonHooks = MachineHooks & Pick<Operator, 'report'>;
@@ -111,6 +112,8 @@ export class Daemon {
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
+  /** For what the wall clock starts or ends. PostgreSQL's files are dated by {@link #clock}. */
+  readonly #agreedClock = new AgreedClock(this.#clock);
   readonly #loginHold: LoginHold = new LoginHold(this.#clock, () => {
     const postmaster = this.#runtime.status.postgres?.postmaster;
     return postmaster?.kind === 'alive' ? watchLogins(postmaster.pid) : null;
@@ -171,7 +174,7 @@ export class Daemon {
     this.#callbacks = this.#newCallbacks();
     this.#runtime = new Runtime({
       identity: identityOf(() => this.#local),
-      clock,
+      clock: this.#agreedClock,
       store: this.#store,
       postgres: this.#postgres,
       peers: this.#peers,
@@ -208,7 +211,10 @@ export class Daemon {
     this.#policy.onDrill = () => this.#poolerLoader.poolers?.followReadOnly();
     [this.#tokens, this.#fullDisk] = [this.#newTokens(), this.#newFullDisk()];
     this.#replacements = this.#newReplacements();
-    [this.#requirements, this.#health] = [this.#newRequirements(), this.#newHealth(machines)];
+    [this.#requirements, this.#health] = [
+      this.#newRequirements(),
+      this.#newHealth(machines?.(this.#agreedClock)),
+    ];
   }
 
   #newCallbacks(): Callbacks {
@@ -272,7 +278,7 @@ export class Daemon {
 
   #newNotifications(): Notifications {
     return new Notifications({
-      clock: this.#clock,
+      clock: this.#agreedClock,
       log: (...record) => this.#log(...record),
       config: () => this.#local,
       snapshot: () => this.#runtime.status.snapshot(),
@@ -283,7 +289,12 @@ export class Daemon {
   }
 
   #newBackups(): Backups {
-    const options = { config: this.#config, clock: this.#clock, etcd: this.#etcd, log: this.#log };
+    const options = {
+      config: this.#config,
+      clock: this.#agreedClock,
+      etcd: this.#etcd,
+      log: this.#log,
+    };
     const backups = new Backups({ ...options, status: this.#runtime.status }, this.#policy);
     this.#postgres.planReplica = (request) => backups.planReplica(request);
     return backups;
@@ -302,7 +313,7 @@ export class Daemon {
       software: () => this.#requirements.inventory('checks'),
     };
     return new HealthService({
-      clock: this.#clock,
+      clock: this.#agreedClock,
       stateDir: this.#config.tenure.state_dir,
       monitor: this.#monitor(),
       status: this.#runtime.status,
@@ -525,7 +536,8 @@ export class Daemon {
   #monitor(): Monitor {
     const { status } = this.#runtime;
     return new Monitor({
-      clock: this.#clock,
+      clock: this.#agreedClock,
+      clocks: this.#agreedClock,
       status,
       statistics: () => this.#postgres.statistics.read(),
       failedLogin: () => this.#postgres.failedLogin,
@@ -575,7 +587,7 @@ export class Daemon {
     );
     const history = new SingleFlight(() => this.#store.readConfigHistory());
     return {
-      clock: this.#clock,
+      clock: this.#agreedClock,
       store: this.#store,
       tokensKey: this.#store.tokens,
       writeProcedure: (write) => this.#store.writeProcedure(write),

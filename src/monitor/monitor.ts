@@ -1,5 +1,6 @@
 /** Collects the cluster status for all viewers of this daemon. The HA loop never waits for it. */
 
+import type { AgreedClock } from '../base/agreed-clock.ts';
 import type { Credentials, PeerTls } from '../base/net/http.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
@@ -20,6 +21,8 @@ import { type WalTimes, withSample } from './wal-times.ts';
 const CACHE_MS = 950;
 
 export interface MonitorOptions extends LocalSources {
+  /** Gets the readings of the other members' clocks. */
+  readonly clocks?: Pick<AgreedClock, 'note' | 'wrongClocks'>;
   readonly tls: () => PeerTls;
   /** For members that protect their reads. */
   readonly credentials?: () => Credentials;
@@ -145,7 +148,8 @@ export class Monitor {
     });
     this.#previous = { at, members: status.members };
     const backup = this.#options.backup?.();
-    return backup === undefined ? status : { ...status, backup };
+    const wrongClocks = this.#options.clocks?.wrongClocks(snapshot.name) ?? [];
+    return { ...status, ...(backup && { backup }), ...(wrongClocks.length > 0 && { wrongClocks }) };
   }
 
   async #refreshLease(): Promise<void> {
@@ -168,7 +172,10 @@ export class Monitor {
     const peer = (): Peer => {
       const { apiUrl, tenure } = this.#roster.addressOf(name);
       const credentials = this.#options.credentials?.() ?? null;
-      return { scope, name, apiUrl, tenure, tls: this.#options.tls(), credentials };
+      const { clock, clocks } = this.#options;
+      const askedAt = clock.now();
+      const onDate = (date: string | undefined): void => clocks?.note(name, date, askedAt);
+      return { scope, name, apiUrl, tenure, tls: this.#options.tls(), credentials, onDate };
     };
     return { report: () => fetchReport(peer()), failure: () => fetchFailure(peer()) };
   }

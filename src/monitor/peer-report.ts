@@ -12,7 +12,12 @@ import { bodyFrom, type MemberIdentity, notRunning, parseReport, type Report } f
 const TIMEOUT_MS = 2500;
 
 export type Peer = MemberIdentity &
-  Pick<Member, 'apiUrl' | 'tenure'> & { readonly tls: PeerTls; readonly credentials?: Credentials };
+  Pick<Member, 'apiUrl' | 'tenure'> & {
+    readonly tls: PeerTls;
+    readonly credentials?: Credentials;
+    /** Gets the header `Date` of each answer. */
+    readonly onDate?: (date: string | undefined) => void;
+  };
 
 export async function fetchReport(peer: Peer): Promise<Report> {
   if (peer.tenure !== null) {
@@ -30,7 +35,7 @@ export async function fetchFailure(peer: Peer): Promise<string | null> {
 }
 
 async function get(
-  { apiUrl, tls }: Peer,
+  { apiUrl, tls, onDate }: Peer,
   path: string,
   credentials?: Credentials,
 ): Promise<string> {
@@ -41,13 +46,18 @@ async function get(
     tls,
     ...(credentials && { sent: { method: 'GET', body: '', credentials } }),
   };
+  const read = async (response: IncomingMessage): Promise<string> => {
+    const text = await textOf(response);
+    onDate?.(response.headers.date);
+    return text;
+  };
   const deadline = performance.now() + TIMEOUT_MS;
   try {
-    return await exchange({ ...question, agent: keepingAgent(question) }, TIMEOUT_MS, textOf);
+    return await exchange({ ...question, agent: keepingAgent(question) }, TIMEOUT_MS, read);
   } catch (error) {
     if (await wasOnlySlow(question.url, error)) throw new SlowAnswer(messageOf(error));
     if (!wasReset(error)) throw error;
-    return await exchange(question, Math.max(1, deadline - performance.now()), textOf);
+    return await exchange(question, Math.max(1, deadline - performance.now()), read);
   }
 }
 

@@ -74,7 +74,7 @@ export const pendingFor = ({ pending }: Journal, receiver: string): Entry[] =>
   pending.filter(({ receivers }) => receivers.includes(receiver));
 
 export const recentOf = (topic: Topic | undefined, now: number): number[] =>
-  topic?.recent.filter((at) => now - at < RECENT_MS) ?? [];
+  topic?.recent.filter((at) => Math.abs(now - at) < RECENT_MS) ?? [];
 
 export function merged(own: Journal, other: Pick<Journal, 'topics'> & Partial<Journal>): Journal {
   const topics = new Map(own.topics.map((topic) => [topic.key, topic]));

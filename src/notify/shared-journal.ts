@@ -75,7 +75,10 @@ export class SharedJournal {
         'warning',
         `the notification queue is full; dropped ${message.id}: ${JSON.stringify(message.title)}`,
       );
-    this.#journal = withoutOldTopics(withDropped(journal, overflow, origin), origin.now);
+    // A journal that was begun under a clock that was ahead would take every failover until that date for an old one.
+    const startedAt = Math.min(journal.startedAt, origin.now);
+    const limited = withoutOldTopics(withDropped(journal, overflow, origin), origin.now);
+    this.#journal = { ...limited, startedAt };
     this.#save();
   }
 

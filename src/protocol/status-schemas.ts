@@ -324,6 +324,10 @@ export const clusterStatus = () =>
     }),
     /** Absent: there is no site of `init --standby-of`, or the leader's machine has not reported on it. */
     otherSite: otherSiteSchema().optional(),
+    /** The machines whose clocks no majority agrees with. `outvoted`: the others are a majority. Absent: none is known. */
+    wrongClocks: z
+      .array(z.object({ name: z.string(), aheadSeconds: z.number(), outvoted: z.boolean() }))
+      .optional(),
     /** Those in force. Absent: none. */
     silences: z
       .array(

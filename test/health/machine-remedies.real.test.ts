@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { parse } from 'yaml';
 import { clock } from '../../src/base/clock.ts';
+import { validFromMs } from '../../src/base/net/certificates.ts';
 import { editYaml, type Machine, readMachine } from '../../src/machines/settings.ts';
 import { findProgram } from '../../src/machines/system/programs.ts';
 import { obtainCertificate } from '../../src/machines/tls/renewal.ts';
@@ -14,6 +15,7 @@ import { connect, Lab, SCALED_TIME } from '../support/lab/index.ts';
 import { startReceiver } from '../support/lab/receiver.ts';
 import { type Repair, repairs as repairsBy, typeOn, untilFound } from './repairs.ts';
 
+vi.mock('../../src/base/net/certificates.ts', { spy: true });
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 
 const HAPROXY = findProgram('haproxy') ?? 'haproxy';
@@ -123,12 +125,17 @@ it('services.haproxy-rules', async () => {
   await expect.poll(role, { timeout: 60_000 }).toEqual([false]);
 });
 
-/** As if tenure-machine had renewed a certificate of db2 under a wrong clock, and then stopped. */
+/** Gives db2 a certificate that is not valid yet, while its tenure-machine is stopped. */
 async function inTheFuture(renew: (machine: Machine) => Promise<unknown>): Promise<void> {
   await db2.stop('serve-machine');
   const machine = await readMachine(db2.layout);
-  const wall = vi.spyOn(clock, 'wall').mockReturnValue(new Date(Date.now() + 60 * 86_400_000));
-  await renew(machine).finally(() => wall.mockRestore());
+  const future = Date.now() + 60 * 86_400_000;
+  const wall = vi.spyOn(clock, 'wall').mockReturnValue(new Date(future));
+  const start = vi.mocked(validFromMs).mockReturnValue(future);
+  await renew(machine).finally(() => {
+    wall.mockRestore();
+    start.mockReset();
+  });
 }
 
 it('certificates.not-yet-valid', () =>

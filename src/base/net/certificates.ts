@@ -158,6 +158,24 @@ export function validity(name: string, file: string, pem: Buffer, now: Date): st
 
 type Dates = Readonly<Record<'notBefore' | 'notAfter', string>>;
 
+/**
+ * The certificates that Tenure issues are valid from long ago, so that clients accept one that was issued by a clock that
+ * was ahead. Their validity begins one lifetime before this date, which lets the health checks tell the lifetime.
+ */
+const LIFETIME_ORIGIN_MS = Date.UTC(2019, 0, 1);
+/** How long before its issue a certificate with a later start became valid. */
+const BACKDATE_MS = 300_000;
+
+export const validFromMs = (lifetimeMs: number): number => LIFETIME_ORIGIN_MS - lifetimeMs;
+
+/** The time from the issue of one of Tenure's certificates to its expiry. */
+export function lifetimeMs({ notBefore, notAfter }: Dates): number {
+  const from = Date.parse(notBefore);
+  return from < LIFETIME_ORIGIN_MS
+    ? LIFETIME_ORIGIN_MS - from
+    : Date.parse(notAfter) - from - BACKDATE_MS;
+}
+
 function datesOf({ validFromDate, validToDate }: X509Certificate): Dates {
   return { notBefore: validFromDate.toISOString(), notAfter: validToDate.toISOString() };
 }

@@ -1,10 +1,10 @@
 /** `tenurectl join-token`. */
 import { readFile } from 'node:fs/promises';
-import { clock } from '../../base/clock.ts';
 import { isContainerMachine } from '../../base/container.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { DEFAULT_PORTS, hostPort } from '../../machines/layout.ts';
 import { newToken, sha256, tokenText, withToken } from '../../machines/registry.ts';
+import { clusterClock, compareClocks } from '../../machines/system/cluster-clock.ts';
 import { fingerprintOf } from '../../machines/tls/certificates.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import { type Format, printRows } from '../formats.ts';
@@ -30,7 +30,8 @@ export async function issueToken(
   const { address, layout, ports, witness, cluster: settings } = cluster.machine;
   if (witness) throw new Error('a witness admits no machines; run this on a database machine');
   const token = newToken(fingerprintOf(await readFile(layout.caCert)));
-  const now = clock.wall().getTime();
+  await compareClocks(layout);
+  const now = clusterClock.wall().getTime();
   const expires = now + ttlMs;
   const { registry } = await cluster.update((before) =>
     withToken(before.registry, token.secret, { uses, expires }, now),
@@ -59,7 +60,8 @@ export async function listTokens(
   cluster: Cluster,
   format: Format,
 ): Promise<void> {
-  const now = clock.wall().getTime();
+  await compareClocks(cluster.machine.layout);
+  const now = clusterClock.wall().getTime();
   const rows = (await cluster.read()).registry.tokens
     .filter(({ uses, expires }) => uses > 0 && now < expires)
     .map(({ hash, uses, expires }) => [

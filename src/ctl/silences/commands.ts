@@ -25,15 +25,27 @@ export interface AddOptions extends Selection {
   readonly until?: string;
 }
 
-const inForce = ({ clock }: Session, { silences }: ClusterView): Silence[] =>
-  silencesInForce(silences?.silences, clock.wall().getTime());
+/** The status is at most a few seconds old. */
+const STATUS_AGE_MS = 60_000;
+
+const inForce = ({ silences }: ClusterView, now: number): Silence[] =>
+  silencesInForce(silences?.silences, now);
+
+/** The daemons end a silence by the cluster's time, so that counts if this machine's clock is wrong. */
+async function observe(session: Session) {
+  const view = await readCluster(session);
+  const [asked] = leaderFirst(view);
+  const status = asked && (await clusterStatusOf(session, asked));
+  const [own, agreed] = [session.clock.wall().getTime(), Date.parse(status?.collectedAt ?? '')];
+  const now = Math.abs(own - agreed) > STATUS_AGE_MS ? agreed : own;
+  return { view, now, findings: status?.health?.findings };
+}
 
 const titleOf = (id: string, { member, subject }: Selection): string =>
   `${id}${subject === undefined ? '' : ` (${subject})`}${member === undefined ? '' : ` on ${member}`}`;
 
 export async function add(session: Session, id: string, options: AddOptions): Promise<void> {
   const { member, subject, reason } = options;
-  const now = session.clock.wall().getTime();
   checkId(id);
   for (const [option, text] of Object.entries({ reason, member, subject }))
     if (
@@ -41,10 +53,8 @@ export async function add(session: Session, id: string, options: AddOptions): Pr
       (!text.trim() || text.length > MAX_SILENCE_TEXT || /\p{Cc}/u.test(text))
     )
       throw new CtlError(`--${option} must be one line of 1 to ${MAX_SILENCE_TEXT} characters`);
+  const { view, now, findings } = await observe(session);
   const silence = { id, member, subject, reason, until: endOf(options, now) };
-  const view = await readCluster(session);
-  const [asked] = leaderFirst(view);
-  const findings = (asked && (await clusterStatusOf(session, asked)))?.health?.findings;
   const matches = findings?.some((finding) => silenceOf([silence], finding, now));
   if (member !== undefined && !matches) refuseClusterFinding(id, findings);
   const names = memberNames(view);
@@ -55,7 +65,7 @@ export async function add(session: Session, id: string, options: AddOptions): Pr
       `cluster ${session.scope} has no member ${member}, only ${names.join(', ')}`,
     );
   await updateList(session, 'silences', (current) => {
-    const others = inForce(session, current).filter(
+    const others = inForce(current, now).filter(
       (one) => one.id !== id || one.member !== member || one.subject !== subject,
     );
     if (others.length >= MAX_SILENCES)
@@ -110,7 +120,8 @@ function timeOf(text: string): number {
 }
 
 export async function list(session: Session, format: Format): Promise<void> {
-  const rows = inForce(session, await readCluster(session)).map((one) =>
+  const { view, now } = await observe(session);
+  const rows = inForce(view, now).map((one) =>
     [one.id, one.member, one.subject, one.until, one.reason].map((text) =>
       text?.replace(/\p{Cc}/gu, hexEscape),
     ),
@@ -124,8 +135,9 @@ export async function remove(session: Session, id: string, selection: Selection)
     const { member = one.member, subject = one.subject } = selection;
     return one.id === id && one.member === member && one.subject === subject;
   };
+  const { now } = await observe(session);
   await updateList(session, 'silences', (view) => {
-    const silences = inForce(session, view);
+    const silences = inForce(view, now);
     if (silences.some(isSelected)) return { silences: silences.filter((one) => !isSelected(one)) };
     throw new CtlError(
       `there is no silence for ${titleOf(id, selection)}; see tenurectl silence list`,

@@ -1,13 +1,11 @@
 /** The certificates that `init` made, as each machine's tenure-machine reads them from its files. */
-import { EXPIRY_WARNING_MS } from '../../base/net/certificates.ts';
+import { EXPIRY_WARNING_MS, lifetimeMs } from '../../base/net/certificates.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { Validity } from '../../protocol/diagnostics.ts';
 import type { MachineReport } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, hasOwnEtcd, type Results, type Step, step } from '../facts.ts';
 
 const AUTHORITY = 'ca.crt';
-/** They are valid from this long before they are issued. */
-const BACKDATE_MS = 300_000;
 /** Diagnostics may be this old, and show a certificate that has been renewed since. */
 const DIAGNOSTICS_MS = 3_600_000;
 const AUTHORITY_SETTING = /[._]ca(cert|_?file)$/;
@@ -25,8 +23,7 @@ export interface Certificate {
 const machinesOf = ({ services }: Facts): readonly MachineReport[] =>
   services?.known ? services.value : [];
 
-const lifetimeMs = ({ notBefore, notAfter }: Validity): number =>
-  Date.parse(notAfter) - Date.parse(notBefore) - BACKDATE_MS;
+const issuedAt = (dates: Validity): number => Date.parse(dates.notAfter) - lifetimeMs(dates);
 
 export const renewOn = (name: string): Step =>
   step(
@@ -98,7 +95,7 @@ export function attributed(facts: Facts, host: string, used: Certificate): Certi
   if (same === undefined && files.length > 0) return used;
   const subject = used.subject === 'ssl_cert_file' ? 'server.pem' : 'machine.crt';
   const current = machine.health?.certificates.find(({ file }) => file === subject)?.dates;
-  if (current && facts.now - Date.parse(current.notBefore) < DIAGNOSTICS_MS) return null;
+  if (current && facts.now - issuedAt(current) < DIAGNOSTICS_MS) return null;
   return { ...used, member: machine.name, subject, remedy: renewOn(machine.name), renewed: true };
 }
 

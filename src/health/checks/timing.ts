@@ -1,4 +1,4 @@
-/** Time settings that contradict each other. */
+/** Time settings that contradict each other, and wrong clocks. */
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosed,
@@ -12,8 +12,10 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { editConfig, editLocalFile } from '../remedies.ts';
+import { checkClocks } from './clocks.ts';
 
 export const TIMING_FINDINGS: FindingKinds = {
+  'timing.clock': {},
   'timing.contradictory': { cluster: true, followsConfiguration: true },
   'timing.delayed-candidate': { followsConfiguration: true },
   'timing.delayed-standbys': { cluster: true, followsConfiguration: true },
@@ -58,6 +60,7 @@ export function* checkTiming(facts: Facts): Results {
       };
   }
   yield* checkDelays(facts, members);
+  yield* checkClocks(facts);
 }
 
 const delayOf = (member: Diagnostics): string | undefined =>

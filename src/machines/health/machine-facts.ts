@@ -1,6 +1,7 @@
 /** The daemon's source of the facts about services, etcd and rotation: one request to each tenure-machine, on a kept connection. */
 import { readFile } from 'node:fs/promises';
 import { Agent } from 'node:https';
+import type { AgreedClock } from '../../base/agreed-clock.ts';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Facts, OwnEtcdFacts, PasswordFacts } from '../../health/facts.ts';
@@ -25,6 +26,7 @@ type Found = Pick<Facts, 'services' | 'ownEtcd' | 'rotation' | 'otherSite'>;
 
 export class MachineFacts {
   readonly #layout: Layout;
+  readonly #clocks: Pick<AgreedClock, 'note'> | undefined;
   readonly #answers = new Map<string, { readonly at: number; readonly answer: Answer }>();
   /** By address. These stay while a machine does not answer. */
   readonly #versions = new Map<string, string>();
@@ -36,7 +38,9 @@ export class MachineFacts {
   #passwordsStamp = '';
   #why = 'no tenure-machine has reported on the cluster';
 
-  constructor(layout: Layout) {
+  /** @param clocks gets the readings of the witnesses' clocks */
+  constructor(layout: Layout, clocks?: Pick<AgreedClock, 'note'>) {
+    this.#clocks = clocks;
     this.#layout = layout;
   }
 
@@ -114,6 +118,7 @@ export class MachineFacts {
   async #ask({ ports }: Machine, agent: Agent, host: string): Promise<void> {
     const last = this.#answers.get(host);
     if (last?.answer.older && clock.now() - last.at < OLDER_MS) return;
+    const askedAt = clock.now();
     const answer: Answer = await post(
       { host, port: ports.machine, path: '/services', agent },
       { cached: true },
@@ -123,6 +128,8 @@ export class MachineFacts {
       .catch(failedReport);
     this.#answers.set(host, { at: clock.now(), answer });
     if (answer.overview === undefined) return;
+    const { witnessClock } = answer.overview;
+    if (witnessClock) this.#clocks?.note(witnessClock.name, witnessClock.date, askedAt);
     this.#faults.set(host, answer.overview.etcdFault);
     for (const { address, version } of answer.overview.compared)
       this.#versions.set(address, version);

@@ -25,6 +25,8 @@ export const overviewSchema = () =>
       .nullable(),
     problems: z.array(z.string()),
     etcdFault: z.string().nullable(),
+    /** A witness has no daemon whose answers would show its time. `date` is as in HTTP. */
+    witnessClock: z.object({ name: z.string(), date: z.string() }).optional(),
     hasOtherSite: z.boolean().optional(),
     /** Only on the machine that asks that site. */
     otherSite: otherSiteSchema().optional(),

@@ -7,6 +7,7 @@ import {
   writeIfChanged,
 } from '../../base/files.ts';
 import type { Machine } from '../settings.ts';
+import { compareClocks } from '../system/cluster-clock.ts';
 import { obtainCertificate } from '../tls/renewal.ts';
 import { ensureServerCertificate } from '../tls/server-certificate.ts';
 import { killService } from './local-server.ts';
@@ -34,6 +35,7 @@ export async function changeAddresses(machine: Machine, all: Changes, time: numb
   const changes = all.filter(({ former, address }) => former !== address);
   if (changes.length === 0) return;
   const moves = changes.some(({ address }) => address === machine.address);
+  if (moves) await compareClocks(layout);
   if (moves) await writeAtomically(layout.cert, await obtainCertificate(machine, layout), 0o600);
   if (moves && !machine.witness) await ensureServerCertificate(machine);
   const originals = join(layout.lib, `addresses-${time}`);

@@ -23,6 +23,7 @@ import { signerFor } from '../rotation/signer.ts';
 import { openSecrets } from '../secrets/store.ts';
 import { readMachine, readPasswords } from '../settings.ts';
 import { withOtherSite } from '../sites/admission.ts';
+import { clusterClock } from '../system/cluster-clock.ts';
 import { issue, type Subject, witnessOf } from '../tls/certificates.ts';
 
 /** Well below the time for which a witness waits for its certificate. */
@@ -31,7 +32,7 @@ const REGISTRY_MS = 8000;
 /** @throws Refusal */
 function admitted(cluster: Cluster, snapshot: Snapshot, application: Application): Registry {
   const { secret, applicant } = application;
-  const registry = admit(snapshot.registry, secret, applicant, clock.wall().getTime());
+  const registry = admit(snapshot.registry, secret, applicant, clusterClock.wall().getTime());
   if (applicant.witness && !cluster.machine.cluster.own_etcd)
     throw new Refusal('a witness only runs etcd, and this cluster uses an external one');
   if (unfinished(registry.rotation) === 'finish')
@@ -121,7 +122,7 @@ export async function inspect(cluster: Cluster, application: Application): Promi
     needed: await neededPorts(cluster, snapshot, applicant.witness, scope !== undefined),
     knowsSites: true,
     unreachable: ours.filter((_port, index) => !reached[index]),
-    time: clock.wall().getTime(),
+    time: clusterClock.wall().getTime(),
   };
 }
 

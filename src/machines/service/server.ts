@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
+import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf } from '../../base/net/http.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
@@ -44,6 +45,8 @@ export async function listen(
   };
   const server = createServer(options, (request, response) => {
     const isRepeated = request.url === '/services' && (request.socket as TLSSocket).authorized;
+    // The other machines compare their clocks with this one.
+    response.setHeader('date', clock.wall().toUTCString());
     if (!isRepeated) response.setHeader('connection', 'close');
     answer(backend, request).then(
       (body) => response.end(JSON.stringify(body)),

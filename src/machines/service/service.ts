@@ -41,6 +41,7 @@ import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
 import { type Machine, readDocument, readMachine } from '../settings.ts';
 import { SiteWatch } from '../sites/watch.ts';
+import { clusterClock, compareClocks, followClocks } from '../system/cluster-clock.ts';
 import { stampOf } from '../system/file-stamp.ts';
 import { processesOf, reload } from '../system/processes.ts';
 import { nextTick } from '../system/tick.ts';
@@ -199,6 +200,9 @@ class MachineService implements Backend, Rounds {
       rotation: this.#lockedOut ? ownLockout(this.#machine) : rotation,
       problems: [...this.#problems.values()],
       etcdFault: this.#etcdFault,
+      ...(this.#machine.witness && {
+        witnessClock: { name: this.#machine.name, date: clock.wall().toUTCString() },
+      }),
       hasOtherSite: Boolean(registry?.site),
       otherSite: this.sites.status,
     };
@@ -211,6 +215,7 @@ class MachineService implements Backend, Rounds {
     const { layout, cluster } = this.#machine;
     const watching = this.recovery.run(() => this.#finished);
     const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
+    void followClocks(layout, () => this.#finished);
     const files = this.#monitorFiles();
     const logins = this.#logins?.run();
     const pools = this.#pools?.run();
@@ -368,9 +373,13 @@ class MachineService implements Backend, Rounds {
 
   async #renew(): Promise<void> {
     const { layout, cluster } = this.#machine;
-    const seconds = cluster.certificate_seconds;
     if (clock.now() - this.#renewedAt < RENEWAL_PAUSE_MS) return;
-    if (!isRenewalDue(await readFile(layout.cert, 'utf8'), seconds, clock.wall())) return;
+    const present = await readFile(layout.cert, 'utf8');
+    const isDue = (): boolean =>
+      isRenewalDue(present, cluster.certificate_seconds, clusterClock.wall());
+    if (!isDue()) return;
+    await compareClocks(layout);
+    if (!isDue()) return;
     const certificate = await obtainCertificate(await readMachine(layout), layout);
     await writeAtomically(layout.cert, certificate, 0o600);
     await this.#loadCertificates();

@@ -1,6 +1,5 @@
 /** How the primary site admits a second site that presents a join token. */
 import * as z from 'zod';
-import { clock } from '../../base/clock.ts';
 import { valueAt } from '../../base/objects.ts';
 import { proxiesAreClosed } from '../../config/access.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
@@ -12,6 +11,7 @@ import { admissionSchema, statusOf } from '../protocol.ts';
 import { Refusal, type Registry, refuseClash, useToken } from '../registry.ts';
 import { COMMANDS, unfinished } from '../rotation/record.ts';
 import { passwordsSchema, readPasswords } from '../settings.ts';
+import { clusterClock } from '../system/cluster-clock.ts';
 import { withSiteSlot } from './link-keys.ts';
 import { descriptionSchema, mayHavePrimary, requestsOf } from './record.ts';
 import { type Report, reportSchema } from './report.ts';
@@ -56,7 +56,7 @@ export async function withOtherSite(
 ): Promise<Registry> {
   const { machine } = cluster;
   const { site, machines } = snapshot.registry;
-  const now = clock.wall().getTime();
+  const now = clusterClock.wall().getTime();
   const isSame = site?.other.scope === other.scope;
   const repeats = isSame && requestsOf(other).some((one) => requestsOf(site.other).includes(one));
   const registry = useToken(snapshot.registry, secret, now, repeats);

@@ -3,14 +3,13 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import { join } from 'node:path';
-import { clock } from '../../base/clock.ts';
 import { exists, writeAtomically } from '../../base/files.ts';
+import { validFromMs } from '../../base/net/certificates.ts';
 import type { Layout } from '../layout.ts';
+import { clusterClock } from '../system/cluster-clock.ts';
 import { output } from '../system/programs.ts';
 
 const CA_SECONDS = 30 * 365 * 86_400;
-/** A certificate is valid from a little before it is issued, for machines whose clocks are behind. */
-const BACKDATE_MS = 300_000;
 /** The organizational unit of the machines that hold the CA's key. Only they are sent a join token. */
 export const DATABASE_UNIT = 'database';
 
@@ -38,8 +37,8 @@ export function isKeyOfAny(
 }
 
 /**
- * A certificate is renewed halfway through its life, which leaves the other half for retries. One that was issued under
- * a clock in the future is not valid yet, and is renewed at once.
+ * A certificate is renewed halfway through its life, which leaves the other half for retries. One that is not valid
+ * yet is renewed at once.
  */
 export function isRenewalDue(certificate: string, lifetimeSeconds: number, now: Date): boolean {
   const { validFromDate, validToDate } = new X509Certificate(certificate);
@@ -162,7 +161,8 @@ commonName = supplied
 subjectKeyIdentifier = hash
 ${signing.extensions.join('\n')}
 `;
-  const now = clock.wall().getTime();
+  const now = clusterClock.wall().getTime();
+  const lifetimeMs = signing.seconds * 1000;
   const time = (ms: number): string => new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '');
   try {
     await writeFile(file('index'), '');
@@ -172,7 +172,7 @@ ${signing.extensions.join('\n')}
       'openssl',
       ...['ca', '-batch', '-notext', '-config', file('config'), '-in', file('request')],
       ...['-keyfile', layout.caKey, ...signing.issuer, '-subj', signing.subject],
-      ...['-startdate', time(now - BACKDATE_MS), '-enddate', time(now + signing.seconds * 1000)],
+      ...['-startdate', time(validFromMs(lifetimeMs)), '-enddate', time(now + lifetimeMs)],
     );
   } finally {
     await rm(folder, { recursive: true, force: true });

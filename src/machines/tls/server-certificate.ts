@@ -10,13 +10,13 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { clock } from '../../base/clock.ts';
 import { orElse } from '../../base/errors.ts';
 import { readIfThere, writeAtomically, writeIfChanged } from '../../base/files.ts';
 import type { Layout } from '../layout.ts';
 import { sha256 } from '../registry.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import type { Machine } from '../settings.ts';
+import { clusterClock } from '../system/cluster-clock.ts';
 import { createKey, isRenewalDue, requestFor, sign } from './certificates.ts';
 import { storedCertificate } from './company-certificate.ts';
 
@@ -66,7 +66,7 @@ export async function ensureServerCertificate(
   const isCurrent =
     present?.startsWith(header) &&
     present.endsWith('PRIVATE KEY-----\n') &&
-    !isRenewalDue(present, cluster.certificate_seconds, clock.wall());
+    !isRenewalDue(present, cluster.certificate_seconds, clusterClock.wall());
   if (isCurrent) return false;
   const chain = (identity.match(CERTIFICATES) ?? []).slice(1).join('');
   const { certificate, key } = await issueFor(machine, names);

@@ -25,6 +25,8 @@ import { type DiscardedRecord, folderOf, keptBytes, readRecords, writeRecord } f
 
 const MB = 1024 ** 2;
 const TIDY_MS = 60_000;
+/** How often a record's age is written. A restart of the daemon loses the rest, and so keeps the WAL for longer. */
+const AGING_MS = 3_600_000;
 
 const LIMITS = {
   /** Of one fork, and of all together. */
@@ -44,6 +46,8 @@ interface Entry {
   readonly record: DiscardedRecord;
   /** False: it could not be written, and is reported until the daemon exits. */
   readonly isSaved: boolean;
+  /** When the record had its `keptMs`, in monotonic ms. */
+  readonly agedAt: number;
 }
 
 export class DiscardedWal {
@@ -63,7 +67,7 @@ export class DiscardedWal {
 
   /** Oldest first. Does no I/O. */
   list(): DiscardedCommits[] {
-    return this.#records().map(({ wal: _wal, ...found }) => found);
+    return this.#records().map(({ wal: _wal, keptMs: _keptMs, ...found }) => found);
   }
 
   /** Deletes what has expired, until the signal. Never rejects. */
@@ -122,21 +126,30 @@ export class DiscardedWal {
     return result;
   }
 
+  /** The age is counted and not read from the wall clock, which a step would make delete the only copy of these commits. */
   async #tidy(): Promise<void> {
     const { clock, log } = this.#parts;
     if (!this.#isLoaded)
       for (const record of await readRecords(this.#stateDir))
-        if (!this.#entries.has(record.id)) this.#entries.set(record.id, { record, isSaved: true });
+        if (!this.#entries.has(record.id))
+          this.#entries.set(record.id, { record, isSaved: true, agedAt: clock.now() });
     this.#isLoaded = true;
-    for (const [id, { record, isSaved }] of this.#entries) {
+    for (const [id, { record, isSaved, agedAt }] of this.#entries) {
       const folder = folderOf(this.#stateDir, id);
-      const isExpired = Date.parse(record.keptUntil) <= clock.wall().getTime();
+      const keptMs = (record.keptMs ?? 0) + clock.now() - agedAt;
+      const isExpired = keptMs >= this.#limits.ageMs;
       if (isExpired || this.#entries.size > this.#limits.records) {
         const why = isExpired ? 'it has expired' : 'too many later forks are recorded';
         log(isExpired ? 'info' : 'warning', `deleting ${folder}: ${why}`);
         await removeTree(folder);
         this.#entries.delete(id);
       } else if (isSaved && !(await exists(folder))) this.#entries.delete(id);
+      else if (isSaved && clock.now() - agedAt >= AGING_MS) {
+        const aged = { ...record, keptMs };
+        this.#entries.set(id, { record: aged, isSaved, agedAt: clock.now() });
+        // On a full disk, the next write catches up.
+        await writeRecord(this.#stateDir, aged).catch(() => undefined);
+      }
     }
   }
 
@@ -239,11 +252,12 @@ export class DiscardedWal {
   }
 
   async #save(wanted: DiscardedRecord): Promise<DiscardedRecord> {
+    const agedAt = this.#parts.clock.now();
     const entry = await writeRecord(this.#stateDir, wanted).then(
-      (): Entry => ({ record: wanted, isSaved: true }),
+      (): Entry => ({ record: wanted, isSaved: true, agedAt }),
       (error: unknown): Entry => {
         const problem = wanted.keptCommits === 0 ? wanted.problem : messageOf(error);
-        return { record: { ...wanted, keptCommits: 0, problem }, isSaved: false };
+        return { record: { ...wanted, keptCommits: 0, problem }, isSaved: false, agedAt };
       },
     );
     this.#entries.set(wanted.id, entry);

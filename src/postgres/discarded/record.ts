@@ -17,6 +17,7 @@ const RECORD = 'record.json';
 const schema = () =>
   discardedCommits().extend({
     keptUntil: z.iso.datetime(),
+    keptMs: z.number().optional(),
     wal: z.object({
       systemIdentifier: z.string(),
       version: z.int(),
@@ -32,6 +33,8 @@ const schema = () =>
   });
 
 export interface DiscardedRecord extends DiscardedCommits {
+  /** For how long daemons have kept it, by their monotonic clocks. */
+  readonly keptMs?: number | undefined;
   readonly wal: Readonly<z.infer<ReturnType<typeof schema>>['wal']>;
 }
 

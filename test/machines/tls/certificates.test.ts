@@ -1,7 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, expect, it, vi } from 'vitest';
+import { clock } from '../../../src/base/clock.ts';
+import { certificateDates, lifetimeMs } from '../../../src/base/net/certificates.ts';
 import { layoutOf } from '../../../src/machines/layout.ts';
 import {
   createAuthority,
@@ -24,11 +27,26 @@ async function cluster(name: string) {
   return { layout, request, subject: { name: 'w', address: ADDRESS, witness: true, request } };
 }
 
-it('renews a certificate that was issued under a clock in the future', async () => {
+it('issues certificates that are valid now, although the clock is ahead', async () => {
+  const wall = vi
+    .spyOn(clock, 'wall')
+    .mockReturnValue(new Date(Date.now() + 400 * DAY_SECONDS * 1000));
   const { layout, subject } = await cluster('clock');
-  const certificate = await issue(layout, subject, DAY_SECONDS);
+  const certificate = await issue(layout, subject, DAY_SECONDS).finally(() => wall.mockRestore());
+  for (const pem of [certificate, readFileSync(layout.caCert)])
+    expect(new X509Certificate(pem).validFromDate.getTime()).toBeLessThan(Date.now());
   expect(isRenewalDue(certificate, DAY_SECONDS, new Date())).toBe(false);
-  expect(isRenewalDue(certificate, DAY_SECONDS, new Date(Date.now() - 3_600_000))).toBe(true);
+});
+
+it('renews a certificate halfway through its life, which its dates show', async () => {
+  const { layout, subject } = await cluster('life');
+  const certificate = await issue(layout, subject, DAY_SECONDS);
+  const isDueAfter = (hours: number): boolean =>
+    isRenewalDue(certificate, DAY_SECONDS, new Date(Date.now() + hours * 3_600_000));
+  expect([-100, 11, 13].map(isDueAfter)).toEqual([false, false, true]);
+  expect(lifetimeMs(certificateDates('', Buffer.from(certificate), 'own'))).toBe(
+    DAY_SECONDS * 1000,
+  );
 });
 
 it('recognizes a witness only by its own key, CA and listed address', async () => {

@@ -191,14 +191,20 @@ test('the WAL is bounded in size and age, and gives way to a full disk', async (
     { commits: 3, keptCommits: 0, problem: 'it was deleted when the disk filled up' },
   ]);
 
-  for (const [days, left] of [
-    [13.9, 1],
-    [14.1, 0],
-  ] as const) {
-    vi.spyOn(clock, 'wall').mockReturnValue(new Date(Date.now() + days * DAY_MS));
-    await keeper.tidy();
-    expect([keeper.list().length, readdirSync(folder(old)).length]).toEqual([left, left]);
-  }
+  const left = async (one: DiscardedWal): Promise<number[]> => {
+    await one.tidy();
+    return [one.list().length, readdirSync(folder(old)).length];
+  };
+  const pass = (days: number) =>
+    vi.spyOn(clock, 'now').mockReturnValue(clock.now() + days * DAY_MS);
+  vi.spyOn(clock, 'wall').mockReturnValue(new Date(Date.now() + 400 * DAY_MS));
+  expect(await left(keeper)).toEqual([1, 1]);
+  pass(13.9);
+  expect(await left(keeper)).toEqual([1, 1]);
+  const restarted = new DiscardedWal(old.postgres.parts);
+  expect(await left(restarted)).toEqual([1, 1]);
+  pass(0.2);
+  expect(await left(restarted)).toEqual([0, 0]);
 });
 
 test('a member that cannot keep the WAL reports that, and rejoins', async () => {

@@ -1,5 +1,6 @@
 /** `tenurectl join`: adds this machine to a cluster. */
 
+import { MAX_CLOCK_DIFFERENCE_MS } from '../../../base/agreed-clock.ts';
 import { clock } from '../../../base/clock.ts';
 import { readIfThere, removeIfThere, writeAtomically } from '../../../base/files.ts';
 import { isReachable } from '../../../base/net/accepts.ts';
@@ -61,8 +62,6 @@ import { collationProblems, needProblems, withPresentBackup } from './need-check
 import { findPostgres } from './postgres-version.ts';
 import { isFinished, recordEnd } from './progress.ts';
 import { resultOf, type SetupResult, unchanged } from './result.ts';
-
-const MAX_CLOCK_DIFFERENCE_MS = 5000;
 
 export async function join(
   target: string,
