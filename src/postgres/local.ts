@@ -30,6 +30,7 @@ import {
   type ServerSettings,
   type StopPreparation,
   type UpstreamQueryOptions,
+  type WalSearchDepth,
 } from './postgres.ts';
 import { ServerProbe } from './probe/probe.ts';
 import { StatisticsReader } from './probe/statistics.ts';
@@ -200,7 +201,7 @@ export class LocalPostgres implements Postgres {
     await changeUsers(this.#parts, this.#options, users);
   }
 
-  async observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
+  async observe(ask: { readonly searchWalEnd: WalSearchDepth }): Promise<PostgresFacts> {
     await this.#cleanUpOnce();
     const facts = await this.#probe.observe(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);

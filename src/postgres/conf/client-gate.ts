@@ -1,4 +1,4 @@
-/** The client gate: temporary pg_hba rules that let only the daemon and standbys connect to a restarted primary. */
+/** The client gate: temporary pg_hba rules that let only the daemon and standbys connect to a restarted server. */
 import { access, mkdir, readFile, readlink, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
@@ -85,7 +85,7 @@ export async function removeGate({ places, log }: Parts): Promise<void> {
   }
 }
 
-/** Whether the running primary whose generated postgresql.conf is `conf` may still use the gate's rules. */
+/** Whether the running server whose generated postgresql.conf is `conf` may still use the gate's rules. */
 export async function isGateClosed(conf: string): Promise<boolean> {
   const gate = gateFileIn((await readIfThere(conf)) ?? '');
   if (gate === null) return false;

@@ -77,6 +77,7 @@ export type RunsAs =
   | {
       readonly role: 'standby';
       readonly upstream: Upstream | null;
+      readonly gateFile?: string | null;
       /** The server was marked as a standby but has not stopped, so it still accepts writes. */
       readonly takesWrites?: boolean;
       /** Leaves restore_command unwrapped, because pg_rewind may read only 1023 bytes of it. */
@@ -280,8 +281,8 @@ export class Configuration {
     const cleaned = await removeOverrides(this.#places, standbyNames, this.#options.log);
     await this.#warnOfOverrides(settings.parameters);
     const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
-    const kept = as.role === 'primary' && as.gateFile === undefined ? gateFileIn(before) : null;
-    const gateFile = as.role === 'primary' ? (as.gateFile ?? kept) : null;
+    const given = as.role === 'primary' || as.role === 'standby' ? as.gateFile : null;
+    const gateFile = given === undefined ? gateFileIn(before) : given;
     const conf: FilesToWrite['conf'] = {
       defaults,
       parameters: wanted,

@@ -8,7 +8,7 @@ import { readIfThere } from '../../base/files.ts';
 import { readProcess } from '../../base/proc.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { createGate, removeGate } from '../conf/client-gate.ts';
-import type { Configuration } from '../conf/configuration.ts';
+import type { Configuration, RunsAs } from '../conf/configuration.ts';
 import {
   awaitedTarget,
   makeServerFolders,
@@ -80,7 +80,7 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   const write = writeInTime(parts, request.signal, deadline);
   let control: ControlData | undefined;
   if (request.prepare !== undefined) await request.prepare(write);
-  else if (request.as === 'standby') control = await prepareStandby(parts, request.upstream, write);
+  else if (request.as === 'standby') control = await prepareStandby(parts, request, write);
   else await preparePrimary(parts, request.behindGate === true, write);
   const folders = makeServerFolders(parts.configuration.settings.parameters, places);
   await within(clock, FOLDERS_MS, 'creating the socket and statistics directories', folders).catch(
@@ -167,7 +167,7 @@ export async function refuseInvisibleServer({
 
 async function prepareStandby(
   parts: Parts,
-  upstream: Upstream | null,
+  { upstream, behindGate = false }: StartRequest,
   write: Write,
 ): Promise<ControlData> {
   const { configuration, places, options } = parts;
@@ -193,8 +193,7 @@ async function prepareStandby(
   }
   configuration.required = control.required;
   configuration.startsAsStandby();
-  await write({ role: 'standby', upstream });
-  await removeGate(parts);
+  await writeForStart(parts, { role: 'standby', upstream }, behindGate, write);
   return control;
 }
 
@@ -296,19 +295,21 @@ async function dropPartialRecord(
 async function preparePrimary(parts: Parts, behindGate: boolean, write: Write): Promise<void> {
   const { configuration } = parts;
   configuration.required = null;
-  if (behindGate) await prepareGate(parts, write);
-  else {
-    await write({ role: 'primary', gateFile: null });
-    await removeGate(parts);
-  }
+  await writeForStart(parts, { role: 'primary' }, behindGate, write);
   // This comes last, because until then the directory would start as a standby, which is safe.
   await removeSignals(parts.places);
 }
 
 /** The gate's rules are derived from the operator's pg_hba rules, so those are written first. */
-async function prepareGate(parts: Parts, write: Write): Promise<void> {
+async function writeForStart(
+  parts: Parts,
+  as: Extract<RunsAs, { role: 'primary' | 'standby' }>,
+  behindGate: boolean,
+  write: Write,
+): Promise<void> {
   const { configuration, log } = parts;
-  await write({ role: 'primary' });
+  await write({ ...as, gateFile: null });
+  if (!behindGate) return await removeGate(parts);
   const gateFile = await createGate(parts, configuration.hba).catch((error: unknown) => {
     log(
       'warning',
@@ -316,7 +317,7 @@ async function prepareGate(parts: Parts, write: Write): Promise<void> {
     );
     return null;
   });
-  await write({ role: 'primary', gateFile }, { validateNow: false });
+  await write({ ...as, gateFile }, { validateNow: false });
 }
 
 /** Best effort: the upstream may not be up, or not allow it. */
