@@ -90,6 +90,8 @@ export function printMembers(
       terminal.say(` Missing: ${name} (down, or cut off from etcd)`);
   for (const { name, since } of view.drained ?? [])
     terminal.say(` Drained: ${name}${since === null ? '' : ` (since ${since})`}`);
+  for (const { name, tenure } of view.members)
+    if (tenure?.unusable) terminal.say(` Unusable data directory: ${name} (${tenure.unusable})`);
   if (view.procedure !== undefined) terminal.say(` ${procedureLine(view.procedure)}`);
   const upgrade = upgradeLine(view.upgrade);
   if (upgrade !== null && view.procedure?.kind !== 'upgrade') terminal.say(` ${upgrade}`);

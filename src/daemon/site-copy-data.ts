@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { entriesOf, exists, makePrivateFolder, readIfThere, syncFolder } from '../base/files.ts';
 import type { SiteCopy } from '../core/model/cluster.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
-import type { Parts } from '../postgres/parts.ts';
+import { ctlTimeout, type Parts, readControl } from '../postgres/parts.ts';
 import { readLayout } from '../postgres/provision/layout.ts';
 import {
   canBeRenamed,
@@ -13,7 +13,6 @@ import {
 } from '../postgres/provision/swap.ts';
 import { removePostgresFiles } from '../postgres/provision/tablespaces.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
-import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { deleteFile, deleteTree, renameIfThere } from '../replacement/logged-files.ts';
 import { expectClone } from '../replacement/member-state.ts';
 import { discardAll, obstacleToKeeping } from '../upgrade/directories.ts';
@@ -32,7 +31,8 @@ export const keepsData = async (parts: Parts): Promise<boolean> =>
   await exists(controlPath(await keptFolder(parts)));
 
 /** Null: the data directory holds no complete cluster. Undefined: unknown. */
-export async function presentData({ markers, places }: Parts): Promise<Former | null | undefined> {
+export async function presentData(parts: Parts): Promise<Former | null | undefined> {
+  const { markers, places, options } = parts;
   try {
     const marker = await markers.read();
     const isIntact =
@@ -44,8 +44,8 @@ export async function presentData({ markers, places }: Parts): Promise<Former | 
       return !isIntact || (await entriesOf(places.dataDir)).every(isNonClusterEntry)
         ? null
         : undefined;
-    const { systemIdentifier: system } = await readControlHeader(places.dataDir);
-    return { system, version: Number(version) };
+    const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+    return { system: control.systemIdentifier, version: Number(version) };
   } catch {
     return undefined;
   }

@@ -1,6 +1,7 @@
 /** Builds the cluster status from what was collected. Pure. */
 
 import { pendingRequest, restoreLine } from '../core/model/restore.ts';
+import { describeUnusable } from '../core/model/unusable-data.ts';
 import { upgradeLine } from '../core/model/upgrade.ts';
 import { takeoverObstacle } from '../core/takeover/conditions.ts';
 import type {
@@ -230,7 +231,9 @@ function afterReplacement(health: MemberHealth): MemberHealth {
   return { ...health, healthy: false, downSince: health.lastHealthCheck };
 }
 
-function staleness(now: number, { failure, report, reportedAt }: CollectedMember): string | null {
+function staleness(now: number, member: CollectedMember): string | null {
+  const { failure, report, reportedAt, key, goneSince } = member;
+  if (key?.tenure?.unusable && goneSince === null) return describeUnusable(key.tenure.unusable);
   if (failure !== null) return failure;
   if (report === null || reportedAt === null) return NO_REPORT_YET;
   const ageMs = now - reportedAt;

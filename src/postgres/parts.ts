@@ -84,7 +84,7 @@ export async function wrongVersion(parts: Parts, version: number): Promise<strin
 
 /**
  * Reads pg_control of a data directory. Falls back to pg_controldata if the file has a newer format or a wrong
- * checksum. @throws PostgresError
+ * checksum, as during a write. @throws PostgresError
  */
 export async function readControl(
   parts: Parts,
@@ -100,11 +100,14 @@ export async function readControl(
   });
   if (control !== null) return control;
   const version = await dataVersion({ ...places, dataDir });
-  const { stdout } = await runOrThrow({
+  const { stdout, stderr } = await runOrThrow({
     file: tools.find('pg_controldata', version),
     args: ['-D', dataDir],
     clock,
     timeoutMs,
   });
+  // pg_controldata only warns, and then prints whatever the bytes say, such as another system identifier.
+  if (/calculated CRC checksum does not match/i.test(stdout + stderr))
+    throw new PostgresError('pg_control has a wrong checksum');
   return parseControlData(stdout);
 }

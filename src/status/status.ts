@@ -46,6 +46,7 @@ import { replicationState } from '../core/model/replication-state.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { StreamObstacle } from '../core/model/stream-obstacle.ts';
 import type { Unreachable } from '../core/model/takeover.ts';
+import { whyUnusable } from '../core/model/unusable-data.ts';
 import { standbyLsn } from '../core/model/wal-position.ts';
 import { streamObstacle } from '../core/replica/obstacles.ts';
 import { usableSlots } from '../core/slots/logical-slots.ts';
@@ -554,6 +555,7 @@ export class Status implements StatusSource {
     const binaries = postgres?.binaries;
     const isBusy = this.#withdrawing || this.#job()?.outcome === null;
     const obstacle = postgres && memory && promotionObstacle({ ...now, postgres, memory });
+    const unusable = whyUnusable({ postgres, memory });
     const missing = [
       ...(now.sortOrder === 'different' ? [PRIMARY_COLLATIONS] : []),
       ...this.missing,
@@ -574,6 +576,7 @@ export class Status implements StatusSource {
       ...(replay && { replay }),
       ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
       ...(obstacle && { promotionObstacle: obstacle }),
+      ...(unusable && { unusable }),
       ...(this.#awaited && { awaited: this.#awaited }),
       ...(binaries && isOutdated(binaries) && { outdated: binaries }),
       ...this.damageReport,

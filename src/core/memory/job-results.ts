@@ -126,7 +126,7 @@ function failedJobs(before: Memory, cycle: CycleObservation, healthy: boolean): 
     const failure = { kind: ended.kind, at, why, ...(notBegun ? { notBegun } : {}) };
     return withFailure(before.failures, failure);
   }
-  if (ended?.outcome?.ok === true && ended.kind === 'clone') return [];
+  if (ended?.outcome?.ok === true && ['clone', 'reinitialize'].includes(ended.kind)) return [];
   if (before.failures.length === 0) return before.failures;
   // Failed promotions must expire: without a leader no standby streams, and the cluster would stay without one.
   const last = before.failures.findLast(({ kind }) => kind === 'promote')?.at ?? now;

@@ -116,6 +116,8 @@ export interface TenureRecord extends DamageReport {
   readonly streamObstacle?: StreamObstacle;
   /** Absent: nothing is known to prevent a promotion, or its version does not report this. */
   readonly promotionObstacle?: PromotionObstacle;
+  /** The damage that keeps its PostgreSQL from starting. */
+  readonly unusable?: string;
   /** On the leader: the missing standbys that its commits wait for. */
   readonly awaited?: readonly string[];
   /** Present while PostgreSQL runs other files than are installed. */

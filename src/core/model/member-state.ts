@@ -63,7 +63,7 @@ export function memberState({
   const lastRole = memory?.lastRole ?? null;
   if (postgres.postmaster.kind === 'none') {
     const last = memory?.failures.at(-1)?.kind;
-    if (last === 'start') return 'start failed';
+    if (last === 'start' || postgres.damagedFiles !== undefined) return 'start failed';
     if (last === 'restart') return 'restart failed';
     const planned = fenced || ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
     return lastRole !== null && !planned && !paused ? 'crashed' : 'stopped';

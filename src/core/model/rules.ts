@@ -450,6 +450,10 @@ export const RULES_BY_SUBJECT = {
       level: 'warning',
       text: 'The data directory cannot be read, so the daemon waits, or exits if it meets an error at startup.',
     },
+    'join.unusable-data': {
+      level: 'error',
+      text: 'PostgreSQL cannot start on the damaged data directory. The member gives up the leader key, and waits to be cloned again.',
+    },
     'join.foreign-directory': {
       level: 'error',
       text: 'The data directory is not a PostgreSQL cluster and is left untouched.',

@@ -36,7 +36,7 @@ export type DataDirectory =
   | { readonly kind: 'empty' }
   /** `unused`: the directory is a copy that has never been started. */
   | { readonly kind: 'cluster'; readonly majorVersion: number; readonly unused?: true }
-  /** Exists, is not empty, and is not a PostgreSQL cluster. Never touched. */
+  /** Exists, is not empty, and is not a PostgreSQL cluster, or one with `damagedFiles`. Never touched unasked. */
   | { readonly kind: 'foreign'; readonly why: string }
   /** `late`: the read timed out, as it can on a busy disk, so nothing is known about the directory. */
   | { readonly kind: 'unreadable'; readonly why: string; readonly late?: true };
@@ -169,6 +169,8 @@ export type InterruptedWork = 'bootstrap' | 'clone' | 'rewind';
 export interface PostgresFacts {
   readonly dataDirectory: DataDirectory;
   readonly control: Known<ControlFile>;
+  /** Damage to PG_VERSION, pg_control or the checkpoint record, with which PostgreSQL cannot start. See `whyUnusable`. */
+  readonly damagedFiles?: string;
   /** `standby.signal` or `recovery.signal` is there. */
   readonly standbySignal: boolean;
   readonly postmaster: PostmasterProcess;

@@ -19,6 +19,7 @@ import {
 import { activeSync, electors } from '../sync/eligibility.ts';
 import { isListedInSync, withdraw } from '../sync/leave-sync.ts';
 import { includesName } from '../sync/quorum.ts';
+import { unusableData } from './unusable-data.ts';
 
 const SOON_MS = 250;
 
@@ -29,6 +30,7 @@ export const joinRules: readonly Rule[] = [
   otherCluster,
   finishBootstrap,
   bootstrapFailed,
+  unusableData,
   lostDirectory,
   lostServer,
   heldClone,
@@ -93,8 +95,9 @@ export function unreadableDirectory(observation: Observation): Decision | null {
 
 /** A directory that holds something other than a PostgreSQL cluster is never changed. */
 export function foreignDirectory(observation: Observation): Decision | null {
-  const { dataDirectory, interrupted } = observation.postgres;
-  if (dataDirectory.kind !== 'foreign' || interrupted !== null) return null;
+  const { dataDirectory, interrupted, damagedFiles } = observation.postgres;
+  if (dataDirectory.kind !== 'foreign' || interrupted !== null || damagedFiles !== undefined)
+    return null;
   return refuseDirectory(
     observation,
     'join.foreign-directory',

@@ -22,10 +22,11 @@ export function perhapsPrimary(facts: PostgresFacts): boolean {
 
 /** Whether the data may belong to this cluster: the directory is empty, or nothing contradicts it. */
 export function mayBeOurs(
-  { dataDirectory, control }: PostgresFacts,
+  { dataDirectory, control, damagedFiles }: PostgresFacts,
   { initialize }: ClusterView,
 ): boolean {
-  if (dataDirectory.kind === 'foreign' || dataDirectory.kind === 'unreadable') return false;
+  const isForeign = dataDirectory.kind === 'foreign' && damagedFiles === undefined;
+  if (isForeign || dataDirectory.kind === 'unreadable') return false;
   if (!control.known || initialize.kind !== 'initialized') return true;
   return control.value.systemIdentifier === initialize.systemIdentifier;
 }

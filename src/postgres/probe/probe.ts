@@ -28,6 +28,7 @@ import type { ControlData } from '../wal/controlfile.ts';
 import { localTimelines } from '../wal/history.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
 import { ACTIVITY_SQL, parseActivity } from './activity.ts';
+import { findDamagedFiles } from './damaged-files.ts';
 import { DiskProbe, touchDisk } from './disk-probe.ts';
 import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { HangWatch } from './hang-watch.ts';
@@ -155,6 +156,7 @@ export class ServerProbe {
     const { postmaster, answer } = await this.#confirm(disk.postmaster, first);
     const control = await this.#control(disk, answer);
     const stopped = postmaster.kind === 'none' && orphans.length === 0;
+    const damagedFiles = await this.#damagedFiles(disk, control, answer, stopped);
     const silent = postmaster.kind === 'alive' ? answer.silent : null;
     const primary = answer.facts.known && !answer.facts.value.sql.inRecovery;
     const pending = this.#pending();
@@ -176,6 +178,7 @@ export class ServerProbe {
     return {
       dataDirectory: disk.dataDirectory,
       control,
+      ...(damagedFiles && { damagedFiles }),
       standbySignal: disk.standbySignal,
       postmaster,
       orphans: orphans.length,
@@ -466,12 +469,35 @@ export class ServerProbe {
 
   async #control(disk: DiskFacts, answer: Answer): Promise<PostgresFacts['control']> {
     if (answer.facts.known) return { known: true, value: answer.facts.value.control };
-    if (disk.dataDirectory.kind !== 'cluster') return unknown('there is no data directory');
+    // Without PG_VERSION, pg_control still tells whose data these are.
+    if (disk.dataDirectory.kind !== 'cluster' && disk.dataDirectory.kind !== 'foreign')
+      return unknown('there is no data directory');
     try {
       return { known: true, value: withoutRequired(await this.#readControl()) };
     } catch (error) {
       return unknown(messageOf(error));
     }
+  }
+
+  /**
+   * While a server runs, the files are read only if something else is amiss. That costs a healthy server nothing, and
+   * one read of pg_control during a write cannot be mistaken for damage.
+   */
+  async #damagedFiles(
+    { dataDirectory: directory, marker }: DiskFacts,
+    control: PostgresFacts['control'],
+    { facts }: Answer,
+    stopped: boolean,
+  ): Promise<string | null> {
+    if (marker !== null || (directory.kind !== 'cluster' && directory.kind !== 'foreign'))
+      return null;
+    const version = directory.kind === 'cluster' ? directory.majorVersion : null;
+    const running = facts.known ? Math.floor(facts.value.sql.serverVersion / 10_000) : version;
+    if (!stopped && control.known && version !== null && version === running) return null;
+    const { clock, places } = this.#parts;
+    const search = findDamagedFiles(places, stopped);
+    // A disk that does not answer, or refuses the daemon, shows no damage. Other facts report it.
+    return await within(clock, CONTROL_MS, 'the data directory', search).catch(() => null);
   }
 
   async #readControl(): Promise<ControlData> {

@@ -8,6 +8,7 @@ import { messageOf } from '../../base/errors.ts';
 import { exists, makePrivateFolder } from '../../base/files.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Parts } from '../parts.ts';
+import { looksLikeCluster } from '../probe/damaged-files.ts';
 import { effectiveSetting } from '../rewind/archive.ts';
 import {
   copyEntries,
@@ -57,7 +58,7 @@ export async function saveMemberFiles(parts: Parts): Promise<void> {
   try {
     const dataDir = await realDataDir(parts.places);
     await discardMemberFiles(parts);
-    if (!(await exists(join(dataDir, 'PG_VERSION')))) return;
+    if (!(await exists(join(dataDir, 'PG_VERSION'))) && !(await looksLikeCluster(dataDir))) return;
     await makePrivateFolder(parts.places.stateDir);
     await saveOwnFiles(stemOf(parts), dataDir, await namesToSave(parts, dataDir), parts.log);
   } catch (error) {

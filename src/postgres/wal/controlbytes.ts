@@ -70,6 +70,20 @@ export function parseControlBytes(bytes: Buffer): ControlData | null {
   };
 }
 
+/**
+ * How the file is damaged, as a phrase that follows its name. Null: it is sound, or has a format that this release does
+ * not know. A read during a write can look damaged too.
+ */
+export function controlDamage(bytes: Buffer): string | null {
+  if (bytes.length < UP_TO_17.checksum) return `has only ${bytes.length} bytes`;
+  if (layoutOf(bytes) !== null) return null;
+  if (bytes.every((byte) => byte === 0)) return 'contains only zeros';
+  if (LAYOUTS[wordOf(bytes, VERSION_AT)] !== undefined) return 'has a wrong checksum';
+  const versions = [bytes.readUInt32LE(VERSION_AT), bytes.readUInt32BE(VERSION_AT)];
+  const isOtherFormat = versions.some((version) => version >= 900 && version < 10_000);
+  return isOtherFormat ? null : 'is overwritten';
+}
+
 /** A copy whose last checkpoint is on another timeline. Null: as for {@link readControlBytes}. */
 export function withTimeline(bytes: Buffer, timeline: number): Buffer | null {
   return edited(bytes, (copy) => copy[WRITE_WORD](timeline, TIMELINE_AT));
@@ -94,13 +108,14 @@ function edited(bytes: Buffer, edit: (copy: Buffer, layout: Layout) => void): Bu
 
 /** Null: the version is unknown, or the checksum is wrong. */
 function layoutOf(bytes: Buffer): Layout | null {
-  const layout = bytes.length < 512 ? undefined : LAYOUTS[wordOf(bytes, VERSION_AT)];
-  if (layout === undefined) return null;
+  const layout = bytes.length < VERSION_AT + 4 ? undefined : LAYOUTS[wordOf(bytes, VERSION_AT)];
+  if (layout === undefined || bytes.length < layout.checksum + 4) return null;
   const { checksum } = layout;
   return crc32c(bytes.subarray(0, checksum)) === wordOf(bytes, checksum) ? layout : null;
 }
 
-function wordOf(bytes: Buffer, at: number): number {
+/** A 32-bit number in this machine's byte order. */
+export function wordOf(bytes: Buffer, at: number): number {
   return LITTLE ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at);
 }
 
