@@ -7,6 +7,8 @@ import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import type { Tree } from '../config/merge.ts';
 import type { ClusterView } from '../core/model/cluster.ts';
+import type { MemberApi } from '../peers/member-api.ts';
+import { PeerCopy } from '../scan/peer-copy.ts';
 import { despiteBacklog } from './archive-backlog.ts';
 import { archiveOutputAt, archiverProblem } from './archiver.ts';
 import {
@@ -70,6 +72,7 @@ export class LocalWork implements Work {
   readonly #log: Log;
   readonly #dynamic: () => Tree | null;
   readonly #cluster: () => ClusterView | null;
+  readonly #api: () => MemberApi;
   #writing: Promise<PgBackRest> | null = null;
 
   constructor(
@@ -77,7 +80,9 @@ export class LocalWork implements Work {
     log: Log,
     cluster: () => ClusterView | null,
     dynamic: () => Tree | null,
+    api: () => MemberApi,
   ) {
+    this.#api = api;
     this.#dynamic = dynamic;
     this.#cluster = cluster;
     this.#config = config;
@@ -219,7 +224,9 @@ export class LocalWork implements Work {
   }
 
   async verify(task: Task, label: string | undefined): Promise<BackupMark> {
-    const { backup, isEarlier } = await verifyBackup(task, this.#config(), label);
+    const members = () =>
+      (this.#cluster()?.members ?? []).map((one) => new PeerCopy(one, this.#api(), task.clock));
+    const { backup, isEarlier } = await verifyBackup(task, this.#config(), label, members);
     return { ...markOf(backup), ...(isEarlier && { isEarlier }) };
   }
 

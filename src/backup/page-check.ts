@@ -3,6 +3,9 @@ import { messageOf } from '../base/errors.ts';
 import { failureOf } from '../postgres/exec/run.ts';
 import { type Row, type Session, sqlState } from '../postgres/sql/session.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
+import { FAULT_TEXTS } from '../protocol/scan.ts';
+import { UNUSUAL_BUILD } from '../scan/copy.ts';
+import { type Restored, scanRestored } from '../scan/restored.ts';
 import type { Connect } from './isolated-server.ts';
 import { QUERY_MS, type RecoveryPlan } from './recover.ts';
 import { runChild, type Task } from './task.ts';
@@ -132,6 +135,33 @@ function isDamage(error: unknown): boolean {
   if (state === '22023') return messageOf(error).startsWith('fork "main" does not exist');
   if (state === '58P01') return messageOf(error).startsWith('could not open file');
   return state.startsWith('XX');
+}
+
+/** Finds what passes amcheck and the checksums: files that have lost their end, and pages that are all zeros. */
+export async function checkLengths(
+  task: Task,
+  connect: Connect,
+  {
+    dataDir,
+    first,
+    ...history
+  }: Pick<Restored, 'timeline' | 'members'> & { readonly dataDir: string; readonly first: string },
+): Promise<Damage> {
+  task.progress('looking for lost pages');
+  const query = (sql: string, database = first): Promise<Row[]> =>
+    connect(database, async (session) => {
+      await session.query('SET search_path = pg_catalog', QUERY_MS);
+      return await session.query(sql, QUERY_MS);
+    });
+  const restored = { clock: task.clock, server: { dataDir, query }, ...history };
+  const { outcome, why, damaged } = await scanRestored(restored, task.signal);
+  if (why === UNUSUAL_BUILD) task.warn?.(`the backup was not checked for lost pages: ${why}`);
+  else if (outcome === 'failed') throw new Error(`cannot check for lost pages: ${why}`);
+  const faults = damaged.slice(0, KEPT).map(({ file, block, kind, relation }) => {
+    const where = block === null ? '' : ` in block ${block}`;
+    return [file, `${relation ?? 'the file'} ${FAULT_TEXTS[kind]}${where}`] as const;
+  });
+  return new Map(faults);
 }
 
 /** Checks every page of a cleanly stopped copy, if it has data checksums. */

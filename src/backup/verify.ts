@@ -5,6 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import { removeTree } from '../base/remove-tree.ts';
 import { backupFolder, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
+import type { Copy } from '../scan/copy.ts';
 import {
   type Backup,
   damageText,
@@ -13,7 +14,7 @@ import {
   requireCatalog,
   someOf,
 } from './catalog.ts';
-import { checkChecksums, checkRelations, type Damage } from './page-check.ts';
+import { checkChecksums, checkLengths, checkRelations, type Damage } from './page-check.ts';
 import { PgBackRest, sectionOf } from './pgbackrest.ts';
 import { planRecovery, type RecoveryPlan, replay, restoreFiles } from './recover.ts';
 import {
@@ -42,12 +43,14 @@ export async function removeScratch(config: Config): Promise<void> {
 
 /**
  * @param label checks only what this backup needs. Absent: the newest backup, and the whole repository.
+ * @param members the running members, with which the lengths of the restored files are compared
  * @throws Error with everything that was found
  */
 export async function verifyBackup(
   task: Task,
   config: Config,
-  label?: string,
+  label: string | undefined,
+  members: () => readonly Copy[],
 ): Promise<Pick<RecoveryPlan, 'backup' | 'isEarlier'>> {
   const folder = scratchFolder(config);
   await removeScratch(config);
@@ -64,7 +67,8 @@ export async function verifyBackup(
       label === undefined ? await checkRepository(task, plan) : { faults: [], isRestorable: true };
     const own = backup.hasPageErrors ? await describeDamage(task, tool, backup) : null;
     const fault =
-      own ?? (isRestorable ? await testRestore(task, plan, folder).catch(messageOf) : null);
+      own ??
+      (isRestorable ? await testRestore(task, plan, folder, members).catch(messageOf) : null);
     task.signal.throwIfAborted();
     if (fault !== null || !isRestorable) throw new Error([fault ?? [], faults].flat().join('; '));
     if (faults.length > 0)
@@ -114,12 +118,14 @@ async function testRestore(
   outer: Task,
   plan: RecoveryPlan,
   folder: string,
+  members: () => readonly Copy[],
 ): Promise<string | null> {
   const { backup, config, tool } = plan;
   const dataDir = join(folder, 'data');
   const stop = new AbortController();
   const task = { ...outer, signal: AbortSignal.any([outer.signal, stop.signal]) };
   let damage: Damage = new Map();
+  let lost: Damage = new Map();
   try {
     const live = { dataDir: config.postgresql.data_dir, stateDir: config.tenure.state_dir };
     await requireRoom(folder, backup.databaseBytes, ROOM_REMEDY, live);
@@ -136,11 +142,18 @@ async function testRestore(
         );
       },
       work: async (connect) => {
-        damage = await checkRelations(task, connect, config.postgresql.database);
+        const first = config.postgresql.database;
+        damage = await checkRelations(task, connect, first);
+        const copy = { dataDir, first, timeline: plan.lineage.timeline, members: members() };
+        lost = await checkLengths(task, connect, copy).catch((error: unknown) => {
+          // What amcheck has found may be the reason, and must be reported.
+          if (damage.size === 0) throw error;
+          return lost;
+        });
       },
     });
-    // The server's report comes second and wins, because it names the relation.
-    damage = new Map([...(await checkChecksums(task, plan, dataDir)), ...damage]);
+    // The server's report comes last and wins, because it names the relation.
+    damage = new Map([...lost, ...(await checkChecksums(task, plan, dataDir)), ...damage]);
   } finally {
     stop.abort();
   }

@@ -1,13 +1,13 @@
 /** `tenurectl scan`: has members check their data now, and prints what they have found. */
 import { installedPage } from '../base/assets.ts';
 import { durationText } from '../base/time-left.ts';
-import type { DamagedPlace, DamageKind } from '../core/model/damage.ts';
+import type { DamagedPlace } from '../core/model/damage.ts';
 import { hexEscape } from '../health/remedies.ts';
 import { clusterStatusOf } from '../peers/member-status.ts';
 import { type MemberScan, SCAN_PATH, scanMembers } from '../peers/scan.ts';
 import { CtlError } from '../procedures/errors.ts';
 import { sizeText } from '../protocol/resources.ts';
-import type { Pace, ScanResult } from '../protocol/scan.ts';
+import { FAULT_TEXTS, type Pace, type ScanResult } from '../protocol/scan.ts';
 import { type Format, jsonText, yamlText } from './formats.ts';
 import { postAndWait } from './long-request.ts';
 import { type Open, targetOf } from './why.ts';
@@ -15,13 +15,6 @@ import { type Open, targetOf } from './why.ts';
 const UNRESPONSIVE_MS = 60_000;
 const SHOWN_BLOCKS = 5;
 const SHOWN_BUSY = 3;
-
-const FAULTS: Readonly<Record<DamageKind, string>> = {
-  'invalid-page': 'is invalid',
-  'short-file': 'has lost its end',
-  'missing-file': 'is missing',
-  differs: 'differs from the other members',
-};
 
 export interface ScanArguments {
   readonly format: Format;
@@ -112,5 +105,5 @@ function damageLine(places: readonly DamagedPlace[]): string {
   const list = `${blocks.slice(0, SHOWN_BLOCKS).join(', ')}${rest}`;
   const where =
     blocks.length === 0 ? '' : ` in ${blocks.length === 1 ? 'block' : 'blocks'} ${list}`;
-  return `${relation === null ? '' : `${relation}: `}${file} ${FAULTS[kind]}${where}`;
+  return `${relation === null ? '' : `${relation}: `}${file} ${FAULT_TEXTS[kind]}${where}`;
 }

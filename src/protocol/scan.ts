@@ -1,6 +1,6 @@
 /** The bodies of `POST /api/db/scan`, and of the routes below it, through which the members compare their pages. */
 import { z } from 'zod';
-import { DAMAGE_KINDS } from '../core/model/damage.ts';
+import { DAMAGE_KINDS, type DamageKind } from '../core/model/damage.ts';
 import type { Parsed } from './parsed.ts';
 
 /** Limits of one request, which keep both bodies below those of the REST API. */
@@ -22,6 +22,14 @@ export const PAGE_FORMATS = [
   /** The members may differ, as they do in a free space map and in a sequence. */
   'local',
 ] as const;
+
+/** Each follows the name of a file. */
+export const FAULT_TEXTS: Readonly<Record<DamageKind, string>> = {
+  'invalid-page': 'is invalid',
+  'short-file': 'has lost its end',
+  'missing-file': 'is missing',
+  differs: 'differs from the other members',
+};
 
 const count = () => z.int().nonnegative();
 const blockNumber = () => count().max(2 ** 32 - 1);

@@ -38,7 +38,7 @@ type Suspect = Place & { readonly kind: DamageKind };
  * name them, so the catalogs must be read after the files.
  * @param isCertain whether the place counts as damaged although the catalogs cannot be read
  */
-async function record(
+export async function record(
   { group, findings }: Inquiry,
   suspects: readonly Suspect[],
   isCertain: (file: string, why: string) => boolean = () => false,

@@ -20,6 +20,8 @@ export interface Copy {
   flush(through: number): Promise<CopyState>;
 }
 
+export const UNUSUAL_BUILD = 'PostgreSQL was built with a block size or segment size of its own';
+
 const NICENESS: Readonly<Record<Pace, number>> = { limited: 19, full: 5 };
 /** A read of pg_control can be torn. */
 const CONTROL_MS = 1000;
@@ -78,7 +80,7 @@ export class LocalCopy implements Copy {
     const { systemIdentifier, timeline, redoLsn } = await this.control();
     const [row = {}] = await this.server.query(STATE);
     if (Number(row.page) !== PAGE_BYTES || Number(row.segment) !== SEGMENT_BLOCKS)
-      throw new Error('PostgreSQL was built with a block size or segment size of its own');
+      throw new Error(UNUSUAL_BUILD);
     const position = parseLsn(row.position ?? '0/0');
     const flushed = Math.min(redoLsn, position);
     return { systemIdentifier, timeline, isPrimary: row.standby === 'f', position, flushed };

@@ -17,7 +17,7 @@ import type { Inquiry } from './confirm.ts';
 import type { Copy, LocalCopy } from './copy.ts';
 import { Findings } from './findings.ts';
 import { Group } from './group.ts';
-import { Sweep } from './sweep.ts';
+import { type OnRead, Sweep } from './sweep.ts';
 
 export interface ScanOptions {
   readonly pace: Pace;
@@ -36,6 +36,11 @@ export interface Copies {
   readonly peers: readonly Peer[];
 }
 
+interface Listeners {
+  readonly onDamage?: (places: readonly DamagedPlace[]) => void;
+  readonly onRead?: OnRead;
+}
+
 /** A member that takes longer to reach the others at the start, such as a delayed standby, is not compared. */
 const JOIN_MS = 10_000;
 /** In a standby cluster nobody can ask for a checkpoint, so the weekly scan waits for a regular one. */
@@ -46,7 +51,7 @@ export async function runScan(
   { clock, own, peers }: Copies,
   { pace, databaseOid }: ScanOptions,
   signal: AbortSignal,
-  onDamage?: (places: readonly DamagedPlace[]) => void,
+  { onDamage, onRead }: Listeners = {},
 ): Promise<ScanResult> {
   const startedAt = clock.now();
   const [group, findings] = [new Group(own, peers), new Findings(onDamage)];
@@ -57,7 +62,7 @@ export async function runScan(
     // An operator or a repair asks about the data as they are now, which is worth a checkpoint.
     if (pace === 'full' && (group.primary !== undefined || (await own.flush(0)).isPrimary))
       await group.align('now', { ...inquiry, waitMs: JOIN_MS });
-    const sweep = new Sweep(inquiry, pace);
+    const sweep = new Sweep(inquiry, pace, onRead);
     if (databaseOid === undefined) await sweep.read(await transactionFiles(own.server));
     for (const database of await listDatabases(own.server))
       if ((databaseOid ?? database.oid) === database.oid)

@@ -177,12 +177,7 @@ export class Scanner implements ScanService {
       this.#running = { request, stop };
       const { runScan } = await import('./scan.ts');
       const signal = AbortSignal.any([stop.signal, this.#closed.signal]);
-      const result = await runScan(
-        await this.#copies(),
-        request.options,
-        signal,
-        this.#options.onDamage,
-      );
+      const result = await runScan(await this.#copies(), request.options, signal, this.#options);
       if (stop.signal.aborted) this.#enqueue(request.options, request.callers);
       else {
         if (!signal.aborted && request.options.databaseOid === undefined) this.#report(result);

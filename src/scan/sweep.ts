@@ -2,7 +2,6 @@
 import {
   MOST_BLOCKS,
   MOST_PAGES,
-  MOST_RANGES,
   type Pace,
   type Page,
   type PageFormat,
@@ -19,6 +18,7 @@ import {
   flushOwn,
   type Inquiry,
 } from './confirm.ts';
+import { batchesOf, rangesOf } from './ranges.ts';
 import {
   BUSY,
   EMPTY,
@@ -40,7 +40,7 @@ const MAY_HAVE_TORN_PAGES = `SELECT FROM pg_control_checkpoint()
   WHERE pg_is_in_recovery() AND checkpoint_time < pg_postmaster_start_time()`;
 
 /** What has been seen of one fork. */
-interface Fork {
+export interface Fork {
   readonly file: string;
   readonly format: PageFormat;
   readonly table: string | null;
@@ -53,6 +53,9 @@ interface Fork {
   suspects: number;
 }
 
+/** Called after each portion of files. */
+export type OnRead = (inquiry: Inquiry, forks: readonly Fork[]) => Promise<void>;
+
 type Piece = Range & { readonly fork: Fork };
 
 export const isCompared = (format: PageFormat): boolean =>
@@ -61,11 +64,13 @@ export const isCompared = (format: PageFormat): boolean =>
 export class Sweep {
   readonly #inquiry: Inquiry;
   readonly #pace: Pace;
+  readonly #onRead: OnRead | undefined;
   /** These two wait until there are many, because confirming them takes a checkpoint. */
   #differing: Page[] = [];
   #dangling: Dangling[] = [];
 
-  constructor(inquiry: Inquiry, pace: Pace) {
+  constructor(inquiry: Inquiry, pace: Pace, onRead?: OnRead) {
+    this.#onRead = onRead;
     this.#inquiry = inquiry;
     this.#pace = pace;
   }
@@ -85,6 +90,7 @@ export class Sweep {
       };
       if (gaps.own.length + gaps.table.length > 0) await this.#findPointers(fork, gaps);
     }
+    await this.#onRead?.(this.#inquiry, forks);
   }
 
   /** Looks for proof that these pages, which are new or absent, have been in use. */
@@ -120,19 +126,10 @@ export class Sweep {
 
   async #readAll(runs: readonly (Run & { readonly fork: Fork })[]): Promise<void> {
     const most = BATCH_BLOCKS[this.#pace];
-    let batch: Piece[] = [];
-    let blocks = 0;
-    for (const { fork, ...run } of runs) {
-      for (const range of rangesOf(fork, run, most)) {
-        if (blocks + range.count > most || batch.length === MOST_RANGES) {
-          await this.#readBatch(batch);
-          [batch, blocks] = [[], 0];
-        }
-        batch.push({ ...range, fork });
-        blocks += range.count;
-      }
-    }
-    if (batch.length > 0) await this.#readBatch(batch);
+    const pieces = runs.flatMap(({ fork, ...run }) =>
+      [...rangesOf(fork, run, most)].map((range) => ({ ...range, fork })),
+    );
+    for (const batch of batchesOf(pieces, most)) await this.#readBatch(batch);
   }
 
   async #readBatch(batch: readonly Piece[]): Promise<void> {
@@ -232,16 +229,6 @@ export class Sweep {
 function differs(peers: readonly { digests: Uint32Array }[], at: number, own: number): boolean {
   for (const { digests } of peers) if (digests[at] !== own) return true;
   return false;
-}
-
-/** Cuts at multiples of `most`. An empty fork has one range too, for which the peers report their lengths. */
-function* rangesOf({ file, format }: Fork, run: Run, most: number): Generator<Range> {
-  let { from } = run;
-  do {
-    const count = Math.min(run.to - from, most - (from % most));
-    yield { file, format, from, count };
-    from += count;
-  } while (from < run.to);
 }
 
 function addBlank({ blanks, length }: Fork, block: number): void {
