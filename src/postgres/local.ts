@@ -32,6 +32,7 @@ import {
   type UpstreamQueryOptions,
   type WalSearchDepth,
 } from './postgres.ts';
+import { findDamagedFiles } from './probe/damaged-files.ts';
 import { ServerProbe } from './probe/probe.ts';
 import { StatisticsReader } from './probe/statistics.ts';
 import { checkpointServer, walSinceCheckpoint } from './process/checkpoint.ts';
@@ -230,7 +231,10 @@ export class LocalPostgres implements Postgres {
    * checks this at startup, before a failover needs the programs.
    */
   async missingTools(wanted: readonly ToolName[]): Promise<readonly string[]> {
-    const version = await dataVersion(this.#parts.places).catch(() => null);
+    const { places } = this.#parts;
+    // A damaged PG_VERSION must not ask for the programs of another version.
+    const isDamaged = await findDamagedFiles(places, false).then(Boolean, () => false);
+    const version = isDamaged ? null : await dataVersion(places).catch(() => null);
     const missing = this.#parts.tools.missing(wanted, version);
     if (version === null) return missing;
     const lacking = imageLacks(version);

@@ -7,6 +7,7 @@ import { messageOf } from '../../base/errors.ts';
 import { readIfThere } from '../../base/files.ts';
 import { readProcess } from '../../base/proc.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
+import { describeUnusable } from '../../core/model/unusable-data.ts';
 import { createGate, removeGate } from '../conf/client-gate.ts';
 import type { Configuration, RunsAs } from '../conf/configuration.ts';
 import {
@@ -18,6 +19,7 @@ import {
 import { readHeldValues } from '../conf/held-values.ts';
 import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
 import { BRIEF_KEEP_MS, NotBegun, PostgresError } from '../postgres.ts';
+import { damageBehindExit } from '../probe/damaged-files.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
 import { sqlState } from '../sql/session.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
@@ -105,7 +107,11 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   parts.configuration.revalidateAll();
   const taken = otherOnPort(parts.instance, places.dataDir, parts.listen.port);
   const output = (await explainExit(parts, file, logs)) + taken;
-  throw new PostgresError(`PostgreSQL exited during startup${describeExit(ending)}${output}`);
+  const damage = await damageBehindExit(places, output).catch(() => null);
+  const verdict = damage === null ? '' : `; ${describeUnusable(damage)}`;
+  throw new PostgresError(
+    `PostgreSQL exited during startup${describeExit(ending)}${output}${verdict}`,
+  );
 }
 
 /**
