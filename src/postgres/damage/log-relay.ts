@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { execa } from 'execa';
 import type { Places } from '../options.ts';
+import { EXIT_PATTERN } from '../probe/damaged-files.ts';
 import { HINT_PATTERN } from './log-lines.ts';
 
 /** The signals are those for the daemon's process group. The file is bounded, because the daemon may be down. */
@@ -31,7 +32,7 @@ export const hintFile = ({ stateDir }: Places): string => join(stateDir, 'damage
 
 /** Returns the stream for the server's standard error, which the caller closes after the start. Null: perl is missing. */
 export function startLogRelay(places: Places): Writable | null {
-  const relay = execa('perl', ['-e', RELAY, hintFile(places), HINT_PATTERN], {
+  const relay = execa('perl', ['-e', RELAY, hintFile(places), `${HINT_PATTERN}|${EXIT_PATTERN}`], {
     cwd: '/',
     detached: true,
     cleanup: false,

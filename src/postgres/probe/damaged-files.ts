@@ -106,6 +106,9 @@ const DAMAGE_MESSAGES = [
 /** Some of those messages also appear if a sound file cannot be opened or written. */
 const OTHER_CAUSE = /No space left|Permission denied|Too many open files|Read-only file system/;
 
+/** The lines that {@link damageBehindExit} needs. Perl and JavaScript read this expression alike. */
+export const EXIT_PATTERN = [...DAMAGE_MESSAGES, OTHER_CAUSE].map(({ source }) => source).join('|');
+
 /**
  * For a server that has exited during its start.
  * @param errors its last error messages, as far as the daemon could read them

@@ -1,11 +1,13 @@
 /**
  * Finds out why a postmaster exited early (field D61). It writes to the daemon's own output, which can be read back
- * only if that is a file. The server's log file and a dry run of the configuration are the other sources.
+ * only if that is a file. The other sources are the server's log file, the lines about damage that the log relay keeps, and
+ * a dry run of the configuration.
  */
 
 import { open, readFile, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { trialStart } from '../conf/trial-start.ts';
+import { hintFile } from '../damage/log-relay.ts';
 import { lastLines, run } from '../exec/run.ts';
 import type { Places } from '../options.ts';
 import type { Parts } from '../parts.ts';
@@ -14,16 +16,19 @@ import { dataVersion } from '../sql/connect.ts';
 /** The most that is read from one log, bytes. */
 const READ_BYTES = 16 * 1024;
 const DRY_RUN_MS = 2000;
+const OWN_OUTPUT = '/proc/self/fd/2';
 
 /** Files that a server writes its log to, with their sizes before it started. */
 export type LogSizes = ReadonlyMap<string, number>;
 
 export async function noteLogs(places: Places): Promise<LogSizes> {
   const sizes = new Map<string, number>();
-  for (const path of ['/proc/self/fd/2', ...(await collectedLogs(places))]) {
+  for (const path of [OWN_OUTPUT, ...(await collectedLogs(places))]) {
     const size = await sizeOf(path);
     if (size !== null) sizes.set(path, size);
   }
+  // The relay's file repeats lines of the output, and exists only once it has one.
+  if (!sizes.has(OWN_OUTPUT)) sizes.set(hintFile(places), (await sizeOf(hintFile(places))) ?? 0);
   return sizes;
 }
 

@@ -10,6 +10,7 @@ import {
   type Node,
   PostgresServer,
   SteadyWriter,
+  TENURE,
 } from '../../support/lab/index.ts';
 import {
   expectRefusal,
@@ -22,11 +23,14 @@ import {
 import { everyRow } from './rows.ts';
 import { DEADLINE_MS, expectOutput, SAMPLE_MODE, settled } from './sample-mode.ts';
 
+/** As under systemd, the daemon cannot read back what PostgreSQL writes to its standard error. */
+const WITH_PIPED_LOG = ['bash', '-c', 'exec "$@" 2> >(exec cat >&2)', 'bash', ...TENURE];
+
 let lab: Lab;
 let cluster: Cluster;
 beforeAll(async () => {
   lab = Lab.open();
-  cluster = await Cluster.start(lab, { dcs: SAMPLE_MODE });
+  cluster = await Cluster.start(lab, { dcs: SAMPLE_MODE, daemon: WITH_PIPED_LOG });
 }, 90_000);
 beforeEach(() => tellOnFailure(cluster.nodes));
 afterAll(() => lab.close());
@@ -127,6 +131,7 @@ it('leaves the data of another cluster alone, even if they are damaged', async (
   copyFileSync(join(other.dataDir, control), join(first.dataDir, control));
   rmSync(join(first.dataDir, 'PG_VERSION'));
   const before = fingerprint(first.dataDir);
+  first.useDaemon(TENURE);
   await expectRefusal(first, [/belongs to another cluster/]);
   expect(fingerprint(first.dataDir)).toEqual(before);
 });
