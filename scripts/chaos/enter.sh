@@ -6,7 +6,8 @@ set -eu
 inside='mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link set lo up'
 tried="$inside"' && ip link add chaos type bridge && ip netns add one && ip link add near type veth peer name far netns one &&
   nsenter --net=/run/netns/one iptables -w -A INPUT -s 10.77.0.9 -j DROP'
-as_own="unshare --user --map-current-user --keep-caps --net --mount"
+# The disks of scripts/env/disks.sh are mounted outside, and reach this mount table by propagation.
+as_own="unshare --user --map-current-user --keep-caps --net --mount --propagation slave"
 if why=$($as_own sh -c "$tried" 2>&1 >/dev/null); then
   TENURE_CHAOS_NETWORK=namespaces
   export TENURE_CHAOS_NETWORK

@@ -3,7 +3,6 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { findGuards } from '../../src/fence/guard-start.ts';
 import {
-  type Cluster,
   type EtcdMember,
   identify,
   type Node,
@@ -11,43 +10,29 @@ import {
   pause,
   signalProcess,
 } from '../../test/support/lab/index.ts';
-import { Machines } from '../../test/support/lab/machines.ts';
 import { CLIENTS, type Network } from '../../test/support/lab/network.ts';
+import { DAMAGES } from './damage.ts';
 import { empty, fill } from './disk.ts';
-import type { Thaw } from './history.ts';
 import type { Cuttable } from './links.ts';
+import {
+  type Fault,
+  losePower,
+  networkOf,
+  pick,
+  type Site,
+  standStill,
+  type Target,
+  type Undo,
+} from './site.ts';
 
 const REQUEST_MS = 60_000;
 /** Long enough for the other standby to confirm commits alone, and shorter than takeover_after. */
 const LAG_MS = 200;
 
-/** Ends a fault, and undoes it as far as an operator would. */
-export type Undo = () => Promise<void> | void;
 export type FaultName = keyof typeof FAULTS;
-
-interface Site {
-  readonly cluster: Cluster;
-  readonly network?: Network | null;
-  readonly links?: Cuttable;
-  /** Receives the times at which frozen nodes continued. */
-  readonly thaws?: Thaw[];
-}
-
-interface Target {
-  readonly site: Site;
-  readonly node: Node;
-  /** In [0, 1): which of several, how far, how much. */
-  readonly amount: number;
-}
 
 export async function inject(name: FaultName, site: Site, node: Node, amount = 0): Promise<Undo> {
   return FAULTS[name]({ site, node, amount });
-}
-
-export function pick<T>(list: readonly T[], amount: number): T {
-  const found = list[Math.floor(amount * list.length)];
-  if (found === undefined) throw new RangeError('nothing to pick from');
-  return found;
 }
 
 const cutFromMembers = cutting((network, target) =>
@@ -135,11 +120,9 @@ const FAULTS = {
   'slow link': cutting((network, { node, amount }) =>
     network.slow(node.name, Math.round(64 + 400 * amount)),
   ),
-  'machine loses power': async ({ site, node }) => {
-    const machines = new Machines(site.cluster, networkOf(site));
-    await machines.cutPower(node);
-    return () => machines.restorePower(node);
-  },
+  'machine loses power': ({ site, node }) => losePower(site, node),
+  'all machines lose power': ({ site }) => losePower(site, 'all'),
+  ...DAMAGES,
   // A paused virtual machine: its network is silent too, and it resumes with all its processes.
   'machine frozen': async (target) => {
     const { site, node } = target;
@@ -184,16 +167,7 @@ const FAULTS = {
       await node.start();
     };
   },
-} satisfies Record<string, (target: Target) => Promise<Undo> | Undo>;
-
-function standStill({ site, node }: Target): Undo {
-  const thaw = node.freeze();
-  return () => {
-    const from = performance.now();
-    thaw();
-    site.thaws?.push({ node: node.name, from, until: performance.now() });
-  };
-}
+} satisfies Record<string, Fault>;
 
 /** Cuts a node's links to etcd, which also works on the loopback. */
 function fromEtcd(
@@ -214,11 +188,6 @@ function cutting(
     await apply(network, target);
     return () => network.mend();
   };
-}
-
-function networkOf({ network }: Site): Network {
-  if (!network) throw new Error('this fault requires network namespaces');
-  return network;
 }
 
 /** The nodes and etcd members that are not on the node's machine. */

@@ -5,6 +5,7 @@ import { SafetyViolation } from '../../test/support/lab/failures.ts';
 import type { Node } from '../../test/support/lab/index.ts';
 import { isSynchronous } from './modes.ts';
 import { TABLE } from './rows.ts';
+import { scan } from './scan.ts';
 import type { Scene } from './scene.ts';
 
 const ROWS = `SELECT count(*)::int AS count, md5(string_agg(t::text, ',' ORDER BY writer, id)) FROM ${TABLE} t`;
@@ -14,6 +15,7 @@ export async function checkEnd(scene: Scene, say: (text: string) => void): Promi
   await scene.stopClients();
   const leader = await scene.cluster.healthy(scene.deadlineMs);
   if (isSynchronous(scene.mode)) await checkAllRows(scene, leader);
+  if (scene.runsTenure) await compareMembers(leader, say);
   if (scene.archive === null) return;
   // The first base backup and the archive give the leader's rows (rule S12).
   const expected = await leader.query<{ count: number }>(ROWS);
@@ -28,6 +30,13 @@ export async function checkEnd(scene: Scene, say: (text: string) => void): Promi
   say(
     `restored the first base backup from the archive: the same ${expected[0]?.count} rows as on ${leader.name}`,
   );
+}
+
+/** A standby can differ from its primary without any client noticing, until it is promoted. */
+async function compareMembers(leader: Node, say: (text: string) => void): Promise<void> {
+  const { passed, output } = await scan(leader);
+  if (!passed) throw new Error(`the members are not three sound and equal copies:\n${output}`);
+  say(output);
 }
 
 /** A round checks only its own rows, and a later one might lose them. */

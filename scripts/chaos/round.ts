@@ -5,11 +5,12 @@ import { isAlive, type Node, pause, waitFor } from '../../test/support/lab/index
 import { longestGap } from '../../test/support/lab/writer.ts';
 import { waitForVoters } from '../lib/takeover.ts';
 import { type Disturbances, disturbances, findChange } from './disturbances.ts';
-import { type FaultName, inject, pick, type Undo } from './faults.ts';
+import { type FaultName, inject } from './faults.ts';
 import type { History } from './history.ts';
 import { isSynchronous, type Mode } from './modes.ts';
 import { keyOf, TABLE } from './rows.ts';
 import { POOLER, PROXY, type Scene } from './scene.ts';
+import { pick, type Undo } from './site.ts';
 import { type Evidence, type Expectation, healsWithinMs, judge } from './verdict.ts';
 import { differingContents, Witnesses } from './witnesses.ts';
 

@@ -13,4 +13,4 @@ esac
 sh scripts/build/build.sh
 sh scripts/env/system-packages.sh
 sh scripts/env/system-packages.sh --optional iproute2 iptables || true
-exec sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node scripts/chaos/main.ts "$@"
+exec sh scripts/env/disks.sh sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node scripts/chaos/main.ts "$@"

@@ -44,6 +44,8 @@ export interface Setup {
    * Without it, one etcd member and the nodes run on the loopback.
    */
   readonly layout?: Layout;
+  /** With a layout, every member has a disk that loses unsynced data at a power loss. */
+  readonly ownDisks?: boolean;
   /** The longest wait for the start, a failover or a recovery. */
   readonly deadlineMs: number;
 }
@@ -53,6 +55,8 @@ type Parts = Pick<Scene, 'lab' | 'cluster' | 'network' | 'links' | 'archive'>;
 export class Scene {
   mode: Mode;
   readonly deadlineMs: number;
+  /** False: the members run another daemon, which has no scan. */
+  readonly runsTenure: boolean;
   readonly lab: Lab;
   readonly cluster: Cluster;
   /** Null: everything is on the loopback. */
@@ -75,6 +79,7 @@ export class Scene {
   private constructor(setup: Setup, { lab, cluster, network, links, archive }: Parts) {
     this.mode = setup.mode;
     this.deadlineMs = setup.deadlineMs;
+    this.runsTenure = setup.cluster.daemon === undefined;
     this.lab = lab;
     this.cluster = cluster;
     this.network = network;
@@ -111,7 +116,7 @@ export class Scene {
     const parameters = { ...QUIET, ...(archive && { ...SMALL_WAL, ...archive.parameters }) };
     const cluster = await Cluster.create(lab, {
       ...options,
-      ...(layout && (await faultyMembers(lab, network, links))),
+      ...(layout && (await faultyMembers(lab, network, links, setup))),
       dcs: merge(merge({ postgresql: { parameters } }, options.dcs ?? {}), {
         ...MODE_SETTINGS[mode],
         maximum_lag_on_failover: MAXIMUM_LAG,
@@ -128,7 +133,9 @@ export class Scene {
   }
 
   get placement(): string {
-    return this.network === null ? 'on the loopback interface' : 'in network namespaces';
+    if (this.network === null) return 'on the loopback interface';
+    const losesCache = this.cluster.nodes.every(({ place }) => place.dropUnsynced);
+    return `in network namespaces, where a power loss ${losesCache ? 'drops' : 'keeps'} unsynced data`;
   }
 
   /** All that is kept: see {@link keepOnly}. */
@@ -234,6 +241,7 @@ async function faultyMembers(
   lab: Lab,
   network: Network | null,
   links: Links,
+  { layout = [], ownDisks = false }: Setup,
 ): Promise<ClusterOptions> {
   // Each promotion begins a segment; PostgreSQL keeps those of all timelines until WAL has gone on far enough.
   const initdb = [{ encoding: 'UTF8' }, 'data-checksums', { 'wal-segsize': 1 }];
@@ -248,8 +256,8 @@ async function faultyMembers(
         ),
     };
   const places = new Map<string, Place>();
-  for (const name of NODES)
-    places.set(name, { ...network.place(name), disk: await mountSmall(lab, name) });
+  for (const name of ownDisks ? layout.flat() : NODES)
+    places.set(name, { ...network.place(name), ...(await mountSmall(lab, name, ownDisks)) });
   return { ...common, place: (name) => places.get(name) ?? network.place(name) };
 }
 

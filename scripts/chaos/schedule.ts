@@ -30,6 +30,20 @@ export const KINDS = [
   'all cut',
   'lossy link',
   'slow link',
+  'machine loses power',
+  'all machines lose power',
+  'page damaged',
+  'page damaged while off',
+  'file shortened',
+  'file shortened while off',
+  'file removed',
+  'file removed while off',
+  'pg_control damaged',
+  'pg_control damaged while off',
+  'end of WAL lost',
+  'end of WAL lost while all are off',
+  'older snapshot',
+  'older snapshot while all are off',
 ] as const satisfies readonly FaultName[];
 export type Kind = (typeof KINDS)[number];
 

@@ -11,7 +11,12 @@ import { keyOf } from './rows.ts';
 /** A cluster is whole this long after the end of a fault, ms. */
 const HEALS_IN_MS = 2 * SHORT_TTL * 1000 + 10_000;
 /** Some have more to do: start a node from nothing, recover after a crash for want of space. */
-const MORE_MS: Partial<Record<FaultName, number>> = { 'node killed': 10_000, 'disk full': 20_000 };
+const MORE_MS: Partial<Record<FaultName, number>> = {
+  'node killed': 10_000,
+  'disk full': 20_000,
+  'machine loses power': 10_000,
+  'all machines lose power': 20_000,
+};
 
 /** Processes that want to run, for each processor: above it everything takes longer, a daemon's start first of all. */
 const BUSY = 2;

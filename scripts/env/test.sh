@@ -52,7 +52,9 @@ if [ "${TENURE_TEST_PART:-}" != files ]; then
 fi
 # The native loader reads vitest.config.ts in place; the bundling one would write into the checkout.
 echo "== tests"
-set -- sh scripts/env/in-memory.sh sh scripts/env/unprivileged.sh vitest run --configLoader native "$@"
+disks=
+case ${TENURE_TEST_PART:-all}:$* in all:* | *power-loss*) disks='sh scripts/env/disks.sh' ;; esac
+set -- sh scripts/env/in-memory.sh $disks sh scripts/env/unprivileged.sh vitest run --configLoader native "$@"
 if [ "$status" = 0 ]; then exec "$@"; fi
 "$@" || true
 exit "$status"

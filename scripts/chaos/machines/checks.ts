@@ -74,6 +74,13 @@ async function checkLists(scene: Scene): Promise<void> {
   for (const violation of violations) report.violation(violation);
 }
 
+/** A standby can differ from its primary without any client noticing, until it is promoted. */
+export async function compareMembers(scene: Scene, operator: Operator): Promise<void> {
+  const { code, output } = await operator.type(scene.member('primary'), 'sudo tenurectl scan');
+  if (code === 0) scene.report.say(output);
+  else scene.report.violation(`the members are not sound and equal copies: ${output}`);
+}
+
 export interface Moment {
   readonly time: string;
   readonly digest: string;

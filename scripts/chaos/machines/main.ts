@@ -4,7 +4,13 @@
  */
 import { messageOf } from '../../../src/base/errors.ts';
 import { startBusy } from '../busy.ts';
-import { checkCluster, checkFailovers, checkNewestBackup, watchFailovers } from './checks.ts';
+import {
+  checkCluster,
+  checkFailovers,
+  checkNewestBackup,
+  compareMembers,
+  watchFailovers,
+} from './checks.ts';
 import { finish } from './operations.ts';
 import { Operator } from './operator.ts';
 import { options } from './options.ts';
@@ -60,6 +66,7 @@ async function operate(scene: Scene): Promise<void> {
     report.begin('final checks');
     await finish(scene, operator);
     await checkCluster(scene, operator);
+    await compareMembers(scene, operator);
     await checkNewestBackup(scene, operator);
   } finally {
     clearTimeout(timer);

@@ -1,6 +1,7 @@
-/** npm run chaos: random faults of processes, network, disks and clocks, with each member in a network of its own. */
+/** npm run chaos: random faults of processes, network, power, disks and clocks, with each member in a network of its own. */
 import { join } from 'node:path';
-import { flag, number, oneOf, parseOptions, wholeNumber } from '../../lib/options.ts';
+import { HAS_OWN_DISKS } from '../../../test/support/lab/own-disk.ts';
+import { flag, number, oneOf, parseOptions, text, wholeNumber } from '../../lib/options.ts';
 import { SHORT_TTL, settingsOf } from '../../lib/settings.ts';
 import { MODES } from '../modes.ts';
 import { DRIVER_OPTIONS, type Preset } from '../preset.ts';
@@ -16,6 +17,7 @@ export function chaos(args: readonly string[]): Preset {
     seed: wholeNumber('seed of the fault schedule (default 1)'),
     mode: oneOf('MODE', MODES, `${MODES.join(', ')} (default ${MODES[0]})`),
     faults: wholeNumber('inject at most N faults'),
+    only: text('PATTERN', 'draw only the faults whose names match, such as "power|WAL"'),
     ...DRIVER_OPTIONS,
     machines: flag("operate the tutorial's cluster instead; see --machines --help"),
   });
@@ -32,10 +34,12 @@ export function chaos(args: readonly string[]): Preset {
       mode,
       cluster: { dcs: settingsOf({ ttl: SHORT_TTL }), env },
       layout: ['n1', 'n2', 'n3', 'e1', 'e2', 'e3'].map((member) => [member]),
+      ownDisks: HAS_OWN_DISKS,
       deadlineMs: 90_000,
     },
     *cases({ network }) {
-      const kinds = kindsFor(network === null ? 'loopback' : 'namespaces');
+      const possible = kindsFor(network === null ? 'loopback' : 'namespaces');
+      const kinds = possible.filter((kind) => kind.match(options.only ?? ''));
       const end = performance.now() + minutes * 60_000;
       for (let index = 0; index < faults && performance.now() < end; index += 1) {
         const { kind, who, amount, durationMs } = plan(seed, index, kinds);

@@ -3,26 +3,19 @@
  * that, and with --takeover a standby that leaves /sync must return.
  */
 import { cpus } from 'node:os';
-import { join } from 'node:path';
 import { INITIAL_SETTINGS } from '../../../src/machines/daemon/config.ts';
-import { ACCOUNTS, binDir, type LabProcess, type Node } from '../../../test/support/lab/index.ts';
+import type { LabProcess, Node } from '../../../test/support/lab/index.ts';
 import { run } from '../../../test/support/lab/run.ts';
 import { flag, number, parseOptions, wholeNumber } from '../../lib/options.ts';
 import { clusterOptions, settingsOf, UNLIMITED_TAKEOVERS } from '../../lib/settings.ts';
 import { table } from '../../lib/table.ts';
+import { PGBENCH_ENV as env, pgbench } from '../pgbench.ts';
 import { DRIVER_OPTIONS, type Preset } from '../preset.ts';
 import { sum } from '../report.ts';
 import { watchVoters } from '../voters.ts';
 
 const MINUTE_MS = 60_000;
 const TTL = 10;
-const env = { PGPASSWORD: ACCOUNTS.superuser.password };
-
-const pgbench = ({ address, postgresPort }: Node, options: string): string[] => [
-  join(binDir(), 'pgbench'),
-  ...`${options} -h ${address} -p ${postgresPort} -U ${ACCOUNTS.superuser.username}`.split(' '),
-  'postgres',
-];
 
 export function overload(args: readonly string[]): Preset {
   const options = parseOptions('npm run overload --', args, {
@@ -52,7 +45,8 @@ export function overload(args: readonly string[]): Preset {
       deadlineMs: 180_000,
     },
     async prepare(scene) {
-      await run(pgbench(await scene.primary(), '-i -q -s 5'), { env, deadlineMs: 120_000 });
+      const { address, postgresPort } = await scene.primary();
+      await run(pgbench(address, postgresPort, '-i -q -s 5'), { env, deadlineMs: 120_000 });
     },
     async *cases({ lab, cluster }) {
       const checkVoters = takeover && watchVoters(lab, cluster);
@@ -60,7 +54,7 @@ export function overload(args: readonly string[]): Preset {
       const prepare = async (primary: Node): Promise<void> => {
         if (running?.isAlive()) return;
         const where = { name: 'pgbench', cwd: lab.path('pgbench'), env };
-        running = await lab.spawn(pgbench(primary, load), where);
+        running = await lab.spawn(pgbench(primary.address, primary.postgresPort, load), where);
       };
       for (let minute = 0; minute < minutes; minute += 1) {
         const lasts = Math.min(1, minutes - minute) * MINUTE_MS;

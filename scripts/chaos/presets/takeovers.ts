@@ -5,11 +5,12 @@ import { summary } from '../../bench/statistics.ts';
 import { flag, parseOptions, wholeNumber } from '../../lib/options.ts';
 import { settingsOf, UNLIMITED_TAKEOVERS } from '../../lib/settings.ts';
 import { table } from '../../lib/table.ts';
-import { type FaultName, pick } from '../faults.ts';
+import type { FaultName } from '../faults.ts';
 import { DRIVER_OPTIONS, type Preset } from '../preset.ts';
 import { sum } from '../report.ts';
 import type { Case, Round } from '../round.ts';
 import type { Scene } from '../scene.ts';
+import { pick } from '../site.ts';
 
 /** Each query spans several takeovers, unless its server stops or cancels it. */
 const QUERY_MS = 20_000;

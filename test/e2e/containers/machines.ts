@@ -1,6 +1,8 @@
 /** Debian machines with systemd and addresses of their own: containers on a network that has no way out. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { execa } from 'execa';
-import { waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, waitFor } from '../../support/lab/index.ts';
 import { told } from './composed.ts';
 import { Terminal } from './terminal.ts';
 
@@ -29,10 +31,10 @@ mount -o loop,nobarrier /disk.img /var/lib`;
 const LOOP_DEVICES = ['--device-cgroup-rule=b 7:* rmw', '--device-cgroup-rule=c 10:237 rmw'];
 /** A process that waits for a frozen file system cannot be killed. */
 const THAW = '[ ! -e /disk.img ] || fsfreeze --unfreeze /var/lib 2> /dev/null || true';
-/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. The processes stop first, so that none sees an I/O error. */
+/** Runs the program in `$1` on the machine's own disk. The processes stop first, so that none sees an I/O error. */
 const DROP_UNSYNCED = `if [ -e /disk.img ]; then
   kill -STOP -1
-  perl -e 'open D, "<", "/var/lib" and ioctl D, 0x8004587d, $flags = pack "L", 2 or die $!'
+  perl -e "$1" /disk.img /var/lib
 fi`;
 
 export interface Outcome {
@@ -159,7 +161,8 @@ export class Machine {
   /** The link goes down before the processes die, so that no peer sees a connection being closed. */
   async cutPower(): Promise<void> {
     const script = `ip link set eth0 down\n${THAW}\n${DROP_UNSYNCED}`;
-    await docker('exec', this.#container, 'bash', '-ec', script);
+    const program = readFileSync(join(CHECKOUT, 'scripts/env/drop-unsynced.pl'), 'utf8');
+    await docker('exec', this.#container, 'bash', '-ec', script, 'bash', program);
     await docker('kill', this.#container);
   }
 

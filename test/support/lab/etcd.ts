@@ -58,6 +58,10 @@ export class EtcdMember {
     return `http://${this.#place.address}:${this.peerPort}`;
   }
 
+  get place(): Place {
+    return this.#place;
+  }
+
   get process(): LabProcess | undefined {
     return this.#process;
   }
@@ -74,7 +78,7 @@ export class EtcdMember {
       ...this.#place.enter,
       'etcd',
       `--name=${this.name}`,
-      `--data-dir=${join(this.#dataDir, 'data')}`,
+      `--data-dir=${join(this.#place.disk ?? this.#dataDir, 'data')}`,
       `--listen-client-urls=${this.url}`,
       `--advertise-client-urls=${this.url}`,
       `--listen-peer-urls=${this.peerUrl}`,

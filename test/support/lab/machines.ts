@@ -18,6 +18,8 @@ export const THREE_MACHINES: Layout = [
   ['n3', 'e3'],
 ];
 
+type Member = Node | EtcdMember;
+
 export interface MachinesOptions extends Omit<ClusterOptions, 'nodes' | 'etcd' | 'place'> {
   /** Default: {@link THREE_MACHINES}. */
   readonly layout?: Layout;
@@ -52,25 +54,31 @@ export class Machines {
     return new Machines(cluster, network);
   }
 
-  /** Drops the machines' packets before killing their processes, so that no peer receives a FIN or RST. */
-  async cutPower(...nodes: readonly Node[]): Promise<void> {
-    await Promise.all(nodes.map(({ name }) => this.network.unplug(name)));
+  /**
+   * Switches off the machines of these members. Their packets are dropped before their processes are killed, so that no
+   * peer receives a FIN or RST. A disk of their own loses what was not synced.
+   */
+  async cutPower(...members: readonly Member[]): Promise<void> {
+    const { nodes, etcd } = this.#onMachinesOf(members);
+    await Promise.all(members.map(({ name }) => this.network.unplug(name)));
     await Promise.all([
-      ...nodes.flatMap((node) => this.#etcdOn(node)).map((member) => member.kill()),
-      ...nodes.map((node) => node.killEverything()),
+      ...etcd.map((one) => one.kill()),
+      ...nodes.map((one) => one.killEverything()),
     ]);
+    await Promise.all([...etcd, ...nodes].map(({ place }) => place.dropUnsynced?.()));
   }
 
-  /** Starts the machine's etcd member and daemon, and waits for neither. */
-  async restorePower(node: Node): Promise<void> {
-    await this.network.plugIn(node.name);
-    for (const member of this.#etcdOn(node)) await member.start();
-    await node.start();
+  /** Starts the etcd members and daemons of their machines, and waits for none of them. */
+  async restorePower(...members: readonly Member[]): Promise<void> {
+    const { nodes, etcd } = this.#onMachinesOf(members);
+    for (const { name } of members) await this.network.plugIn(name);
+    for (const one of [...etcd, ...nodes]) await one.start();
   }
 
-  #etcdOn({ address }: Node): readonly EtcdMember[] {
-    return this.cluster.etcd.members.filter(
-      ({ name }) => this.network.place(name).address === address,
-    );
+  #onMachinesOf(members: readonly Member[]): { nodes: Node[]; etcd: EtcdMember[] } {
+    const addressOf = ({ name }: Member): string => this.network.place(name).address;
+    const isThere = (one: Member): boolean => members.map(addressOf).includes(addressOf(one));
+    const { nodes, etcd } = this.cluster;
+    return { nodes: nodes.filter(isThere), etcd: etcd.members.filter(isThere) };
   }
 }

@@ -58,6 +58,7 @@ export class Node {
   readonly folder: string;
   readonly dataDir: string;
   readonly configFile: string;
+  readonly place: Place;
   readonly address: string;
   readonly restPort: number;
   readonly postgresPort: number;
@@ -66,7 +67,6 @@ export class Node {
   /** The configuration as written to configFile; change it with {@link configure}. */
   config: Json;
   readonly #lab: Lab;
-  readonly #enter: readonly string[];
   #daemonCommand: readonly string[];
   readonly #env: Readonly<Record<string, string>>;
   #daemon: LabProcess | undefined;
@@ -76,8 +76,8 @@ export class Node {
     this.name = options.name;
     this.folder = lab.path(options.name);
     const place = options.place ?? LOOPBACK;
+    this.place = place;
     this.address = place.address;
-    this.#enter = place.enter;
     this.dataDir = join(place.disk ?? this.folder, 'data');
     this.configFile = join(this.folder, 'config.yml');
     this.restPort = restPort;
@@ -162,7 +162,7 @@ export class Node {
   async start(): Promise<LabProcess> {
     if (this.isRunning()) throw new Error(`the daemon of ${this.name} runs already`);
     this.#daemon = await this.#lab.spawn(
-      [...this.#enter, ...commandWith(this.#daemonCommand, this.configFile)],
+      [...this.place.enter, ...commandWith(this.#daemonCommand, this.configFile)],
       {
         name: `daemon-${this.name}`,
         cwd: this.folder,

@@ -7,6 +7,8 @@ export interface Place {
   readonly enter: readonly string[];
   /** A mounted folder for the data directory; default: the node's own folder. */
   readonly disk?: string;
+  /** Makes that disk lose what was not synced, once the member's processes are gone. */
+  readonly dropUnsynced?: () => Promise<void>;
 }
 
 export const LOOPBACK: Place = { address: '127.0.0.1', enter: [] };

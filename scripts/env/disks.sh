@@ -1,0 +1,12 @@
+#!/bin/sh
+# disks.sh CMD...: lets CMD, even after it has given up root, have disks that lose unsynced data at a power loss
+# (test/support/lab/own-disk.ts). They are mounted in a namespace of their own, and are gone with CMD.
+# Without root or loop devices, CMD runs as it is.
+set -eu
+cd "$(dirname "$0")/../.."
+PATH=$PATH:/usr/sbin:/sbin
+if [ "$(id -u)" != 0 ] || ! [ -c /dev/loop-control ] || ! command -v mkfs.ext4 > /dev/null || ! unshare --mount true 2> /dev/null; then
+  exec "$@"
+fi
+# The mounts are shared, so that they also appear in the namespaces that CMD makes.
+exec unshare --mount sh -c 'mount --make-rshared / && exec node_modules/.bin/node scripts/env/disks.ts "$@"' sh "$@"
