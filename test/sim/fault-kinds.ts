@@ -64,6 +64,8 @@ export type FaultKind =
   | 'waits cancelled'
   | 'directory lost'
   | 'other cluster'
+  | 'wal lost'
+  | 'older snapshot'
   | 'bootstrap breaks'
   | 'source falls'
   | 'promotion hindered'
@@ -232,8 +234,21 @@ const LOGINS: readonly Weighted[] = [
   { kind: 'all logins fail', weight: 5, lasts: [2, 8] },
 ];
 
+/** A member's data are wrong. Only where they are asked for, so that each seed keeps its schedule. */
+const DAMAGES: readonly Weighted[] = [
+  { kind: 'wal lost', weight: 10, lasts: [0.05, 1.5] },
+  { kind: 'older snapshot', weight: 10, lasts: [0.2, 3] },
+];
+
 const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];
-export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY, STRAY, STARVED, ...LOGINS];
+export const ALL: readonly Weighted[] = [
+  ...DRAWN,
+  AS_PRIMARY,
+  STRAY,
+  STARVED,
+  ...LOGINS,
+  ...DAMAGES,
+];
 
 export const FAULT_KINDS: readonly FaultKind[] = ALL.map(({ kind }) => kind);
 /** What happens without being asked for. */

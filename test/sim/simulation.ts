@@ -292,6 +292,7 @@ export class Simulation {
       nodes: this.#nodes,
       hangs: this.#hangs,
       consumers: this.#consumers,
+      damages: this.#checks.lostWal,
       synchronous: this.#checks.promises.on,
       leader: () => this.#leader(),
       put: (key, value) => this.#put(keys[key], JSON.parse(value) as Record<string, unknown>),

@@ -118,7 +118,7 @@ it('skipped timeline numbers are archived, also those of an earlier promotion', 
   expect(readFileSync(join(archive.folder, '00000003.history'), 'utf8')).toBe(lost);
 });
 
-it('a primary that starts again in place archives the segments whose marks a power loss has dropped', async () => {
+it('a primary that comes back archives the segments whose marks a power loss has dropped', async () => {
   const { cluster, old, next } = await start(undefined, {}, { ttl: 60 });
   await next.stop();
   await flushArchiver(old);
@@ -129,7 +129,7 @@ it('a primary that starts again in place archives the segments whose marks a pow
   rmSync(broken);
   await old.start();
   await cluster.waitForPrimary();
-  expect(logOf(old)).toContain('[lead.restart-in-place]');
+  expect(logOf(old)).toContain('[lead.start-then-promote]');
   await archived(names);
   await guarantee('bad restore', async () => expect(await restoredRows(old)).toBe(3));
 });

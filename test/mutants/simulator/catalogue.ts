@@ -7,6 +7,7 @@ import { foundVariants } from './found.ts';
 import { guardVariants } from './guard.ts';
 import { hangVariants } from './hangs.ts';
 import { loginVariants } from './logins.ts';
+import { lostWalVariants } from './lost-wal.ts';
 import { rareVariants } from './rare.ts';
 import { slotVariants } from './slots.ts';
 import { synchronousVariants } from './synchronous.ts';
@@ -23,6 +24,7 @@ export const catalogue: readonly Variant[] = [
   ...synchronousVariants,
   ...hangVariants,
   ...loginVariants,
+  ...lostWalVariants,
   ...slotVariants,
   ...tagVariants,
   ...rareVariants,

@@ -16,6 +16,7 @@ import { CancelledWaits } from './cancelled.ts';
 import { GuardedWrites } from './guarded-writes.ts';
 import { needlessKill } from './logins.ts';
 import { canTell, isWanted, Losses } from './losses.ts';
+import { LostWal } from './lost-wal.ts';
 import { KeptWal } from './retained-wal.ts';
 import { SynchronousPromises } from './synchronous.ts';
 import { Tagged } from './tags.ts';
@@ -64,6 +65,7 @@ export class Checks implements Witness {
   readonly promises: SynchronousPromises;
   readonly waits: CancelledWaits;
   readonly keptWal: KeptWal;
+  readonly lostWal: LostWal;
   readonly takeovers: Takeovers;
   readonly #tagged: Tagged | null;
   readonly #writes: GuardedWrites;
@@ -108,6 +110,8 @@ export class Checks implements Witness {
     this.losses = new Losses(world, nodes, truth, violate, !this.promises.on);
     this.waits = new CancelledWaits({ world, nodes, truth, violate });
     this.keptWal = new KeptWal({ world, truth, violate });
+    this.lostWal = new LostWal({ world, nodes, truth, violate }, this.losses, this.promises);
+    this.promises.damaged = () => this.lostWal.damaged;
     this.#writes = new GuardedWrites({ world, truth, violate });
     this.#tagged = modes.tagged ? new Tagged({ world, nodes, truth, violate }) : null;
     this.takeovers = new Takeovers({ world, nodes, truth, violate }, modes.takeover === true);
@@ -267,6 +271,7 @@ export class Checks implements Witness {
         `${machine.name} was promoted although it knows of the pause`,
       );
     this.#tagged?.promoted(machine);
+    this.lostWal.leads(machine);
     this.promises.promoted(machine, timeline);
     this.losses.promoted(machine, before);
   }
@@ -302,6 +307,7 @@ export class Checks implements Witness {
     const node = this.#nodes.find(({ name }) => name === machine.name);
     // Started without its daemon, perhaps beside the leader of that timeline.
     if (node?.daemon === null) this.#unkept.add(machine.disk.wal.timeline);
+    this.lostWal.leads(machine);
     this.losses.begun(machine);
     this.promises.begun(machine);
   }
@@ -327,7 +333,7 @@ export class Checks implements Witness {
     // No slot is kept for a nostream member. It asks for WAL only during an election, and gives that up.
     if (this.#nodes.some(({ name, tags }) => name === machine.name && tags.nostream)) return;
     const patronis = this.#nodes.some(({ changedOver }) => changedOver);
-    this.keptWal.lacks(machine, upstream, patronis);
+    this.keptWal.lacks(machine, upstream, patronis || this.lostWal.victims.has(machine.name));
   }
 
   discarding(machine: Machine, wal: Wal, why: string, _from: Machine | null): void {

@@ -87,6 +87,16 @@ export class Losses {
     this.#disturbedAt.set(name, this.#world.scheduler.now);
   }
 
+  get kept(): readonly WalRecord[] {
+    return this.#kept;
+  }
+
+  /** The fault model excuses the loss of these commits. */
+  giveUp(records: readonly WalRecord[]): void {
+    const gone = new Set(records);
+    this.#kept = this.#kept.filter((record) => !gone.has(record));
+  }
+
   /** An operator's doing: what only this disk had is gone. */
   diskLost(node: Node): void {
     const others = this.#nodes.filter((other) => other !== node);

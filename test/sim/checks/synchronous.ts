@@ -43,6 +43,8 @@ export class SynchronousPromises {
   #unheardUntil = Number.NEGATIVE_INFINITY;
   /** The last `/sync` that was deleted, until its leader writes another. */
   #deleted: SyncTruth | null = null;
+  /** The member that has lost WAL, for which `/sync` cannot answer. */
+  damaged: () => Node | null = () => null;
 
   constructor(
     modes: Modes,
@@ -183,6 +185,16 @@ export class SynchronousPromises {
     this.#violate('sync voter', `${name} gives up its data (${why}), and /sync names it`);
   }
 
+  get kept(): readonly WalRecord[] {
+    return this.#kept;
+  }
+
+  /** The fault model excuses the loss of these commits. */
+  giveUp(records: readonly WalRecord[]): void {
+    const gone = new Set(records);
+    this.#kept = this.#kept.filter((record) => !gone.has(record));
+  }
+
   /** An operator's doing: what only this disk had is gone. */
   diskLost(node: Node): void {
     const others = this.#nodes.filter((other) => other !== node);
@@ -254,7 +266,8 @@ export class SynchronousPromises {
     if (sync === null || sync.leader === null || records.length === 0) return;
     const electors = electorsOf(sync, this.#nodes);
     // Nobody else is left to name: until its copy is complete a member cannot lead or vote.
-    const whole = electors.filter(({ disk }) => disk.broken === null);
+    const damaged = this.damaged();
+    const whole = electors.filter((node) => node.disk.broken === null && node !== damaged);
     for (const { server } of whole) server.replication.advance();
     for (const record of records) {
       const lacking = whole.filter((node) => !holds(node, record));

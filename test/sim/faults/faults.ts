@@ -19,6 +19,7 @@ import {
   leaveToWatchdog,
 } from './hindrances.ts';
 import { breakAllLogins, breakLogins } from './logins.ts';
+import { loseEndOfWal, restoreSnapshot } from './lost-wal.ts';
 import { promoteByHand } from './manual-promotions.ts';
 import {
   cancelWaits,
@@ -140,6 +141,8 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   'disk lost': loseDisk,
   'directory lost': loseDirectory,
   'other cluster': mountAnother,
+  'wal lost': loseEndOfWal,
+  'older snapshot': restoreSnapshot,
   'bootstrap breaks': breakBootstrap,
   'source falls': fellSource,
   'promotion hindered': hinderPromotion,

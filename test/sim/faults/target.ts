@@ -1,5 +1,6 @@
 /** What faults have to do with: requests to a daemon, and links that are cut. */
 import type { NewLocalRequest } from '../../../src/ha/requests.ts';
+import type { LostWal } from '../checks/lost-wal.ts';
 import type { Node } from '../node.ts';
 import type { Consumers } from '../slots/consumers.ts';
 import type { TrapEvent, World } from '../world.ts';
@@ -29,6 +30,8 @@ export interface FaultTarget {
   readonly hangs: Hangs;
   /** Absent without `Modes.slots`. */
   readonly consumers?: Consumers | undefined;
+  /** Absent in a standby cluster. */
+  readonly damages?: Pick<LostWal, 'mayBegin' | 'losesWal'>;
   /** A data directory was destroyed on purpose. */
   diskLost(node: Node): void;
 }

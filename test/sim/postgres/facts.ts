@@ -41,7 +41,7 @@ export function factsOf(
     walEnd: walEnd(machine, ask.searchWalEnd),
     ...(server.replay.conditions.needsSetting && { replayNeeds: { max_connections: 200 } }),
     ...(disk.full && disk.standbySignal && { noRoomToPromote: true }),
-    ...(server.doorShut && server.serves && { doorShut: true }),
+    ...(server.doorShut && server.alive && server.state !== 'starting' && { doorShut: true }),
   };
 }
 
@@ -150,7 +150,7 @@ function receiverOf({ server, disk, name }: Machine): SqlFacts['walReceiver'] {
     host: replication.host ?? disk.upstream,
     port: PORT,
     slotName: slotName(name),
-    latestEndLsn: disk.wal.end,
+    latestEndLsn: replication.sourceEnd,
   };
 }
 

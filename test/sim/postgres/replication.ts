@@ -165,6 +165,11 @@ export class Replication {
     return from?.up === true && this.#world.network.connected(own.name, from.name);
   }
 
+  /** Where the upstream's WAL ends, as its messages tell. */
+  get sourceEnd(): number | null {
+    return this.source === null ? null : (this.#machineOf(this.source)?.disk.wal.end ?? null);
+  }
+
   /** The host that the walreceiver is connected to, which primary_conninfo may no longer name. */
   get host(): string | null {
     return this.source === null ? null : (this.#machineOf(this.source)?.name ?? null);
