@@ -12,7 +12,7 @@ import { chownAdvice } from '../base/system-commands.ts';
 import { currentUserName } from '../base/users/account.ts';
 import { repositoriesOf, repositoryPath, shellLine } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
-import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { readSystemIdentifier } from '../postgres/wal/controlbytes.ts';
 import { readCatalog } from './catalog.ts';
 import { optionOf, PgBackRest, sectionOf } from './pgbackrest.ts';
 import { isFormerSystem } from './stanza.ts';
@@ -71,8 +71,8 @@ async function examine(task: Task, config: Config, expectsStanza: boolean): Prom
         ? `the backup repository has no stanza ${tool.stanza} here; all members must mount the same one`
         : null;
     // A member that is still being cloned has no control file.
-    const own = await readControlHeader(dataDir).catch(() => null);
-    const isOwn = own === null || catalog.systemIdentifier === Number(own.systemIdentifier);
+    const own = await readSystemIdentifier(dataDir).catch(() => null);
+    const isOwn = own === null || catalog.systemIdentifier === Number(own);
     if (isOwn || expectsStanza || isFormerSystem(config, catalog)) return null;
     return `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`;
   });

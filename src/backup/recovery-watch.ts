@@ -5,7 +5,7 @@ import { type Clock, untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Config } from '../config/config.ts';
-import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { readSystemIdentifier } from '../postgres/wal/controlbytes.ts';
 import { historyName, readHistory } from '../postgres/wal/history.ts';
 import type { BackupStatus, RecoveryFault, RecoveryStatus } from '../protocol/backup-status.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -238,7 +238,7 @@ export class RecoveryWatch {
       return only({ kind: 'unreadable', text: `the repository has no stanza ${tool.stanza}` });
     }
     const catalog = await withMissingBackups(task, tool, listed);
-    const { systemIdentifier } = await readControlHeader(config.postgresql.data_dir);
+    const systemIdentifier = await readSystemIdentifier(config.postgresql.data_dir);
     if (catalog.systemIdentifier !== Number(systemIdentifier)) {
       // The leader is about to upgrade the stanza, and reports it if that fails.
       if (isFormerSystem(config, catalog)) return NOTHING_YET;

@@ -9,7 +9,7 @@ import { readJson, writeJson } from '../base/json-file.ts';
 import { backupFolder, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { readVersions } from '../postgres/exec/versions.ts';
-import { readControlHeader } from '../postgres/wal/controlfile.ts';
+import { readSystemIdentifier } from '../postgres/wal/controlbytes.ts';
 import { type Catalog, type Database, readCatalog } from './catalog.ts';
 import { optionOf, type PgBackRest, sectionOf } from './pgbackrest.ts';
 import { type StanzaRecord, type State, stanzaRecord } from './state.ts';
@@ -45,7 +45,7 @@ export async function openStanza(
   state: State | null,
 ): Promise<OpenedStanza> {
   const { data_dir: dataDir } = config.postgresql;
-  const { systemIdentifier } = await readControlHeader(dataDir);
+  const systemIdentifier = await readSystemIdentifier(dataDir);
   let catalog = await readCatalog(task, tool);
   if (catalog !== null && catalog.systemIdentifier !== Number(systemIdentifier)) {
     if (!isFormerSystem(config, catalog))
@@ -84,7 +84,7 @@ export async function rememberStanza(
   config: Config,
   record: StanzaRecord | undefined,
 ): Promise<void> {
-  const { systemIdentifier } = await readControlHeader(config.postgresql.data_dir);
+  const systemIdentifier = await readSystemIdentifier(config.postgresql.data_dir);
   await saveLocal(config, { ...record, id: stanzaId(config, systemIdentifier) });
 }
 

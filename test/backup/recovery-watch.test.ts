@@ -11,7 +11,7 @@ import type { Gap } from '../../src/backup/restore-window.ts';
 import { dueJob } from '../../src/backup/schedule.ts';
 import { initialState } from '../../src/backup/state.ts';
 import { surveyArchive } from '../../src/backup/survey.ts';
-import { readControlHeader } from '../../src/postgres/wal/controlfile.ts';
+import { readSystemIdentifier } from '../../src/postgres/wal/controlbytes.ts';
 import { segmentName } from '../../src/postgres/wal/wal-math.ts';
 import { SCHEDULE } from './fixtures.ts';
 
@@ -19,7 +19,7 @@ vi.mock('../../src/backup/catalog.ts', { spy: true });
 vi.mock('../../src/backup/missing-backups.ts', { spy: true });
 vi.mock('../../src/backup/primary-archiver.ts', { spy: true });
 vi.mock('../../src/backup/survey.ts', { spy: true });
-vi.mock('../../src/postgres/wal/controlfile.ts', { spy: true });
+vi.mock('../../src/postgres/wal/controlbytes.ts', { spy: true });
 
 const SIZE = 2 ** 24;
 const NO_HISTORY = new Error("unable to open missing file '00000004.history' for read");
@@ -40,7 +40,7 @@ async function firstState(repository: Repository, backups: object[] = []) {
   mkdirSync(join(dataDir, 'pg_wal/archive_status'), { recursive: true });
   let seconds = 0;
   vi.mocked(readArchiver).mockResolvedValue({ timeline: 4, segment: null } as never);
-  vi.mocked(readControlHeader).mockResolvedValue({ systemIdentifier: '1' } as never);
+  vi.mocked(readSystemIdentifier).mockResolvedValue('1');
   vi.mocked(readCatalog).mockResolvedValue({
     systemIdentifier: 1,
     backups,

@@ -13,8 +13,8 @@ import { file, folder, MINIMAL } from '../config/files.ts';
 const repository = vi.hoisted(() => ({ catalog: null as Catalog | null }));
 const data = vi.hoisted(() => ({ systemIdentifier: '7', formerSystems: [] as string[] }));
 vi.mock('../../src/backup/catalog.ts', () => ({ readCatalog: async () => repository.catalog }));
-vi.mock('../../src/postgres/wal/controlfile.ts', () => ({
-  readControlHeader: async () => data,
+vi.mock('../../src/postgres/wal/controlbytes.ts', () => ({
+  readSystemIdentifier: async () => data.systemIdentifier,
 }));
 
 const NEW = initialState(5000);

@@ -40,13 +40,23 @@ export async function readControlBytes(dataDir: string): Promise<ControlData | n
   return parseControlBytes(await readFile(controlPath(dataDir)));
 }
 
+/** @throws if the file cannot be read or is damaged, so that garbage is not taken for another cluster's identifier */
+export async function readSystemIdentifier(dataDir: string): Promise<string> {
+  const read = (): Promise<Buffer> => readFile(controlPath(dataDir));
+  const first = await read();
+  // A running server may have been writing the file.
+  const bytes = controlDamage(first) === null ? first : await read();
+  const damage = controlDamage(bytes);
+  if (damage !== null) throw new Error(`${controlPath(dataDir)} ${damage}`);
+  return String(longOf(bytes, 0));
+}
+
 export function parseControlBytes(bytes: Buffer): ControlData | null {
   const layout = layoutOf(bytes);
   if (layout === null) return null;
   const { minimum } = layout;
   const word = (at: number): number => wordOf(bytes, at);
-  const long = (at: number): bigint =>
-    LITTLE ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
+  const long = (at: number): bigint => longOf(bytes, at);
   return {
     controlVersion: word(VERSION_AT),
     systemIdentifier: String(long(0)),
@@ -117,6 +127,10 @@ function layoutOf(bytes: Buffer): Layout | null {
 /** A 32-bit number in this machine's byte order. */
 export function wordOf(bytes: Buffer, at: number): number {
   return LITTLE ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at);
+}
+
+function longOf(bytes: Buffer, at: number): bigint {
+  return LITTLE ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
 }
 
 /** CRC-32C (Castagnoli), which none of the dependencies provides. */

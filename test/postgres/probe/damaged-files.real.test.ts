@@ -4,7 +4,11 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatLsn } from '../../../src/core/model/lsn.ts';
 import { placesOf } from '../../../src/postgres/options.ts';
 import { findDamagedFiles } from '../../../src/postgres/probe/damaged-files.ts';
-import { controlPath, readControlBytes } from '../../../src/postgres/wal/controlbytes.ts';
+import {
+  controlPath,
+  readControlBytes,
+  readSystemIdentifier,
+} from '../../../src/postgres/wal/controlbytes.ts';
 import { WAL_PAGE } from '../../../src/postgres/wal/wal-math.ts';
 import { damageControlFile, zeroWalFrom } from '../../support/lab/damage.ts';
 import { Lab, type Node, never, noProgress, settings, until } from '../lab.ts';
@@ -84,4 +88,13 @@ it.for<[string, (dataDir: string) => unknown]>([
   ],
 ])('finds no damage in %s', async ([_what, change]) => {
   expect(await causeAfter(change)).toBeNull();
+});
+
+it('reads no system identifier from a damaged pg_control', async () => {
+  const sound = await readControlBytes(node.dataDir);
+  expect(await readSystemIdentifier(node.dataDir)).toBe(sound?.systemIdentifier);
+  await causeAfter(async (data) => {
+    await damageControlFile(data, 'wrong checksum');
+    await expect(readSystemIdentifier(data)).rejects.toThrow('has a wrong checksum');
+  });
 });

@@ -36,7 +36,7 @@ interface System {
 
 export async function stopDebianCluster(cluster: DebianCluster, system: System): Promise<void> {
   const { version, name, online } = cluster;
-  await writeFile(startConf(cluster), 'manual\n');
+  await writeFile(startConf(cluster), 'manual\n', { flush: true });
   if (!online) return;
   if (system.systemd) await system.asRoot('stopDebianUnit', `${version}-${name}`);
   // A server that was started without its unit still runs.
@@ -46,7 +46,7 @@ export async function stopDebianCluster(cluster: DebianCluster, system: System):
 
 /** Leaves the server running. */
 export async function releaseDebianCluster(cluster: DebianCluster, system: System): Promise<void> {
-  await writeFile(startConf(cluster), 'manual\n');
+  await writeFile(startConf(cluster), 'manual\n', { flush: true });
   if (system.systemd)
     await system.asRoot('releaseDebianUnit', `${cluster.version}-${cluster.name}`);
 }
