@@ -143,6 +143,7 @@ export const JOBS: readonly Job[] = [
     monitoring: 'monitoring',
     operations: 'operations|sudo|troubleshooting',
     upkeep: 'upkeep',
+    damage: 'damage',
     restore: 'restore|recover',
     leaving: 'total-loss|leaving',
   }).map(([name, parts]) => containers(`tutorial-${name}`, 'tutorial', 'tutorial', parts)),

@@ -72,6 +72,12 @@ export interface StatusMonitor {
 export interface Operator {
   readonly monitor?: StatusMonitor;
   readonly scanner?: ScanService;
+  readonly damage?: {
+    /** On this member. @throws Error */
+    checkNow(): Promise<void>;
+    /** Makes these members run their check. Never rejects. */
+    checkOn(members: ClusterView['members']): Promise<void>;
+  };
   /** About a second old at most. Undefined: no pooler is configured. */
   readonly pools?: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
   readonly clock: Clock;

@@ -50,6 +50,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'PUT /api/db/keys/silences': 'operator',
   'GET /api/db/inventory': 'operator',
   'POST /api/db/scan': 'operator',
+  'POST /api/db/damage-check': 'operator',
   'GET /api/db/etcd': 'operator',
   'PUT /api/db/etcd/leader': 'operator',
   'POST /failover/check-health': 'operator',

@@ -11,6 +11,7 @@ import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cl
 import { STATUS_ROUTES } from './cluster-status.ts';
 import { CONFIG_CHECK_ROUTE } from './config-check.ts';
 import { CONFIG_HISTORY_ROUTE } from './config-history.ts';
+import { DAMAGE_ROUTE } from './damage.ts';
 import { dashboardRoutes } from './dashboard/routes.ts';
 import { SESSION_ROUTES } from './dashboard/session.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
@@ -293,6 +294,7 @@ export const ROUTES: readonly Route[] = [
   DIAGNOSTICS_ROUTE,
   INVENTORY_ROUTE,
   ...SCAN_ROUTES,
+  DAMAGE_ROUTE,
   REPORT_ROUTE,
   ...NOTIFICATION_ROUTES,
   ...TOKEN_ROUTES,

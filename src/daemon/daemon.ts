@@ -1,6 +1,7 @@
 /** The composition root: builds the etcd client, PostgreSQL, the HA runtime and the REST API. */
 
 import { join } from 'node:path';
+import { checkForDamage } from '../api/damage.ts';
 import { ApiListenError } from '../api/errors.ts';
 import { allowedNetworks } from '../api/http/access.ts';
 import { LoginHold } from '../api/http/login-hold.ts';
@@ -42,6 +43,7 @@ import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
 import { type BeforeCycle, Runtime } from '../ha/runtime.ts';
 import { Monitor } from '../monitor/monitor.ts';
+import { HttpMemberApi } from '../peers/member-api.ts';
 import { HttpPeers } from '../peers/peers.ts';
 import { Callbacks } from '../postgres/exec/callbacks.ts';
 import { toolCounts } from '../postgres/exec/run.ts';
@@ -52,6 +54,7 @@ import { watchLogins } from '../postgres/process/logins.ts';
 import { RequirementsWatch } from '../postgres/requirements/watch.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
 import { withUsablePgpass } from '../postgres/sql/pgpass-place.ts';
+import type { Scanner } from '../scan/scanner.ts';
 import { DecisionLogFile } from '../state/decision-log.ts';
 import { EtcdMembersFile } from '../state/etcd-members.ts';
 import { FailoversFile } from '../state/failovers.ts';
@@ -66,6 +69,7 @@ import { Backups } from './backups.ts';
 import { cloneTurnWaiter } from './clone-turn.ts';
 import { configChecker } from './config-check/checker.ts';
 import { Credentials } from './credentials.ts';
+import { DamageWatch } from './damage/watch.ts';
 import { collectDiagnostics } from './diagnostics.ts';
 import { recordExpectedMembers } from './expected-members.ts';
 import { FullDisk } from './full-disk.ts';
@@ -79,6 +83,7 @@ import { ReadOnlyApi } from './read-only-api.ts';
 import { newReplacements, type Replacements } from './replacements.ts';
 import type { ListenerOptions } from './rest-listener.ts';
 import { RestListener } from './rest-listener.ts';
+import { newScanner } from './scans.ts';
 import { Tokens } from './tokens.ts';
 
 /** Timeout for writing the cached copy of `/config`. */
@@ -124,6 +129,8 @@ export class Daemon {
   readonly #notifications: Notifications = this.#newNotifications();
   readonly #replacements: Replacements;
   readonly #fullDisk: FullDisk;
+  readonly #damage: DamageWatch;
+  readonly #scanner: Scanner;
   readonly #voters = new VoterWatch(() => this.#credentials.tls.store, this.#clock);
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
@@ -200,12 +207,9 @@ export class Daemon {
       onServerSeen: (sql) => this.#requirements.observed(sql),
       exclusiveWork: (seen) => this.#replacements.see(seen),
     });
-    this.#postgres.awaitTurn = cloneTurnWaiter({
-      name: this.#config.name,
-      clock: this.#clock,
-      view: () => this.#runtime.status.snapshot().cluster,
-      wakeLoop: () => this.#runtime.hint('a clone waits for its turn'),
-    });
+    this.#postgres.awaitTurn = this.#newCloneTurn();
+    this.#scanner = this.#newScanner();
+    this.#damage = this.#newDamageWatch();
     this.#backups = this.#newBackups();
     this.#poolerLoader = this.#newPoolerLoader();
     this.#policy.onDrill = () => this.#poolerLoader.poolers?.followReadOnly();
@@ -215,6 +219,15 @@ export class Daemon {
       this.#newRequirements(),
       this.#newHealth(machines?.(this.#agreedClock)),
     ];
+  }
+
+  #newCloneTurn(): LocalPostgres['awaitTurn'] {
+    return cloneTurnWaiter({
+      name: this.#config.name,
+      clock: this.#clock,
+      view: () => this.#runtime.status.snapshot().cluster,
+      wakeLoop: () => this.#runtime.hint('a clone waits for its turn'),
+    });
   }
 
   #newCallbacks(): Callbacks {
@@ -310,6 +323,7 @@ export class Daemon {
       policy: this.#policy,
       credentials: this.#credentials,
       postgres: this.#postgres.diagnostics,
+      data: () => this.#damage.health(),
       software: () => this.#requirements.inventory('checks'),
     };
     return new HealthService({
@@ -333,6 +347,25 @@ export class Daemon {
       configured: () => this.#policy.server.diskReserveBytes,
       onRefusal: () => this.#poolerLoader.poolers?.followReadOnly(),
       snapshot: () => this.#runtime.status.snapshot(),
+    });
+  }
+
+  #newScanner(): Scanner {
+    return newScanner({
+      onDamage: (places) => this.#damage.found(places),
+      parts: this.#postgres.parts,
+      snapshot: () => this.#runtime.status.snapshot(),
+      access: () => this.#credentials.access.peers,
+    });
+  }
+
+  #newDamageWatch(): DamageWatch {
+    return new DamageWatch({
+      postgres: this.#postgres,
+      scanner: this.#scanner,
+      status: this.#runtime.status,
+      backups: () => this.#backups.status(),
+      wakeLoop: (why) => this.#runtime.hint(why),
     });
   }
 
@@ -490,6 +523,9 @@ export class Daemon {
   #startWatches(): () => void {
     const stopped = new AbortController();
     stopped.signal.addEventListener('abort', this.#credentials.watch());
+    void this.#scanner.run(stopped.signal);
+    void this.#damage.run();
+    stopped.signal.addEventListener('abort', () => this.#damage.close());
     void this.#postgres.discarded.run(stopped.signal);
     void this.#voters.run(stopped.signal, () => this.#health.wake());
     void recordExpectedMembers(
@@ -517,6 +553,7 @@ export class Daemon {
         this.#nodeState.load(),
         this.#etcdMembers.load(),
         this.#tokens.load(),
+        this.#damage.load(),
         this.#replacements.start(),
       ]).then(
         () => null,
@@ -589,6 +626,12 @@ export class Daemon {
     return {
       clock: this.#agreedClock,
       store: this.#store,
+      scanner: this.#scanner,
+      damage: {
+        checkNow: () => this.#damage.checkNow(),
+        checkOn: (members) =>
+          checkForDamage(new HttpMemberApi(this.#credentials.access.peers), members),
+      },
       tokensKey: this.#store.tokens,
       writeProcedure: (write) => this.#store.writeProcedure(write),
       drains: this.#drains(),

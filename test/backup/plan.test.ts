@@ -165,3 +165,18 @@ it('backs up on a primary whose data_dir has a space, and says why', () => {
     why: expect.stringContaining('data_dir with a space'),
   });
 });
+
+it('takes no backup on a damaged member', () => {
+  const tenure = { version: '1', damage: { id: 'd', places: [], incarnation: null } };
+  const damaged = (name: string) => member(name, { tenure });
+  const chosen = planned({}, { members: [member('n1'), damaged('n2'), member('n3')] });
+  expect(chosen.job?.attempt?.member).toBe('n3');
+  const refused = planned({}, { members: [damaged('n1'), damaged('n2')] });
+  expect(refused.job).toBeNull();
+  expect(JSON.stringify(refused)).toContain(
+    'n1 has damaged data, and no replica can take the backup',
+  );
+  const attempt = { id: 'a', member: 'n2', primary: 'n1', why: '', beat: 1, phase: '', percent: 1 };
+  const interrupted = planned({ attempt }, { members: [member('n1'), damaged('n2')] });
+  expect(interrupted.job?.failures).toMatchObject([{ member: 'n2', error: 'it has damaged data' }]);
+});

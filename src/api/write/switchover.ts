@@ -82,7 +82,7 @@ async function changeLeader(
   requested: Action,
   body: LeaderChangeBody,
 ): Promise<Reply> {
-  const cluster = await operator.store.read();
+  const cluster = await withCheckedCandidates(operator, requested, body);
   const settings = settingsNow(operator, cluster);
   const wish = await checkRequest(operator, cluster, settings, requested, body);
   if ('status' in wish) return wish;
@@ -102,6 +102,28 @@ async function changeLeader(
   operator.hint(`${action} requested`);
   if (scheduledAt !== null) return reply(202, `${title} scheduled`);
   return awaitLeader(operator, { action, candidate, from: cluster.leader?.name ?? null });
+}
+
+/**
+ * Reads the cluster once the candidates of an immediate switchover have looked at their files. A table that has lost its
+ * end gives no error on a standby, but as the primary that member would overwrite the lost rows on all the others.
+ */
+async function withCheckedCandidates(
+  { store, damage }: Operator,
+  requested: Action,
+  body: LeaderChangeBody,
+): Promise<ClusterView> {
+  const cluster = await store.read();
+  const isNow = requested === 'switchover' && body.scheduled_at === undefined;
+  if (!isNow || damage === undefined || body.leader !== cluster.leader?.name) return cluster;
+  const candidate = body.candidate ?? body.member ?? null;
+  await damage.checkOn(
+    cluster.members.filter(
+      ({ name, tenure }) =>
+        tenure !== null && name !== body.leader && [null, name].includes(candidate),
+    ),
+  );
+  return await store.read();
 }
 
 /** Without a leader, a pending request may never complete, so the operator may replace it. */

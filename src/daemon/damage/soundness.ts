@@ -3,7 +3,7 @@ import type { Damage, Soundness } from '../../core/model/damage.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 
 /** After this long, a result is too old to justify a switchover or a clone. */
-const VALID_MS: Readonly<Record<Soundness, number>> = { places: 60_000, scan: 3_600_000 };
+const VALID_MS: Readonly<Record<Soundness, number>> = { places: 600_000, scan: 3_600_000 };
 
 export interface OthersDamage extends Damage {
   readonly member: string;

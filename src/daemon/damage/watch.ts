@@ -6,25 +6,28 @@ import { Background } from '../../base/background.ts';
 import { untilTick } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { removeTree } from '../../base/remove-tree.ts';
+import { pollUntil } from '../../base/wait.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
 import {
   type Damage,
   type DamagedPlace,
+  isDamaged,
   type Place,
   PUBLISHED_PLACES,
 } from '../../core/model/damage.ts';
 import { isHeldBack, replayObstacle } from '../../core/model/replay-obstacle.ts';
+import { memberNamed } from '../../core/situation.ts';
 import { applyTemporarySettings } from '../../postgres/conf/reconfigure.ts';
 import { keptData, whyNotBeside } from '../../postgres/damage/kept-data.ts';
 import { endReads } from '../../postgres/damage/refuse-reads.ts';
 import type { LocalPostgres } from '../../postgres/local.ts';
 import type { BackupStatus } from '../../protocol/backup-status.ts';
 import type { DataHealth, RepairState } from '../../protocol/damage.ts';
+import type { Scanner } from '../../scan/scanner.ts';
 import type { Snapshot, Status } from '../../status/status.ts';
 import { type DueScan, dueScan } from './due-scan.ts';
 import { OwnData } from './own-data.ts';
 import { repairState } from './repair-state.ts';
-import type { Scans } from './scans.ts';
 import { Signs } from './signs.ts';
 import { type OthersDamage, othersDamage, SoundnessResults } from './soundness.ts';
 
@@ -33,14 +36,20 @@ const ROUND_MS = 2000;
 const QUICK_ROUND_MS = 250;
 const COUNTER_MS = 10_000;
 const RECHECK_MS = 15_000;
+const SIZES_MS = 30_000;
+/** Work that grows with the data is repeated only after this many times its duration. */
+const PAUSE_FACTOR = 50;
+/** For the member key to show the damage. */
+const PUBLISH_MS = 2000;
 const END_READS_MS = 5000;
-const SCAN_PAUSE_MS = 5000;
+/** The pause between two scans doubles with each one that fails. */
+const SCAN_PAUSE_MS = { least: 5000, most: 3_600_000 };
 /** How long `doctor` mentions a repair. */
 const RECENT_MS = 24 * 3_600_000;
 
 export interface DamageWatchOptions {
   readonly postgres: LocalPostgres;
-  readonly scanner: Scans;
+  readonly scanner: Pick<Scanner, 'check' | 'scan'>;
   readonly status: Pick<Status, 'snapshot' | 'damageReport' | 'changed'>;
   readonly backups: () => BackupStatus | undefined;
   readonly wakeLoop: (why: string) => void;
@@ -59,13 +68,23 @@ export class DamageWatch {
     readonly looksSound: boolean;
     readonly obstacle: string | null;
   } | null = null;
+  #recheckAt = 0;
+  #scanPauseMs = SCAN_PAUSE_MS.least;
+  #sizesPauseMs = SIZES_MS;
+  /** The incarnation whose damaged tables a scan has listed. */
   #listedFor: string | null | undefined;
+  #mayHaveKeptData = true;
 
   constructor(options: DamageWatchOptions) {
     const { postgres } = options;
     this.#options = options;
     this.#own = new OwnData(postgres.parts, () => this.#publish());
-    this.#signs = new Signs(postgres, this.#own, (places) => this.#check(places));
+    this.#signs = new Signs(
+      postgres,
+      this.#own,
+      (places) => this.#check(places),
+      this.#closed.signal,
+    );
     const failures = new WarnOnce((text) => postgres.parts.log('warning', text));
     this.#background = new Background(postgres.parts.clock, (what, error) => {
       if (!this.#closed.signal.aborted) failures.warn(`could not ${what}: ${messageOf(error)}`);
@@ -98,6 +117,17 @@ export class DamageWatch {
     this.#own.found(places, this.#incarnation());
   }
 
+  /** Follows up the signs at once. Any damage is in the member key when it returns, unless etcd is slow. @throws Error */
+  async checkNow(): Promise<void> {
+    const { postgres, status } = this.#options;
+    if (!status.snapshot().postgres?.sql.known) throw new Error('PostgreSQL does not answer');
+    await Promise.all([this.#signs.readLog(), this.#signs.compareSizes()]);
+    await pollUntil(postgres.parts.clock, { limitMs: PUBLISH_MS, everyMs: 20 }, () => {
+      const { name, cluster, isDamaged: isKnown } = status.snapshot();
+      return !isKnown || isDamaged(cluster && memberNamed(cluster, name));
+    });
+  }
+
   /** For `doctor`. */
   health(): DataHealth {
     const { damage, repaired } = this.#own.record;
@@ -115,8 +145,8 @@ export class DamageWatch {
     this.#results.keep(others, this.#incarnation());
     this.#publish();
     this.#keepClientsAway(now);
-    // The files of a clone or a rewind are not consistent before PostgreSQL has started on them.
-    const isBusy = now.job?.outcome === null && now.job.kind !== 'start';
+    // A job may replace the files, and a start that fails reads its cause from the logged lines.
+    const isBusy = now.job?.outcome === null;
     if (isBusy || now.postgres?.dataDirectory.kind !== 'cluster' || now.postgres.interrupted)
       return;
     start("read PostgreSQL's log", 0, () => this.#signs.readLog());
@@ -124,6 +154,17 @@ export class DamageWatch {
     if (damage !== undefined && !this.#isReplaced())
       start(`examine the damage ${damage.id}`, RECHECK_MS, () => this.#assess(damage, now));
     if (!now.postgres.sql.known) return;
+    // Files may have been cut short while the server was down, so each new postmaster has them compared at once.
+    const { postmasterStartTime } = now.postgres.sql.value;
+    start(
+      `compare the files of the server of ${postmasterStartTime}`,
+      this.#sizesPauseMs,
+      async () => {
+        this.#sizesPauseMs = Math.max(SIZES_MS, PAUSE_FACTOR * (await this.#signs.compareSizes()));
+      },
+    );
+    if (this.#mayHaveKeptData && damage === undefined && this.#own.record.repaired !== undefined)
+      start('remove the damaged data', RECHECK_MS, () => this.#removeKeptData());
     start('read the checksum failures', COUNTER_MS, () => this.#signs.readChecksumFailures());
     this.#signs.seeBackups(now.name, this.#options.backups());
     const unchecked = others.filter(({ id }) => this.#results.isDue(id, 'places', now.now));
@@ -132,7 +173,7 @@ export class DamageWatch {
         this.#checkOthers(unchecked),
       );
     const due = this.#dueScan(now, others);
-    if (due !== null) start('scan the data', SCAN_PAUSE_MS, () => this.#scan(due, others));
+    if (due !== null) start('scan the data', this.#scanPauseMs, () => this.#scan(due, others));
   }
 
   #incarnation(): string | null {
@@ -213,8 +254,16 @@ export class DamageWatch {
     now: Snapshot,
   ): Promise<void> {
     const obstacle = await this.#whyCloneDeletes(now).catch(messageOf);
+    const { clock } = this.#options.postgres.parts;
+    const before = this.#assessment();
+    // The repair does not wait for a second look at places that have just been confirmed.
+    this.#assessed = { id, looksSound: before?.looksSound ?? false, obstacle };
+    this.#publish();
+    const began = clock.now();
+    if (before === null || began < this.#recheckAt) return;
     const looksSound = await this.#check(places).catch(() => false);
-    this.#assessed = { id, looksSound, obstacle };
+    this.#recheckAt = clock.now() + PAUSE_FACTOR * (clock.now() - began);
+    if (this.#assessed.id === id) this.#assessed = { id, looksSound, obstacle };
     this.#publish();
   }
 
@@ -251,12 +300,20 @@ export class DamageWatch {
   }
 
   async #scan({ pace, why }: DueScan, others: readonly OthersDamage[]): Promise<void> {
-    const { clock, log, places } = this.#options.postgres.parts;
+    const { clock, log } = this.#options.postgres.parts;
     const [before, incarnation] = [this.#own.record, this.#incarnation()];
-    const mayEndDamage = this.#isReplaced() || this.#assessment()?.looksSound === true;
+    const [isReplaced, looksSound] = [this.#isReplaced(), this.#assessment()?.looksSound === true];
     log('info', `scanning the data, because ${why}`);
     const result = await this.#options.scanner.scan({ pace }, this.#closed.signal);
+    this.#scanPauseMs =
+      result.outcome === 'failed'
+        ? Math.min(2 * this.#scanPauseMs, SCAN_PAUSE_MS.most)
+        : SCAN_PAUSE_MS.least;
     if (result.outcome === 'failed') throw new Error(result.why);
+    // A lost write shows only beside another copy, so a scan without a comparison cannot end it.
+    const needsPeer = before.damage?.places.some(({ kind }) => kind === 'differs');
+    const mayEndDamage =
+      isReplaced || (looksSound && (!needsPeer || result.comparedWith.length > 0));
     if (result.outcome === 'damaged' || (before.damage !== undefined && !mayEndDamage)) {
       this.#listedFor = incarnation;
       if (this.#assessed !== null) this.#assessed = { ...this.#assessed, looksSound: false };
@@ -265,7 +322,13 @@ export class DamageWatch {
     if (incarnation !== this.#incarnation()) return;
     for (const { id } of others) this.#results.passed(id, 'scan', clock.now());
     this.#own.passed(before);
-    if (this.#own.record.damage !== undefined) return;
+    this.#mayHaveKeptData = true;
+  }
+
+  /** Only a scan that has passed ends the record of damage, so these data are not needed any more (rule S7). */
+  async #removeKeptData(): Promise<void> {
+    const { log, places } = this.#options.postgres.parts;
+    this.#mayHaveKeptData = false;
     for (const path of await keptData(places)) {
       log('info', `removing the damaged data in ${path}, because the new copy has passed its scan`);
       await removeTree(path);

@@ -84,7 +84,7 @@ function repairSteps(facts: Facts, name: string, { repair, why }: Damaged): Step
           tenurectl(facts, 'backup list'),
         ),
         step(
-          'Restore it beside the cluster with "tenurectl backup restore", and copy the table back, as the runbook shows.',
+          'Restore it beside the cluster with "tenurectl backup restore --in-place --preview --end", and copy the table back, as the runbook shows.',
         ),
       ];
   }

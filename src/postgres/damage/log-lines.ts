@@ -21,7 +21,7 @@ const WITHOUT_FILE = [
 /** Perl and JavaScript read this expression alike. */
 export const HINT_PATTERN = `${RELATION_FILE}|${WITHOUT_FILE}`;
 
-const BLOCKS_PER_SEGMENT = 131_072;
+export const BLOCKS_PER_SEGMENT = 131_072;
 
 export interface Hints {
   readonly places: readonly Place[];

@@ -1,5 +1,6 @@
 /** A member with a damaged page or file is found, kept from clients and from the other members, and repaired. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { relative } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { ctlOn, doctorOn, typeRemedies } from '../../health/doctor-on.ts';
 import { untilFound } from '../../health/repairs.ts';
@@ -8,6 +9,7 @@ import {
   evictFromBuffers,
   relationFile,
   removeFile,
+  shortenFile,
 } from '../../support/lab/damage.ts';
 import {
   Cluster,
@@ -152,6 +154,22 @@ it(
     expect(await query(asApp, sumOf('items'))).toEqual([{ rows: ROWS }]);
   },
 );
+
+it('refuses a switchover to a standby whose table has silently lost its end', CASE, async () => {
+  tellOnFailure(cluster.nodes);
+  const { primary, first } = await settled(cluster);
+  await createTable(primary, 'halved');
+  await evictFromBuffers(first, 'halved', primary);
+  const file = await relationFile(first, 'halved');
+  const sizes = `${first.dataDir}.tenure/file-sizes`;
+  await waitFor('the size to be known', DEADLINE_MS, () =>
+    readFileSync(sizes, 'utf8').includes(`${relative(first.dataDir, file)} `),
+  );
+  await shortenFile(file);
+  const refused = await ctlOn(primary, 'switchover', '--candidate', first.name, '--force');
+  expect(refused.stdout + refused.stderr).toContain(`${first.name} has damaged data`);
+  expect(await untilRepaired('halved')).toBe(primary);
+});
 
 it('believes no error that a user has raised', CASE, async () => {
   const { primary } = await settled(cluster);

@@ -5,6 +5,7 @@
 import { afterAll } from 'vitest';
 import { backups } from './journey/backups.ts';
 import { newMachines, removeMachines, withBackups, withoutBackups } from './journey/cluster.ts';
+import { damage } from './journey/damage.ts';
 import { gettingStarted } from './journey/getting-started.ts';
 import { leaving } from './journey/leaving.ts';
 import { monitoring } from './journey/monitoring.ts';
@@ -25,6 +26,7 @@ part('operations', withBackups, operations);
 part('sudo', withBackups, sudo);
 part('troubleshooting', withBackups, troubleshooting);
 part('upkeep', withBackups, upkeep);
+part('damage', withBackups, damage);
 part('restore', withBackups, restore);
 part('recover', withBackups, recover);
 part('total-loss', withBackups, totalLoss);

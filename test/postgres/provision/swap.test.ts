@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
+import { keptData } from '../../../src/postgres/damage/kept-data.ts';
 import { LocalPostgres } from '../../../src/postgres/local.ts';
 import type { Places } from '../../../src/postgres/options.ts';
 import {
@@ -74,6 +75,22 @@ test('the copy takes the place of the old directory, which is kept until it is r
   await removeLeftovers(places, null, () => undefined);
   expect(readdirSync(places.stateDir)).toEqual(['incarnation']);
 });
+
+test.each(['beside', 'inside'])(
+  'damaged data outlast a swap %s the data directory, and the cleanup',
+  async (where) => {
+    fill(places.dataDir, 'damaged');
+    const parent = where === 'beside' ? places.stateDir : places.dataDir;
+    const copy = join(parent, `clone.${LIFE}`);
+    fill(copy, 'new');
+    mkdirSync(join(copy, 'global'));
+    await swapIn(places, markers, { ...MARKER, keepsOld: true }, copy);
+    await removeLeftovers(places, null, () => undefined);
+    expect(content()).toBe('new');
+    expect(await keptData(places)).toEqual([join(parent, `damaged.${LIFE}`)]);
+    expect(readFileSync(join(parent, `damaged.${LIFE}`, 'PG_VERSION'), 'utf8')).toBe('damaged');
+  },
+);
 
 test.each(['before the first rename', 'between the renames', 'after the second rename'])(
   'a crash %s is finished by the next daemon (S8)',
