@@ -82,6 +82,7 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   // The digests of pages are derived from the rows.
   'POST /api/db/scan/digests': 'admin',
   'POST /api/db/scan/pages': 'admin',
+  'POST /api/db/scan/outcomes': 'admin',
   'POST /api/db/scan/flush': 'admin',
   'POST /api/db/scan/suspects': 'admin',
   'GET /api/db/tokens': 'admin',

@@ -33,6 +33,7 @@ const SCAN_ROUTE: Route = {
 const SUMMARIES: Readonly<Record<ScanCall, string>> = {
   digests: 'Hash ranges of pages',
   pages: 'Describe single pages',
+  outcomes: 'Read a segment of pg_xact',
   flush: 'Run a checkpoint or a restartpoint if an LSN has not been flushed yet',
   suspects: 'Check pages in which this member seems to be wrong',
 };

@@ -3,13 +3,13 @@ import { installedPage } from '../base/assets.ts';
 import { durationText } from '../base/time-left.ts';
 import type { DamagedPlace } from '../core/model/damage.ts';
 import { hexEscape } from '../health/remedies.ts';
+import { postAndWait } from '../peers/long-request.ts';
 import { clusterStatusOf } from '../peers/member-status.ts';
 import { type MemberScan, SCAN_PATH, scanMembers } from '../peers/scan.ts';
 import { CtlError } from '../procedures/errors.ts';
 import { sizeText } from '../protocol/resources.ts';
 import { FAULT_TEXTS, type Pace, type ScanResult } from '../protocol/scan.ts';
 import { type Format, jsonText, yamlText } from './formats.ts';
-import { postAndWait } from './long-request.ts';
 import { type Open, targetOf } from './why.ts';
 
 const UNRESPONSIVE_MS = 60_000;

@@ -129,6 +129,13 @@ export const SCAN_CALLS = {
     request: () => z.object({ pages: z.array(page()).max(MOST_PAGES) }),
     answer: () => z.object({ views: z.array(pageView()) }),
   },
+  outcomes: {
+    request: () =>
+      z.object({
+        file: z.string().regex(/^pg_xact\/[0-9A-F]{4}$/, 'file must name a segment of pg_xact'),
+      }),
+    answer: () => z.object({ bytes: z.base64() }),
+  },
   flush: { request: () => z.object({ through: count() }), answer: copyState },
   suspects: {
     request: () =>

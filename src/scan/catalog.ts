@@ -8,6 +8,7 @@ import { entriesOf } from '../base/files.ts';
 import type { Row } from '../postgres/sql/session.ts';
 import { FORK_FILE, type PageFormat } from '../protocol/scan.ts';
 import { PAGE_BYTES } from './reader/messages.ts';
+import { neededSegments, TRANSACTION_IDS } from './transactions.ts';
 
 export interface Server {
   readonly dataDir: string;
@@ -128,39 +129,9 @@ export async function filesInFolder(server: Server, folder: string): Promise<Use
     .map((name) => usedFile(`${folder}/${name}`, 'local', null));
 }
 
-const SLRU_SEGMENT_BYTES = 32 * PAGE_BYTES;
-
-/** The oldest and the next id are those of the last checkpoint, unless VACUUM has advanced the oldest since. */
-const TRANSACTIONS = `SELECT split_part(next_xid, ':', 2) AS next_xid, next_multixact_id AS next_multi,
-    (SELECT datfrozenxid FROM pg_database WHERE datconnlimit <> -2 ORDER BY age(datfrozenxid) DESC LIMIT 1) AS xid,
-    (SELECT datminmxid FROM pg_database WHERE datconnlimit <> -2 ORDER BY mxid_age(datminmxid) DESC LIMIT 1) AS multi,
-    oldest_xid, oldest_multi_xid AS oldest_multi
-  FROM pg_control_checkpoint()`;
-
-/** The segments that hold the outcomes of the transactions, and the offsets of the multixacts, that rows may name. */
 export async function transactionFiles(server: Server): Promise<UsedFile[]> {
-  const [row = {}] = await server.query(TRANSACTIONS);
-  const segments = (folder: string, id: 'xid' | 'multi', idsPerByte: number): UsedFile[] => {
-    const next = Number(row[`next_${id}`]);
-    // Ids wrap around, so only their distances can be compared.
-    const ages = [row[id], row[`oldest_${id}`]].map((oldest) => (next - Number(oldest)) | 0);
-    const idsPerSegment = SLRU_SEGMENT_BYTES * idsPerByte;
-    const files: UsedFile[] = [];
-    for (let left = Math.min(...ages); left > 0; ) {
-      const first = (next - left) >>> 0;
-      const used = Math.min(idsPerSegment, (first % idsPerSegment) + left);
-      const name = Math.floor(first / idsPerSegment)
-        .toString(16)
-        .toUpperCase()
-        .padStart(4, '0');
-      // The first ids after a wraparound are reserved, and nothing is written for them.
-      if (name !== '0000' || used > 3)
-        files.push(usedFile(`${folder}/${name}`, null, Math.ceil(used / idsPerByte)));
-      left -= used - (first % idsPerSegment);
-    }
-    return files;
-  };
-  return [...segments('pg_xact', 'xid', 4), ...segments('pg_multixact/offsets', 'multi', 1 / 4)];
+  const [ids = {}] = await server.query(TRANSACTION_IDS);
+  return neededSegments(ids).map(({ file, bytes }) => usedFile(file, null, bytes));
 }
 
 /** What the catalogs say about a file at this moment. */

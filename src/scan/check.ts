@@ -16,6 +16,7 @@ import {
 } from './confirm.ts';
 import { Findings } from './findings.ts';
 import { Group } from './group.ts';
+import { findLostCommits } from './lost-commits.ts';
 import type { Copies } from './scan.ts';
 import { isCompared, Sweep } from './sweep.ts';
 
@@ -58,7 +59,7 @@ async function checkSome(inquiry: Inquiry, places: readonly Place[]): Promise<vo
     const used = await presumedFile(inquiry, file, use);
     if (used !== null) files.set(file, used);
   }
-  const sizes = await group.own.readers.full.ask('sizes', { files: [...files.keys()] });
+  const sizes = await group.own.reader('full').ask('sizes', { files: [...files.keys()] });
   await confirmSizes(
     inquiry,
     [...files.values()].filter((used, at) => faultOfSize(used, sizes[at])),
@@ -78,8 +79,12 @@ async function checkSome(inquiry: Inquiry, places: readonly Place[]): Promise<vo
     pages: pages.filter(({ file }) => !isDecided(file)),
     forks: forks.filter(({ file }) => !isDecided(file)),
   };
-  if (open.pages.length + open.forks.length === 0) return;
-  await group.align(open.forks.length > 0 ? 'last-checkpoint' : 'as-they-are', inquiry);
+  const hasOutcomes = [...files.keys()].some(
+    (file) => file.startsWith('pg_xact/') && !isDecided(file),
+  );
+  const readsFiles = hasOutcomes || open.forks.length > 0;
+  if (!readsFiles && open.pages.length === 0) return;
+  await group.align(readsFiles ? 'last-checkpoint' : 'as-they-are', inquiry);
   const sweep = new Sweep(inquiry, 'full');
   for (const used of open.forks) await sweep.read(relatedTo(used));
   const blank = await comparePages(inquiry, open.pages);
@@ -89,6 +94,7 @@ async function checkSome(inquiry: Inquiry, places: readonly Place[]): Promise<vo
       await sweep.findUses(relatedTo(files.get(file) as UsedFile), file, blocks);
   }
   await sweep.finish();
+  if (hasOutcomes) await findLostCommits(inquiry, (file) => files.has(file));
 }
 
 /** Without the catalogs, as while PostgreSQL is stopped, a fork is presumed to be in use unless it is unlogged. */
@@ -112,10 +118,14 @@ async function comparePages(inquiry: Inquiry, pages: readonly Page[]): Promise<P
     group,
     pages.filter(({ format }) => isCompared(format)),
   );
-  // Confirming takes checkpoints, which a page is worth only if this member may be the one that is wrong.
+  // Confirming takes checkpoints. They are worth it only if this member lacks a version that it should have flushed.
+  const { redoLsn } = await group.own.control();
   const doubtful = differing.filter(
     ({ page, views: [own, ...others] }) =>
-      blank.includes(page) || others.some(({ lsn }) => lsn >= (own?.lsn ?? 0)),
+      blank.includes(page) ||
+      others.some(
+        ({ state, lsn }) => state === 'valid' && (own?.lsn ?? 0) <= lsn && lsn <= redoLsn,
+      ),
   );
   await confirmDifferences(
     inquiry,

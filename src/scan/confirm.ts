@@ -85,7 +85,7 @@ export async function confirmSizes(inquiry: Inquiry, files: readonly UsedFile[])
   await inquiry.clock.wait(REREAD_MS, inquiry.signal);
   inquiry.signal.throwIfAborted();
   const names = files.map(({ file }) => file);
-  const sizes = await inquiry.group.own.readers.full.ask('sizes', { files: names });
+  const sizes = await inquiry.group.own.reader('full').ask('sizes', { files: names });
   const suspects = files.flatMap((used, index) => {
     const kind = faultOfSize(used, sizes[index]);
     return kind === null ? [] : { file: used.file, block: null, kind };
@@ -185,6 +185,10 @@ export async function confirmDifferences(inquiry: Inquiry, pages: readonly Page[
   for (let round = 0; round < 2 && open.length > 0; round++) {
     const { horizon } = group;
     await group.align('now', inquiry);
+    if (group.peers.length === 0)
+      findings.fail(
+        `${open[0]?.page.file} seems to differ between the members, but they reached no common checkpoint`,
+      );
     const before = new Map(open.map(({ page, views }) => [page, views]));
     const differing = await readDifferences(group, [...before.keys()]);
     const isQuiet = ({ page, views }: Compared): boolean =>

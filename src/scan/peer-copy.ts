@@ -2,6 +2,7 @@
 import type { Clock } from '../base/clock.ts';
 import { pollUntil } from '../base/wait.ts';
 import type { DamagedPlace } from '../core/model/damage.ts';
+import { postAndWait } from '../peers/long-request.ts';
 import type { MemberApi } from '../peers/member-api.ts';
 import { fieldsOf, lacksRoute, type MemberAddress, refusalOf } from '../peers/member-status.ts';
 import {
@@ -17,8 +18,8 @@ import type { Copy, CopyDigests } from './copy.ts';
 
 /** For a member to say where it is. It bounds the delay by a member that is down. */
 const STATE_MS = 3000;
-/** For work on its disk, which may be a checkpoint. */
-const WORK_MS = 600_000;
+/** Work on its disk, which may be a checkpoint, is awaited as long as its daemon answers at this interval. */
+const UNRESPONSIVE_MS = 15_000;
 /** The member's rate limit also counts the operator's requests, so the scan leaves half of it to them. */
 const INTERVAL_MS = 100;
 const BURST = 30;
@@ -39,7 +40,7 @@ export class PeerCopy implements Copy {
   }
 
   async digests(request: CallRequest<'digests'>): Promise<CopyDigests> {
-    const answer = await this.#call('digests', request, WORK_MS);
+    const answer = await this.#call('digests', request);
     const bytes = new Uint8Array(Buffer.from(answer.digests, 'base64'));
     const blocks = request.ranges.reduce((sum, { count }) => sum + count, 0);
     if (bytes.length !== 4 * blocks) throw new Error('its answer has the wrong number of digests');
@@ -47,33 +48,41 @@ export class PeerCopy implements Copy {
   }
 
   async views(pages: readonly Page[]): Promise<readonly PageView[]> {
-    const { views } = await this.#call('pages', { pages }, WORK_MS);
+    const { views } = await this.#call('pages', { pages });
     if (views.length !== pages.length) throw new Error('its answer has the wrong number of pages');
     return views;
   }
 
+  async outcomes(file: string): Promise<Buffer> {
+    return Buffer.from((await this.#call('outcomes', { file })).bytes, 'base64');
+  }
+
   flush(through: number): Promise<CopyState> {
-    return this.#call('flush', { through }, through === 0 ? STATE_MS : WORK_MS);
+    return this.#call('flush', { through }, through === 0);
   }
 
   /** Makes the member check these pages itself. Returns the damage that it has confirmed. */
   async suspect(pages: readonly Page[]): Promise<readonly DamagedPlace[]> {
     const places = pages.map(({ file, block }) => ({ file, block }));
-    return (await this.#call('suspects', { places }, WORK_MS)).damaged;
+    return (await this.#call('suspects', { places })).damaged;
   }
 
   async #call<Call extends ScanCall>(
     call: Call,
     request: CallRequest<Call>,
-    timeoutMs: number,
+    isQuick = false,
   ): Promise<CallAnswer<Call>> {
     const now = this.#clock.now();
     this.#nextAt = Math.max(this.#nextAt, now - BURST * INTERVAL_MS) + INTERVAL_MS;
     if (this.#nextAt > now) await this.#clock.wait(this.#nextAt - now);
+    const [clock, members, path] = [this.#clock, this.#api, `api/db/scan/${call}`];
     const answer = await pollUntil(
       this.#clock,
       { limitMs: STATE_MS, everyMs: 500 },
-      () => this.#api.send(this.#member, 'POST', `api/db/scan/${call}`, timeoutMs, request),
+      () =>
+        isQuick
+          ? members.send(this.#member, 'POST', path, STATE_MS, request)
+          : postAndWait({ clock, members }, this.#member, path, UNRESPONSIVE_MS, request),
       ({ status }) => status !== TOO_MANY_REQUESTS,
     );
     if (lacksRoute(answer)) throw new Error('its daemon cannot compare pages');

@@ -17,6 +17,7 @@ import type { Inquiry } from './confirm.ts';
 import type { Copy, LocalCopy } from './copy.ts';
 import { Findings } from './findings.ts';
 import { Group } from './group.ts';
+import { findLostCommits } from './lost-commits.ts';
 import { type OnRead, Sweep } from './sweep.ts';
 
 export interface ScanOptions {
@@ -68,6 +69,7 @@ export async function runScan(
       if ((databaseOid ?? database.oid) === database.oid)
         await scanDatabase(inquiry, sweep, database);
     await sweep.finish();
+    if (databaseOid === undefined) await findLostCommits(inquiry);
   } catch (error) {
     findings.fail(signal.aborted ? 'the scan was cancelled' : messageOf(error));
   }

@@ -1,4 +1,5 @@
 /** A member's scans, and its answers to the scans of others. The code that does the work is loaded on first use. */
+import { once } from 'node:events';
 import { join } from 'node:path';
 import type { DamagedPlace, Place } from '../core/model/damage.ts';
 import type { Known } from '../core/model/known.ts';
@@ -135,6 +136,7 @@ export class Scanner implements ScanService {
           return { digests: bytes.toString('base64'), lengths, flushed };
         },
         pages: async ({ pages }) => ({ views: await own.views(pages) }),
+        outcomes: async ({ file }) => ({ bytes: (await own.outcomes(file)).toString('base64') }),
         flush: ({ through }) => own.flush(through),
         // The other member's word is only a hint, because this one may have dropped the table meanwhile.
         suspects: async ({ places }) => {
@@ -177,7 +179,12 @@ export class Scanner implements ScanService {
       this.#running = { request, stop };
       const { runScan } = await import('./scan.ts');
       const signal = AbortSignal.any([stop.signal, this.#closed.signal]);
-      const result = await runScan(await this.#copies(), request.options, signal, this.#options);
+      const scanning = runScan(await this.#copies(), request.options, signal, this.#options);
+      // A read that is under way must not keep the next scan waiting.
+      const result = await Promise.race([
+        scanning,
+        once(stop.signal, 'abort').then(() => CANCELLED),
+      ]);
       if (stop.signal.aborted) this.#enqueue(request.options, request.callers);
       else {
         if (!signal.aborted && request.options.databaseOid === undefined) this.#report(result);

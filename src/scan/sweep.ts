@@ -18,9 +18,11 @@ import {
   flushOwn,
   type Inquiry,
 } from './confirm.ts';
+import { type CopyDigests, READERS } from './copy.ts';
 import { batchesOf, rangesOf } from './ranges.ts';
 import {
   BUSY,
+  type Digests,
   EMPTY,
   INVALID,
   NEW_OR_ABSENT,
@@ -57,6 +59,12 @@ export interface Fork {
 export type OnRead = (inquiry: Inquiry, forks: readonly Fork[]) => Promise<void>;
 
 type Piece = Range & { readonly fork: Fork };
+
+interface Batch {
+  readonly pieces: readonly Piece[];
+  readonly own: CopyDigests & Digests;
+  readonly peers: readonly CopyDigests[];
+}
 
 export const isCompared = (format: PageFormat): boolean =>
   format !== 'local' && format !== 'visibility-map';
@@ -110,7 +118,7 @@ export class Sweep {
   }
 
   async #measure(files: readonly UsedFile[]): Promise<Fork[]> {
-    const reader = this.#inquiry.group.own.readers[this.#pace];
+    const reader = this.#inquiry.group.own.reader(this.#pace);
     const sizes = await reader.ask('sizes', { files: files.map(({ file }) => file) });
     const faulty = files.filter((used, index) => faultOfSize(used, sizes[index]) !== null);
     for (let from = 0; from < faulty.length; from += MOST_PAGES)
@@ -129,11 +137,19 @@ export class Sweep {
     const pieces = runs.flatMap(({ fork, ...run }) =>
       [...rangesOf(fork, run, most)].map((range) => ({ ...range, fork })),
     );
-    for (const batch of batchesOf(pieces, most)) await this.#readBatch(batch);
+    // Several batches are read at once, but they are examined in turn, because a confirmation relies on the horizon.
+    const reading: Promise<Batch>[] = [];
+    for (const batch of batchesOf(pieces, most)) {
+      const read = this.#readBatch(batch);
+      read.catch(() => undefined);
+      if (reading.push(read) === READERS[this.#pace])
+        await this.#examine(await (reading.shift() as Promise<Batch>));
+    }
+    for (const read of reading) await this.#examine(await read);
   }
 
-  async #readBatch(batch: readonly Piece[]): Promise<void> {
-    const { group, findings, signal } = this.#inquiry;
+  async #readBatch(batch: readonly Piece[]): Promise<Batch> {
+    const { group, signal } = this.#inquiry;
     signal.throwIfAborted();
     // The peers read only the first part, so a page has the same index in all answers.
     const compared = batch.filter(({ format }) => isCompared(format));
@@ -145,10 +161,14 @@ export class Sweep {
     });
     const [own, answers] = await Promise.all([
       group.own.digests(request(pieces)),
-      compared.length === 0 ? null : group.ask((peer) => peer.digests(request(compared))),
+      compared.length === 0 ? [] : group.ask((peer) => peer.digests(request(compared))),
     ]);
-    const peers = [...(answers?.values() ?? [])];
-    if (answers !== null)
+    return { pieces, own, peers: [...answers.values()] };
+  }
+
+  async #examine({ pieces, own, peers }: Batch): Promise<void> {
+    const { group, findings } = this.#inquiry;
+    if (peers.length >= group.peers.length)
       group.horizon = Math.max(
         group.horizon,
         Math.min(...[own, ...peers].map((one) => one.flushed)),
@@ -157,7 +177,7 @@ export class Sweep {
     let offset = 0;
     for (const [index, piece] of pieces.entries()) {
       const { fork, from, count } = piece;
-      const others = index < compared.length ? peers : [];
+      const others = isCompared(fork.format) ? peers : [];
       fork.longest = Math.max(fork.longest, ...others.map(({ lengths }) => lengths[index] ?? 0));
       for (const target of ['table', 'own'] as const)
         fork.highest[target] = Math.max(fork.highest[target], own.highest[target][index] ?? -1);
@@ -207,10 +227,9 @@ export class Sweep {
     for (const range of rangesOf(fork, { from: 0, to: fork.length }, BATCH_BLOCKS[pace])) {
       signal.throwIfAborted();
       const request = { range, gaps, hasChecksums, horizon, pace };
-      for (const { at, seen, target, block } of await group.own.readers[pace].ask(
-        'pointers',
-        request,
-      )) {
+      for (const { at, seen, target, block } of await group.own
+        .reader(pace)
+        .ask('pointers', request)) {
         const into =
           target === 'own' ? { file, format } : { file: table ?? '', format: 'heap' as const };
         this.#dangling.push({

@@ -15,6 +15,7 @@ export interface Member extends Node {
 export function withScanners(...nodes: readonly Node[]): Member[] {
   const api: MemberApi = {
     async send({ name }, _method, path, _timeoutMs, body) {
+      if (path === 'patroni') return { status: 200, text: '{}', why: '' };
       const call = path.split('/').at(-1) as ScanCall;
       const request = SCAN_CALLS[call].request().parse(JSON.parse(JSON.stringify(body)));
       const answer = await members

@@ -54,9 +54,14 @@ const named = (relation: string): string => `public.${relation} in database post
 beforeAll(async () => {
   const first = await primary(lab, 'n1');
   nodes = [first, await standby(lab, 'n2', first), await standby(lab, 'n3', first)];
+  // The members share a machine, so each needs the tablespace inside its own data directory.
+  const session = await lab.sql(first);
+  await session.query('SET allow_in_place_tablespaces = on');
+  await session.query("CREATE TABLESPACE other LOCATION ''");
   const rows = 'SELECT n, md5(n::text) AS word FROM generate_series(1, 5000) n';
   const quiet = 'WITH (autovacuum_enabled = off)';
   await sql(
+    `CREATE TABLE placed TABLESPACE other AS ${rows}`,
     `CREATE TABLE keyed ${quiet} AS ${rows}; ALTER TABLE keyed ADD PRIMARY KEY (n)`,
     `CREATE TABLE bare ${quiet} AS ${rows}`,
     `CREATE TABLE vacuumed AS ${rows}`,
@@ -101,6 +106,7 @@ describe('a member alone', { timeout: 120_000 }, () => {
     ],
     ['a short index', "'keyed_pkey'", shorten(6), 'short-file', null, named('keyed_pkey')],
     ['an empty index', "'kinds_gin'", shorten(0), 'short-file', null, named('kinds_gin')],
+    ['a page in a tablespace', "'placed'", scribble(2), 'invalid-page', 2, named('placed')],
     ['a missing table', "'bare'", () => null, 'missing-file', null, named('bare')],
     [
       'a short TOAST table',
@@ -203,6 +209,16 @@ describe('members together', { timeout: 120_000 }, () => {
     const place = { file, block: 0, kind: 'differs', relation: named('bare') };
     expect(await scan(first)).toMatchObject({ damaged: [place], damagedMembers: ['n2'] });
     expect([second.told, third.told]).toEqual([[place], []]);
+  });
+
+  it('find commits that pg_xact has lost', async () => {
+    const [first, second] = members(...nodes);
+    await sql('CREATE TABLE committed ()');
+    const place = { file: 'pg_xact/0000', block: 0, kind: 'differs', relation: null };
+    damage(second, place.file, zero(0));
+    expect((await scan(second)).damaged).toEqual([place]);
+    expect(await second.scanner.check([place], never)).toEqual({ known: true, value: [place] });
+    expect((await scan(first)).outcome).toBe('passed');
   });
 
   it('let a scan at full pace overtake a limited one', async () => {

@@ -2,12 +2,12 @@
 import type { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { byMembers } from '../../peers/config-checks.ts';
+import { postAndWait } from '../../peers/long-request.ts';
 import { fieldsOf, lacksRoute, refusalOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { LiveMember } from '../../procedures/members.ts';
 import type { Session } from '../../procedures/session.ts';
 import { confirmed } from '../confirmed-writes.ts';
-import { postAndWait } from '../long-request.ts';
 import { leaderFirst } from '../member-selection.ts';
 import { sendToAny } from '../refusals.ts';
 

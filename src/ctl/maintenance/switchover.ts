@@ -2,12 +2,12 @@
 import { rankedFailoverCandidates } from '../../core/election/successors.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { isHeldBack } from '../../core/model/replay-obstacle.ts';
+import { postAndWait } from '../../peers/long-request.ts';
 import { refusalOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import { type LiveCluster, liveMember, whyUnready } from '../../procedures/members.ts';
 import type { Plan } from '../../procedures/procedure.ts';
 import type { Session } from '../../procedures/session.ts';
-import { postAndWait } from '../long-request.ts';
 import { awaitSlotCopies } from '../switchover-slots.ts';
 import { switchoverWarnings } from '../switchover-warnings.ts';
 

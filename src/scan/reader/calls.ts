@@ -112,6 +112,16 @@ function viewOf({ file, format, block }: Page, hasChecksums: boolean, isDirect: 
 export const calls: ReaderCalls = {
   sizes: async ({ files }) => files.map(sizeOf),
 
+  async bytes({ file }) {
+    const segment = new Segment(file, 0, false);
+    try {
+      // What cannot be read holds no commit.
+      return chunk.slice(0, (segment.read(0, CHUNK_BLOCKS) ?? 0) * PAGE_BYTES);
+    } finally {
+      segment.close();
+    }
+  },
+
   async digests({ ranges, hasChecksums, horizon, pace }) {
     const digests = new Uint32Array(ranges.reduce((sum, { count }) => sum + count, 0));
     const lengths: number[] = [];

@@ -55,6 +55,8 @@ export interface Pointer {
 /** Files are relative to the data directory. */
 export interface ReaderCalls {
   sizes(request: { readonly files: readonly string[] }): Promise<Size[]>;
+  /** Reads the first 256 kB of a file. */
+  bytes(request: { readonly file: string }): Promise<Uint8Array>;
   digests(request: Reading & { readonly ranges: readonly Range[] }): Promise<Digests>;
   /** Returns some pointers into the gaps, each from another page. */
   pointers(

@@ -36,6 +36,10 @@ export class Reader {
     this.#niceness = niceness;
   }
 
+  get waiting(): number {
+    return this.#waiting.size;
+  }
+
   /** @throws Error the files cannot be read, or the reader has ended */
   async ask<Call extends keyof ReaderCalls>(
     call: Call,

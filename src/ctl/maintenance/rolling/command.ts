@@ -1,13 +1,13 @@
 /** `tenurectl restart --rolling`. */
 import { messageOf } from '../../../base/errors.ts';
 import { shell } from '../../../health/remedies.ts';
+import { postAndWait } from '../../../peers/long-request.ts';
 import { refusalOf } from '../../../peers/member-status.ts';
 import { CtlError } from '../../../procedures/errors.ts';
 import type { ProcedureDefinition, ProcedureOptions } from '../../../procedures/procedure.ts';
 import { cancelProcedure, runProcedure } from '../../../procedures/runner.ts';
 import type { Session } from '../../../procedures/session.ts';
 import type { MachineServices } from '../../../protocol/machine-services.ts';
-import { postAndWait } from '../../long-request.ts';
 import { REFUSED } from '../../member-commands.ts';
 import {
   SILENCE_MS,

@@ -1,10 +1,10 @@
 /** Sends a request, such as a restart or switchover, that responds only when the work is done. */
 
+import type { Clock } from '../base/clock.ts';
 import { whileProgressing } from '../base/progress.ts';
 import type { Member } from '../core/model/model.ts';
-import type { Answer } from '../peers/member-api.ts';
-import { ANSWER_MS } from '../peers/member-status.ts';
-import type { Session } from '../procedures/session.ts';
+import type { Answer, MemberApi } from './member-api.ts';
+import { ANSWER_MS } from './member-status.ts';
 
 /** The longest time that a timer can count, ms. */
 const UNLIMITED_MS = 2 ** 31 - 1;
@@ -14,7 +14,7 @@ const UNLIMITED_MS = 2 ** 31 - 1;
  * @throws Error the request failed, or the daemon has answered nothing for `unresponsiveMs`
  */
 export async function postAndWait(
-  { clock, members }: Session,
+  { clock, members }: { readonly clock: Clock; readonly members: MemberApi },
   member: Pick<Member, 'name' | 'apiUrl'>,
   path: string,
   unresponsiveMs: number,
