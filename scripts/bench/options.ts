@@ -21,6 +21,7 @@ const OPTIONS = {
   operations: flag('also time join, upgrade, backup, reinit and restore; implies --no-patroni'),
   mb: text('SIZE', 'the size of the data'),
   databases: text('N', 'further databases, each with 100 tables'),
+  tables: text('N', 'also measure with this many small tables'),
   method: text('NAME', 'only dump, logical or sqlite'),
   idle: text('N', 'seconds that an idle round lasts'),
   load: text('N', 'seconds of pgbench before a fault, at least 10'),
@@ -55,7 +56,7 @@ export type Options = Readonly<ReturnType<typeof parseOptions>>;
 export function parseOptions(syntax: Syntax, args: readonly string[]) {
   const given = read(syntax, args);
   const defaults = { ...DEFAULTS, ...syntax.defaults };
-  const number = (name: 'rounds' | 'databases' | 'idle' | 'load' | 'logins'): number =>
+  const number = (name: 'rounds' | 'databases' | 'tables' | 'idle' | 'load' | 'logins'): number =>
     numberIn(name, given[name] ?? defaults[name], 0);
   const sizes = (given.mb ?? defaults.mb)?.split(',') ?? [];
   if (syntax.oneSize && sizes.length > 1) throw refusal('mb', sizes.join(), 'one size');
@@ -67,6 +68,7 @@ export function parseOptions(syntax: Syntax, args: readonly string[]) {
     rounds: number('rounds'),
     mb: sizes.map((size) => numberIn('mb', size, 0)),
     databases: number('databases'),
+    tables: number('tables'),
     idle: number('idle'),
     load: number('load'),
     logins: number('logins'),

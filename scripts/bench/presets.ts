@@ -63,6 +63,11 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
     defaults: { mb: '100', rounds: '1' },
     oneSize: true,
   },
+  scan: {
+    load: () => import('./scan.ts'),
+    takes: ['rows', 'mb', 'tables', 'load', 'rounds', 'logs'],
+    defaults: { mb: '1000', rounds: '1' },
+  },
   upgrade: maintenance('upgrade,second-copy', '100,1000'),
   restore: maintenance('restore', '100,1000'),
   reinit: maintenance('reinit', '1000'),
