@@ -20,7 +20,7 @@ beforeAll(async () => {
   await mkdir(join(checkout, 'scripts/env'));
   // The real one might install everything anew, into the packages of this very checkout.
   await writeFile(join(checkout, 'scripts/env/setup.sh'), '');
-  await mkdir(join(checkout, 'src'));
+  await mkdir(join(checkout, 'src/scan/reader'), { recursive: true });
   await cp(join(ROOT, 'src/base/assets.ts'), join(checkout, 'src/base/assets.ts'));
   await cp(join(ROOT, 'src/dashboard'), join(checkout, 'src/dashboard'), { recursive: true });
   const own = `packageFile('config.example.yaml')`;
@@ -28,7 +28,7 @@ beforeAll(async () => {
     join(checkout, 'src', 'agent.ts'),
     `import { packageFile } from './base/assets.ts';\nconsole.log(process.argv[2] === 'own' ? ${own} : process.argv[1]);\n`,
   );
-  for (const name of ['cli', 'machine'])
+  for (const name of ['cli', 'machine', 'scan/reader/main'])
     await writeFile(join(checkout, 'src', `${name}.ts`), `console.log('${name}');`);
   for (const path of ['src/client', 'scripts/build/client.mjs'])
     await cp(join(ROOT, path), join(checkout, path), { recursive: true });
