@@ -17,10 +17,17 @@ export interface Patience {
 /** Returns the copy's state once it has flushed the changes up to `through`, or when the time is up. */
 export function awaitFlush(copy: Copy, through: number, patience: Patience): Promise<CopyState> {
   const { clock, signal, waitMs: limitMs } = patience;
+  let reached = -1;
   return pollUntil(
     clock,
     { limitMs, everyMs: Math.max(POLL_MS, limitMs / 240), signal },
-    () => copy.flush(through),
+    async (onProgress) => {
+      const state = await copy.flush(through);
+      // A restartpoint at an earlier checkpoint may have taken all the time.
+      if (state.flushed > reached) onProgress();
+      reached = state.flushed;
+      return state;
+    },
     ({ flushed }) => flushed >= through,
   );
 }
@@ -82,7 +89,12 @@ export class Group<Peer extends Copy = Copy> {
       'last-checkpoint': Math.max(...leading.map(({ flushed }) => flushed)),
       'as-they-are': 0,
     }[point];
-    if (through > 0) return await this.#flush(through, patience);
+    if (through > 0) {
+      // The time that the standbys have begins after the primary's checkpoint, which can take minutes.
+      if (own.isPrimary) await this.own.flush(through);
+      else await this.ask(async (peer) => peer === this.primary && (await peer.flush(through)));
+      return await this.#flush(through, patience);
+    }
     this.horizon = Math.min(...states.map(({ flushed }) => flushed));
   }
 

@@ -61,8 +61,9 @@ export async function runScan(
   try {
     await group.align('last-checkpoint', { ...inquiry, waitMs: JOIN_MS });
     // An operator or a repair asks about the data as they are now, which is worth a checkpoint.
-    if (pace === 'full' && (group.primary !== undefined || (await own.flush(0)).isPrimary))
-      await group.align('now', { ...inquiry, waitMs: JOIN_MS });
+    const hasPrimary =
+      group.peers.some((peer) => peer === group.primary) || (await own.flush(0)).isPrimary;
+    if (pace === 'full' && hasPrimary) await group.align('now', { ...inquiry, waitMs: JOIN_MS });
     const sweep = new Sweep(inquiry, pace, onRead);
     if (databaseOid === undefined) await sweep.read(await transactionFiles(own.server));
     for (const database of await listDatabases(own.server))
