@@ -3,7 +3,7 @@ import { messageOf } from '../base/errors.ts';
 import { failureOf } from '../postgres/exec/run.ts';
 import { type Row, type Session, sqlState } from '../postgres/sql/session.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
-import { FAULT_TEXTS } from '../protocol/scan.ts';
+import { describePlace } from '../protocol/damage.ts';
 import { UNUSUAL_BUILD } from '../scan/copy.ts';
 import { type Restored, scanRestored } from '../scan/restored.ts';
 import type { Connect } from './isolated-server.ts';
@@ -157,9 +157,9 @@ export async function checkLengths(
   const { outcome, why, damaged } = await scanRestored(restored, task.signal);
   if (why === UNUSUAL_BUILD) task.warn?.(`the backup was not checked for lost pages: ${why}`);
   else if (outcome === 'failed') throw new Error(`cannot check for lost pages: ${why}`);
-  const faults = damaged.slice(0, KEPT).map(({ file, block, kind, relation }) => {
-    const where = block === null ? '' : ` in block ${block}`;
-    return [file, `${relation ?? 'the file'} ${FAULT_TEXTS[kind]}${where}`] as const;
+  const faults = damaged.slice(0, KEPT).map((place) => {
+    const text = describePlace(place);
+    return [place.file, place.relation === null ? text : `${place.relation}: ${text}`] as const;
   });
   return new Map(faults);
 }

@@ -1,19 +1,18 @@
 /** `tenurectl scan`: has members check their data now, and prints what they have found. */
 import { installedPage } from '../base/assets.ts';
 import { durationText } from '../base/time-left.ts';
-import type { DamagedPlace } from '../core/model/damage.ts';
 import { hexEscape } from '../health/remedies.ts';
 import { postAndWait } from '../peers/long-request.ts';
 import { clusterStatusOf } from '../peers/member-status.ts';
 import { type MemberScan, SCAN_PATH, scanMembers } from '../peers/scan.ts';
 import { CtlError } from '../procedures/errors.ts';
+import { describePlaces } from '../protocol/damage.ts';
 import { sizeText } from '../protocol/resources.ts';
-import { FAULT_TEXTS, type Pace, type ScanResult } from '../protocol/scan.ts';
+import type { Pace, ScanResult } from '../protocol/scan.ts';
 import { type Format, jsonText, yamlText } from './formats.ts';
 import { type Open, targetOf } from './why.ts';
 
 const UNRESPONSIVE_MS = 60_000;
-const SHOWN_BLOCKS = 5;
 const SHOWN_BUSY = 3;
 
 export interface ScanArguments {
@@ -55,7 +54,8 @@ export async function scan(
   const isDamaged = (one: MemberScan): boolean =>
     one.outcome === 'damaged' || ('damagedMembers' in one && one.damagedMembers.length > 0);
   if (format !== 'pretty') terminal.say(format === 'json' ? jsonText(scans) : yamlText(scans));
-  else if (scans.some(isDamaged)) terminal.say(`See ${installedPage('docs/guide/scanning.md')}`);
+  else if (scans.some(isDamaged))
+    terminal.say(`Runbook: ${installedPage('docs/incidents/damaged-data.md')}`);
   return scans.every((one) => one.outcome === 'passed' && !isDamaged(one));
 }
 
@@ -78,11 +78,11 @@ function headline(
 
 function details(result: ScanResult): string[] {
   const { damaged, damagedCount, why, undecided, notCompared, damagedMembers } = result;
-  const groups = Map.groupBy(damaged, ({ file, kind }) => `${file} ${kind}`);
+  const groups = Map.groupBy(damaged, ({ file }) => file);
   const busy = undecided.ranges.slice(0, SHOWN_BUSY).map(({ file, relation }) => relation ?? file);
   const more = undecided.ranges.length > SHOWN_BUSY ? ', and others' : '';
   return [
-    ...[...groups.values()].map(damageLine),
+    ...[...groups.values()].map(describePlaces),
     ...(damagedCount > damaged.length
       ? [`Further damaged places: ${damagedCount - damaged.length}`]
       : []),
@@ -95,15 +95,4 @@ function details(result: ScanResult): string[] {
         ]
       : []),
   ];
-}
-
-/** @param places of one kind in one file */
-function damageLine(places: readonly DamagedPlace[]): string {
-  const { file, relation, kind } = places[0] as DamagedPlace;
-  const blocks = places.flatMap(({ block }) => block ?? []);
-  const rest = blocks.length > SHOWN_BLOCKS ? ` and ${blocks.length - SHOWN_BLOCKS} more` : '';
-  const list = `${blocks.slice(0, SHOWN_BLOCKS).join(', ')}${rest}`;
-  const where =
-    blocks.length === 0 ? '' : ` in ${blocks.length === 1 ? 'block' : 'blocks'} ${list}`;
-  return `${relation === null ? '' : `${relation}: `}${file} ${FAULT_TEXTS[kind]}${where}`;
 }

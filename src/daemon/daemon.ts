@@ -323,7 +323,7 @@ export class Daemon {
       policy: this.#policy,
       credentials: this.#credentials,
       postgres: this.#postgres.diagnostics,
-      data: () => this.#damage.health(),
+      data: () => ({ ...this.#damage.health(), scans: this.#scanner.history }),
       software: () => this.#requirements.inventory('checks'),
     };
     return new HealthService({

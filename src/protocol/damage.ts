@@ -32,10 +32,22 @@ export const dataHealth = () =>
       .optional(),
     /** The last damage that has ended, if that is recent. */
     repaired: z.object({ places: damagedPlaces(), at: z.string() }).optional(),
+    scans: scanHistory().optional(),
   });
 
 export type DataHealth = Parsed<typeof dataHealth>;
 export type RepairState = Omit<NonNullable<DataHealth['damaged']>, 'places'>;
+
+/** How the weekly scans of a member are doing. */
+const scanHistory = () =>
+  z.object({
+    /** The time that the daemon has run since a scan became due. */
+    overdueSeconds: z.number(),
+    /** The scans that have failed in a row, and why the last one did. */
+    failures: z.number(),
+    why: z.string().optional(),
+  });
+export type ScanHistory = Parsed<typeof scanHistory>;
 
 const SHOWN = 5;
 
@@ -52,7 +64,7 @@ export function describePlaces(places: readonly DamagedPlace[]): string {
   return [...texts.slice(0, SHOWN), ...more].join('; ');
 }
 
-function describePlace({ kind, file, block }: DamagedPlace): string {
+export function describePlace({ kind, file, block }: DamagedPlace): string {
   const where = block === null ? file : `block ${block} of ${file}`;
   switch (kind) {
     case 'invalid-page':

@@ -1,6 +1,6 @@
 /** The bodies of `POST /api/db/scan`, and of the routes below it, through which the members compare their pages. */
 import { z } from 'zod';
-import { DAMAGE_KINDS, type DamageKind } from '../core/model/damage.ts';
+import { damagedPlaces } from './damage.ts';
 import type { Parsed } from './parsed.ts';
 
 /** Limits of one request, which keep both bodies below those of the REST API. */
@@ -23,26 +23,10 @@ export const PAGE_FORMATS = [
   'local',
 ] as const;
 
-/** Each follows the name of a file. */
-export const FAULT_TEXTS: Readonly<Record<DamageKind, string>> = {
-  'invalid-page': 'is invalid',
-  'short-file': 'has lost its end',
-  'missing-file': 'is missing',
-  differs: 'differs from the other members',
-};
-
 const count = () => z.int().nonnegative();
 const blockNumber = () => count().max(2 ** 32 - 1);
 const forkFile = () => z.string().regex(FORK_FILE, 'file must name a fork of a relation');
 const pace = () => z.enum(['limited', 'full']);
-
-const damagedPlace = () =>
-  z.object({
-    file: z.string(),
-    block: count().nullable(),
-    kind: z.enum(DAMAGE_KINDS),
-    relation: z.string().nullable(),
-  });
 
 export const scanResultSchema = () =>
   z.object({
@@ -51,7 +35,7 @@ export const scanResultSchema = () =>
     /** What the scan could not do. A scan that has found damage may have it too. */
     why: z.string().optional(),
     /** The first of the `damagedCount` places. */
-    damaged: z.array(damagedPlace()),
+    damaged: damagedPlaces(),
     damagedCount: count(),
     /** Pages that are valid, but were changed too recently to be compared. `ranges` has the first of them. */
     undecided: z.object({
@@ -142,7 +126,7 @@ export const SCAN_CALLS = {
       z.object({
         places: z.array(z.object({ file: forkFile(), block: blockNumber() })).max(MOST_PAGES),
       }),
-    answer: () => z.object({ damaged: z.array(damagedPlace()) }),
+    answer: () => z.object({ damaged: damagedPlaces() }),
   },
 } as const;
 
@@ -157,17 +141,6 @@ export type Range = Parsed<typeof range>;
 export type Page = Parsed<typeof page>;
 export type PageView = Parsed<typeof pageView>;
 export type CopyState = Parsed<typeof copyState>;
-
-/** How the weekly scans of a member are doing. */
-export const scanHistorySchema = () =>
-  z.object({
-    /** The time that the daemon has run since a scan became due. It is 0 while the weekly scan runs. */
-    overdueSeconds: count(),
-    /** The scans that have failed in a row, and why the last one did. */
-    failures: count(),
-    why: z.string().optional(),
-  });
-export type ScanHistory = Parsed<typeof scanHistorySchema>;
 
 /** What the REST API asks of a member's scanner. */
 export interface ScanService {

@@ -29,7 +29,7 @@ export const READERS: Readonly<Record<Pace, number>> = {
   limited: 1,
   full: Math.min(4, availableParallelism()),
 };
-const NICENESS: Readonly<Record<Pace, number>> = { limited: 19, full: 5 };
+const NICENESS: Readonly<Record<Pace, number>> = { limited: 10, full: 5 };
 /** A read of pg_control can be torn. */
 const CONTROL_MS = 1000;
 

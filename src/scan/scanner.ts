@@ -6,11 +6,11 @@ import type { Known } from '../core/model/known.ts';
 import type { MemberApi } from '../peers/member-api.ts';
 import type { MemberAddress } from '../peers/member-status.ts';
 import type { Parts } from '../postgres/parts.ts';
+import type { ScanHistory } from '../protocol/damage.ts';
 import type {
   CallAnswer,
   CallRequest,
   ScanCall,
-  ScanHistory,
   ScanResult,
   ScanService,
 } from '../protocol/scan.ts';

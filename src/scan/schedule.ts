@@ -7,7 +7,8 @@ import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { readJson, writeJson } from '../base/json-file.ts';
 import type { Log } from '../base/log/log.ts';
-import type { ScanHistory, ScanResult } from '../protocol/scan.ts';
+import type { ScanHistory } from '../protocol/damage.ts';
+import type { ScanResult } from '../protocol/scan.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -57,7 +58,6 @@ export class ScanSchedule {
   /** When the times of the record were right. */
   #recordedAt: number;
   #hasResult = false;
-  #isScanning = false;
   #servedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: ScheduleOptions) {
@@ -67,7 +67,7 @@ export class ScanSchedule {
 
   get history(): ScanHistory {
     const { sinceScanMs, failures, why } = this.#current();
-    const overdueMs = this.#isScanning ? 0 : Math.max(0, sinceScanMs - WEEK_MS);
+    const overdueMs = Math.max(0, sinceScanMs - WEEK_MS);
     return { overdueSeconds: Math.round(overdueMs / 1000), failures, why };
   }
 
@@ -105,12 +105,10 @@ export class ScanSchedule {
     const { clock, mayScan, scan } = this.#options;
     const ended = new AbortController();
     const signal = AbortSignal.any([closed, ended.signal]);
-    this.#isScanning = true;
     const scanning = scan(signal).finally(() => ended.abort());
     while (!signal.aborted && mayScan()) await clock.wait(WATCH_MS, signal);
     ended.abort();
     await scanning;
-    this.#isScanning = false;
   }
 
   #current(): ScanRecord {

@@ -54,7 +54,9 @@ it(
       const { code, output } = await tenurectl(lab, n1, 'backup', 'verify');
       expect(output).toContain('taken on n2, is damaged');
       for (const table of ['keyed', 'bare'])
-        expect(output).toContain(`public.${table} in database postgres has lost its end`);
+        expect(output).toMatch(
+          new RegExp(`public.${table} in database postgres: \\S+ is too short`),
+        );
       expect(code).toBe(1);
     }),
 );

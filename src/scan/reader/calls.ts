@@ -17,6 +17,8 @@ import { CHUNK_BLOCKS, chunk, Segment, sizeOf } from './segments.ts';
 const MS_PER_BLOCK = (1000 * PAGE_BYTES) / (32 * 2 ** 20);
 /** It also rests this many times as long as it has worked, so it slows down on a busy disk or processor. */
 const REST_PER_WORK = 9;
+/** On a machine that is always busy, the scan must still end. */
+const LONGEST_REST_MS = 250;
 /** Other requests get their turn after this much work. */
 const TURN_MS = 10;
 
@@ -35,7 +37,7 @@ function pacer(pace: Pace): (blocks: number) => Promise<void> | null {
     const workMs = performance.now() - since;
     const dueMs = pace === 'full' ? 0 : done * MS_PER_BLOCK;
     if (workMs < TURN_MS && dueMs < TURN_MS * REST_PER_WORK) return null;
-    const restMs = Math.max(dueMs - workMs, Math.min(workMs * REST_PER_WORK, 1000));
+    const restMs = Math.max(dueMs - workMs, Math.min(workMs * REST_PER_WORK, LONGEST_REST_MS));
     return (pace === 'full' ? setImmediate() : setTimeout(restMs)).then(() => {
       [since, done] = [performance.now(), 0];
     });
