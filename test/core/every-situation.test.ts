@@ -44,6 +44,16 @@ function* situations(): Generator<Observation> {
   });
   yield given.leader({
     postgres: given.stopped('in production'),
+    job: {
+      ...given.ended('start', true),
+      role: 'standby',
+      door: true,
+      startedAt: 0,
+      outcome: null,
+    },
+  });
+  yield given.leader({
+    postgres: given.stopped('in production'),
     memory: given.memory({ lastRole: 'primary', crashes: [1, 2, 3].map((ago) => given.NOW - ago) }),
   });
   yield given.leader({

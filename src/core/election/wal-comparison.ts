@@ -84,8 +84,10 @@ export function compareWal(given: WalComparison): WalVerdict {
     const why = `${further.name} has WAL up to ${at(further.ahead)}, and the WAL of this member ends at ${at(given.position)}`;
     return { is: 'behind', why, peer: further.name };
   }
-  const silent = without(voters, namesOf(heard));
-  if (sound.length > quorum || heard.length >= Math.min(quorum + 2, voters.length))
+  // A member whose data directory is unusable will never answer.
+  const unusable = cluster.members.filter(({ tenure }) => tenure?.unusable !== undefined);
+  const silent = without(voters, [...namesOf(heard), ...namesOf(unusable)]);
+  if (sound.length > quorum || heard.length >= quorum + 2 || silent.length === 0)
     return awaitStarting(reports, waitedMs, settings) ?? SUFFICIENT;
   const why = `${silent.join(', ')} may have more WAL, and ${silent.length === 1 ? 'has' : 'have'} not said where it ends`;
   const recovering = ofVoters.some((one) => one.recovering);

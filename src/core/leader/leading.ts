@@ -31,7 +31,12 @@ import { CRASH_WINDOW_MS, leavesAfterCrashes, recentCrashes } from './crashes.ts
 import { promoteFailed } from './failed-promotion.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { killAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
-import { compareBeforePromotion, restartInPlace, startThenPromote } from './restart.ts';
+import {
+  compareBeforePromotion,
+  restartInPlace,
+  restartUnopenedStandby,
+  startThenPromote,
+} from './restart.ts';
 import { historyIsBehind, upkeep } from './upkeep.ts';
 
 const SOON_MS = 200;
@@ -52,6 +57,7 @@ export const leaderRules: readonly Rule[] = [
   failOverToSyncStandby,
   pauseBetweenStarts,
   restartInPlace,
+  restartUnopenedStandby,
   startThenPromote,
   ({ observation, ours }) => (ours ? waitForServer(observation) : null),
 ];

@@ -3,6 +3,7 @@
  * complete at any later time (rule S1).
  */
 
+import { isWalUnverified } from '../memory/verified-wal.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, JobState, Observation, PostgresFacts, Step } from '../model/model.ts';
 import { decision, type Rule, runningJob, type Situation } from '../situation.ts';
@@ -68,9 +69,12 @@ export function mayStillPromote({ postgres, memory }: Observation): boolean {
 }
 
 /** The step that releases the key. After a clean shutdown it carries the checkpoint's LSN, which follows every commit. */
-export function resignation({ postgres }: Observation): Resign {
+export function resignation({ postgres, memory, settings }: Observation): Resign {
   const { control } = postgres;
-  const clean = control.known && control.value.state === 'shut down' ? control.value : null;
+  // That LSN overrides /sync, so it must not come from what may be an older snapshot (rule S14).
+  const counts = settings.synchronousMode === 'off' || !isWalUnverified(memory);
+  const clean =
+    counts && control.known && control.value.state === 'shut down' ? control.value : null;
   return {
     do: 'resign',
     floorLsn: clean?.checkpointLsn ?? null,

@@ -14,10 +14,11 @@ import {
   walReports,
 } from '../election/wal-comparison.ts';
 import { isWalUnverified, unverifiedMs, walEndObstacle } from '../memory/verified-wal.ts';
+import type { Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
-import type { Decision, Job } from '../model/model.ts';
+import type { Decision, Job, Observation } from '../model/model.ts';
 import { standbyLsn } from '../model/wal-position.ts';
-import { decision, runsAsStandby, type Situation } from '../situation.ts';
+import { decision, type Rule, runningJob, runsAsStandby, type Situation } from '../situation.ts';
 import { absentSlots } from '../slots/slots.ts';
 import { clientGateFor } from '../sync/client-gate.ts';
 import { includesName, union, without } from '../sync/quorum.ts';
@@ -37,7 +38,7 @@ const PRIMARY_STATES = [
 
 /** The data directory was last a primary's and this member never lost the key, so no other member can have written. */
 export function restartInPlace(situation: Situation): Decision | null {
-  const { observation, ours, cluster } = situation;
+  const { observation, ours } = situation;
   const { postmaster, control, interrupted, standbySignal } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
   if (!PRIMARY_STATES.includes(control.value.state) || observation.memory.lastRole === 'replica')
@@ -47,11 +48,15 @@ export function restartInPlace(situation: Situation): Decision | null {
   // A fresh clone is "in production" too. standby.signal is ignored only if this daemon saw the server as a primary.
   if (standbySignal && observation.memory.lastRole !== 'primary') return null;
   if (mayLackWal(situation) && !isAheadOfAll(situation)) return null;
+  return startInPlace(situation, `PostgreSQL is down (pg_control: ${control.value.state})`);
+}
+
+function startInPlace({ observation, cluster }: Situation, why: string): Decision {
   const door = clientGateFor(cluster);
   return decision(
     observation,
     'lead.restart-in-place',
-    `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', rejecting clients until the synchronous standbys catch up' : ''}`,
+    `${why}; starting it again in place${door.door ? ', rejecting clients until the synchronous standbys catch up' : ''}`,
     [{ do: 'startJob', job: { kind: 'start', as: 'primary', ...door } }],
     SOON_MS,
   );
@@ -106,19 +111,54 @@ export function startThenPromote(situation: Situation): Decision | null {
 }
 
 /** @param promote the rule that promotes the local standby */
-export function compareBeforePromotion(
-  situation: Situation,
-  promote: (situation: Situation) => Decision | null,
-): Decision | null {
-  const { observation, ours, cluster, sql } = situation;
-  const { name, settings, peers, memory, now } = observation;
+export function compareBeforePromotion(situation: Situation, promote: Rule): Decision | null {
+  const { observation, ours, sql } = situation;
   if (!ours || sql === null || !runsAsStandby(situation)) return null;
   // The winner of a leader race was compared before it took the key.
-  if (!isWalUnverified(memory) || wonButNeverPromoted(observation)) return null;
+  if (!isWalUnverified(observation.memory) || wonButNeverPromoted(observation)) return null;
   const lsn = standbyLsn(sql);
+  return afterComparison(situation, { timeline: sql.timeline ?? 0, lsn }, promote(situation));
+}
+
+/** A recovery that has not advanced for this long is at the end of the WAL. */
+const NEVER_OPENS_MS = 10_000;
+
+/**
+ * A standby admits no connection while it cannot tell which transactions are running, as after a crash during a
+ * transaction with more than 64 subtransactions. Only WAL from a primary ends that, so this member would wait for itself.
+ */
+export function neverOpened({ job, now }: Pick<Observation, 'job' | 'now'>): boolean {
+  if (job?.role !== 'standby' || job.door !== true || job.outcome?.ok === true) return false;
+  return (job.outcome?.endedAt ?? now) - (job.heardAt ?? job.startedAt) >= NEVER_OPENS_MS;
+}
+
+export function cancelUnopenedStandby({ observation, ours }: Situation): Decision | null {
+  if (!ours || runningJob(observation) === null || !neverOpened(observation)) return null;
+  const why =
+    'cancelling the start as a standby: its recovery has ended, and it admits no connection';
+  return decision(observation, 'lead.unopened-standby', why, [{ do: 'cancelJob' }], SOON_MS);
+}
+
+/** A promotion needs a connection, so such a server is compared while it is stopped, and keeps its timeline. */
+export function restartUnopenedStandby(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
+  const { walEnd } = observation.postgres;
+  if (!ours || !walEnd.known || !neverOpened(observation)) return null;
+  const why = 'PostgreSQL admits no connection as a standby';
+  return afterComparison(situation, walEnd.value, startInPlace(situation, why));
+}
+
+/** @param leading the decision that makes the local server the primary */
+function afterComparison(
+  situation: Situation,
+  position: Position,
+  leading: Decision | null,
+): Decision | null {
+  const { observation, cluster } = situation;
+  const { name, settings, peers, memory, now } = observation;
   const verdict = compareWal({
     name,
-    position: { timeline: sql.timeline ?? 0, lsn },
+    position,
     unverifiedMs: unverifiedMs(memory, now),
     recovering: walEndObstacle(observation) === 'recovering',
     peers,
@@ -129,10 +169,10 @@ export function compareBeforePromotion(
   });
   switch (verdict.is) {
     case 'sufficient':
-      return null;
+      return leading;
     case 'undecided': {
       const waiting = observation.postgres.doorShut
-        ? `rejecting client connections: commits after ${formatLsn(lsn)} may be missing here`
+        ? `rejecting client connections: commits after ${formatLsn(position.lsn)} may be missing here`
         : 'not promoting yet';
       const why = `${waiting}; ${verdict.why}`;
       const soon = peers.some(({ told }) => told?.walEnd === 'recovering');
@@ -147,9 +187,8 @@ export function compareBeforePromotion(
         SOON_MS,
       );
     case 'unconfirmed': {
-      const promoted = promote(situation);
-      const why = `${promoted?.why}; not waiting any longer, although ${verdict.why}`;
-      return promoted && { ...promoted, why, level: 'warning' };
+      const why = `${leading?.why}; not waiting any longer, although ${verdict.why}`;
+      return leading && { ...leading, why, level: 'warning' };
     }
   }
 }

@@ -14,7 +14,7 @@ export const STAGE_TEXT = {
 
 export type JobPurpose = Pick<
   JobState,
-  'detail' | 'role' | 'upstream' | 'source' | 'cause' | 'request'
+  'detail' | 'role' | 'upstream' | 'source' | 'cause' | 'request' | 'door'
 >;
 
 /** The fields of a job's state that stay the same while it runs. */
@@ -28,7 +28,7 @@ export function purposeOf(job: Job): JobPurpose {
       return { source: job.from.name, detail: job.from.name };
     case 'start':
       if (job.as === 'primary' || job.upstream === null)
-        return { role: job.as, detail: `as ${job.as}` };
+        return { role: job.as, detail: `as ${job.as}`, ...(job.door && { door: true }) };
       return {
         role: job.as,
         upstream: job.upstream.name,

@@ -114,6 +114,8 @@ export interface JobState {
   readonly role?: 'primary' | 'standby';
   /** For the start of a standby: the name of its upstream. Absent: it has none. */
   readonly upstream?: string;
+  /** For a start: it is behind the client gate. */
+  readonly door?: true;
   /** For clone, rewind and reinitialize: the name of the server to copy from. */
   readonly source?: string;
   /** For stop. */

@@ -197,6 +197,10 @@ export const RULES_BY_SUBJECT = {
       level: 'error',
       text: 'The leader key is released because the data directory has lost WAL, or is an older copy.',
     },
+    'lead.unopened-standby': {
+      level: 'warning',
+      text: 'A former primary admits no connection as a standby, so that start is cancelled. It is then compared while it is stopped.',
+    },
     'lead.compare-wal': {
       level: 'info',
       text: 'A leader that may have lost WAL is not promoted until other members have said where their WAL ends.',

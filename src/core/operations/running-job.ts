@@ -1,6 +1,7 @@
 /** Rules that apply while a job is running on the local PostgreSQL (rule S9). */
 
 import { promotionPending } from '../leader/pending-promotion.ts';
+import { cancelUnopenedStandby } from '../leader/restart.ts';
 import type { Decision } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 import {
@@ -20,6 +21,7 @@ export const runningJobRules: readonly Rule[] = [
   lostLeadership,
   sourceGone,
   upstreamGone,
+  cancelUnopenedStandby,
   ({ observation }) => {
     const job = runningJob(observation);
     if (job === null) return null;

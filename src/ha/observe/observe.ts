@@ -10,6 +10,7 @@ import { withRememberedReports } from '../../core/dcs-reset/peer-reports.ts';
 import { hasLapsed, wasRecentlyReset } from '../../core/dcs-reset/restored.ts';
 import { awaitsNamedCandidate } from '../../core/election/candidates.ts';
 import { syncToFailOverTo } from '../../core/leader/leading.ts';
+import { neverOpened } from '../../core/leader/restart.ts';
 import { isLeaderDiskStalled } from '../../core/leader/stalled-disks.ts';
 import {
   answerOfVanishedMember,
@@ -247,6 +248,8 @@ function mayRestartAfterCrash(
 ): boolean {
   const { name, memory } = frame;
   if (cluster.leader?.name !== name || postgres.postmaster.kind !== 'none') return false;
+  if (frame.job?.outcome && neverOpened({ job: frame.job, now: frame.job.outcome.endedAt }))
+    return true;
   const crashed = memory.lastRole === 'primary' && isWalUnverified(memory);
   return crashed && syncToFailOverTo({ ...frame, postgres }, cluster) === null;
 }

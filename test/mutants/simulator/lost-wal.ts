@@ -82,8 +82,8 @@ export const lostWalVariants: readonly Variant[] = [
     ...quorum,
     edits: [
       {
-        find: 'Math.min(quorum + 2, voters.length)',
-        replace: 'Math.min(quorum + 1, voters.length)',
+        find: 'heard.length >= quorum + 2',
+        replace: 'heard.length >= quorum + 1',
       },
     ],
   },
