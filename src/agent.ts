@@ -25,6 +25,7 @@ import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
 import { layoutWithDaemonFile } from './machines/layout.ts';
+import { waitForFormerAddress } from './machines/system/former-address.ts';
 import { runReportPart } from './postgres/exec/report-part.ts';
 import { PostgresError } from './postgres/postgres.ts';
 import { leaveRoot, validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
@@ -70,11 +71,21 @@ async function main(): Promise<number> {
   const hooks = options['validate-config'] ? {} : await checkMachine(path);
   const loaded = readConfig(path, options['validate-config'] !== true);
   if (loaded === null) return 1;
-  if (!options['validate-config']) return serve(path, loaded, notifySocket, hooks);
+  if (!options['validate-config']) {
+    const { postgresql, tenure } = loaded.config;
+    if (hooks.machines === undefined)
+      await waitForFormerAddress(postgresql.connect_address.host, tenure.state_dir, logEarly);
+    return serve(path, loaded, notifySocket, hooks);
+  }
   return await validate(path, loaded, {
     print: options.print ?? false,
     ignorePorts: options['ignore-listen-port'] ?? false,
   });
+}
+
+/** For the waits before the log is open. */
+function logEarly(line: string): void {
+  process.stderr.write(`tenure: ${line}\n`);
 }
 
 /** Only on a machine of `init` or `join`. A recovery may change the configuration meanwhile, so it is read afterwards. */
@@ -83,7 +94,7 @@ async function checkMachine(path: string | undefined): Promise<MachineHooks> {
   if (layout === null) return {};
   const { DaemonCheck } = await import('./machines/recovery/daemon-check.ts');
   const { MachineFacts } = await import('./machines/health/machine-facts.ts');
-  const check = new DaemonCheck(layout, (line) => process.stderr.write(`tenure: ${line}\n`));
+  const check = new DaemonCheck(layout, logEarly);
   await check.beforeStart();
   return {
     beforeCycle: (seen, loopWaitMs) => check.beforeCycle(seen, loopWaitMs),
@@ -158,7 +169,7 @@ async function serve(
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
     { event: 'daemon.started' },
   );
-  const daemon = createDaemon(config, log, logger.mask, { ...hooks, ...reportHook(path, logger) });
+  const daemon = createDaemon(config, log, logger.mask, { ...hooks, ...fileHooks(path, logger) });
   if (daemon === null) {
     await logger.close();
     return 1;
@@ -201,8 +212,9 @@ async function serve(
   return exit.code;
 }
 
-function reportHook(configFile: string | undefined, logger: RootLogger): DaemonHooks {
+function fileHooks(configFile: string | undefined, logger: RootLogger): DaemonHooks {
   return {
+    configFile,
     report: (queryText) =>
       runReportPart({
         configFile,

@@ -1,7 +1,14 @@
 /** Names the system's commands in messages. Tenure's image has no sudo, and runit in the place of systemd. */
 import { isContainerMachine, isImage } from './container.ts';
 
-export type ServiceAction = 'start' | 'stop' | 'restart' | 'reload' | 'status' | 'kill -s CONT';
+export type ServiceAction =
+  | 'start'
+  | 'stop'
+  | 'restart'
+  | 'reload'
+  | 'status'
+  | 'enable'
+  | 'kill -s CONT';
 
 /** `docker exec` already runs as the owner of all files. */
 export function sudo(command: string): string {

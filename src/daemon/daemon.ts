@@ -72,6 +72,7 @@ import { Credentials } from './credentials.ts';
 import { DamageWatch } from './damage/watch.ts';
 import { collectDiagnostics } from './diagnostics.ts';
 import { recordExpectedMembers } from './expected-members.ts';
+import { DaemonFiles } from './file-facts.ts';
 import { FullDisk } from './full-disk.ts';
 import { HealthService, type MachineSource } from './health/service.ts';
 import { named } from './loggers.ts';
@@ -97,7 +98,8 @@ export interface MachineHooks {
   readonly machines?: (clocks: AgreedClock) => MachineSource;
 }
 
-export type DaemonHooks = MachineHooks & Pick<Operator, 'report'>;
+export type DaemonHooks = MachineHooks &
+  Pick<Operator, 'report'> & { readonly configFile?: string | undefined };
 
 export class Daemon {
   readonly #report: Operator['report'];
@@ -145,7 +147,7 @@ export class Daemon {
     config: Config,
     baseLog: Log,
     mask?: (text: string) => string,
-    { beforeCycle, machines, report }: DaemonHooks = {},
+    { beforeCycle, machines, report, configFile }: DaemonHooks = {},
   ) {
     const log = this.#withPosition(baseLog);
     const clock = this.#clock;
@@ -217,7 +219,7 @@ export class Daemon {
     this.#replacements = this.#newReplacements();
     [this.#requirements, this.#health] = [
       this.#newRequirements(),
-      this.#newHealth(machines?.(this.#agreedClock)),
+      this.#newHealth(machines?.(this.#agreedClock), configFile),
     ];
   }
 
@@ -313,8 +315,17 @@ export class Daemon {
     return backups;
   }
 
-  #newHealth(machines: MachineSource | undefined): HealthService {
+  #newHealth(machines: MachineSource | undefined, configFile: string | undefined): HealthService {
+    const files = new DaemonFiles({
+      configFile,
+      local: () => this.#local,
+      parts: this.#postgres.parts,
+      isRunning: () => this.#runtime.status.snapshot().state === 'running',
+      // Other checks report the programs of a clone and a rewind.
+      missingTools: () => this.#postgres.missingTools(['postgres', 'pg_controldata', 'pg_waldump']),
+    });
     const sources = {
+      files: () => files.read(),
       backups: () => this.#backups.diagnose(),
       poolers: () => this.#poolerLoader.poolers?.diagnostics(),
       clock: this.#clock,

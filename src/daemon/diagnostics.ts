@@ -54,6 +54,7 @@ interface Sources {
   readonly credentials: Credentials;
   readonly postgres: DiagnosticsReader;
   readonly software?: () => Promise<Known<Inventory>>;
+  readonly files?: () => Promise<Diagnostics['files']>;
   readonly backups?: () => Promise<Diagnostics['backup']>;
   readonly data?: () => Diagnostics['data'];
   readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
@@ -69,6 +70,7 @@ export async function collectDiagnostics(
     postgres,
     software,
     backups,
+    files: readFiles,
     data,
     poolers: readPoolers,
   }: Sources,
@@ -86,7 +88,7 @@ export async function collectDiagnostics(
   const formerData = snapshot.settings.standbyCluster
     ? undefined
     : findKeptData(clock, local().postgresql.data_dir);
-  const [poolers, server, etcd, backup, inventory] = await Promise.all([
+  const [poolers, server, etcd, backup, inventory, files] = await Promise.all([
     inTurn(() => readPoolers?.()),
     inTurn(() => postgres.read(earlier ? [] : others, poolerUsers(local()))),
     earlierEtcd ??
@@ -95,6 +97,7 @@ export async function collectDiagnostics(
       ),
     inTurn(() => backups?.()),
     inTurn(() => software?.()),
+    inTurn(() => readFiles?.()),
   ]).finally(() => {
     overloaded = wasOverloaded();
   });
@@ -113,6 +116,7 @@ export async function collectDiagnostics(
     ...server,
     ...(earlier && loginsOf(earlier, server.logicalSlots)),
     software: inventory,
+    files,
     ...(snapshot.sortOrder === 'different' && { sortsDifferently: true }),
     data: data?.(),
     access: accessOf(snapshot),

@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import type { Known } from '../core/model/known.ts';
 import { dataHealth } from './damage.ts';
+import { fileFacts } from './files.ts';
 import { inventorySchema } from './inventory.ts';
 import type { Parsed } from './parsed.ts';
 import { failedLogin, refusedCheck } from './refusals.ts';
@@ -359,6 +360,8 @@ export function diagnosticsSchema() {
     rewind: known(rewind()),
     /** What a rewind and a clone need of its machine. Older daemons omit this field and the next two. */
     copies: known(copies()).optional(),
+    /** What would keep the daemon or PostgreSQL from starting again. */
+    files: known(fileFacts()).optional(),
     /** Present if the server answered the login for these diagnostics with an error. */
     failedLogin: failedLogin().optional(),
     /** The checks that the server refused after that login. */

@@ -1,6 +1,7 @@
 /** The services of the machines that `init` and `join` set up, as `restart --rolling` and `doctor` see them. */
 import { z } from 'zod';
 import { sudo } from '../base/system-commands.ts';
+import { fileFacts } from './files.ts';
 import type { Parsed } from './parsed.ts';
 import { disks } from './resources.ts';
 
@@ -60,6 +61,9 @@ const machineHealth = () =>
         dates: z.object({ notBefore: z.string(), notAfter: z.string() }).nullable(),
       }),
     ),
+    files: fileFacts().optional(),
+    /** The units that systemd would not start at boot. */
+    disabledUnits: z.array(z.string()).optional(),
     /** Present if the haproxy.cfg of an earlier release cannot be updated. */
     haproxyRules: z.object({ file: z.string(), why: z.string() }).optional(),
     /** HAProxy runs with the plain rules. Absent if it does not answer. */

@@ -39,6 +39,9 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/machines/change-capture.real.test.ts': ids('slots.unprotected'),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
+  'test/health/next-start.real.test.ts': ids(
+    'files.prevent-start files.secret-exposed services.disabled',
+  ),
   'test/health/refused-logins.ts': ids('hba.login-failed'),
   'test/health/resources.real.test.ts': ids(`
     connections.near-limit disk.space failover.paused slots.lost wraparound.multixact wraparound.xid`),

@@ -13,6 +13,7 @@ import { checkData, DATA_FINDINGS } from './damage.ts';
 import { checkDisks, DISK_FINDINGS } from './disks.ts';
 import { checkEtcd, ETCD_FINDINGS } from './etcd.ts';
 import { checkFailover, FAILOVER_FINDINGS } from './failover.ts';
+import { checkFiles, FILES_FINDINGS } from './files.ts';
 import { checkHba, HBA_FINDINGS } from './hba.ts';
 import { checkNotifications, hasNotifications, NOTIFICATIONS_FINDINGS } from './notifications.ts';
 import { checkPoolers, hasPoolers, POOLERS_FINDINGS } from './poolers.ts';
@@ -47,6 +48,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   software: { run: checkSoftware, finds: SOFTWARE_FINDINGS },
   data: { run: checkData, finds: DATA_FINDINGS },
   disk: { run: checkDisks, finds: DISK_FINDINGS },
+  files: { run: checkFiles, finds: FILES_FINDINGS },
   wraparound: { run: checkWraparound, finds: WRAPAROUND_FINDINGS },
   transactions: { run: checkPreparedTransactions, finds: TRANSACTIONS_FINDINGS },
   connections: { run: checkConnections, finds: CONNECTIONS_FINDINGS },

@@ -15,9 +15,10 @@ import {
 } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, need, type Results, statusOf, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
-import { tenurectl } from '../remedies.ts';
+import { shell, tenurectl } from '../remedies.ts';
 
 export const SERVICES_FINDINGS: FindingKinds = {
+  'services.disabled': { causedBy: 'machine-away' },
   'services.haproxy-rules': {},
   'services.outdated': { workedOnBy: ['rolling-restart', 'rotate'] },
   'services.stopped': { causedBy: 'machine-away' },
@@ -40,6 +41,7 @@ export function* checkServices(facts: Facts): Results {
   );
   for (const machine of machines ?? []) yield* checkStopped(facts, machine);
   for (const { name, services, error, older, health } of machines ?? []) {
+    if (health?.disabledUnits?.length) yield disabled(name, health.disabledUnits);
     if (health?.haproxyRules) yield earlierRules(facts, name, health.haproxyRules);
     else if (health?.haproxyWithoutLua) yield plainRules(facts, name);
     const pending = services.flatMap(({ service, outdated }) =>
@@ -58,6 +60,17 @@ export function* checkServices(facts: Facts): Results {
         remedy: older ? [update, restart] : [restart],
       };
   }
+}
+
+function disabled(name: string, units: readonly string[]): Finding {
+  return {
+    id: 'services.disabled',
+    severity: 'warning',
+    member: name,
+    problem: `systemd would not start ${units.join(', ')} at boot.`,
+    impact: `After a reboot, ${name} stays out of service until somebody starts its services.`,
+    remedy: [step(`Run on ${name}`, sudo(serviceCommand('enable', shell(...units))))],
+  };
 }
 
 function earlierRules(

@@ -7,8 +7,10 @@ import { orElse } from '../../base/errors.ts';
 import { certificateDates } from '../../base/net/certificates.ts';
 import { type ProcessEntry, readProcess } from '../../base/proc.ts';
 import { scaled } from '../../base/time-scale.ts';
+import { currentUserName } from '../../base/users/account.ts';
 import { directorySizes, entriesOf } from '../../postgres/space/directory-sizes.ts';
 import { type DiskSources, DiskWatch } from '../../postgres/space/disk-watch.ts';
+import type { ExposedSecret } from '../../protocol/files.ts';
 import type {
   MachineHealth,
   RunningService,
@@ -18,6 +20,7 @@ import type { Cluster } from '../cluster.ts';
 import { readEtcdFile } from '../etcd/data-directory.ts';
 import { whyNotUpdated } from '../haproxy/rules-duty.ts';
 import { runsWithoutLua } from '../haproxy/socket.ts';
+import { NextBoot } from '../health/next-boot.ts';
 import { ProxyLoads } from '../health/proxy-loads.ts';
 import { isPgBouncerOn } from '../pgbouncer/connection.ts';
 import type { Machine } from '../settings.ts';
@@ -44,11 +47,20 @@ export class HealthReport {
   #measuring = false;
   #certificates: { readonly stamp: string; readonly value: MachineHealth['certificates'] } | null =
     null;
+  readonly #nextBoot: NextBoot;
+  readonly #exposed: () => ExposedSecret[];
   readonly #onChange: () => void;
   readonly #pools: () => MachineHealth['pools'];
 
   /** @param onChange a service has started or exited */
-  constructor(machine: Machine, onChange: () => void, pools: () => MachineHealth['pools']) {
+  constructor(
+    machine: Machine,
+    onChange: () => void,
+    pools: () => MachineHealth['pools'],
+    exposed: () => ExposedSecret[],
+  ) {
+    this.#exposed = exposed;
+    this.#nextBoot = new NextBoot(machine);
     this.#pools = pools;
     this.#onChange = onChange;
     this.#machine = machine;
@@ -82,10 +94,12 @@ export class HealthReport {
   async #measure(): Promise<Measured> {
     this.#measuring = true;
     const { layout } = this.#machine;
-    const [disks, proxies, haproxyWithoutLua] = await Promise.all([
+    const [disks, proxies, haproxyWithoutLua, obstacles, disabledUnits] = await Promise.all([
       this.#disks.read(),
       this.#proxies.read(),
       within(clock, HAPROXY_MS, 'HAProxy', runsWithoutLua(layout)).catch(() => undefined),
+      this.#nextBoot.obstacles(),
+      this.#nextBoot.disabledUnits(),
     ]);
     const file = layout.haproxy;
     // A witness has no such file.
@@ -95,6 +109,8 @@ export class HealthReport {
       disks,
       proxies,
       haproxyWithoutLua,
+      files: { user: currentUserName(), obstacles, exposed: this.#exposed() },
+      disabledUnits,
       ...(why !== null && { haproxyRules: { file, why } }),
     };
   }

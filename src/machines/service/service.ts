@@ -44,6 +44,7 @@ import { SiteWatch } from '../sites/watch.ts';
 import { clusterClock, compareClocks, followClocks } from '../system/cluster-clock.ts';
 import { stampOf } from '../system/file-stamp.ts';
 import { processesOf, reload } from '../system/processes.ts';
+import { SecretModes, secretFiles } from '../system/secret-modes.ts';
 import { nextTick } from '../system/tick.ts';
 import { isRenewalDue } from '../tls/certificates.ts';
 import { CERTIFICATE_DUTY } from '../tls/duty.ts';
@@ -93,6 +94,7 @@ class MachineService implements Backend, Rounds {
   /** True at first, because the previous run may have ended between a write and its reload. */
   #reloadDue = true;
   readonly #stopping = new Set<number>();
+  readonly #secretModes: SecretModes;
   readonly #monitor: EtcdMonitor;
   readonly #schedule: RoundSchedule;
   readonly #watch: KeyWatch;
@@ -137,6 +139,7 @@ class MachineService implements Backend, Rounds {
     this.#reads = machine.witness ? null : new ReadRoutes(machine, service);
     this.#cutOff = machine.witness ? null : new CutOffWatch(machine, service, () => this.#quorum);
     this.cluster = new Cluster(machine);
+    this.#secretModes = new SecretModes(machine.layout, log);
     this.#monitor = new EtcdMonitor(log);
     this.#schedule = new RoundSchedule(clock, machine.cluster.certificate_seconds);
     this.#watch = new KeyWatch(keysOfMachine(machine), () => this.#wake());
@@ -144,6 +147,7 @@ class MachineService implements Backend, Rounds {
       machine,
       () => this.#wakeAndCompare(),
       () => this.#pools?.health,
+      () => this.#secretModes.exposed,
     );
     this.recovery = new RecoveryWatch(machine, log, () => this.#quorum && this.#watch.isComplete);
     const context: DutyContext = {
@@ -223,6 +227,7 @@ class MachineService implements Backend, Rounds {
     const cutOff = this.#cutOff?.run();
     const sites = this.sites.run(() => this.#finished);
     while (!this.#finished) {
+      await this.#attempt('correct the modes of the keys', () => this.#secretModes.correct());
       await this.#attempt('admit clients', () => admitClientsAgain(layout));
       if (cluster.own_etcd)
         await this.#attempt('correct etcd.yml', () => repairEtcdFile(layout, this.log));
@@ -271,9 +276,8 @@ class MachineService implements Backend, Rounds {
   }
 
   async #monitorFiles(): Promise<void> {
-    const { etc, tls, secrets, machine, tenure, etcd, haproxy, pgbouncer, cert } =
-      this.#machine.layout;
-    const paths = [etc, tls, secrets, machine, tenure, etcd, haproxy, pgbouncer, cert];
+    const { etc, tls, secrets, etcd, haproxy, pgbouncer, cert } = this.layout;
+    const paths = [etc, tls, secrets, etcd, haproxy, pgbouncer, cert, ...secretFiles(this.layout)];
     for (let last = ''; !this.#finished; await nextTick()) {
       const clockOffset = Math.round((clock.wall().getTime() - clock.now()) / CLOCK_STEP_MS);
       const stamp = `${stampOf(paths)} ${clockOffset}`;

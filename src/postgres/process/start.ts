@@ -21,6 +21,7 @@ import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from '../par
 import { BRIEF_KEEP_MS, NotBegun, PostgresError } from '../postgres.ts';
 import { damageBehindExit } from '../probe/damaged-files.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
+import { closeDataDirectory } from '../provision/data-mode.ts';
 import { sqlState } from '../sql/session.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
 import { localTimelines, readHistory, removeHistories, removeStubs } from '../wal/history.ts';
@@ -57,6 +58,7 @@ export async function startServer(parts: Parts, request: StartRequest): Promise<
   await killOrphanedProcesses(parts, ctlTimeout(parts.options));
   await refuseInvisibleServer(parts);
   await removeStalePid(parts);
+  await closeDataDirectory(parts.places.dataDir, parts.log);
   await namingFullDisk(parts, () => start(parts, request, deadline));
 }
 
