@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 
 const REFUSAL = /new backup label '([\w-]+)' is not later than latest backup label '([\w-]+)'/;
-const LAST_TIME = /(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)[FDI]$/;
+const TIME = /^(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)/;
 
 /** @param folder gets the file of the zone */
 export async function withLaterLabel(
@@ -24,7 +24,9 @@ export async function withLaterLabel(
     await backUp({ TZ: 'UTC0' });
   } catch (error) {
     const [, refused = '', latest = ''] = REFUSAL.exec(messageOf(error)) ?? [];
-    const aheadSeconds = secondsOf(latest) - secondsOf(refused) + 1;
+    // The label of a differential or incremental backup begins with that of its full backup, and ends with its own time.
+    const part = refused.split('_').length - 1;
+    const aheadSeconds = secondsOf(latest, part) - secondsOf(refused, part) + 1;
     if (!(aheadSeconds > 0)) throw error;
     const file = join(folder, 'label-zone');
     await writeFile(file, zoneFile(aheadSeconds));
@@ -32,9 +34,9 @@ export async function withLaterLabel(
   }
 }
 
-/** NaN: it is no label. */
-function secondsOf(label: string): number {
-  const [, year, month, day, ...time] = LAST_TIME.exec(label) ?? [];
+/** NaN: the label has no such part. */
+function secondsOf(label: string, part: number): number {
+  const [, year, month, day, ...time] = TIME.exec(label.split('_')[part] ?? '') ?? [];
   return Date.parse(`${year}-${month}-${day}T${time.join(':')}Z`) / 1000;
 }
 

@@ -24,7 +24,7 @@ export function* checkClocks({ status }: Facts): Results {
     yield finding(
       name,
       `The clock of ${name} is ${durationText(Math.abs(aheadSeconds))} ${aheadSeconds > 0 ? 'ahead of' : 'behind'} those of the other machines.`,
-      `Tenure goes by the other clocks. PostgreSQL does not, so while ${name} is the primary, now() and the times of commits and backups are wrong.`,
+      'Tenure goes by the other clocks, but other programs do not. On a primary, now() and the times of commits and backups are wrong.',
     );
   const [earliest, ...others] = wrong
     .filter(({ outvoted }) => !outvoted)
