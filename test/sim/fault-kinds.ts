@@ -66,6 +66,9 @@ export type FaultKind =
   | 'other cluster'
   | 'wal lost'
   | 'older snapshot'
+  | 'page damaged'
+  | 'file damaged'
+  | 'control damaged'
   | 'bootstrap breaks'
   | 'source falls'
   | 'promotion hindered'
@@ -238,6 +241,9 @@ const LOGINS: readonly Weighted[] = [
 const DAMAGES: readonly Weighted[] = [
   { kind: 'wal lost', weight: 10, lasts: [0.05, 1.5] },
   { kind: 'older snapshot', weight: 10, lasts: [0.2, 3] },
+  { kind: 'page damaged', weight: 10, lasts: [0.05, 1.5] },
+  { kind: 'file damaged', weight: 5, lasts: [0.05, 1.5] },
+  { kind: 'control damaged', weight: 10, lasts: [0.05, 1.5] },
 ];
 
 const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];

@@ -395,6 +395,7 @@ function furthest(nodes: readonly Node[]): string {
 /** @param beside some member was a primary beside its leader: others may have followed it */
 function needsCopy(decision: Decision | undefined, beside: boolean): boolean {
   const { rule = '', why = '' } = decision ?? {};
+  if (rule === 'join.unusable-data') return why.includes('tenurectl reinit');
   if (rule === 'follow.wal-gone' || why.includes('reinitialize this')) return true;
   return beside && /a secondary, .* but not streaming/.test(why);
 }

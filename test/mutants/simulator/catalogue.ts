@@ -2,6 +2,7 @@
 
 import { agentVariants } from './agent.ts';
 import { coreVariants } from './core.ts';
+import { damagedDataVariants } from './damaged-data.ts';
 import { failsafeVariants } from './failsafe.ts';
 import { foundVariants } from './found.ts';
 import { guardVariants } from './guard.ts';
@@ -25,6 +26,7 @@ export const catalogue: readonly Variant[] = [
   ...hangVariants,
   ...loginVariants,
   ...lostWalVariants,
+  ...damagedDataVariants,
   ...slotVariants,
   ...tagVariants,
   ...rareVariants,

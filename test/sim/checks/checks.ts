@@ -13,6 +13,7 @@ import type { Modes } from '../schedule.ts';
 import type { StoreTruth } from '../store-truth.ts';
 import { type Machine, STORE, type Witness, type World } from '../world.ts';
 import { CancelledWaits } from './cancelled.ts';
+import { DamagedData } from './damaged-data.ts';
 import { GuardedWrites } from './guarded-writes.ts';
 import { needlessKill } from './logins.ts';
 import { canTell, isWanted, Losses } from './losses.ts';
@@ -67,6 +68,7 @@ export class Checks implements Witness {
   readonly keptWal: KeptWal;
   readonly lostWal: LostWal;
   readonly takeovers: Takeovers;
+  readonly #damaged: DamagedData;
   readonly #tagged: Tagged | null;
   readonly #writes: GuardedWrites;
   readonly #world: World;
@@ -112,6 +114,7 @@ export class Checks implements Witness {
     this.keptWal = new KeptWal({ world, truth, violate });
     this.lostWal = new LostWal({ world, nodes, truth, violate }, this.losses, this.promises);
     this.promises.damaged = () => this.lostWal.damaged;
+    this.#damaged = new DamagedData({ world, nodes, truth, violate }, this.losses);
     this.#writes = new GuardedWrites({ world, truth, violate });
     this.#tagged = modes.tagged ? new Tagged({ world, nodes, truth, violate }) : null;
     this.takeovers = new Takeovers({ world, nodes, truth, violate }, modes.takeover === true);
@@ -126,6 +129,7 @@ export class Checks implements Witness {
   #elected(name: string): void {
     this.losses.elected(name);
     this.takeovers.elected(name);
+    this.#damaged.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
     // A primary that kept running without its daemon counts from when it gets the leader key.
     if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
@@ -377,6 +381,7 @@ export class Checks implements Witness {
         `${machine.name} decided ${decision.rule}, then differently for the same observation`,
       );
     this.#fresh(machine, observation);
+    this.#damaged.decided(machine, decision);
     const needless = needlessKill(machine, decision, observation);
     if (needless !== null) this.violate('needless kill', needless);
     if (decision.rule === 'follow.lost-way') this.#hadItsChance(machine);

@@ -247,7 +247,7 @@ export class Losses {
     const holder = this.#nodes.find(
       (node) =>
         node !== machine &&
-        this.#living(node, machine) &&
+        this.living(node, machine) &&
         node.disk.wal.holds(floor) &&
         !this.#isUnread(node.name, machine.name),
     );
@@ -296,7 +296,7 @@ export class Losses {
       if (this.#storeWasBad() && this.#isUnread(node.name, machine.name)) return false;
       if (this.#strays.get(node.name) === wal.timeline) return false;
       const follows = stray || wal.holds(before) || wal.timeline > before.timeline;
-      return this.#living(node, machine) && follows && wal.holds(missed);
+      return this.living(node, machine) && follows && wal.holds(missed);
     });
     if (better !== undefined)
       this.#violate(
@@ -319,7 +319,7 @@ export class Losses {
    * As a standby that may lead, undisturbed for a while, and able to say so to `asking`. It has to have run when the key was
    * taken: a promotion may take its time.
    */
-  #living(node: Node, asking: Machine): boolean {
+  living(node: Node, asking: Machine): boolean {
     const { now } = this.#world.scheduler;
     const elected = Math.min(now, this.#truth.since);
     const connectedMs = STEADY_MS + now - elected;
@@ -338,6 +338,7 @@ export class Losses {
       !node.server.deaf &&
       !node.server.logins.troubled &&
       node.disk.hangs === null &&
+      !node.disk.controlDamaged &&
       // Whoever cannot be promoted has given the key back.
       !node.disk.full &&
       // Its member key says for a while longer that the disk is full.

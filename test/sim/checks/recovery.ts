@@ -39,6 +39,8 @@ export class Wellness {
       if (server.replay.paused) return [`${name} does not replay`];
       return notStreaming(node, this.#sourceOf(node, leader), leader);
     });
+    for (const { name, disk } of nodes)
+      if (disk.damage !== null || disk.controlDamaged) lame.push(`${name} has damaged data`);
     lame.push(...(this.#slots?.ailments() ?? []));
     if (lame.length > 0) return lame.join(', ');
     if (this.#waitsByDesign(leader)) return this.#unconfirmed(leader).join(', ');

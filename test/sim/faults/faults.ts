@@ -4,6 +4,7 @@ import type { Node } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import { SLOT_FAULTS } from '../slots/consumers.ts';
 import { STORE } from '../world.ts';
+import { damageControlFile, damageRelation } from './damaged-data.ts';
 import {
   breakBootstrap,
   fellSource,
@@ -143,6 +144,9 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   'other cluster': mountAnother,
   'wal lost': loseEndOfWal,
   'older snapshot': restoreSnapshot,
+  'page damaged': damageRelation,
+  'file damaged': damageRelation,
+  'control damaged': damageControlFile,
   'bootstrap breaks': breakBootstrap,
   'source falls': fellSource,
   'promotion hindered': hinderPromotion,

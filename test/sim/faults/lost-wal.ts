@@ -89,7 +89,9 @@ function asAfterShutdown(disk: Disk): void {
   control.state = 'shut down';
 }
 
-function isWhole({ kind, broken, marker, unlinked, ofAnotherCluster }: Disk): boolean {
+export function isWhole(disk: Disk): boolean {
+  const { kind, broken, marker, unlinked, ofAnotherCluster } = disk;
+  if ((disk.damage ?? disk.damageRecord) !== null || disk.controlDamaged) return false;
   return kind === 'cluster' && (broken ?? marker ?? unlinked) === null && !ofAnotherCluster;
 }
 

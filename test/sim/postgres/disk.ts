@@ -1,6 +1,7 @@
 /** What survives every crash of a node: the data directory and the agent's state directory. */
 
 import type { Clock } from '../../../src/base/clock.ts';
+import type { Damage } from '../../../src/core/model/damage.ts';
 import type { ControlState } from '../../../src/core/model/model.ts';
 import type { NodeRecord } from '../../../src/core/model/node-record.ts';
 import { readSetting } from '../../../src/postgres/conf/conftext.ts';
@@ -69,6 +70,12 @@ export class Disk {
   conf = '';
   /** The truth about it: in pieces, by what. Only the simulator knows; the agent has its marker. */
   broken: 'clone' | 'rewind' | 'bootstrap' | null = null;
+  /** The truth about a damaged page or file, and when it can first be noticed, virtual ms. */
+  damage: (Pick<Damage, 'id' | 'places'> & { readonly noticedAt: number }) | null = null;
+  /** In the state directory: the damage that the daemon has found, and when. */
+  damageRecord: (Damage & { readonly at: number }) | null = null;
+  /** pg_control is unreadable. A clean shutdown writes it anew. */
+  controlDamaged = false;
   /** In the state directory. */
   marker: Marker | null = null;
   /** The agent's journal, in the state directory. */
@@ -107,6 +114,8 @@ export class Disk {
     this.slotless = true;
     this.redo = { lsn: 0, at: 0 };
     this.broken = null;
+    this.damage = null;
+    this.controlDamaged = false;
     this.config = null;
   }
 
@@ -115,6 +124,7 @@ export class Disk {
     this.empty();
     this.incarnation = null;
     this.marker = null;
+    this.damageRecord = null;
     this.sync = null;
     this.lostPromise = this.journal.promise;
     this.journal = { promotedHere: [], promotionAsked: null, leaseId: null, promise: null };

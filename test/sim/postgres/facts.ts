@@ -16,6 +16,7 @@ import { slotFacts } from './recycling.ts';
 import type { Replication } from './replication.ts';
 
 export const PORT = 5432;
+const DAMAGED_CONTROL = 'global/pg_control is damaged';
 const STARTED = '2026-11-20 11:35:41';
 
 export function factsOf(
@@ -38,6 +39,7 @@ export function factsOf(
     sql: sqlOf(machine),
     interrupted: marker?.kind ?? null,
     incarnation: disk.incarnation,
+    ...(disk.controlDamaged && { damagedFiles: DAMAGED_CONTROL }),
     walEnd: walEnd(machine, ask.searchWalEnd),
     ...(server.replay.conditions.needsSetting && { replayNeeds: { max_connections: 200 } }),
     ...(disk.full && disk.standbySignal && { noRoomToPromote: true }),
@@ -61,6 +63,7 @@ function readiness({ server }: Machine): PostgresFacts['ready'] {
 function controlOf({ disk, server }: Machine): Known<ControlFile> {
   if (disk.kind === 'empty' || disk.unlinked !== null || disk.broken === 'clone')
     return { known: false, why: 'there is no data directory' };
+  if (disk.controlDamaged) return { known: false, why: DAMAGED_CONTROL };
   const { control } = disk;
   const state = server.state === 'standby' ? 'in archive recovery' : control.state;
   return {
@@ -85,6 +88,7 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
   // A stopped postmaster keeps no session from going on: only new ones are refused.
   if (!serves || server.stopped || server.stopping !== null)
     return { known: false, why: server.alive ? '57P03' : 'PostgreSQL does not run' };
+  if (disk.controlDamaged) return { known: false, why: DAMAGED_CONTROL };
   const { inRecovery, replication, replay } = server;
   const { end } = disk.wal;
   const walReceiver = receiverOf(machine);
@@ -156,7 +160,8 @@ function receiverOf({ server, disk, name }: Machine): SqlFacts['walReceiver'] {
 
 function walEnd({ server, disk }: Machine, wanted: boolean): PostgresFacts['walEnd'] {
   if (server.alive || server.orphans > 0) return { known: false, why: 'PostgreSQL is not stopped' };
-  if (!wanted || disk.kind === 'empty') return { known: false, why: 'not looked for' };
+  if (!wanted || disk.kind === 'empty' || disk.controlDamaged)
+    return { known: false, why: 'not looked for' };
   return { known: true, value: { timeline: disk.wal.timeline, lsn: disk.wal.end } };
 }
 

@@ -162,7 +162,8 @@ export class Server {
     } else if (!clean) disk.control.state = 'in crash recovery';
     const slowness = Math.min(this.slowness, MOST_SLOWNESS);
     this.#later((clean ? 60 : 60 + recoveryMs) * slowness, () => {
-      if (as === 'standby' && !this.replication.descends()) {
+      if (disk.controlDamaged) this.#end('found pg_control damaged');
+      else if (as === 'standby' && !this.replication.descends()) {
         this.#end("requested timeline is not a child of this server's history");
       } else if (as === 'standby') {
         this.#enter('standby');
@@ -256,6 +257,7 @@ export class Server {
       disk.wal.append(disk.wal.timeline, SHUTDOWN_RECORD, null, this.#world.scheduler.now);
     } else this.replication.noteEnd();
     disk.control.state = primary ? 'shut down' : 'shut down in recovery';
+    disk.controlDamaged = false;
     this.shutDown = true;
     this.#world.trap('shut down', this.#machine());
     const lag = Math.max(5, ...this.followers().map(({ lagMs }) => lagMs + 5));

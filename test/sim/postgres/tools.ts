@@ -83,6 +83,7 @@ export async function cloneDirectory(
   }
   if (!machine.narrow) empty(tools, from);
   takeContents(machine, source);
+  disk.damage = source.disk.damage;
   disk.walFrom = walFrom;
   disk.firstWal = walFrom;
   disk.redo = { lsn: walFrom, at: tools.world.scheduler.now };
