@@ -17,6 +17,7 @@ import {
 import { Findings } from './findings.ts';
 import { Group } from './group.ts';
 import { findLostCommits } from './lost-commits.ts';
+import { flushIfShorter } from './lost-end.ts';
 import type { Copies } from './scan.ts';
 import { isCompared, Sweep } from './sweep.ts';
 
@@ -87,6 +88,7 @@ async function checkSome(inquiry: Inquiry, places: readonly Place[]): Promise<vo
   await group.align(readsFiles ? 'last-checkpoint' : 'as-they-are', inquiry);
   const sweep = new Sweep(inquiry, 'full');
   for (const used of open.forks) await sweep.read(relatedTo(used));
+  await flushIfShorter(inquiry, open.pages);
   const blank = await comparePages(inquiry, open.pages);
   for (const [file, ofFile] of Map.groupBy(blank, ({ file }) => file)) {
     const blocks = ofFile.map(({ block }) => block);

@@ -56,14 +56,12 @@ function mayRepair({ observation, cluster }: Situation, damage: Damage): boolean
 
 /** A damaged standby still holds the WAL of every commit, so the standbys are repaired one at a time. */
 function anotherGoesFirst(name: string, cluster: ClusterView): boolean {
-  return cluster.members.some(
-    (other) =>
-      other.name !== name &&
-      (other.state === 'creating replica' ||
-        (other.name < name &&
-          other.tenure?.damage?.repairsItself === true &&
-          !isDrained(cluster, other.name))),
-  );
+  return cluster.members.some(({ name: other, state, tenure }) => {
+    if (other === name || isDrained(cluster, other)) return false;
+    if (tenure?.damage === undefined) return state === 'creating replica';
+    const isUnderWay = state !== 'running' || tenure.damage.incarnation !== tenure.incarnation;
+    return isUnderWay || (other < name && tenure.damage.repairsItself === true);
+  });
 }
 
 /** Why the leader's copy cannot replace a damaged one yet. Null: it can. */

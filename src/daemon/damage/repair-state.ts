@@ -25,6 +25,8 @@ const blocked = (why: string): RepairState => ({ repair: 'blocked', why });
 export function repairState(facts: RepairFacts): RepairState {
   const { name, cluster, job, settings } = facts;
   if (facts.isReplaced) return underWay('it has been cloned, and its new copy is being scanned');
+  if (facts.damage.places.length === 0)
+    return underWay('the damaged places are sound or unused now, and it is being scanned');
   if (job?.outcome === null && ['clone', 'reinitialize'].includes(job.kind))
     return underWay(`it is being cloned from ${job.source}`);
   if (cluster?.leader == null) return blocked('there is no leader');

@@ -15,10 +15,9 @@ import {
   type Place,
   PUBLISHED_PLACES,
 } from '../../core/model/damage.ts';
-import { isHeldBack, replayObstacle } from '../../core/model/replay-obstacle.ts';
 import { memberNamed } from '../../core/situation.ts';
 import { applyTemporarySettings } from '../../postgres/conf/reconfigure.ts';
-import { keptData, whyNotBeside } from '../../postgres/damage/kept-data.ts';
+import { keptData } from '../../postgres/damage/kept-data.ts';
 import { endReads } from '../../postgres/damage/refuse-reads.ts';
 import type { LocalPostgres } from '../../postgres/local.ts';
 import type { BackupStatus } from '../../protocol/backup-status.ts';
@@ -26,6 +25,7 @@ import type { DataHealth, RepairState } from '../../protocol/damage.ts';
 import type { Scanner } from '../../scan/scanner.ts';
 import type { Snapshot, Status } from '../../status/status.ts';
 import { type DueScan, dueScan } from './due-scan.ts';
+import { repairObstacle } from './obstacle.ts';
 import { OwnData } from './own-data.ts';
 import { repairState } from './repair-state.ts';
 import { Signs } from './signs.ts';
@@ -35,10 +35,12 @@ const ROUND_MS = 2000;
 /** While any member is damaged. */
 const QUICK_ROUND_MS = 250;
 const COUNTER_MS = 10_000;
-const RECHECK_MS = 15_000;
+const RECHECK_MS = 5000;
 const SIZES_MS = 30_000;
 /** Work that grows with the data is repeated only after this many times its duration. */
 const PAUSE_FACTOR = 50;
+/** A check of single pages takes this long at most, and spends that time waiting. */
+const BRIEF_CHECK_MS = 3000;
 /** For the member key to show the damage. */
 const PUBLISH_MS = 2000;
 const END_READS_MS = 5000;
@@ -101,7 +103,7 @@ export class DamageWatch {
     const { clock } = this.#options.postgres.parts;
     while (!this.#closed.signal.aborted) {
       const now = this.#options.status.snapshot();
-      const others = othersDamage(now.name, now.cluster);
+      const others = othersDamage(now.name, now.cluster).filter(({ places }) => places.length > 0);
       this.#round(now, others);
       const everyMs = now.isDamaged || others.length > 0 ? QUICK_ROUND_MS : ROUND_MS;
       await clock.wait(untilTick(clock, everyMs), this.#closed.signal);
@@ -194,8 +196,10 @@ export class DamageWatch {
     const { damage } = this.#own.record;
     if (damage === undefined) return null;
     const assessed = this.#assessment();
-    const repairsItself =
-      assessed?.obstacle === null && !assessed.looksSound && !this.#isReplaced();
+    // Under another id and without places, nobody vouches for a switchover or a clone that is not needed any more.
+    if (assessed?.looksSound || this.#isReplaced())
+      return { ...damage, id: `${damage.id}.ending`, places: [] };
+    const repairsItself = assessed?.obstacle === null;
     const places = damage.places
       .slice(0, PUBLISHED_PLACES)
       .map(({ file, block }) => ({ file, block }));
@@ -243,8 +247,7 @@ export class DamageWatch {
   async #checkOthers(others: readonly OthersDamage[]): Promise<void> {
     const { clock } = this.#options.postgres.parts;
     for (const { id, places } of others)
-      if (places.length > 0 && (await this.#check(places)))
-        this.#results.passed(id, 'places', clock.now());
+      if (await this.#check(places)) this.#results.passed(id, 'places', clock.now());
     this.#publish();
   }
 
@@ -253,41 +256,22 @@ export class DamageWatch {
     { id, places }: { id: string; places: readonly DamagedPlace[] },
     now: Snapshot,
   ): Promise<void> {
-    const obstacle = await this.#whyCloneDeletes(now).catch(messageOf);
-    const { clock } = this.#options.postgres.parts;
-    const before = this.#assessment();
+    const { parts } = this.#options.postgres;
+    const [began, isFirst] = [parts.clock.now(), this.#assessment() === null];
+    if (!isFirst && began < this.#recheckAt) return;
+    const obstacle = await repairObstacle(parts, now.postgres);
     // The repair does not wait for a second look at places that have just been confirmed.
-    this.#assessed = { id, looksSound: before?.looksSound ?? false, obstacle };
+    const looksSound = !isFirst && (await this.#check(places).catch(() => false));
+    const ended = parts.clock.now();
+    this.#recheckAt = ended + PAUSE_FACTOR * (ended - began - BRIEF_CHECK_MS);
+    if (id === this.#own.record.damage?.id) this.#assessed = { id, looksSound, obstacle };
     this.#publish();
-    const began = clock.now();
-    if (before === null || began < this.#recheckAt) return;
-    const looksSound = await this.#check(places).catch(() => false);
-    this.#recheckAt = clock.now() + PAUSE_FACTOR * (clock.now() - began);
-    if (this.#assessed.id === id) this.#assessed = { id, looksSound, obstacle };
-    this.#publish();
-  }
-
-  async #whyCloneDeletes({ postgres }: Snapshot): Promise<string | null> {
-    const { places } = this.#options.postgres.parts;
-    const replay = postgres?.sql.known ? replayObstacle(postgres.sql.value) : null;
-    if (isHeldBack(replay)) return `its replay is ${replay}, and a clone would end that`;
-    const [kept] = await keptData(places);
-    if (kept !== undefined)
-      return `its new copy is damaged too, so its disk is probably at fault; the former data are in ${kept}`;
-    return await whyNotBeside(places);
   }
 
   #dueScan(now: Snapshot, others: readonly OthersDamage[]): DueScan | null {
     const { record } = this.#own;
     const isSource = now.cluster?.leader?.name === now.name;
-    const waiting = others.filter(
-      ({ id, incarnation, member }) =>
-        isSource &&
-        this.#results.isDue(id, 'scan', now.now) &&
-        now.cluster?.members.some(
-          (one) => one.name === member && one.tenure?.incarnation === incarnation,
-        ),
-    );
+    const waiting = others.filter(({ id }) => isSource && this.#results.isDue(id, 'scan', now.now));
     return dueScan({
       record,
       isReplaced: this.#isReplaced(),

@@ -216,6 +216,9 @@ export const repairCases = ((): Case[] => {
         },
       ),
     }),
+    waits("another standby's new copy has not passed yet", 'the primary would have the only copy', {
+      cluster: view(SCANNED, REPAIRABLE, { damage: { ...damage, id: 'd3', incarnation: 'i0' } }),
+    }),
     waits('it is the only standby in strict mode', 'commits would wait for the clone', {
       settings: settings({ synchronousMode: 'on', synchronousModeStrict: true }),
       cluster: view(

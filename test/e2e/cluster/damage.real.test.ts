@@ -40,6 +40,7 @@ async function createTable(primary: Node, name: string): Promise<void> {
   await primary.query(`CREATE TABLE ${name} AS SELECT id, md5(id::text) FROM generate_series(1, ${ROWS}) id;
     ALTER TABLE ${name} ADD PRIMARY KEY (id); GRANT SELECT ON ${name} TO app`);
   await primary.query(`VACUUM FREEZE ${name}`);
+  for (const node of cluster.nodes) await waitFor(name, DEADLINE_MS, () => node.query(sumOf(name)));
 }
 
 const sumOf = (table: string): string => `SELECT count(md5)::int AS rows FROM ${table}`;
