@@ -1,4 +1,7 @@
-/** Faults that make a member's data wrong. Each one ends when Tenure has repaired the member without a person. */
+/**
+ * Faults that make a member's data wrong. Each one ends when the member is repaired. Tenure must do that by itself,
+ * except for an unusable data directory, which the run reinitializes as the runbook says.
+ */
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
@@ -24,6 +27,7 @@ const COUNT = `SELECT count(*)::int AS count FROM ${TABLE}`;
 const WAL_END = `SELECT (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END)::text AS lsn`;
 /** The clients write for this long after the position or the snapshot to which a disk falls back. */
 const FORGOTTEN_MS = 1500;
+const REQUEST_MS = 30_000;
 const REPAIR_MS = 240_000;
 
 /** What a fault does to the files. It is prepared while the server runs. */
@@ -98,7 +102,10 @@ async function untilRepaired({ cluster }: Site, node: Node, discover: Discovery)
   const hasTable = `SELECT FROM pg_class WHERE relname = '${TABLE}'`;
   const isRepaired = async (seen: (text: string) => void): Promise<boolean> => {
     const damaged = await damagedMembers(cluster);
-    seen(damaged.join('; '));
+    seen(damaged.map(({ text }) => text).join('; '));
+    // The request is refused while there is no leader, or a clone is under way.
+    if (damaged.some(({ name, isUnusable }) => name === node.name && isUnusable))
+      await node.rest('/reinitialize', { method: 'POST', body: {}, deadlineMs: REQUEST_MS });
     if (damaged.length > 0) return false;
     // This query reads pg_control, and the others fail unless the server runs.
     await node.query('SELECT pg_control_system()');

@@ -23,16 +23,25 @@ export async function scan(node: Node, members: readonly string[] = []): Promise
 
 export const memberKeys = ({ scope }: Cluster): string => `/service/${scope}/members/`;
 
-/** Describes each member that is marked as damaged or unusable in etcdctl's list of member keys and their values. */
-export function marksIn(keysAndValues: string): string[] {
+export interface Mark {
+  readonly name: string;
+  /** PostgreSQL cannot start on the member's data. */
+  readonly isUnusable: boolean;
+  readonly text: string;
+}
+
+/** The members that are marked as damaged or unusable in etcdctl's list of member keys and their values. */
+export function marksIn(keysAndValues: string): Mark[] {
   const members = keysAndValues.matchAll(/\/members\/(.+)\n(\{.*\})\n/g);
-  return [...members].flatMap(([, name, value = '']) => {
+  return [...members].flatMap(([, name = '', value = '']) => {
     const { tenure } = decodeMember(value, () => {});
     const mark = tenure?.damage ?? tenure?.unusable;
-    return mark === undefined ? [] : [`${name} is marked as damaged: ${JSON.stringify(mark)}`];
+    if (mark === undefined) return [];
+    const text = `${name} is marked as damaged: ${JSON.stringify(mark)}`;
+    return [{ name, isUnusable: tenure?.unusable !== undefined, text }];
   });
 }
 
-export async function damagedMembers(cluster: Cluster): Promise<string[]> {
+export async function damagedMembers(cluster: Cluster): Promise<Mark[]> {
   return marksIn(await cluster.etcd.etcdctl(['get', '--prefix', memberKeys(cluster)]));
 }

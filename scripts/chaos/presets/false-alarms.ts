@@ -122,7 +122,7 @@ class Workload {
   check(): void {
     const keys = readFileSync(this.#keyLog, 'utf8');
     if (!keys.includes('"tenure"')) throw new Error(`the member keys are not watched: ${keys}`);
-    const alarms = new Set([...this.#reports, ...marksIn(keys)]);
+    const alarms = new Set([...this.#reports, ...marksIn(keys).map(({ text }) => text)]);
     if (alarms.size > 0) throw new Error(`false alarm: ${[...alarms].join('\n')}`);
   }
 

@@ -28,9 +28,13 @@ export function unusableData(situation: Situation): Decision | null {
   const remedy =
     otherLeader === null
       ? 'waiting for another member to lead; if none has usable data, restore a backup'
-      : `run tenurectl reinit ${observation.name} to replace it with a clone`;
+      : 'run tenurectl reinit to replace it with a clone';
   // A key from before the daemon's restart is taken over, because the others would have to wait for it to expire.
-  return resolveOwnRestoredKey(situation) ?? moveLeaderKey(situation) ?? decide(remedy, [], 1000);
+  return (
+    resolveOwnRestoredKey(situation) ??
+    moveLeaderKey(situation) ??
+    decide(`${remedy} (docs/incidents/damaged-data.md)`, [], 1000)
+  );
 }
 
 /**
