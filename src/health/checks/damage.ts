@@ -12,6 +12,7 @@ import {
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { tenurectl } from '../remedies.ts';
+import { unscanned } from './scans.ts';
 
 /** The status may be open to anyone, and must name no table. */
 export const DATA_FINDINGS: FindingKinds = {
@@ -19,6 +20,10 @@ export const DATA_FINDINGS: FindingKinds = {
     publicProblem: "A member's data are damaged.",
     publicImpact:
       'It gets no reads as a standby, takes no backups, and leads only as the last choice.',
+  },
+  'data.not-scanned': {
+    publicProblem: "A member's data have not been scanned for long.",
+    publicImpact: 'Damage to them may go unnoticed until a query reads it.',
   },
   'data.repaired': {
     publicProblem: "A member's data were damaged, and are sound again.",
@@ -30,6 +35,7 @@ type Damaged = NonNullable<DataHealth['damaged']>;
 
 export function* checkData(facts: Facts): Results {
   for (const { name, data } of yield* diagnosed(facts)) {
+    yield* unscanned(facts, name, data?.scans);
     // The status is more recent than the diagnostics.
     const tags = statusOf(facts, name)?.tags;
     if (data?.damaged && (tags === undefined || tags.damaged === true))
