@@ -71,7 +71,9 @@ export function compareWal(given: WalComparison): WalVerdict {
   const sound = heard.filter((one) => one.unverifiedMs === undefined && one.ahead === null);
   if (sound.length > quorum && unverifiedMs === undefined) return SUFFICIENT;
 
-  const waitedMs = Math.min(given.memberMs, Math.max(Math.min(...ages), given.leaderlessMs));
+  // The wait begins anew with each member that starts, but daemons that keep restarting must not prolong it for ever.
+  const sinceStartMs = Math.max(Math.min(...ages), given.leaderlessMs - settings.ttlMs);
+  const waitedMs = Math.min(given.memberMs, sinceStartMs);
   const patient = waitedMs <= settings.ttlMs;
   if (given.recovering && unverifiedMs !== undefined)
     return { is: 'undecided', why: 'this member has not replayed all its WAL yet' };

@@ -113,7 +113,7 @@ export class Checks implements Witness {
     this.waits = new CancelledWaits({ world, nodes, truth, violate });
     this.keptWal = new KeptWal({ world, truth, violate });
     this.lostWal = new LostWal({ world, nodes, truth, violate }, this.losses, this.promises);
-    this.promises.damaged = () => this.lostWal.damaged;
+    this.promises.isAtRisk = (record) => this.lostWal.isAtRisk(record);
     this.#damaged = new DamagedData({ world, nodes, truth, violate }, this.losses);
     this.#writes = new GuardedWrites({ world, truth, violate });
     this.#tagged = modes.tagged ? new Tagged({ world, nodes, truth, violate }) : null;

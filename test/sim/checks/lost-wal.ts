@@ -33,8 +33,8 @@ export class LostWal {
     this.#ledgers = { all, promised };
   }
 
-  /** The member that `/sync` cannot answer for at present. */
-  get damaged(): Node | null {
+  /** The member that still lacks what it has lost. */
+  #damaged(): Node | null {
     const { nodes, truth } = this.#watched;
     const node = this.#damage?.node;
     const leader = nodes.find(({ name, server }) => name === truth.leader && server.serves);
@@ -46,9 +46,14 @@ export class LostWal {
     return this.#damage?.node ?? null;
   }
 
+  /** The damaged member has lost this commit. {@link leads} judges what becomes of it. */
+  isAtRisk(record: WalRecord): boolean {
+    return this.#damage?.lost.has(record) === true;
+  }
+
   /** The fault model has one damaged copy at a time. */
   mayBegin(): boolean {
-    return this.damaged === null;
+    return this.#damaged() === null;
   }
 
   losesWal(node: Node, damage: () => void): void {

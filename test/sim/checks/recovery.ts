@@ -7,6 +7,7 @@ import { isPrimary } from '../clients.ts';
 import type { Node } from '../node.ts';
 import type { SlotChecks } from '../slots/checks.ts';
 import type { StoreTruth } from '../store-truth.ts';
+import { neverLeads } from '../tags.ts';
 import { sourceOf } from './tags.ts';
 import type { Watched } from './watched.ts';
 
@@ -39,14 +40,26 @@ export class Wellness {
       if (server.replay.paused) return [`${name} does not replay`];
       return notStreaming(node, this.#sourceOf(node, leader), leader);
     });
-    for (const { name, disk } of nodes)
-      if (disk.damage !== null || disk.controlDamaged) lame.push(`${name} has damaged data`);
+    lame.push(...this.#unrepaired());
     lame.push(...(this.#slots?.ailments() ?? []));
     if (lame.length > 0) return lame.join(', ');
     if (this.#waitsByDesign(leader)) return this.#unconfirmed(leader).join(', ');
     return [...this.#unconfirmed(leader), ...this.#unanswered(leader), ...this.#unsaid()].join(
       ', ',
     );
+  }
+
+  /** A damaged member stays as it is while strict mode needs it, or while tags leave it no successor. */
+  #unrepaired(): readonly string[] {
+    const { nodes, truth } = this.#options;
+    const mayStay =
+      truth.config.synchronous_mode_strict === true ||
+      nodes.some(
+        ({ tags }) => neverLeads({ tags }) || tags.nosync || tags.nostream || tags.replicatefrom,
+      );
+    return nodes
+      .filter(({ disk }) => disk.controlDamaged || (disk.damage !== null && !mayStay))
+      .map(({ name }) => `${name} has damaged data`);
   }
 
   #sourceOf(node: Node, leader: Node): Node | null {

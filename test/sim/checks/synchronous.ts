@@ -43,8 +43,8 @@ export class SynchronousPromises {
   #unheardUntil = Number.NEGATIVE_INFINITY;
   /** The last `/sync` that was deleted, until its leader writes another. */
   #deleted: SyncTruth | null = null;
-  /** The member that has lost WAL, for which `/sync` cannot answer. */
-  damaged: () => Node | null = () => null;
+  /** A member has lost this commit with its WAL, so `/sync` cannot answer for it. */
+  isAtRisk: (record: WalRecord) => boolean = () => false;
 
   constructor(
     modes: Modes,
@@ -266,12 +266,11 @@ export class SynchronousPromises {
     if (sync === null || sync.leader === null || records.length === 0) return;
     const electors = electorsOf(sync, this.#nodes);
     // Nobody else is left to name: until its copy is complete a member cannot lead or vote.
-    const damaged = this.damaged();
-    const whole = electors.filter((node) => node.disk.broken === null && node !== damaged);
+    const whole = electors.filter(({ disk }) => disk.broken === null);
     for (const { server } of whole) server.replication.advance();
     for (const record of records) {
       const lacking = whole.filter((node) => !holds(node, record));
-      if (lacking.length <= sync.quorum) continue;
+      if (lacking.length <= sync.quorum || this.isAtRisk(record)) continue;
       const names = lacking.map(({ name }) => name).join(', ');
       this.#violate(
         'sync promise',
