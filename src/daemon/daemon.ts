@@ -523,7 +523,7 @@ export class Daemon {
       this.#notifications.close();
       this.#backups.close();
       monitor.close();
-      await Promise.all([api.close(), this.#readOnlyApi?.close()]);
+      await Promise.all([api.close(), this.#readOnlyApi?.close(), this.#damage.close()]);
       await this.#postgres.close();
       this.#store.close();
       await this.#callbacks.stopped();
@@ -536,7 +536,6 @@ export class Daemon {
     stopped.signal.addEventListener('abort', this.#credentials.watch());
     void this.#scanner.run(stopped.signal);
     void this.#damage.run();
-    stopped.signal.addEventListener('abort', () => this.#damage.close());
     void this.#postgres.discarded.run(stopped.signal);
     void this.#voters.run(stopped.signal, () => this.#health.wake());
     void recordExpectedMembers(

@@ -52,6 +52,8 @@ export interface DamageReport {
   readonly damage?: Damage;
   /** By the id of another member's damage. An id is absent until the check has passed. */
   readonly sound?: Readonly<Record<string, Soundness>>;
+  /** A file has become shorter while the daemon was down, and may have lost rows. The client gate stays closed meanwhile. */
+  readonly shortFiles?: true;
 }
 
 type Reporter = { readonly tenure: DamageReport | null } | null | undefined;

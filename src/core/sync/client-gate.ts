@@ -8,7 +8,7 @@ import type { ClusterView } from '../model/cluster.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision, Observation, SqlFacts, Step } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
-import { runningJob, runsAsStandby, type Situation } from '../situation.ts';
+import { memberNamed, runningJob, runsAsStandby, type Situation } from '../situation.ts';
 import { includesName, parseRequirement } from './quorum.ts';
 import { confirmedLsn } from './unconfirmed-commits.ts';
 
@@ -71,7 +71,13 @@ export function openGateSteps(
   if (postgres.doorShut !== true || !postgres.sql.known || postgres.sql.value.inRecovery) return [];
   const sql = postgres.sql.value;
   const free = cluster !== null && requiresNoStandby({ settings, cluster }, sql);
-  return free || standbysHaveRecoveredWal(observation, sql) ? [{ do: 'openDoor' }] : [];
+  const isSafe = standbysHaveRecoveredWal(observation, sql) && !hasShortFiles(observation);
+  return free || isSafe ? [{ do: 'openDoor' }] : [];
+}
+
+/** The daemon withdraws this after a limited time, so it never keeps the gate closed for good. */
+function hasShortFiles({ name, cluster }: Observation): boolean {
+  return cluster.known && memberNamed(cluster.value, name)?.tenure?.shortFiles === true;
 }
 
 /** A former primary that has given way serves reads once it has caught up with the new leader, or in a pause. */
@@ -95,6 +101,8 @@ export function describeClientGate(
 ): string {
   const lsn = observation.memory.streaming.recovered?.lsn ?? sql.currentLsn ?? 0;
   const names = sql.synchronousStandbyNames;
+  if (!opens && hasShortFiles(observation))
+    return 'rejecting client connections: a file of a table or index has become shorter; comparing it with the standbys';
   if (!opens)
     return `rejecting client connections: commits up to ${formatLsn(lsn)} may never have been confirmed; waiting for standbys (${names}) to flush them`;
   return standbysHaveRecoveredWal(observation, sql)

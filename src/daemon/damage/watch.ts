@@ -11,6 +11,7 @@ import { WarnOnce } from '../../base/warn-once.ts';
 import {
   type Damage,
   type DamagedPlace,
+  type DamageReport,
   isDamaged,
   type Place,
   PUBLISHED_PLACES,
@@ -29,6 +30,7 @@ import { repairObstacle } from './obstacle.ts';
 import { OwnData } from './own-data.ts';
 import { repairState } from './repair-state.ts';
 import { Signs } from './signs.ts';
+import { SizeRounds } from './size-rounds.ts';
 import { type OthersDamage, othersDamage, SoundnessResults } from './soundness.ts';
 
 const ROUND_MS = 2000;
@@ -36,7 +38,6 @@ const ROUND_MS = 2000;
 const QUICK_ROUND_MS = 250;
 const COUNTER_MS = 10_000;
 const RECHECK_MS = 5000;
-const SIZES_MS = 30_000;
 /** Work that grows with the data is repeated only after this many times its duration. */
 const PAUSE_FACTOR = 50;
 /** A check of single pages takes this long at most, and spends that time waiting. */
@@ -63,6 +64,7 @@ export class DamageWatch {
   readonly #signs: Signs;
   readonly #results = new SoundnessResults();
   readonly #background: Background;
+  readonly #sizes: SizeRounds;
   readonly #closed = new AbortController();
   /** What is known about the damage with this id. */
   #assessed: {
@@ -72,7 +74,6 @@ export class DamageWatch {
   } | null = null;
   #recheckAt = 0;
   #scanPauseMs = SCAN_PAUSE_MS.least;
-  #sizesPauseMs = SIZES_MS;
   /** The incarnation whose damaged tables a scan has listed. */
   #listedFor: string | null | undefined;
   #mayHaveKeptData = true;
@@ -91,6 +92,9 @@ export class DamageWatch {
     this.#background = new Background(postgres.parts.clock, (what, error) => {
       if (!this.#closed.signal.aborted) failures.warn(`could not ${what}: ${messageOf(error)}`);
     });
+    this.#sizes = new SizeRounds(postgres.parts, this.#background, () =>
+      this.#signs.compareSizes(),
+    );
   }
 
   /** Before the first HA cycle, so that a damaged member never returns to service with a restart. @throws an I/O error */
@@ -101,17 +105,21 @@ export class DamageWatch {
   /** Runs until {@link close}. Never rejects. */
   async run(): Promise<void> {
     const { clock } = this.#options.postgres.parts;
+    await this.#sizes.lookAtStart(this.#closed.signal);
     while (!this.#closed.signal.aborted) {
       const now = this.#options.status.snapshot();
       const others = othersDamage(now.name, now.cluster).filter(({ places }) => places.length > 0);
       this.#round(now, others);
-      const everyMs = now.isDamaged || others.length > 0 ? QUICK_ROUND_MS : ROUND_MS;
+      const everyMs =
+        now.isDamaged || others.length > 0 || this.#sizes.holdsClients ? QUICK_ROUND_MS : ROUND_MS;
       await clock.wait(untilTick(clock, everyMs), this.#closed.signal);
     }
   }
 
-  close(): void {
+  /** Never rejects. */
+  async close(): Promise<void> {
     this.#closed.abort();
+    await this.#sizes.storeAtExit();
   }
 
   /** Takes damage that a scan or a check has confirmed. */
@@ -156,15 +164,7 @@ export class DamageWatch {
     if (damage !== undefined && !this.#isReplaced())
       start(`examine the damage ${damage.id}`, RECHECK_MS, () => this.#assess(damage, now));
     if (!now.postgres.sql.known) return;
-    // Files may have been cut short while the server was down, so each new postmaster has them compared at once.
-    const { postmasterStartTime } = now.postgres.sql.value;
-    start(
-      `compare the files of the server of ${postmasterStartTime}`,
-      this.#sizesPauseMs,
-      async () => {
-        this.#sizesPauseMs = Math.max(SIZES_MS, PAUSE_FACTOR * (await this.#signs.compareSizes()));
-      },
-    );
+    this.#sizes.round(now, now.postgres.sql.value, () => this.#own.record.damage !== undefined);
     if (this.#mayHaveKeptData && damage === undefined && this.#own.record.repaired !== undefined)
       start('remove the damaged data', RECHECK_MS, () => this.#removeKeptData());
     start('read the checksum failures', COUNTER_MS, () => this.#signs.readChecksumFailures());
@@ -216,7 +216,10 @@ export class DamageWatch {
     const { status, postgres, wakeLoop } = this.#options;
     const damage = this.#damage();
     const sound = this.#results.published(postgres.parts.clock.now());
-    const report = damage ? { damage } : Object.keys(sound).length > 0 ? { sound } : {};
+    const report: DamageReport = {
+      ...(damage ? { damage } : Object.keys(sound).length > 0 && { sound }),
+      ...(this.#sizes.holdsClients && { shortFiles: true }),
+    };
     if (JSON.stringify(report) === JSON.stringify(status.damageReport)) return;
     status.damageReport = report;
     status.changed();

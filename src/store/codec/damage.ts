@@ -1,6 +1,11 @@
-/** The fields `damage` and `sound` of the `tenure` object in a member key. */
+/** The fields `damage`, `sound` and `short_files` of the `tenure` object in a member key. */
 import { z } from 'zod';
-import { type DamageReport, PUBLISHED_PLACES, SOUNDNESS } from '../../core/model/damage.ts';
+import {
+  type Damage,
+  type DamageReport,
+  PUBLISHED_PLACES,
+  SOUNDNESS,
+} from '../../core/model/damage.ts';
 
 const place = z.object({ file: z.string(), block: z.int().nonnegative().nullable() });
 
@@ -17,14 +22,23 @@ const damage = z
 const sound = z.record(z.string(), z.enum(SOUNDNESS)).catch({});
 
 export function encodeDamage(report: DamageReport): Readonly<Record<string, unknown>> {
-  if (report.damage === undefined) return { sound: report.sound };
-  const { repairsItself, ...fields } = report.damage;
-  return { damage: { ...fields, repairs_itself: repairsItself } };
+  const { repairsItself, ...fields } = report.damage ?? {};
+  return {
+    damage: report.damage && { ...fields, repairs_itself: repairsItself },
+    sound: report.sound,
+    short_files: report.shortFiles,
+  };
 }
 
 export function decodeDamage(tenure: Readonly<Record<string, unknown>>): DamageReport {
-  if (tenure.damage === undefined)
-    return tenure.sound === undefined ? {} : { sound: sound.parse(tenure.sound) };
-  const { repairs_itself, ...fields } = damage.parse(tenure.damage);
-  return { damage: { ...fields, ...(repairs_itself && { repairsItself: true }) } };
+  return {
+    ...(tenure.damage !== undefined && { damage: decodeOwn(tenure.damage) }),
+    ...(tenure.sound !== undefined && { sound: sound.parse(tenure.sound) }),
+    ...(tenure.short_files === true && { shortFiles: true }),
+  };
+}
+
+function decodeOwn(value: unknown): Damage {
+  const { repairs_itself, ...fields } = damage.parse(value);
+  return { ...fields, ...(repairs_itself && { repairsItself: true }) };
 }

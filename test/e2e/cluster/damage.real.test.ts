@@ -172,6 +172,29 @@ it('refuses a switchover to a standby whose table has silently lost its end', CA
   expect(await untilRepaired('halved')).toBe(primary);
 });
 
+it(
+  'lets no client write to a primary whose table lost its end while it was off',
+  CASE,
+  async () => {
+    tellOnFailure(cluster.nodes);
+    const { primary, first, second } = await settled(cluster);
+    await createTable(primary, 'cut');
+    await primary.query('GRANT INSERT ON cut TO app');
+    const file = await relationFile(primary, 'cut');
+    for (const node of [first, second, primary]) await node.stop();
+    await shortenFile(file);
+    await Promise.all(cluster.nodes.map((node) => node.start()));
+    const asApp = { port: cluster.haproxy.ports.primary, user: 'app' };
+    await waitFor('the first insert', DEADLINE_MS, () =>
+      query(asApp, 'INSERT INTO cut (id) SELECT generate_series(-3000, -1) ON CONFLICT DO NOTHING'),
+    );
+    await guarantee('lost commit', async () =>
+      expect(await query(asApp, sumOf('cut'))).toEqual([{ rows: ROWS }]),
+    );
+    expect(await untilRepaired('cut')).not.toBe(primary);
+  },
+);
+
 it('believes no error that a user has raised', CASE, async () => {
   const { primary } = await settled(cluster);
   await createTable(primary, 'forged');
