@@ -70,9 +70,10 @@ export function candidacy(given: CandidateSituation): Candidacy {
 
 /** The checks above take each member's word for its WAL. This one allows for a member that has lost some (rule S14). */
 function afterWalComparison(situation: CandidateSituation, eligible: Candidacy): Candidacy {
-  const { handover, name, position } = situation;
-  // A member cannot vouch for itself: its shutdown checkpoint may be that of an older snapshot.
-  if (handover?.leader !== name && hasShutdownLsn(handover, position)) return eligible;
+  const { handover, name, position, settings } = situation;
+  // In asynchronous mode, this member may have taken the shutdown LSN from an older snapshot (see `resignation`).
+  const isOwnWord = handover?.leader === name && settings.synchronousMode === 'off';
+  if (!isOwnWord && hasShutdownLsn(handover, position)) return eligible;
   const verdict = compareWal(situation);
   switch (verdict.is) {
     case 'sufficient':
