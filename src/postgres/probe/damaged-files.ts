@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { entriesOf, exists, readIfThere, unlessMissing } from '../../base/files.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { AS_STANDBY } from '../../core/replica/identity.ts';
+import { isSegment } from '../archive/wal-files.ts';
 import type { Places } from '../options.ts';
 import { hasCheckpointRecord } from '../wal/checkpoint-record.ts';
 import { controlDamage, controlPath, parseControlBytes } from '../wal/controlbytes.ts';
@@ -29,7 +30,7 @@ const FOLDERS = [
   'pg_twophase',
   'pg_xact',
 ];
-const WAL_SEGMENT = /^[0-9A-F]{24}$/;
+const TEMPLATE_VERSION = 'base/1/PG_VERSION';
 /** The format of pg_control that PostgreSQL 13 to 16 share. Each later version has its own, such as 1700. */
 const SHARED_FORMAT = { controlVersion: 1300, lastMajorVersion: 16 };
 
@@ -69,15 +70,19 @@ async function versionDamage(dataDir: string, control: ControlData | null): Prom
   const isShared = control.controlVersion === SHARED_FORMAT.controlVersion;
   // A version that is newer than this release may keep the format of its predecessor.
   const last = isShared ? SHARED_FORMAT.lastMajorVersion : first + 1;
-  if (version >= first && version <= last) return null;
-  return `PG_VERSION says ${version}, which contradicts global/pg_control`;
+  const fits = (major: number): boolean => major >= first && major <= last;
+  if (!fits(version)) return `PG_VERSION says ${version}, which contradicts global/pg_control`;
+  // One flipped bit turns 15 into 14, which has the same format. Each database has a copy of the file.
+  const copy = Number.parseInt((await readIfThere(join(dataDir, TEMPLATE_VERSION))) ?? '', 10);
+  const differs = fits(copy) && copy !== version;
+  return differs ? `PG_VERSION says ${version}, but ${TEMPLATE_VERSION} says ${copy}` : null;
 }
 
 /** A standby and a new copy can fetch the record from their upstream or the archive, so its absence is no damage there. */
 async function checkpointDamage(places: Places, control: ControlData): Promise<string | null> {
   if (AS_STANDBY.includes(control.state) || (await exists(join(places.dataDir, 'backup_label'))))
     return null;
-  const segments = (await entriesOf(places.wal)).filter((name) => WAL_SEGMENT.test(name));
+  const segments = (await entriesOf(places.wal)).filter(isSegment);
   const timelines = new Set(segments.map((name) => Number.parseInt(name.slice(0, 8), 16)));
   if (await hasCheckpointRecord(places.wal, control, [...timelines])) return null;
   // A standby that a major upgrade has linked is a stopped primary's copy without any WAL.

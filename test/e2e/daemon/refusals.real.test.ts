@@ -4,6 +4,7 @@ import {
   cpSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -13,6 +14,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
+import { controlPath } from '../../../src/postgres/wal/controlbytes.ts';
 import {
   binDir,
   Cluster,
@@ -159,6 +161,10 @@ describe('the data directory', () => {
     const server = await PostgresServer.create(lab, { name: `old-${version}` });
     cpSync(server.dataDir, node.dataDir, { recursive: true });
     writeFileSync(join(node.dataDir, 'PG_VERSION'), `${version}\n`);
+    // With this server's format of pg_control, the changed PG_VERSION would count as damage.
+    const control = readFileSync(controlPath(node.dataDir));
+    control.writeUInt32LE(1201, 8);
+    writeFileSync(controlPath(node.dataDir), control);
     const before = fingerprint(node.dataDir);
     await expectRefusal(node, [message]);
     expect(fingerprint(node.dataDir)).toEqual(before);

@@ -1,4 +1,4 @@
-import { cpSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatLsn } from '../../../src/core/model/lsn.ts';
@@ -46,6 +46,9 @@ async function causeAfter(damage: (dataDir: string) => unknown): Promise<string 
   return await findDamagedFiles(placesOf({ ...node.options, dataDir }), true);
 }
 
+const otherVersion = (dataDir: string): string =>
+  readFileSync(join(dataDir, 'PG_VERSION'), 'utf8') === '14\n' ? '15\n' : '14\n';
+
 const zeroWal = (dataDir: string, after: number): Promise<void> =>
   zeroWalFrom(dataDir, formatLsn(checkpointLsn + after));
 
@@ -61,6 +64,7 @@ it.for<[string, (dataDir: string) => unknown]>([
   ['global/pg_control is missing', (data) => rmSync(join(data, 'global'), { recursive: true })],
   ['PG_VERSION is missing', (data) => rmSync(join(data, 'PG_VERSION'))],
   ['PG_VERSION does not contain a version', (data) => truncateSync(join(data, 'PG_VERSION'))],
+  ['PG_VERSION says 1', (data) => writeFileSync(join(data, 'PG_VERSION'), otherVersion(data))],
   ['PG_VERSION says 1,', (data) => truncateSync(join(data, 'PG_VERSION'), 1)],
   ['lacks the last checkpoint record', (data) => zeroWal(data, 0)],
   [
