@@ -1,4 +1,7 @@
-/** Decides whether this member is scanned now, apart from its weekly scan. Pure. */
+/** Decides whether this member is scanned now, apart from its weekly scan, and what the result proves. Pure. */
+import type { DamagedPlace } from '../../core/model/damage.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import type { ScanResult } from '../../protocol/scan.ts';
 import type { DamageRecord } from './record.ts';
 
 export interface DueScan {
@@ -36,4 +39,17 @@ export function dueScan({
   return needsList
     ? { pace: 'limited', why: 'no copy is sound, so all damaged tables must be known' }
     : null;
+}
+
+/**
+ * Whether a scan that has passed shows that the recorded damage is gone. A lost write or a lost end may show only beside
+ * another copy, so a scan without a comparison does not end such damage, unless the cluster has no other member.
+ */
+export function endsDamage(
+  places: readonly DamagedPlace[],
+  { comparedWith }: Pick<ScanResult, 'comparedWith'>,
+  cluster: Pick<ClusterView, 'expected'> | null,
+): boolean {
+  const needsPeer = places.some(({ kind }) => kind === 'differs' || kind === 'short-file');
+  return !needsPeer || comparedWith.length > 0 || cluster?.expected?.members.length === 1;
 }

@@ -1,12 +1,19 @@
 /** Finds out whether the clone of a damaged member would give up anything, and so needs the operator's command. */
 import { messageOf } from '../../base/errors.ts';
 import type { PostgresFacts } from '../../core/model/model.ts';
-import { isHeldBack, type ReplayObstacle, replayObstacle } from '../../core/model/replay-obstacle.ts';
+import {
+  isHeldBack,
+  type ReplayObstacle,
+  replayObstacle,
+} from '../../core/model/replay-obstacle.ts';
 import { keptData, whyNotBeside } from '../../postgres/damage/kept-data.ts';
 import type { Parts } from '../../postgres/parts.ts';
 
 /** Null: the member may clone itself. Never rejects: what cannot be told is an obstacle too (rule S4). */
-export async function repairObstacle(parts: Parts, postgres: PostgresFacts | null): Promise<string | null> {
+export async function repairObstacle(
+  parts: Parts,
+  postgres: PostgresFacts | null,
+): Promise<string | null> {
   const replay = postgres?.sql.known ? replayObstacle(postgres.sql.value) : configuredDelay(parts);
   if (isHeldBack(replay)) return `its replay is ${replay}, and a clone would end that`;
   try {

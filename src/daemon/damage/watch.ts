@@ -25,7 +25,7 @@ import type { BackupStatus } from '../../protocol/backup-status.ts';
 import type { DataHealth, RepairState } from '../../protocol/damage.ts';
 import type { Scanner } from '../../scan/scanner.ts';
 import type { Snapshot, Status } from '../../status/status.ts';
-import { type DueScan, dueScan } from './due-scan.ts';
+import { type DueScan, dueScan, endsDamage } from './due-scan.ts';
 import { repairObstacle } from './obstacle.ts';
 import { OwnData } from './own-data.ts';
 import { repairState } from './repair-state.ts';
@@ -39,7 +39,7 @@ const QUICK_ROUND_MS = 250;
 const COUNTER_MS = 10_000;
 const RECHECK_MS = 5000;
 /** Work that grows with the data is repeated only after this many times its duration. */
-const PAUSE_FACTOR = 50;
+const PAUSE_FACTOR = 10;
 /** A check of single pages takes this long at most, and spends that time waiting. */
 const BRIEF_CHECK_MS = 3000;
 /** For the member key to show the damage. */
@@ -289,7 +289,7 @@ export class DamageWatch {
   async #scan({ pace, why }: DueScan, others: readonly OthersDamage[]): Promise<void> {
     const { clock, log } = this.#options.postgres.parts;
     const [before, incarnation] = [this.#own.record, this.#incarnation()];
-    const [isReplaced, looksSound] = [this.#isReplaced(), this.#assessment()?.looksSound === true];
+    const isReplaced = this.#isReplaced();
     log('info', `scanning the data, because ${why}`);
     const result = await this.#options.scanner.scan({ pace }, this.#closed.signal);
     this.#scanPauseMs =
@@ -297,11 +297,9 @@ export class DamageWatch {
         ? Math.min(2 * this.#scanPauseMs, SCAN_PAUSE_MS.most)
         : SCAN_PAUSE_MS.least;
     if (result.outcome === 'failed') throw new Error(result.why);
-    // A lost write shows only beside another copy, so a scan without a comparison cannot end it.
-    const needsPeer = before.damage?.places.some(({ kind }) => kind === 'differs');
-    const mayEndDamage =
-      isReplaced || (looksSound && (!needsPeer || result.comparedWith.length > 0));
-    if (result.outcome === 'damaged' || (before.damage !== undefined && !mayEndDamage)) {
+    const { cluster } = this.#options.status.snapshot();
+    const isSound = isReplaced || endsDamage(before.damage?.places ?? [], result, cluster);
+    if (result.outcome === 'damaged' || !isSound) {
       this.#listedFor = incarnation;
       if (this.#assessed !== null) this.#assessed = { ...this.#assessed, looksSound: false };
       return;
