@@ -1,6 +1,5 @@
 /**
- * Says which files a server uses. The queries lock only catalogs, and each has a short session of its own, because any
- * session keeps DROP DATABASE waiting.
+ * Says which files a server uses. The queries lock only catalogs.
  */
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
@@ -77,6 +76,7 @@ export async function* filesOf(server: Server, database: Database): AsyncGenerat
     const rows = await server.query(relations(choice), database.name);
     if (rows.length === 0) return;
     yield forksOf(rows);
+    if (rows.length < TABLES_PER_QUERY) return;
     after = Number(rows.at(-1)?.owner);
   }
 }

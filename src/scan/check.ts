@@ -7,6 +7,7 @@ import type { Known } from '../core/model/known.ts';
 import { FORK_FILE, MOST_PAGES, type Page } from '../protocol/scan.ts';
 import { type Use, type UsedFile, usedFile, useOf } from './catalog.ts';
 import {
+  confirmAheadOfWal,
   confirmDifferences,
   confirmInvalid,
   confirmSizes,
@@ -70,6 +71,10 @@ async function checkSome(inquiry: Inquiry, places: readonly Place[]): Promise<vo
     return format && block !== null ? { file, format, block } : [];
   });
   await confirmInvalid(inquiry, pages);
+  await confirmAheadOfWal(
+    inquiry,
+    pages.filter(({ format }) => format !== 'local'),
+  );
   const forks = places.flatMap(({ file, block }) => (block === null && files.get(file)) || []);
   const isDecided = (file: string): boolean => findings.damaged.some((one) => one.file === file);
   const relatedTo = (used: UsedFile): readonly UsedFile[] => {

@@ -73,6 +73,26 @@ export async function confirmInvalid(inquiry: Inquiry, pages: readonly Page[]): 
   await record(inquiry, suspects, () => true);
 }
 
+/**
+ * PostgreSQL writes a page only after the WAL of its last change, and a standby raises its minimum recovery point first.
+ * A page that is newer than both holds changes whose WAL this member has lost.
+ */
+export async function confirmAheadOfWal(inquiry: Inquiry, pages: readonly Page[]): Promise<void> {
+  if (pages.length === 0) return;
+  const { own } = inquiry.group;
+  const first = await own.views(pages);
+  const end = Math.max((await own.flush(0)).position, (await own.control()).minRecoveryEndLsn);
+  if (first.every(({ lsn }) => lsn <= end)) return;
+  const second = await own.views(pages);
+  const ahead = pages.filter(
+    (_, at) => (first[at]?.lsn ?? 0) > end && isSame(first[at], second[at]),
+  );
+  await record(
+    inquiry,
+    ahead.map(({ file, block }) => ({ file, block, kind: 'differs' })),
+  );
+}
+
 export function faultOfSize({ leastBytes }: UsedFile, size: Size | undefined): DamageKind | null {
   if (leastBytes === null || size === undefined) return null;
   if (size.bytes === null) return 'missing-file';

@@ -10,7 +10,7 @@ import type { Server } from './catalog.ts';
 import { type Digests, PAGE_BYTES, SEGMENT_BLOCKS } from './reader/messages.ts';
 import { Reader } from './reader/process.ts';
 
-export type CopyDigests = Omit<Digests, 'highest'> & Pick<CopyState, 'flushed'>;
+export type CopyDigests = Pick<Digests, 'digests' | 'lengths'> & Pick<CopyState, 'flushed'>;
 
 /** Each method rejects if the copy does not answer. */
 export interface Copy {

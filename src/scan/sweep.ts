@@ -9,6 +9,7 @@ import {
 } from '../protocol/scan.ts';
 import type { UsedFile } from './catalog.ts';
 import {
+  confirmAheadOfWal,
   confirmDangling,
   confirmDifferences,
   confirmInvalid,
@@ -191,6 +192,7 @@ export class Sweep {
       findings.bytes += count * PAGE_BYTES;
     }
     await this.#confirmInvalid(invalid);
+    await confirmAheadOfWal(this.#inquiry, own.latest === null ? [] : [own.latest]);
     if (this.#differing.length > MOST_PAGES / 2) await this.finish();
   }
 

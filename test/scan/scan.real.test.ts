@@ -2,6 +2,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { checksumOf } from '../../src/scan/reader/checksum.ts';
 import { caughtUp, Lab, type Node, never, primary, standby } from '../postgres/lab.ts';
 import { type Member, withScanners } from './members.ts';
 
@@ -48,6 +49,16 @@ function put(path: string, bytes: Buffer | null): void {
 const scribble = (block: number) => (bytes: Buffer) =>
   bytes.fill(0x5a, block * PAGE + 7000, block * PAGE + 7008);
 const zero = (block: number) => (bytes: Buffer) => bytes.fill(0, block * PAGE, (block + 1) * PAGE);
+/** The page stays valid. */
+const postdate = (block: number) => (bytes: Buffer) => {
+  const words = new Int32Array(
+    new Uint8Array(bytes.subarray(block * PAGE, (block + 1) * PAGE)).buffer,
+  );
+  words[0] = 7;
+  bytes.writeUInt32LE(7, block * PAGE);
+  bytes.writeUInt16LE(checksumOf(words, 0, block), block * PAGE + 8);
+  return bytes;
+};
 const shorten = (blocks: number) => (bytes: Buffer) => bytes.subarray(0, blocks * PAGE);
 const named = (relation: string): string => `public.${relation} in database postgres`;
 
@@ -107,6 +118,7 @@ describe('a member alone', { timeout: 120_000 }, () => {
     ['a short index', "'keyed_pkey'", shorten(6), 'short-file', null, named('keyed_pkey')],
     ['an empty index', "'kinds_gin'", shorten(0), 'short-file', null, named('kinds_gin')],
     ['a page in a tablespace', "'placed'", scribble(2), 'invalid-page', 2, named('placed')],
+    ['a page that is newer than the WAL', "'bare'", postdate(2), 'differs', 2, named('bare')],
     ['a missing table', "'bare'", () => null, 'missing-file', null, named('bare')],
     [
       'a short TOAST table',

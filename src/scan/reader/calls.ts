@@ -3,6 +3,7 @@ import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Pace, Page, PageView, Range } from '../../protocol/scan.ts';
 import {
   BUSY,
+  type Digests,
   INVALID,
   NEW_OR_ABSENT,
   PAGE_BYTES,
@@ -130,6 +131,7 @@ export const calls: ReaderCalls = {
     const highest = { table: [] as number[], own: [] as number[] };
     const [pause, ofPage] = [pacer(pace), new Highest()];
     let offset = 0;
+    let latest: Digests['latest'] = null;
     for (const range of ranges) {
       let [table, own] = [-1, -1];
       const visit = (block: number, isReadable: boolean): void => {
@@ -137,6 +139,8 @@ export const calls: ReaderCalls = {
         let digest = isReadable ? pages.examine(range.format, hasChecksums, ofPage) : INVALID;
         if (digest !== INVALID && pages.lsn > horizon) digest = BUSY;
         digests[offset + block - range.from] = digest;
+        if (digest === BUSY && range.format !== 'local' && pages.lsn > (latest?.lsn ?? 0))
+          latest = { file: range.file, format: range.format, block, lsn: pages.lsn };
         if (digest === INVALID || digest === BUSY) return;
         table = Math.max(table, ofPage.table);
         own = Math.max(own, ofPage.own);
@@ -146,7 +150,7 @@ export const calls: ReaderCalls = {
       highest.own.push(own);
       offset += range.count;
     }
-    return { digests, lengths, highest };
+    return { digests, lengths, highest, latest };
   },
 
   async pointers({ range, gaps, hasChecksums, horizon, pace }) {

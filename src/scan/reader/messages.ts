@@ -42,6 +42,8 @@ export interface Digests {
   readonly lengths: readonly number[];
   /** For each range, the highest block that it points to, or -1. */
   readonly highest: Readonly<Record<Target, readonly number[]>>;
+  /** The busy page with the latest LSN, among those that the members share. */
+  readonly latest: (Page & { readonly lsn: number }) | null;
 }
 
 /** The page `at` points to `block`. */
