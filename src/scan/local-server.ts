@@ -26,10 +26,12 @@ export function localServer(parts: Parts): Server {
     kept?.cancel();
     const session = kept?.session ?? localSession(parts, () => undefined, SETTINGS, database);
     const timeoutMs = sql === 'CHECKPOINT' ? CHECKPOINT_MS : QUERY_MS;
-    const rows = await session.query(sql, timeoutMs, { patienceMs: LOGIN_MS }).catch((error: unknown) => {
-      session.close();
-      throw error;
-    });
+    const rows = await session
+      .query(sql, timeoutMs, { patienceMs: LOGIN_MS })
+      .catch((error: unknown) => {
+        session.close();
+        throw error;
+      });
     const close = (): void => {
       idle.delete(database);
       session.close();

@@ -12,7 +12,7 @@ import {
   SEGMENT_BLOCKS,
 } from './messages.ts';
 import { Pages, type Visitor } from './page.ts';
-import { CHUNK_BLOCKS, chunk, Segment, sizeOf } from './segments.ts';
+import { bytesIfListed, CHUNK_BLOCKS, chunk, Segment, sizeOf } from './segments.ts';
 
 /** The limited pace is 32 MB/s. */
 const MS_PER_BLOCK = (1000 * PAGE_BYTES) / (32 * 2 ** 20);
@@ -23,6 +23,8 @@ const LONGEST_REST_MS = 250;
 /** Other requests get their turn after this much work. */
 const TURN_MS = 10;
 
+/** More than a confirmation asks for, and more than a database with a few hundred tables has. */
+const MANY_FILES = 5000;
 const MOST_POINTERS = 8;
 const SAMPLED_TUPLES = 32;
 
@@ -113,7 +115,8 @@ function viewOf({ file, format, block }: Page, hasChecksums: boolean, isDirect: 
 }
 
 export const calls: ReaderCalls = {
-  sizes: async ({ files }) => files.map(sizeOf),
+  sizes: async ({ files }) =>
+    files.map((file) => (files.length > MANY_FILES ? sizeOf(file, bytesIfListed) : sizeOf(file))),
 
   async bytes({ file }) {
     const segment = new Segment(file, 0, false);

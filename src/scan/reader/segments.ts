@@ -1,5 +1,14 @@
 /** Reads the segment files of a fork. The calls block, so only the reader makes them. */
-import { closeSync, constants, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readSync,
+  statSync,
+} from 'node:fs';
 import { PAGE_BYTES, SEGMENT_BLOCKS, type Size } from './messages.ts';
 
 const SEGMENT_BYTES = SEGMENT_BLOCKS * PAGE_BYTES;
@@ -26,14 +35,37 @@ const pathOf = (file: string, segment: number): string =>
 const bytesOf = (file: string, segment: number): number | null =>
   statSync(pathOf(file, segment), { throwIfNoEntry: false })?.size ?? null;
 
-export function sizeOf(file: string): Size {
+export function sizeOf(file: string, measure = bytesOf): Size {
   let segment = 0;
-  let bytes = bytesOf(file, segment);
+  let bytes = measure(file, segment);
   if (bytes === null) return { bytes, hasLostSegment: false };
   while (bytes === SEGMENT_BYTES) bytes = bytesOf(file, ++segment) ?? 0;
   // A truncation leaves empty segments behind.
-  const hasLostSegment = (bytesOf(file, segment + 1) ?? 0) > 0;
+  const hasLostSegment = (measure(file, segment + 1) ?? 0) > 0;
   return { bytes: segment * SEGMENT_BYTES + bytes, hasLostSegment };
+}
+
+/** By folder: the names of its maps and further segments, and when they were read. */
+const listings = new Map<string, { readonly names: Set<string>; readonly at: number }>();
+const LISTING_MS = 30_000;
+const OPTIONAL = /\.|_(vm|fsm)$/;
+
+/**
+ * Most maps and further segments of small tables do not exist, and looking for each takes longer than reading the tables.
+ * So they are looked up in a recent listing. One that is newer is left for the next scan.
+ */
+export function bytesIfListed(file: string, segment: number): number | null {
+  const path = pathOf(file, segment);
+  const cut = path.lastIndexOf('/');
+  const [folder, name] = [path.slice(0, cut), path.slice(cut + 1)];
+  if (!OPTIONAL.test(name)) return bytesOf(file, segment);
+  let listing = listings.get(folder);
+  if (listing === undefined || performance.now() - listing.at > LISTING_MS) {
+    const all = existsSync(folder) ? readdirSync(folder) : [];
+    listing = { names: new Set(all.filter((one) => OPTIONAL.test(one))), at: performance.now() };
+    listings.set(folder, listing);
+  }
+  return listing.names.has(name) ? bytesOf(file, segment) : null;
 }
 
 /** An open segment. One that does not exist has no pages. */
