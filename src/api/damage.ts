@@ -1,20 +1,16 @@
-/** The check of a switchover's candidates for damage that has not been noticed yet. */
+/** The route through which a switchover makes its candidates look for damage that has not been noticed yet. */
 import { z } from 'zod';
 import { messageOf } from '../base/errors.ts';
-import type { Member } from '../core/model/model.ts';
-import type { MemberApi } from '../peers/member-api.ts';
+import { DAMAGE_CHECK_PATH } from '../protocol/damage.ts';
 import { reply } from './operator.ts';
 import { type Route, type WriteContext, withSchema } from './route.ts';
 
-const PATH = 'api/db/damage-check';
-/** A candidate that needs longer is still judged by its member key, up to the moment of the switchover. */
-const CHECK_MS = 5000;
 const NO_CHECKS = 'This server does not check its data.';
 
 export const DAMAGE_ROUTE: Route = {
   kind: 'write',
   method: 'POST',
-  path: `/${PATH}`,
+  path: `/${DAMAGE_CHECK_PATH}`,
   summary:
     "Look for shortened files and logged errors now, and publish any damage in this member's key (used before a switchover)",
   optionalBody: true,
@@ -28,8 +24,3 @@ export const DAMAGE_ROUTE: Route = {
   }),
   responses: { 200: 'The check has ended.', 501: NO_CHECKS, 503: 'The files cannot be checked.' },
 };
-
-/** Never rejects. A member that fails or lacks this route is no less fit than it was without the check. */
-export async function checkForDamage(api: MemberApi, members: readonly Member[]): Promise<void> {
-  await Promise.allSettled(members.map((member) => api.send(member, 'POST', PATH, CHECK_MS)));
-}

@@ -1,7 +1,6 @@
 /** The composition root: builds the etcd client, PostgreSQL, the HA runtime and the REST API. */
 
 import { join } from 'node:path';
-import { checkForDamage } from '../api/damage.ts';
 import { ApiListenError } from '../api/errors.ts';
 import { allowedNetworks } from '../api/http/access.ts';
 import { LoginHold } from '../api/http/login-hold.ts';
@@ -43,6 +42,7 @@ import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
 import { type BeforeCycle, Runtime } from '../ha/runtime.ts';
 import { Monitor } from '../monitor/monitor.ts';
+import { checkForDamage } from '../peers/damage-check.ts';
 import { HttpMemberApi } from '../peers/member-api.ts';
 import { HttpPeers } from '../peers/peers.ts';
 import { Callbacks } from '../postgres/exec/callbacks.ts';

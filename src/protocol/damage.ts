@@ -3,6 +3,8 @@ import { z } from 'zod';
 import { DAMAGE_KINDS, type DamagedPlace } from '../core/model/damage.ts';
 import type { Parsed } from './parsed.ts';
 
+export const DAMAGE_CHECK_PATH = 'api/db/damage-check';
+
 export const damagedPlaces = () =>
   z
     .array(

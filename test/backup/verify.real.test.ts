@@ -88,6 +88,16 @@ async function failedVerification(): Promise<string> {
   return output;
 }
 
+/** A damaged backup makes its member scan itself, and a damaged member takes no backup until it has passed a scan. */
+async function untilSoundAgain(): Promise<void> {
+  const { Backup: lastBackup } = (await listed()).at(-1) as Listed;
+  const record = () => JSON.parse(readFileSync(`${node.dataDir}.tenure/damage.json`, 'utf8'));
+  await waitFor('a scan that passes', DEADLINE_MS, () => {
+    const { damage, suspicion, lastBackup: seen } = record();
+    return seen === lastBackup && damage === undefined && suspicion === undefined;
+  });
+}
+
 async function start() {
   await node.start();
   await waitFor('a primary', DEADLINE_MS, async () => (await node.rest('/primary')).status === 200);
@@ -184,6 +194,7 @@ it('shows the window from the oldest backup to the end of the archive', async ()
   const text = `Restore window: ${new Date(from).toISOString().replace('.000', '')} to `;
   expect(await ctl('backup', 'list')).toContain(text);
   await expect.poll(() => ctl('doctor'), POLL).toContain(text);
+  await untilSoundAgain();
   expect(await metrics()).toContain(
     `tenure_backup_window_start_timestamp_seconds{} ${from / 1000}`,
   );
@@ -269,6 +280,7 @@ it('finds a broken page and a changed key without data checksums, in a closed da
   expect((await listed()).at(-1)).toMatchObject({ State: 'damaged' });
   for (const repair of undo) repair();
   await node.query('ALTER DATABASE shop ALLOW_CONNECTIONS true');
+  await untilSoundAgain();
 });
 
 it('names the member and the file of a backup with invalid checksums', async () => {
