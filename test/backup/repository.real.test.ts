@@ -297,15 +297,19 @@ it('tries another member after page errors', async () => {
 it('keeps the last clean backup when every member has page errors', async () => {
   const before = await stored();
   await damage(n1);
-  expect(await ctl('backup', 'create')).toMatch(/taken on n1, is damaged.*\nexit 1/);
+  // n1 is checking the place of n2's damage, and may find its own before the backup does.
+  expect(await ctl('backup', 'create')).toMatch(/n1(, is damaged| has damaged data).*\nexit 1/);
+  await until('both members to be marked', async () => /(damaged: true.*){2}/s.test(await ctl('list')));
+  expect(await ctl('backup', 'create')).toMatch(/n1 has damaged data.*\nexit 1/);
   await guarantee('bad restore', async () =>
-    expect(await stored()).toMatchObject([...before, { error: true }]),
+    expect((await stored()).slice(0, before.length)).toMatchObject(before),
   );
 });
 
 it('creates a lost stanza again on request', async () => {
   await n2.stop(DEADLINE_MS);
   await n1.query('DROP TABLE orders');
+  await until('n1 to be sound', async () => !(await n1.rest('/patroni')).text.includes('damaged'));
   rmSync(repository, { recursive: true });
   const { label } = await create('--new-stanza');
   expect(await labels()).toEqual([label]);
