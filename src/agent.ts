@@ -25,7 +25,7 @@ import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
 import { layoutWithDaemonFile } from './machines/layout.ts';
-import { waitForFormerAddress } from './machines/system/former-address.ts';
+import { rememberAddress, waitForFormerAddress } from './machines/system/former-address.ts';
 import { runReportPart } from './postgres/exec/report-part.ts';
 import { PostgresError } from './postgres/postgres.ts';
 import { leaveRoot, validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
@@ -200,6 +200,8 @@ async function serve(
     log('error', `unhandled rejection, please report it as a bug: ${String(reason)}`),
   );
   const onStarted = (): void => {
+    if (hooks.machines === undefined)
+      void rememberAddress(config.postgresql.connect_address.host, config.tenure.state_dir);
     systemd.ready();
     if (problem === undefined) void keepLastGood(path, loaded, new Date());
   };

@@ -6,10 +6,21 @@ import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { clock } from '../../base/clock.ts';
-import { makePrivateFolder, readIfThere, writeAtomically } from '../../base/files.ts';
+import { makePrivateFolder, readIfThere, writeIfChanged } from '../../base/files.ts';
 import { isOwnAddress } from './network.ts';
 
 const POLL_MS = 250;
+
+const fileIn = (stateDir: string): string => join(stateDir, 'own-address');
+
+/** Once the daemon has started, because one that refuses to start leaves no files. Never rejects. */
+export async function rememberAddress(host: string, stateDir: string): Promise<void> {
+  // A name may lead to the former address of a container for a while.
+  if (isIP(host) === 0 || !(await isOwnAddress(host))) return;
+  await makePrivateFolder(stateDir)
+    .then(() => writeIfChanged(fileIn(stateDir), host, 0o600))
+    .catch(() => undefined);
+}
 
 /** Never rejects. @param host of `postgresql.connect_address` */
 export async function waitForFormerAddress(
@@ -17,16 +28,8 @@ export async function waitForFormerAddress(
   stateDir: string,
   log: (line: string) => void,
 ): Promise<void> {
-  // A name may lead to the former address of a container for a while.
-  if (isIP(host) === 0) return;
-  const file = join(stateDir, 'own-address');
-  if ((await readIfThere(file).catch(() => null)) !== host) {
-    if (await isOwnAddress(host))
-      await makePrivateFolder(stateDir)
-        .then(() => writeAtomically(file, host, 0o600))
-        .catch(() => undefined);
-    return;
-  }
+  const file = fileIn(stateDir);
+  if ((await readIfThere(file).catch(() => null)) !== host) return;
   for (let waited = false; existsSync(file) && !(await isOwnAddress(host)); waited = true) {
     if (!waited)
       log(

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, vi } from 'vitest';
-import { waitForFormerAddress } from '../../../src/machines/system/former-address.ts';
+import { rememberAddress, waitForFormerAddress } from '../../../src/machines/system/former-address.ts';
 import { isOwnAddress } from '../../../src/machines/system/network.ts';
 
 vi.mock('../../../src/machines/system/network.ts');
@@ -15,6 +15,7 @@ async function waits(host: string, isOwn: boolean): Promise<boolean> {
   vi.mocked(isOwnAddress).mockResolvedValue(isOwn);
   const log = vi.fn(() => void vi.mocked(isOwnAddress).mockResolvedValue(true));
   await waitForFormerAddress(host, folder, log);
+  await rememberAddress(host, folder);
   return log.mock.calls.length > 0;
 }
 
