@@ -299,7 +299,9 @@ it('keeps the last clean backup when every member has page errors', async () => 
   await damage(n1);
   // n1 is checking the place of n2's damage, and may find its own before the backup does.
   expect(await ctl('backup', 'create')).toMatch(/n1(, is damaged| has damaged data).*\nexit 1/);
-  await until('both members to be marked', async () => /(damaged: true.*){2}/s.test(await ctl('list')));
+  await until('both members to be marked', async () =>
+    /(damaged: true.*){2}/s.test(await ctl('list')),
+  );
   expect(await ctl('backup', 'create')).toMatch(/n1 has damaged data.*\nexit 1/);
   await guarantee('bad restore', async () =>
     expect((await stored()).slice(0, before.length)).toMatchObject(before),

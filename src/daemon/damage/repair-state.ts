@@ -55,7 +55,9 @@ function ofStandby(facts: RepairFacts, cluster: ClusterView): RepairState {
   if (leader === null) return blocked('the leader has no member key');
   const noSource = whyNoSource(leader, damage);
   if (noSource !== null)
-    return isDamaged(leader) ? blocked(noSource) : underWay(`${noSource}, and then is its source`);
+    return isDamaged(leader)
+      ? blocked(noSource)
+      : underWay(`it will be cloned once ${leader.name} has passed a scan`);
   if (obstacle !== null) return { repair: 'needs-reinit', why: obstacle };
   const hold = settings.cloneHold ?? settings.stopHold;
   if (hold !== undefined) return blocked(hold);

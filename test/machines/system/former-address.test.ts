@@ -2,7 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, vi } from 'vitest';
-import { rememberAddress, waitForFormerAddress } from '../../../src/machines/system/former-address.ts';
+import {
+  rememberAddress,
+  waitForFormerAddress,
+} from '../../../src/machines/system/former-address.ts';
 import { isOwnAddress } from '../../../src/machines/system/network.ts';
 
 vi.mock('../../../src/machines/system/network.ts');
