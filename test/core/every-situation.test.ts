@@ -32,6 +32,8 @@ function* situations(): Generator<Observation> {
   const memory = given.memory({ notStreamingSince: 0, detached });
   yield given.replica({ memory, postgres: given.running(paused) });
   yield given.replica({ memory, postgres: given.running(paused, { walDiskFull: true }) });
+  const damagedFiles = 'global/pg_control is missing';
+  yield given.replica({ postgres: given.stopped('shut down in recovery', { damagedFiles }) });
   const brokenLogins = { part: 'shared-memory', error: '', forMs: 60_000, triedAt: 0 } as const;
   yield given.replica({ postgres: given.running(given.standbySql(), { brokenLogins }) });
   yield given.replica({

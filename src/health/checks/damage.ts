@@ -74,11 +74,15 @@ function repairSteps(facts: Facts, name: string, { repair, why }: Damaged): Step
     case 'under-way':
       return [step(`Wait, because ${name} is being repaired: ${why}.`)];
     case 'blocked':
-      return [step(`The repair of ${name} goes on by itself once this has changed: ${why}.`)];
+      return [
+        step(
+          `The repair of ${name} is waiting: ${why}. It continues by itself once that has changed.`,
+        ),
+      ];
     case 'needs-reinit':
       return [
         step(
-          `${name} is not cloned unasked: ${why}. Replace its data with a clone of ${leaderOf(facts)}, which has passed a scan`,
+          `${name} is not cloned automatically: ${why}. Replace its data with a clone of ${leaderOf(facts)}, which has passed a scan`,
           tenurectl(facts, 'reinit', [name], ['--wait']),
         ),
       ];
