@@ -33,6 +33,7 @@ import { primaryWithoutLease } from './foreign-lease.ts';
 import { killAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
 import {
   compareBeforePromotion,
+  killOrphansBeforeComparison,
   restartInPlace,
   restartUnopenedStandby,
   startThenPromote,
@@ -56,6 +57,7 @@ export const leaderRules: readonly Rule[] = [
   crashLoop,
   failOverToSyncStandby,
   pauseBetweenStarts,
+  killOrphansBeforeComparison,
   restartInPlace,
   restartUnopenedStandby,
   startThenPromote,

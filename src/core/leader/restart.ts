@@ -36,6 +36,19 @@ const PRIMARY_STATES = [
   'starting up',
 ];
 
+/** Processes that survive SIGKILL for this long are left to the start, whose failures are counted. */
+const ORPHANS_MS = 5000;
+
+/** Backends that outlived a crashed postmaster still write WAL, so its end can be compared only after they have ended. */
+export function killOrphansBeforeComparison(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
+  const { postgres, memory, now } = observation;
+  if (!ours || postgres.postmaster.kind !== 'none' || postgres.orphans === 0) return null;
+  if (!mayLackWal(situation) || (unverifiedMs(memory, now) ?? 0) >= ORPHANS_MS) return null;
+  const why = `killing ${postgres.orphans} processes that outlived their postmaster and may still write WAL`;
+  return decision(observation, 'lead.end-orphans', why, [{ do: 'killOrphans' }], 0);
+}
+
 /** The data directory was last a primary's and this member never lost the key, so no other member can have written. */
 export function restartInPlace(situation: Situation): Decision | null {
   const { observation, ours } = situation;

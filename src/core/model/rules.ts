@@ -173,6 +173,11 @@ export const RULES_BY_SUBJECT = {
     },
   },
   'Leader failures': {
+    'lead.end-orphans': {
+      level: 'info',
+      outcomes: ['warning'],
+      text: "Processes that outlived the leader's postmaster are killed before its WAL is compared.",
+    },
     'lead.restart-in-place': {
       level: 'info',
       text: "The leader's stopped PostgreSQL is started again as the primary.",

@@ -82,6 +82,14 @@ describe('a stopped primary with unverified WAL', () => {
   ])('starts in place if %s', (_when, { rule }) => {
     expect(rule).toBe('lead.restart-in-place');
   });
+
+  it.each([
+    ['lead.end-orphans', 0],
+    ['lead.start-then-promote', 5000],
+  ])('decides %s if backends have outlived the postmaster by %d ms', (rule, waitedMs) => {
+    const postgres = given.stopped('in production', { orphans: 1 });
+    expect(decide(unverified(postgres, { ...crashed, waitedMs })).rule).toBe(rule);
+  });
 });
 
 describe('a leader that runs as a standby with unverified WAL', () => {
