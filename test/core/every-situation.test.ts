@@ -45,6 +45,10 @@ function* situations(): Generator<Observation> {
     memory: given.memory({ wal: { wholeAt: null, unverifiedSince: given.NOW } }),
   });
   yield given.leader({
+    postgres: given.stopped('in production', { orphans: 1 }),
+    memory: given.memory({ wal: { wholeAt: null, unverifiedSince: given.NOW } }),
+  });
+  yield given.leader({
     postgres: given.stopped('in production'),
     job: {
       ...given.ended('start', true),
