@@ -11,7 +11,7 @@ import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Failed, Session } from '../procedures/session.ts';
+import type { Done, Session } from '../procedures/session.ts';
 import { limitedText } from '../procedures/terminal.ts';
 import { merge } from '../protocol/merge-patch.ts';
 import { commandAuthor } from './config/author.ts';
@@ -55,7 +55,7 @@ interface WriteOptions extends ResultOption {
 interface Written {
   /** In a dry run: whether the configuration would change. */
   readonly changed: boolean;
-  readonly outcome: Done | Failed;
+  readonly outcome: Done;
 }
 
 /** A change that has not been checked yet. */
@@ -104,8 +104,8 @@ export async function editConfig(
   session: Session,
   tools: EditTools,
   options: EditOptions,
-): Promise<Done | Failed> {
-  let outcome: Done | Failed = true;
+): Promise<Done> {
+  let outcome: Done = true;
   await withResult(session.terminal, options, async (terminal) => {
     const written = await applyEdit({ ...session, terminal }, tools, options);
     outcome = written.outcome;
@@ -159,7 +159,7 @@ export async function revertConfig(
   session: Session,
   tools: EditTools,
   options: WriteOptions & { readonly to?: number },
-): Promise<Done | Failed> {
+): Promise<Done> {
   const [{ readVersions }, { planRevert }] = await Promise.all([
     import('./config/history.ts'),
     import('./config/revert-plan.ts'),

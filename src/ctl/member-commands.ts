@@ -5,11 +5,12 @@ import { pollUntil } from '../base/wait.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import { switchProblem } from '../core/model/in-progress.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
+import { NOT_SATISFIED } from '../core/operations/restart-reinit.ts';
 import { postAndWait } from '../peers/long-request.ts';
 import type { Answer } from '../peers/member-api.ts';
 import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Failed, Session } from '../procedures/session.ts';
+import type { Done, Session } from '../procedures/session.ts';
 import { confirmAction, leaderFirst, type Role, select } from './member-selection.ts';
 import { type Reinitialized, stateBefore, untilReinitialized } from './reinit-wait.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
@@ -38,7 +39,7 @@ export async function restart(
   session: Session,
   names: readonly string[],
   options: RestartOptions,
-): Promise<Done | Failed> {
+): Promise<Done> {
   const { clock, store, terminal } = session;
   const { force } = options;
   const view = await store.read();
@@ -76,7 +77,7 @@ export async function restart(
       terminal.say(
         `Not restarted: ${others.join(', ')}, because ${member.name} may be down; ${hint}`,
       );
-    return 'failed';
+    return false;
   }
   return done;
 }
@@ -131,6 +132,11 @@ async function restartOne(
     answer = await ask();
   }
   const { status, text } = answer;
+  // These options ask for a restart only where it is needed. A refusal for another reason has a longer text.
+  if (text === NOT_SATISFIED && (body.restart_pending || body.postgres_version)) {
+    terminal.say(`Not needed: restart on member ${member.name}: ${answer.why || text}`);
+    return 'done';
+  }
   if (status === 200) terminal.say(`Success: restart on member ${member.name}`);
   else if (status === 202) terminal.say(`Success: restart scheduled on member ${member.name}`);
   else if (status === 409)

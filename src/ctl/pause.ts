@@ -3,7 +3,7 @@ import { pollUntil } from '../base/wait.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Failed, Session } from '../procedures/session.ts';
+import type { Done, Session } from '../procedures/session.ts';
 import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { leaderFirst } from './member-selection.ts';
 import { isUnconfirmed } from './refusals.ts';
@@ -14,11 +14,7 @@ const ANSWER_MS = 15_000;
 const POLL_MS = 1000;
 
 /** @param wait wait until every member has applied the change */
-export async function setPause(
-  session: Session,
-  paused: boolean,
-  wait: boolean,
-): Promise<Done | Failed> {
+export async function setPause(session: Session, paused: boolean, wait: boolean): Promise<Done> {
   const { members, store, terminal } = session;
   const view = await store.read();
   if (isPaused(view) === paused)
@@ -41,7 +37,7 @@ export async function setPause(
       terminal.say(`Failed: ${what} cluster management status code=${status}, (${text})`);
       return false;
     }
-    if (wait && !(await untilRecognised(session, paused, view))) return 'failed';
+    if (wait && !(await untilRecognised(session, paused, view))) return false;
     terminal.say(`Success: cluster management is ${paused ? 'paused' : 'resumed'}`);
     return true;
   }

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
 import { CtlError, NoClusterName } from '../procedures/errors.ts';
-import type { Done, Failed, Session } from '../procedures/session.ts';
+import type { Described, Done, Session } from '../procedures/session.ts';
 import type { Terminal } from '../procedures/terminal.ts';
 import { addBackup, type BackupCommands } from './backup/arguments.ts';
 import { addCompletion } from './completion/arguments.ts';
@@ -86,7 +86,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
     )
     .addOption(new Option('--dcs <url>').hideHelp())
     .option('-k, --insecure', 'do not verify REST API certificates')
-    .option('--strict', 'exit with 1 if a member refuses the request')
+    .option('--strict', 'exit with 1 if the result of doctor, why or report is incomplete')
     .version(`tenurectl version ${TENURE_VERSION}`, '--version', 'show the tenurectl version')
     // Global options may follow any command but `query`, which has its own -c and -d.
     .enablePositionalOptions(commandName(args) === 'query')
@@ -128,8 +128,8 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
       command.error('error: --group selects a Citus group, and Tenure does not support Citus');
     });
   await program.parseAsync(args, { from: 'user' });
-  if (commands.failed) return 1;
-  return commands.done || !program.opts<Globals>().strict ? 0 : 1;
+  const { outcome } = commands;
+  return outcome === false || (outcome === 'incomplete' && program.opts<Globals>().strict) ? 1 : 0;
 }
 
 function commandName(args: readonly string[]): string | undefined {
@@ -145,9 +145,7 @@ function commandName(args: readonly string[]): string | undefined {
 class Commands {
   readonly #program: Command;
   readonly wiring: Wiring;
-  done: Done = true;
-  /** Exit with 1 even without --strict. */
-  failed = false;
+  outcome: Done | Described = true;
 
   constructor(program: Command, wiring: Wiring) {
     this.#program = program;
@@ -172,7 +170,7 @@ class Commands {
     return sessions.map(withConfirmedWrites);
   }
 
-  /** Runs `work` on the cluster. Any result but false and {@link Failed} counts as success. */
+  /** Runs `work` on the cluster. Its result is the outcome if it is false or `incomplete`. */
   async on(
     cluster: string | undefined,
     work: (session: Session) => Promise<unknown>,
@@ -181,8 +179,7 @@ class Commands {
     const [session] = await this.sessions(cluster === undefined ? [] : [cluster], {}, inputs);
     if (session === undefined) return;
     const result = await work(session);
-    this.done = result !== false;
-    this.failed ||= result === ('failed' satisfies Failed);
+    if (result === false || result === 'incomplete') this.outcome = result;
   }
 }
 
@@ -247,7 +244,7 @@ function addViews(program: Command, commands: Commands): void {
     .argument('[names...]')
     .addOption(formatOption())
     .action(async (names: string[], { format }: { format: Format }) => {
-      commands.done = await why((clusters) => commands.sessions(clusters), names, format);
+      commands.outcome = await why((clusters) => commands.sessions(clusters), names, format);
     });
   program
     .command('history')
@@ -287,9 +284,7 @@ function addDoctor(program: Command, commands: Commands): void {
     .action((cluster: string | undefined, { format }: { format: Format }) =>
       commands.on(cluster, async (session) => {
         const { doctor } = await import('./doctor/command.ts');
-        const { healthy, complete } = await doctor(session, program.opts<Globals>(), format);
-        commands.failed = !healthy;
-        return complete;
+        return await doctor(session, program.opts<Globals>(), format);
       }),
     );
 }
@@ -305,7 +300,7 @@ function addScan(program: Command, commands: Commands): void {
     .action(async (names: string[], { format, limited }: { format: Format; limited?: true }) => {
       const { scan } = await import('./scan.ts');
       const options = { format, pace: limited ? 'limited' : 'full' } as const;
-      commands.failed = !(await scan((clusters) => commands.sessions(clusters), names, options));
+      commands.outcome = await scan((clusters) => commands.sessions(clusters), names, options);
     });
 }
 

@@ -5,6 +5,7 @@
 
 import { messageOf } from '../base/errors.ts';
 import { INVOKING_USER } from '../base/users/account.ts';
+import { pollUntil } from '../base/wait.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { takesWrites } from '../core/operations/switchover-result.ts';
@@ -13,7 +14,7 @@ import { postAndWait } from '../peers/long-request.ts';
 import type { Answer } from '../peers/member-api.ts';
 import { ANSWER_MS } from '../peers/member-status.ts';
 import { CtlError } from '../procedures/errors.ts';
-import type { Done, Failed, Session } from '../procedures/session.ts';
+import type { Done, Session } from '../procedures/session.ts';
 import { collationWarning, lackWarning } from '../protocol/inventory.ts';
 import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
 import { printMembers } from './member-table.ts';
@@ -39,16 +40,13 @@ interface Wish {
   readonly scheduledAt: string | null;
 }
 
-/**
- * `otherwise`: a member other than the candidate leads, or the outcome is still unknown. `stored`: the request was left
- * in etcd, and not waited for.
- */
-type Outcome = 'done' | 'otherwise' | 'stored' | 'refused';
+/** `otherwise`: a member other than the candidate leads, or the outcome is still unknown. */
+type Outcome = 'done' | 'otherwise' | 'refused';
 
 /** The minimum time for which the daemon may be unresponsive. */
 const LEAST_PATIENCE_MS = 60_000;
 
-export async function handOver(session: Session, options: HandoverOptions): Promise<Done | Failed> {
+export async function handOver(session: Session, options: HandoverOptions): Promise<Done> {
   const { store, terminal } = session;
   const view = await store.read();
   terminal.say('Current cluster topology');
@@ -60,7 +58,7 @@ export async function handOver(session: Session, options: HandoverOptions): Prom
     await awaitSlotCopies(session, wish.candidate);
   const outcome = await carryOut(session, view, wish);
   if (outcome !== 'refused') await showAgain(session);
-  return outcome === 'otherwise' ? 'failed' : outcome === 'done';
+  return outcome === 'done';
 }
 
 /** A failover must not wait for any member, so its warning comes from the candidate's key. */
@@ -236,22 +234,20 @@ function titled(action: string): string {
  * request is already there: only the reply may have been lost, and a second switchover would follow the first.
  */
 async function throughStore(
-  { clock, store, terminal }: Session,
+  session: Session,
   before: ClusterView,
   wish: Wish,
   why: string,
 ): Promise<Outcome> {
+  const { clock, store, terminal } = session;
   const { action, leader, candidate, scheduledAt } = wish;
   const now = await store.read();
   const leads = now.leader?.name;
   if (leads && leads !== before.leader?.name) {
-    const promoted = takesWrites(now.members.find(({ name }) => name === leads));
     terminal.say(
       `${timestamp(clock.wall())} ${leads} is now the leader, although the request got no response: ${why}`,
     );
-    if (!promoted) terminal.say(`${leads} is not promoted yet; check with tenurectl list`);
-    if (scheduledAt === null)
-      return promoted && [null, leads].includes(candidate) ? 'done' : 'otherwise';
+    if (scheduledAt === null) return await untilCarriedOut(session, before, wish);
     terminal.say(
       `${titled(action)} failed, details: not scheduled, because the leader has changed`,
     );
@@ -262,18 +258,46 @@ async function throughStore(
     terminal.say(
       `${timestamp(clock.wall())} ${titled(action)} is ${state}, although the request got no response: ${why}`,
     );
-    return scheduledAt === null ? 'otherwise' : 'done';
+    return scheduledAt === null ? await untilCarriedOut(session, before, wish) : 'done';
   }
   terminal.warn(`No answer from the REST API: ${why}`);
   const text = `Could not ${action} using Patroni api, falling back to DCS`;
   terminal.say(`${timestamp(clock.wall())} ${text}`);
   const requestedBy = `${INVOKING_USER} (tenurectl, through etcd)`;
   if (await store.writeFailover({ leader, candidate, scheduledAt, requestedBy }))
-    return scheduledAt === null ? 'stored' : 'done';
+    return scheduledAt === null ? await untilCarriedOut(session, before, wish) : 'done';
   terminal.say(
     `${titled(action)} failed, details: another switchover or failover is already in progress`,
   );
   return 'refused';
+}
+
+/** No daemon will answer, so the outcome is read from etcd. A script that got 1 for a success would switch over twice. */
+async function untilCarriedOut(
+  { clock, store, terminal }: Session,
+  before: ClusterView,
+  { action, candidate }: Wish,
+): Promise<Outcome> {
+  const successor = async (): Promise<string | undefined> => {
+    const now = await store.read().catch(() => before);
+    const leads = now.leader?.name;
+    return leads &&
+      leads !== before.leader?.name &&
+      takesWrites(memberNamed(now, leads) ?? undefined)
+      ? leads
+      : undefined;
+  };
+  const leads = await pollUntil(clock, { everyMs: 250, limitMs: patienceMs(before) }, successor);
+  if (leads === undefined) {
+    terminal.say(
+      `${titled(action)} status unknown: no new leader is promoted yet; check with tenurectl list`,
+    );
+    return 'otherwise';
+  }
+  const isWanted = candidate === null || candidate === leads;
+  const instead = isWanted ? '' : ` instead of ${candidate}`;
+  terminal.say(`${timestamp(clock.wall())} ${leads} is promoted${instead}`);
+  return isWanted ? 'done' : 'otherwise';
 }
 
 /** Whether this request has appeared in etcd since it was sent. */

@@ -6,7 +6,7 @@ import type { RuleId } from '../core/model/rules.ts';
 import { inProgress } from '../core/operations/job-progress.ts';
 import { clusterStatusOf, type State, stateOf } from '../peers/member-status.ts';
 import { CtlError, NoClusterName } from '../procedures/errors.ts';
-import type { Done, Session } from '../procedures/session.ts';
+import type { Described, Session } from '../procedures/session.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import { type Format, printRows } from './formats.ts';
 import { ETCD_WAIT_MS, type ListedMember, listMembers, type MemberList } from './member-list.ts';
@@ -23,7 +23,11 @@ interface Target {
 const COLUMNS = ['Member', 'Role', 'State', 'Rule', 'Why'].map((title) => ({ title }));
 
 /** @param words member names, optionally after a cluster name */
-export async function why(open: Open, words: readonly string[], format: Format): Promise<Done> {
+export async function why(
+  open: Open,
+  words: readonly string[],
+  format: Format,
+): Promise<Described> {
   const { session, list, names } = await targetOf(open, words);
   const { terminal, scope } = session;
   const unknown = names.find((name) => !isListed(list, name));
@@ -51,7 +55,7 @@ export async function why(open: Open, words: readonly string[], format: Format):
   // In a pause, starting the members causes no election, and each row already says what does.
   const waitsForResume = status?.paused === true && list.caveat === null;
   if (format === 'pretty' && !waitsForResume) await showWayOut(session, list);
-  return !answers.some((answer) => typeof answer === 'string');
+  return answers.some((answer) => typeof answer === 'string') ? 'incomplete' : 'complete';
 }
 
 async function showWayOut(session: Session, { caveat, leader }: MemberList): Promise<void> {

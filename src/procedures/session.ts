@@ -50,8 +50,8 @@ export interface Session {
   readonly terminal: Terminal;
 }
 
-/** Whether every request of the command succeeded. */
+/** Whether the command did its job. If not, it has said why, and exits with 1. */
 export type Done = boolean;
 
-/** The command has reported that what it waited for did not happen. Unlike a refusal, that is always exit code 1. */
-export type Failed = 'failed';
+/** A command that describes the cluster has done its job even if a member did not answer. Only --strict then exits with 1. */
+export type Described = 'complete' | 'incomplete';

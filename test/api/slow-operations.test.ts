@@ -76,7 +76,7 @@ it.each([
     if (request.startsWith('POST')) return scene.clock.wait(600_000).then(() => ({}));
     return alive || scene.requests.length === 0 ? {} : new Error('no answer');
   };
-  const done = scene.run('--strict', 'switchover', '--force');
+  const done = scene.run('switchover', '--force');
   await pass(scene.clock, 700);
   expect(await done).toBe(code);
 });
@@ -85,7 +85,7 @@ it('tenurectl does not repeat the success that an older daemon reports too early
   const scene = await CtlScene.of();
   const why = 'n2 has the leader key, and takes no writes yet';
   scene.reply = () => ({ text: 'Successfully switched over to "n2"', why });
-  expect(await scene.run('--strict', 'switchover', '--force')).toBe(1);
+  expect(await scene.run('switchover', '--force')).toBe(1);
   expect(scene.person.output).not.toContain('Successfully');
 });
 

@@ -71,7 +71,7 @@ describe('edit-config', () => {
   it('takes standard input only with --force, which nobody could be asked beside', async () => {
     const scene = await Scene.of();
     scene.person.typed = 'ttl: 25';
-    expect(await scene.run('--strict', 'edit-config', '--apply', '-')).toBe(1);
+    expect(await scene.run('edit-config', '--apply', '-')).toBe(1);
     expect(scene.person.output).toContain('Use --force option');
     expect(await config(scene)).toMatchObject({ ttl: 30 });
     await scene.run('edit-config', '--apply', '-', '--force');

@@ -60,7 +60,7 @@ describe('switchover --dry-run', () => {
   async function expectSameRefusal(cause: string, ...options: string[]): Promise<void> {
     const dry = await ctl('switchover', '--dry-run', ...options);
     expect(dry).toMatchObject({ exitCode: 1, stderr: expect.stringContaining(cause) });
-    const real = await ctl('--strict', 'switchover', '--force', ...options);
+    const real = await ctl('switchover', '--force', ...options);
     const reason = dry.stderr.replace('Error: the switchover would be refused: ', '');
     expect(real).toMatchObject({ exitCode: 1, stdout: expect.stringContaining(reason) });
   }
@@ -85,7 +85,7 @@ describe('switchover --dry-run', () => {
     });
     expect(await cluster.etcd.get('/service/shop/failover')).toBeUndefined();
     expect(await cluster.primaries()).toEqual(['n1']);
-    expect(await ctl('--strict', 'switchover', '--force')).toMatchObject({ exitCode: 0 });
+    expect(await ctl('switchover', '--force')).toMatchObject({ exitCode: 0 });
     expect((await cluster.healthy()).name).toBe('n3');
   });
 });

@@ -75,7 +75,7 @@ describe('restart', () => {
   it('is not asked of a member that gives no answer at all, but of the others', async () => {
     const scene = await Scene.of();
     scene.reply = (member) => (member === 'n2' ? new Error('no answer in 5000 ms') : {});
-    expect(await scene.run('--strict', 'restart', 'bench', '--force')).toBe(1);
+    expect(await scene.run('restart', 'bench', '--force')).toBe(1);
     expect(scene.requests).toEqual(['n3 POST restart {}', 'n1 POST restart {}']);
     expect(scene.person.output).toContain(
       'Failed: restart for member n2, status code=503, (no answer in 5000 ms)\n',
@@ -94,11 +94,23 @@ describe('restart', () => {
 
   it('goes on after a member that has refused it, and stands as it did', async () => {
     const scene = await Scene.of();
-    const text = 'restart conditions are not satisfied: no setting waits for a restart';
+    const text = 'restart conditions are not satisfied: n3 must be restarted first';
     scene.reply = (member, request) =>
       `${member} ${request}` === 'n2 POST restart' ? { status: 503, text } : {};
-    expect(await scene.run('restart', 'bench', '--force', '--pending')).toBe(0);
+    expect(await scene.run('restart', 'bench', '--force', '--pending')).toBe(1);
     expect(scene.requests).toHaveLength(3);
+  });
+
+  it('with --pending has done its job if a member needs none', async () => {
+    const scene = await Scene.of();
+    const text = 'restart conditions are not satisfied';
+    scene.reply = (_member, request) =>
+      request === 'POST restart' ? { status: 503, text, why: 'no restart is pending' } : {};
+    expect(await scene.run('restart', 'bench', 'n2', '--force', '--pending')).toBe(0);
+    expect(scene.person.output).toContain(
+      'Not needed: restart on member n2: no restart is pending',
+    );
+    expect(await scene.run('restart', 'bench', 'n2', '--force', '--role', 'replica')).toBe(1);
   });
 });
 
@@ -281,9 +293,7 @@ describe('pause', () => {
       vi.spyOn(store, 'read').mockRejectedValueOnce(new Error('no etcd'));
       return {};
     };
-    const code = scene.run('--strict', 'pause', '--wait');
-    const ticking = setInterval(() => scene.clock.advance(1000), 1);
-    expect(await code.finally(() => clearInterval(ticking))).toBe(0);
+    expect(await scene.runToEnd('pause', '--wait')).toBe(0);
   });
 
   it('names the members that did not hear of it in time', async () => {
@@ -292,9 +302,7 @@ describe('pause', () => {
       for (const name of ['n1', 'n2']) await scene.change(`members/${name}`, { pause: true });
       return {};
     };
-    const code = scene.run('pause', '--wait');
-    const ticking = setInterval(() => scene.clock.advance(1000), 1);
-    expect(await code.finally(() => clearInterval(ticking))).toBe(1);
+    expect(await scene.runToEnd('pause', '--wait')).toBe(1);
     expect(scene.person.output).toContain("n3 members didn't recognized pause state");
   });
 });

@@ -152,6 +152,12 @@ export class Scene {
     });
   }
 
+  /** Like `run`, for a command that waits: the clock advances until it ends. */
+  runToEnd(...args: readonly string[]): Promise<number> {
+    const ticking = setInterval(() => this.clock.advance(1000), 1);
+    return this.run(...args).finally(() => clearInterval(ticking));
+  }
+
   /** What one command prints. */
   async said(...args: readonly string[]): Promise<string> {
     this.person.output = '';

@@ -1,4 +1,5 @@
 /** `switchover` and `failover`: what is asked, what is sent, and what happens when nobody answers. */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { Scene } from './scene.ts';
 
@@ -81,33 +82,48 @@ describe('a switchover', () => {
     );
   });
 
-  it('that a member refuses is shown with its reason, and is exit code 1 with --strict', async () => {
+  it('that a member refuses is shown with its reason, and is exit code 1', async () => {
     const scene = await Scene.of();
     scene.reply = () => ({ status: 412, text: 'no good candidates', why: 'n2 is behind' });
-    expect(await scene.run('switchover', '--force')).toBe(0);
+    expect(await scene.run('switchover', '--force')).toBe(1);
     expect(scene.person.output).toContain(
       'Switchover failed, details: 412, no good candidates: n2 is behind\n',
     );
-    expect(await scene.run('--strict', 'switchover', '--force')).toBe(1);
   });
 
   it.each([
-    [{ text: 'Switched over to "n2" instead of "n3"' }, 1],
-    [{ status: 503, text: 'Switchover status unknown' }, 1],
-    [{ why: 'n3 has the leader key, but is not promoted and takes no writes yet' }, 1],
-    [{ status: 503, text: 'Switchover failed', why: 'n3 has not caught up' }, 0],
-    [new Error('connect ECONNREFUSED'), 0],
-  ])('that ends with %o is exit code %i without --strict', async (reply, code) => {
+    { text: 'Switched over to "n2" instead of "n3"' },
+    { status: 503, text: 'Switchover status unknown' },
+    { why: 'n3 has the leader key, but is not promoted and takes no writes yet' },
+    { status: 503, text: 'Switchover failed', why: 'n3 has not caught up' },
+    new Error('connect ECONNREFUSED'),
+  ])('that ends with %o is exit code 1', async (reply) => {
     const scene = await Scene.of();
     scene.reply = (_member, request) => (request.startsWith('POST') ? reply : {});
-    expect(await scene.run('switchover', '--force', '--candidate', 'n3')).toBe(code);
+    expect(await scene.runToEnd('switchover', '--force', '--candidate', 'n3')).toBe(1);
+  });
+
+  it.each([
+    ['n3', 0, 'n3 is promoted\n'],
+    ['n2', 1, 'n2 is promoted instead of n3\n'],
+  ])('that went through etcd waits for its outcome: %s leads', async (name, code, line) => {
+    const scene = await Scene.of();
+    scene.reply = () => new Error('connect ECONNREFUSED');
+    const running = scene.runToEnd('switchover', '--force', '--candidate', 'n3');
+    while ((await scene.value('failover')) === undefined) await setImmediate();
+    await scene.put('leader', name);
+    await scene.change(`members/${name}`, { role: 'primary' });
+    expect(await running).toBe(code);
+    expect(scene.person.output).toContain(line);
   });
 
   it('is left in the store when the leader gives no answer', async () => {
     const scene = await Scene.of();
     scene.reply = () => new Error('connect ECONNREFUSED');
-    const said = await scene.said('switchover', '--force', '--candidate', 'n3');
-    expect(said).toContain('Could not switchover using Patroni api, falling back to DCS');
+    await scene.runToEnd('switchover', '--force', '--candidate', 'n3');
+    expect(scene.person.output).toContain(
+      'Could not switchover using Patroni api, falling back to DCS',
+    );
     expect(JSON.parse((await scene.value('failover')) ?? '')).toEqual({
       requested_by: expect.stringContaining('(tenurectl, through etcd)'),
       leader: 'n1',
@@ -115,11 +131,11 @@ describe('a switchover', () => {
     });
   });
 
-  it('is not sent to a leader that stands still, nor called done with --strict', async () => {
+  it('is not sent to a leader that stands still, nor called done', async () => {
     const scene = await Scene.of();
     scene.reply = (_member, request) =>
       request === 'GET patroni' ? new Error('no answer in 5000 ms') : {};
-    expect(await scene.run('--strict', 'switchover', '--force')).toBe(1);
+    expect(await scene.runToEnd('switchover', '--force')).toBe(1);
     expect(scene.requests).toEqual([]);
     expect(JSON.parse((await scene.value('failover')) ?? '')).toEqual({
       leader: 'n1',
@@ -133,7 +149,8 @@ describe('a switchover', () => {
       await scene.put('leader', 'n3');
       return new Error('the connection ended without an answer');
     };
-    expect(await scene.said('switchover', '--force')).toContain('n3 is now the leader');
+    await scene.runToEnd('switchover', '--force');
+    expect(scene.person.output).toContain('n3 is now the leader');
     expect(await scene.value('failover')).toBeUndefined();
   });
 
@@ -143,7 +160,7 @@ describe('a switchover', () => {
       await scene.put('leader', 'n3');
       return new Error('connect ECONNREFUSED');
     };
-    const args = ['--strict', 'switchover', '--force', '--scheduled', '2027-01-01T03:00Z'];
+    const args = ['switchover', '--force', '--scheduled', '2027-01-01T03:00Z'];
     expect(await scene.run(...args)).toBe(1);
     expect(scene.person.output).toContain(
       'Switchover failed, details: not scheduled, because the leader has changed',
@@ -156,9 +173,9 @@ describe('a switchover', () => {
       await scene.put('failover', JSON.stringify(request));
       return new Error('the connection ended without an answer');
     };
-    const args = ['--strict', 'switchover', '--force', '--candidate', 'n2'];
+    const args = ['switchover', '--force', '--candidate', 'n2'];
     scene.reply = asked({ leader: 'n1', member: 'n2' });
-    expect(await scene.run(...args)).toBe(1);
+    expect(await scene.runToEnd(...args)).toBe(1);
     expect(scene.person.output).toContain(
       ' Switchover is in progress, although the request got no response: ',
     );
@@ -174,7 +191,7 @@ describe('a switchover', () => {
       vi.spyOn(store, 'read').mockRejectedValueOnce(new Error('no etcd'));
       return {};
     };
-    expect(await scene.run('--strict', 'switchover', '--force')).toBe(0);
+    expect(await scene.run('switchover', '--force')).toBe(0);
     expect(scene.person.warnings).toEqual(['Could not read the cluster state from etcd: no etcd']);
   });
 

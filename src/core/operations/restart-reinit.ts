@@ -33,7 +33,7 @@ const SOON_MS = 200;
 export const restartAndReinitRules: readonly Rule[] = [restart, reinitialize, scheduledRestart];
 
 /** These are Patroni's reply texts. Tenure adds its own reason separately. */
-const NOT_SATISFIED = 'restart conditions are not satisfied';
+export const NOT_SATISFIED = 'restart conditions are not satisfied';
 export const STILL_STARTING = 'postgres is still starting';
 const NO_LEADER = 'Cluster has no leader, can not reinitialize';
 

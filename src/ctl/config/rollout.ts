@@ -12,7 +12,7 @@ import {
 } from '../../peers/config-checks.ts';
 import { stateOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
-import type { Failed, Session } from '../../procedures/session.ts';
+import type { Done, Session } from '../../procedures/session.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
 import { awaited, overdue, type Rollout, rolloutLines } from './rollout-report.ts';
 
@@ -71,7 +71,7 @@ export async function reportRollout(
   session: Session,
   { change, checks, warned }: Required<Pick<Rollout, 'change' | 'checks' | 'warned'>>,
   quiet: boolean,
-): Promise<true | Failed> {
+): Promise<Done> {
   const { terminal } = session;
   try {
     const rollout = await waitForRollout(session, change, checks);
@@ -90,7 +90,7 @@ export async function reportRollout(
   } catch (error) {
     terminal.warn(`Error: the change is stored, but tenurectl ${UNKNOWN}: ${messageOf(error)}`);
   }
-  return 'failed';
+  return false;
 }
 
 /** Null: a later change has replaced this one. */

@@ -3,7 +3,7 @@
 import { installedPage } from '../../base/assets.ts';
 import { sudo } from '../../base/system-commands.ts';
 import { hexEscape } from '../../health/remedies.ts';
-import type { Session } from '../../procedures/session.ts';
+import type { Described, Session } from '../../procedures/session.ts';
 import { otherSiteLine } from '../../protocol/other-site.ts';
 import { jsonText, yamlText } from '../formats.ts';
 import type { Globals } from '../inputs.ts';
@@ -11,12 +11,12 @@ import { unusedDefaults, unusedFeatures } from '../unused-features.ts';
 import { gather } from './gather.ts';
 import { type DoctorReport, examineWithHistory } from './with-history.ts';
 
-/** @returns whether no error was found, and whether every check ran in full */
+/** @returns false if an error was found, and otherwise whether every check ran in full */
 export async function doctor(
   session: Session,
   { configFile, dcs, dcsUrl = dcs, insecure }: Globals & { readonly dcs?: string },
   format: string,
-): Promise<{ healthy: boolean; complete: boolean }> {
+): Promise<false | Described> {
   const options = [
     ...(configFile ? ['-c', configFile] : []),
     ...(dcsUrl ? ['-d', dcsUrl] : []),
@@ -27,7 +27,7 @@ export async function doctor(
   const report = { ...examineWithHistory(facts), ...site };
   if (format === 'pretty') session.terminal.say(reportText(report, await offers(session, report)));
   else session.terminal.say(format === 'json' ? jsonText(report) : yamlText(report));
-  return { healthy: report.errors === 0, complete: report.unchecked.length === 0 };
+  return report.errors === 0 && (report.unchecked.length === 0 ? 'complete' : 'incomplete');
 }
 
 /** These are no findings, because the operator may not want them. */

@@ -1,6 +1,6 @@
 /** `tenurectl report`, and the hidden command that a daemon or tenure-machine runs for it. */
 import type { Command } from 'commander';
-import type { Session } from '../../procedures/session.ts';
+import type { Described, Done, Session } from '../../procedures/session.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import type { Globals } from '../inputs.ts';
 import type { ReportOptions } from './command.ts';
@@ -10,7 +10,7 @@ interface Commands {
     readonly terminal: Terminal;
     readonly configFile?: (globals: Globals) => string | undefined;
   };
-  done: boolean;
+  outcome: Done | Described;
   sessions(clusters: readonly string[]): Promise<readonly Session[]>;
 }
 
@@ -26,7 +26,7 @@ export function addReport(program: Command, commands: Commands): void {
       const { dcs, ...globals } = program.opts<Globals & { readonly dcs?: string }>();
       const dcsUrl = globals.dcsUrl ?? dcs;
       const { report } = await import('./command.ts');
-      commands.done = await report(terminal, options, {
+      commands.outcome = await report(terminal, options, {
         cluster,
         configFile: configFile?.({ ...globals, dcsUrl }),
         elsewhere: Boolean(dcsUrl ?? process.env.DCS_URL),

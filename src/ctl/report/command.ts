@@ -12,7 +12,7 @@ import { keptKeysSchema, registryOf } from '../../machines/recovery/kept-keys.ts
 import type { Machine } from '../../machines/settings.ts';
 import type { MemberAddress } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
-import type { Done, Session } from '../../procedures/session.ts';
+import type { Described, Session } from '../../procedures/session.ts';
 import { StreamTerminal, type Terminal } from '../../procedures/terminal.ts';
 import { reportText } from '../doctor/command.ts';
 import { gather } from '../doctor/gather.ts';
@@ -43,12 +43,12 @@ interface Source {
   open(): Promise<readonly Session[]>;
 }
 
-/** @returns whether everything was collected. @throws CtlError nothing was, or the archive cannot be written */
+/** @throws CtlError nothing was collected, or the archive cannot be written */
 export async function report(
   terminal: Terminal,
   { output: file, queryText }: ReportOptions,
   source: Source,
-): Promise<Done> {
+): Promise<Described> {
   const time = clock.wall();
   const top = `tenure-report-${time.toISOString().replace(/[-:]|\.\d+/g, '')}`;
   const output = openOutput(file ?? `${top}.tar.gz`);
@@ -83,7 +83,7 @@ export async function report(
     await output.write(archive);
     const result = `Wrote ${output.name} (${Math.ceil(archive.length / 1024)} kB)`;
     terminal[file === '-' ? 'warn' : 'say']([...gaps, result, notice].join('\n'));
-    return missing.length === 0;
+    return missing.length === 0 ? 'complete' : 'incomplete';
   } catch (error) {
     output.discard();
     throw error;

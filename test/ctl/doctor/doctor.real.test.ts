@@ -156,7 +156,7 @@ it(
   async () => {
     await flushArchiver(n1);
     await finds([]);
-    expect(await ctl('--strict', 'switchover', '--force', '--candidate', 'n2')).toMatchObject({
+    expect(await ctl('switchover', '--force', '--candidate', 'n2')).toMatchObject({
       exitCode: 0,
     });
     expect(await finds([])).toMatchObject({

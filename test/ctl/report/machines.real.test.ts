@@ -48,7 +48,7 @@ describe('the report of three machines', { timeout: 300_000 }, () => {
     [db1, db2, witness] = [machine('db1'), machine('db2'), machine('w')];
     await db1.setUp(...INIT, '--pgbouncer');
     await edit({ logging_collector: 'on' });
-    succeeded(await db1.ctl('--strict', 'restart', 'shop', '--force'));
+    succeeded(await db1.ctl('restart', 'shop', '--force'));
     const token = await db1.newToken('--uses', '3');
     await db1.admit(token, db2, witness);
     await edit(parametersWith('former'), '--append', `postgresql.pg_hba=${HBA_RULE}`);

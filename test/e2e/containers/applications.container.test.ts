@@ -268,7 +268,7 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
   });
 
   it('go through a switchover, which fails no web request', async () => {
-    const output = await ctl(3, '--strict switchover --force --candidate db2');
+    const output = await ctl(3, 'switchover --force --candidate db2');
     expect(output).not.toMatch(/loses|lacks/);
     expect(await primaryBehind(db(3))).toBe(db(2).address);
     await expectNothingMissing();
@@ -289,7 +289,7 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
   it('go through the power loss of the primary, whose machine is the first in their settings', async () => {
     await isWhole();
     if ((await primaryBehind(db(3))) !== db(1).address)
-      await ctl(3, '--strict switchover --force --candidate db1');
+      await ctl(3, 'switchover --force --candidate db1');
     await isWhole();
     await expectNothingMissing();
     await db(1).cutPower();

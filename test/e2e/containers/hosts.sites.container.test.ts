@@ -77,7 +77,7 @@ it(
           .replace(/join \S+/, `join ${dr1.address}`)
           .replace(/--address \S+/, `--address ${dr2.address}`),
       );
-    await eventually(dr1, `${EXEC} tenurectl --strict switchover --force --candidate dr2`, /./);
+    await eventually(dr1, `${EXEC} tenurectl switchover --force --candidate dr2`, /./);
     await eventually(db1, `${EXEC} tenurectl list`, /west streams from this one/);
   },
 );

@@ -150,7 +150,7 @@ describe('two sites with one repository', { timeout: STEP_MS }, () => {
     await finishSegment(dr2);
     await dr1.reboot();
     await sites.mendLink();
-    await eventually(dr1, 'sudo tenurectl --strict switchover --force --candidate dr1', /./);
+    await eventually(dr1, 'sudo tenurectl switchover --force --candidate dr1', /./);
     await finishSegment(dr1);
     await eventually(db1, DOCTOR, /sites\.drill/);
 

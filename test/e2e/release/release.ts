@@ -32,7 +32,7 @@ export async function expectSwitchover(from: Machine, to: Machine): Promise<void
   const writer = await SteadyWriter.start({ ...(await loginAt(to)), everyMs: 50 });
   try {
     await writer.acknowledges(20);
-    await from.run(`sudo tenurectl --strict switchover --force --candidate ${to.name}`);
+    await from.run(`sudo tenurectl switchover --force --candidate ${to.name}`);
     const leads = async () => (await primaryBehind(from)) === to.address;
     await waitFor(`${to.name} behind port 5000`, 60_000, leads, 500);
     await streams(from);

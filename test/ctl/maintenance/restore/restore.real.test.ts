@@ -47,7 +47,7 @@ describe('a restore in place', { timeout: 600_000 }, () => {
 
   async function switchOver(from: Node, to: Node): Promise<void> {
     await rolesIn(cluster);
-    await ctl('--strict', 'switchover', '--force', '--leader', from.name, '--candidate', to.name);
+    await ctl('switchover', '--force', '--leader', from.name, '--candidate', to.name);
     await cluster.healthy(DEADLINE_MS);
   }
 

@@ -71,7 +71,7 @@ describe('a standby after a restore in place', { timeout: 600_000 }, () => {
   async function switchOver(from: Node, to: Node): Promise<void> {
     await rolesIn(cluster);
     const roles = ['--leader', from.name, '--candidate', to.name];
-    await succeeds(lab, n1, '--strict', 'switchover', '--force', ...roles);
+    await succeeds(lab, n1, 'switchover', '--force', ...roles);
   }
 
   /** Restores on the standby that is not n3 to the present data, and cuts n3's power at each moment. */

@@ -37,7 +37,7 @@ describe(
 
     /** The request is refused until the candidate is a synchronous standby. */
     async function switchOverTo(candidate: Node): Promise<void> {
-      const args = ['--strict', 'switchover', '--force', '--candidate', candidate.name];
+      const args = ['switchover', '--force', '--candidate', candidate.name];
       await until(
         'a switchover',
         async () => (await tenurectl(lab, candidate, ...args)).code === 0,

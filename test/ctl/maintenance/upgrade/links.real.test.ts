@@ -163,7 +163,7 @@ for (const { from, to, before, after, hasFaults } of PAIRS)
       it('promotes that standby, whose data are sound and the same', async () => {
         for (const sql of CHANGES) await primary.query(sql);
         const expected = await dump(primary);
-        const args = ['--strict', 'switchover', '--force', '--candidate', linked.name];
+        const args = ['switchover', '--force', '--candidate', linked.name];
         await until('a switchover', async () => (await tenurectl(lab, linked, ...args)).code === 0);
         await guarantee('lost commit', async () => {
           expect(difference(await dump(linked), expected)).toEqual([]);

@@ -68,7 +68,7 @@ async function switchToDb1(timeout: number): Promise<void> {
   const mayLead = async (): Promise<boolean> =>
     (await leads()) || /would switch/.test(await ctl(1, 'switchover --dry-run --candidate db1'));
   await waitFor('db1 to be able to lead', timeout, mayLead, 500);
-  if (!(await leads())) await ctl(1, '--strict switchover --force --candidate db1');
+  if (!(await leads())) await ctl(1, 'switchover --force --candidate db1');
 }
 
 /** The pages assume that db1 leads, and that both standbys stream. */

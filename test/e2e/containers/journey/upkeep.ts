@@ -133,7 +133,7 @@ function certificate(): void {
 
   it('a switchover and a rotation work with it, and doctor finds nothing', async () => {
     const writer = await writeThrough(db(2), 'switched');
-    await ctl(1, '--strict switchover --force --candidate db2');
+    await ctl(1, 'switchover --force --candidate db2');
     await expectNoLostRow(db(2), writer);
     await stopWriter();
     await ctl(1, 'rotate --force');
