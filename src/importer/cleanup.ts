@@ -5,6 +5,7 @@ import { ForeignContents } from './contents.ts';
 import { dropPlaceholders } from './handover.ts';
 import { Job, type Operator } from './job.ts';
 import { setSubscriptions } from './logical/own-subscriptions.ts';
+import { removePassword } from './logical/passfile.ts';
 import { dropSlot, dropSubscription } from './logical/replication.ts';
 import {
   admitting,
@@ -40,6 +41,7 @@ export async function cleanUp(job: Job, target: Target, source: Endpoint | null)
     await dropSubscription(copy, importName);
     copy.close();
   }
+  await removePassword(admin, importName);
   // Without the marker and a slot, the role is that of a killed trial.
   const reverse = await reverseName(target);
   const slot = 'SELECT FROM pg_replication_slots WHERE slot_name = $1';

@@ -13,6 +13,7 @@ import { contentKey, contentsOf, ForeignContents } from './contents.ts';
 import { emptyTables, lockAgainstWrites, requireFillable } from './filling.ts';
 import type { Job } from './job.ts';
 import { firingTriggers, setTriggers, type Trigger } from './triggers.ts';
+import { guardFilled, removeGuard } from './write-guard.ts';
 
 interface Marker {
   /** The import created the database. */
@@ -76,6 +77,7 @@ export class Target {
   readonly #quoted: string;
   readonly #connections: Connection[] = [];
   #suspended: readonly Trigger[] = [];
+  #isGuarded = false;
 
   private constructor(job: Job, admin: Connection, database: string, systemId: string) {
     this.#job = job;
@@ -185,7 +187,7 @@ export class Target {
 
   /**
    * `begin` for --data-only. The marker lets a cleanup empty the tables, so without `truncate` it is written only while
-   * they are locked and empty.
+   * they are locked and empty. The guard keeps other sessions from writing to them from then on.
    * @param tables qualified and quoted
    */
   async beginFilling(
@@ -197,14 +199,14 @@ export class Target {
     const connection = await this.connect();
     const fills = await connection.column('SELECT unnest($1::regclass[])::oid', [tables]);
     const triggers = await firingTriggers(connection, fills);
-    if (!truncate) {
-      await connection.query('BEGIN ISOLATION LEVEL READ COMMITTED');
-      await lockAgainstWrites(connection, tables);
-      await requireFillable(this.#job, connection, tables, false);
-    }
+    await connection.query('BEGIN ISOLATION LEVEL READ COMMITTED');
+    await lockAgainstWrites(connection, tables);
+    if (!truncate) await requireFillable(this.#job, connection, tables, false);
     await this.#mark({ created: false, replicates, contents: [], fills, largeObjects, triggers });
-    if (!truncate) await connection.query('COMMIT');
     await this.suspendTriggers(connection, triggers);
+    await guardFilled(connection, this.importName, fills);
+    this.#isGuarded = true;
+    await connection.query('COMMIT');
     this.undone = 'The tables that the import fills were emptied, and it can be run again';
     if (truncate) await emptyTables(connection, fills);
     connection.close();
@@ -216,7 +218,10 @@ export class Target {
     await setTriggers(copy, triggers, 'disabled');
   }
 
+  /** Removes the guard first, because that could fire an event trigger. */
   async resumeTriggers(copy: Connection): Promise<void> {
+    await removeGuard(copy, this.importName);
+    this.#isGuarded = false;
     await setTriggers(copy, this.#suspended, 'enabled');
     this.#suspended = [];
   }
@@ -231,7 +236,7 @@ export class Target {
 
   /** Removes the marker and admits clients. From here on the data are the user's. */
   async finish(connectionLimit = -1): Promise<void> {
-    if (this.#suspended.length > 0) {
+    if (this.#suspended.length > 0 || this.#isGuarded) {
       // An open snapshot would block ALTER TABLE.
       for (const connection of this.#connections.splice(0)) connection.close();
       await this.resumeTriggers(await this.connect());

@@ -7,6 +7,7 @@ import type { Job } from '../job.ts';
 import { beginSnapshot, type Table } from '../tables.ts';
 import { flushedLsn } from '../target.ts';
 import { applyFailure } from './apply-failure.ts';
+import { removePassword, storePassword } from './passfile.ts';
 
 /** PostgreSQL restarts a failing apply worker for ever. Without progress, these limits stop the import. */
 const MAX_ERRORS = 3;
@@ -70,22 +71,24 @@ export class Replication {
   }
 
   /** Why the subscription could not be created, or null. */
-  async rejection(login?: Login): Promise<string | null> {
+  async rejection(login: Login): Promise<string | null> {
     const rejection = await this.#copy.rejection(`BEGIN; ${await this.#createSubscription(login)}`);
     await this.#copy.query('ROLLBACK');
     return rejection;
   }
 
   async trySubscribing(): Promise<void> {
-    const rejection = await this.rejection();
+    const rejection = await this.rejection(await this.#ownLogin());
+    await removePassword(this.#copy, this.#name);
     if (rejection !== null)
       throw new Error(
         `the leader cannot subscribe to the source; the URL must also work from the leader's machine (${rejection})`,
       );
   }
 
+  /** @param login default: that of the publisher's connection */
   async subscribe(login?: Login): Promise<void> {
-    await this.#copy.query(await this.#createSubscription(login));
+    await this.#copy.query(await this.#createSubscription(login ?? (await this.#ownLogin())));
     await this.watch();
   }
 
@@ -100,10 +103,15 @@ export class Replication {
     this.#connectedAt = this.#job.clock.now();
   }
 
-  /** @param given default: the login of the publisher's connection */
-  #conninfo(given?: Login): string {
-    const { host, port, database, user } = this.#source.endpoint;
-    const { username, ...login } = user;
+  async #ownLogin(): Promise<Login> {
+    const { endpoint } = this.#source;
+    const { host, port, database } = endpoint;
+    const { username, password: _, ...more } = endpoint.user;
+    const passfile = await storePassword(this.#copy, this.#name, endpoint);
+    return { host, port: String(port), dbname: database, user: username, ...more, ...passfile };
+  }
+
+  #conninfo(login: Login): string {
     // target_session_attrs would pass over a primary that is read-only because its disk is full.
     const options =
       '-c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3 -c default_transaction_read_only=off';
@@ -115,13 +123,13 @@ export class Replication {
         keepalives_interval: '10',
         tcp_user_timeout: '60000',
         options,
-        ...(given ?? { host, port: String(port), dbname: database, user: username, ...login }),
+        ...login,
       }),
     );
     return escapeLiteral(conninfo);
   }
 
-  async #createSubscription(login?: Login): Promise<string> {
+  async #createSubscription(login: Login): Promise<string> {
     // Since PostgreSQL 16 changes are applied as the table's owner, whom row-level security may bind.
     const owner = (await this.#copy.majorVersion()) >= 16 ? ', run_as_owner = true' : '';
     // With the default, off, the source would discard changes that no standby has yet.
@@ -194,6 +202,7 @@ export class Replication {
 
   async unsubscribe(): Promise<void> {
     await dropSubscription(this.#copy, this.#name);
+    await removePassword(this.#copy, this.#name);
     await dropSlot(this.#job, this.#source, this.#name);
   }
 

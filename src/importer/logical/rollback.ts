@@ -28,7 +28,7 @@ import {
 } from './reverse.ts';
 import { allowConnections, closeDatabase, connectBeside, isClosed } from './source-access.ts';
 import { copySequences, requireUnchanged, unreplicatedState } from './unreplicated.ts';
-import { unguardedTables } from './write-guard.ts';
+import { unguardedTables } from '../write-guard.ts';
 
 interface Sides {
   readonly source: Connection;

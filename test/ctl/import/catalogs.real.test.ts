@@ -1,5 +1,6 @@
 /** What an import from PostgreSQL carries over or names beforehand. Plain servers stand in for the leader. */
-import { writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
@@ -105,6 +106,23 @@ beforeAll(async () => {
 afterAll(() => lab.close());
 
 describe('the logical method', () => {
+  it("leaves the source's password in no file of the target", async () => {
+    const password = 'Un1que:\\secret';
+    await source.query(`CREATE ROLE secretive LOGIN SUPERUSER PASSWORD '${password}'`);
+    const rules = join(source.dataDir, 'pg_hba.conf');
+    writeFileSync(rules, `host all secretive all scram-sha-256\n${readFileSync(rules, 'utf8')}`);
+    await source.query('SELECT pg_reload_conf()');
+    await create(onSource, 'secret', 'CREATE TABLE t (n int PRIMARY KEY)');
+    await imported('secret', {
+      user: 'secretive',
+      password,
+      atPrompt: () => onSource('secret', 'INSERT INTO t VALUES (1)'),
+    });
+    await target.query('CHECKPOINT');
+    const found = spawnSync('grep', ['-rlF', 'Un1que', target.dataDir], { encoding: 'utf8' });
+    expect(found).toMatchObject({ stdout: '', status: 1 });
+  });
+
   it('fires no trigger, rule or event trigger twice, and restores their modes', async () => {
     await create(
       onSource,
@@ -427,6 +445,28 @@ describe('--data-only', () => {
     await client.end();
     expect(await output).toMatch(/already hold rows: public.t; .*--exclude-table$/);
     expect(await onTarget('raced', 'TABLE t')).toEqual([{ n: 2 }]);
+  });
+
+  it('refuses the writes of a session that has stayed connected, which a failure would delete', async () => {
+    const schema = `CREATE TABLE t (n int PRIMARY KEY) PARTITION BY RANGE (n); CREATE TABLE part PARTITION OF t DEFAULT`;
+    await create(onSource, 'open', schema);
+    await create(onTarget, 'open', schema);
+    const client = await target.connect({ ...PATIENT, database: 'open' });
+    const write = (table: string) =>
+      client.query(`INSERT INTO ${table} VALUES (1)`).then(() => 'acknowledged', messageOf);
+    const answers: string[] = [];
+    const output = await importing('open', {
+      dataOnly: true,
+      async atPrompt() {
+        answers.push(await write('t'), await write('part'));
+        throw new Error('interrupted');
+      },
+    });
+    expect(output).toMatch(/interrupted.*emptied/);
+    expect(answers).toEqual(Array(2).fill(expect.stringContaining('import is filling it')));
+    expect(await write('t')).toBe('acknowledged');
+    await client.end();
+    expect(await onTarget('open', 'SELECT tgname FROM pg_trigger')).toEqual([]);
   });
 
   it('works with the logical method', async () => {
