@@ -21,13 +21,27 @@ interface Request {
 }
 
 /**
- * The directories that a reinitialize may clear. Nothing proves that they are this member's, and the data directory
- * may merely be unmounted, so an automatic clone never deletes them.
+ * The directories that a reinitialize may clear. A tablespace has no system identifier, so the files at a path that
+ * only the source names may be those of another server, which is stopped. They are moved aside instead.
  * @param options of pg_basebackup
  * @param tablespaces locations on the source
- * @throws PostgresError one belongs to another server
+ * @param own directories that this member is known to have filled
+ * @throws PostgresError one belongs to another server, or cannot be moved aside
  */
-export async function leftoverTargets(
+export async function clearableTargets(
+  request: Request,
+  options: readonly string[],
+  tablespaces: readonly string[],
+  own: readonly string[],
+): Promise<readonly string[]> {
+  const known = [...configuredTargets(options).named, ...own];
+  const paths = await leftoverTargets(request, options, tablespaces);
+  for (const path of paths) if (!known.includes(path)) await moveAside(request, path);
+  return paths.filter((path) => known.includes(path));
+}
+
+/** @throws PostgresError one belongs to another server */
+async function leftoverTargets(
   request: Request,
   options: readonly string[],
   tablespaces: readonly string[],
@@ -52,7 +66,8 @@ export async function leftoverTargets(
 }
 
 /**
- * For an automatic clone without a data directory: renames left-over tablespaces instead of deleting them (rule S7).
+ * For an automatic clone without a data directory: renames left-over tablespaces instead of deleting them (rule S7),
+ * because the data directory may merely be unmounted.
  * Leaves everything alone if one belongs to another server, or if WAL is left over too, which may not be archived yet.
  * @throws PostgresError one cannot be renamed
  */
@@ -61,31 +76,33 @@ export async function moveTablespacesAside(
   options: readonly string[],
   tablespaces: readonly string[],
 ): Promise<void> {
-  const { clock, log } = request.parts;
+  const { log } = request.parts;
   const paths = await leftoverTargets(request, options, tablespaces).catch((error: unknown) => {
     log('warning', messageOf(error));
     return [];
   });
   const contents = await Promise.all(paths.map((path) => readdir(path)));
   if (!contents.flat().every((name) => /^PG_\d+_\d+$/.test(name))) return;
-  const time = clock.wall().toISOString().replace(/[-:.]/g, '');
-  for (const [index, path] of paths.entries()) {
-    const aside = `${resolve(path)}.left-over.${time}`;
-    try {
-      await mkdir(aside, { mode: 0o700 });
-      for (const name of contents[index] ?? []) await rename(join(path, name), join(aside, name));
-      for (const folder of [aside, path, dirname(aside)]) await syncFolder(folder);
-    } catch (error) {
-      await rmdir(aside).catch(() => undefined);
-      throw new PostgresError(
-        `the tablespace directory ${path} is not empty, and its files cannot be moved aside (${messageOf(error)}); empty it, or run "tenurectl reinit"`,
-      );
-    }
-    log(
-      'warning',
-      `moved the files in ${path} to ${aside}: their data directory is gone, and the clone needs an empty tablespace directory; delete them when you no longer need them`,
+  for (const path of paths) await moveAside(request, path);
+}
+
+async function moveAside({ parts: { clock, log } }: Request, path: string): Promise<void> {
+  const aside = `${resolve(path)}.left-over.${clock.wall().toISOString().replace(/[-:.]/g, '')}`;
+  try {
+    await mkdir(aside, { mode: 0o700 });
+    for (const name of (await readdir(path)).filter(isPostgresFile))
+      await rename(join(path, name), join(aside, name));
+    for (const folder of [aside, path, dirname(aside)]) await syncFolder(folder);
+  } catch (error) {
+    await rmdir(aside).catch(() => undefined);
+    throw new PostgresError(
+      `the tablespace directory ${path} is not empty, and its files cannot be moved aside (${messageOf(error)}); empty it if no other server uses it`,
     );
   }
+  log(
+    'warning',
+    `moved the files in ${path} to ${aside}: this member's data directory does not use them, and the clone needs an empty tablespace directory; delete them if no other server needs them`,
+  );
 }
 
 async function foreignContents(

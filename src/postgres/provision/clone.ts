@@ -25,7 +25,7 @@ import { dataVersion } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
 import { controlPath } from '../wal/controlbytes.ts';
 import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
-import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
+import { clearableTargets, moveTablespacesAside } from './clone-leftovers.ts';
 import {
   applyLayout,
   type Layout,
@@ -241,15 +241,14 @@ async function markerFor(
   const isGone = former === null && !(await exists(join(parts.places.dataDir, 'PG_VERSION')));
   if (isGone && !discard && chosen.length > 0 && request.source !== null)
     await moveTablespacesAside(request, chosen, tablespaces);
-  const targets = await emptyTargets(chosen, tablespaces);
+  const own = [...(former?.elsewhere ?? []), ...linked];
   // Where a custom method puts tablespaces is not known.
   const leftovers =
     discard && chosen.length > 0 && request.source !== null
-      ? await leftoverTargets(request, chosen, tablespaces)
+      ? await clearableTargets(request, chosen, tablespaces, own)
       : [];
-  const elsewhere = [
-    ...new Set([...(former?.elsewhere ?? []), ...linked, ...targets, ...leftovers]),
-  ];
+  const targets = await emptyTargets(chosen, tablespaces);
+  const elsewhere = [...new Set([...own, ...targets, ...leftovers])];
   await refuseInUse(elsewhere);
   for (const path of leftovers)
     parts.log('warning', `reinitialize: removing left-over PostgreSQL files from ${path}`);

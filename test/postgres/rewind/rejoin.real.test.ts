@@ -347,12 +347,14 @@ describe('a clone', () => {
     hidden.mockRestore();
     expect(readdirSync(original)).toEqual(readdirSync(space));
 
-    // As on a machine of its own, where the leader's path is another directory.
+    // As on a machine of its own, where the leader's path is another directory, which a stopped server may use.
     const stale = join(lab.folder, 'stale');
     cpSync(space, stale, { recursive: true });
     await crash(node);
     vi.spyOn(Upstreams.prototype, 'tablespaces').mockResolvedValueOnce([stale]);
     await reinitialize(node);
     expect(readdirSync(stale)).toEqual([]);
+    const aside = readdirSync(lab.folder).filter((name) => name.startsWith('stale.left-over.'));
+    expect(aside.map((name) => readdirSync(join(lab.folder, name)))).toEqual([readdirSync(space)]);
   });
 });
