@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { appendFile, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { escapeLiteral } from 'pg';
 import * as z from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder } from '../base/files.ts';
@@ -16,7 +17,7 @@ import { backupFolder, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { formatLsn, parseLsn } from '../core/model/lsn.ts';
 import { type DiscardedRecord, folderOf } from '../postgres/discarded/record.ts';
-import { readCommits } from '../postgres/wal/commits.ts';
+import { type Commit, readCommits } from '../postgres/wal/commits.ts';
 import { segmentName } from '../postgres/wal/wal-math.ts';
 import { describeDamage, isClean, requireCatalog } from './catalog.ts';
 import type { Connect } from './isolated-server.ts';
@@ -85,6 +86,7 @@ export async function serveDiscarded(outer: Task, request: DiscardedRequest): Pr
       },
       work: async (connect) => {
         await finishCopy(task, connect, config.postgresql.database, record.wal.endLsn);
+        await list.addPrepared(connect, config.postgresql.database);
         isReady = true;
         onReady({ socketDir, commits: list.count() });
         if (!task.signal.aborted) await once(task.signal, 'abort');
@@ -137,28 +139,51 @@ async function claimScratch(config: Config): Promise<string> {
   return folder;
 }
 
+interface CommitList extends Pick<LocalWal, 'onChecked'> {
+  /** Once the WAL is replayed: adds the transactions that were prepared after the fork, and are so still. */
+  addPrepared(connect: Connect, database: string): Promise<void>;
+  count(): number;
+}
+
 /** Unlike the member's own count, it includes the commits in WAL that only the archive still has. */
 function commitList(
-  { clock, signal }: Task,
+  { clock, signal, warn }: Task,
   { program }: RecoveryPlan,
   { wal: { forkLsn } }: DiscardedRecord,
   file: string,
-): Pick<LocalWal, 'onChecked'> & { count(): number } {
+): CommitList {
   let [count, next] = [0, forkLsn];
+  const prepared = new Map<number, Commit>();
+  const linesOf = ({ xid, subtransactions, time }: Commit): string =>
+    [xid, ...subtransactions].map((one) => `${one},${time}\n`).join('');
   const onChecked: LocalWal['onChecked'] = async (folder, start, to) => {
     if (to <= forkLsn) return;
     const from = Math.max(start, forkLsn);
     const search = { waldump: program('pg_waldump'), folder, timeline: 1, from, to, clock, signal };
     const lines: string[] = [];
-    await readCommits(search, ({ lsn, xid, subtransactions, time }) => {
+    await readCommits(search, (commit) => {
+      // A later range may end that transaction.
+      if (commit.isOnlyPrepared) prepared.set(commit.xid, commit);
       // The ranges overlap.
-      if (lsn < next) return;
-      [count, next] = [count + 1, lsn + 1];
-      for (const one of [xid, ...subtransactions]) lines.push(`${one},${time}\n`);
+      if (commit.isOnlyPrepared || commit.lsn < next) return;
+      [count, next] = [count + 1, commit.lsn + 1];
+      lines.push(linesOf(commit));
     });
     await appendFile(file, lines.join(''));
   };
-  return { onChecked, count: () => count };
+  const addPrepared: CommitList['addPrepared'] = async (connect, database) => {
+    const sql = 'SELECT transaction, gid, database FROM pg_prepared_xacts';
+    for (const row of await connect(database, (session) => session.query(sql, QUERY_MS))) {
+      const commit = prepared.get(Number(row.transaction));
+      if (commit === undefined) continue;
+      count += 1;
+      await appendFile(file, linesOf(commit));
+      warn?.(
+        `one of these transactions was only prepared. To read its rows, run this in database ${row.database} of the separate server: COMMIT PREPARED ${escapeLiteral(String(row.gid))}`,
+      );
+    }
+  };
+  return { onChecked, addPrepared, count: () => count };
 }
 
 /** PostgreSQL takes a file that it cannot read for the end of the WAL, so the position is checked. */

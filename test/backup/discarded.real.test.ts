@@ -154,6 +154,10 @@ beforeAll(async () => {
     'SELECT pg_switch_wal()',
     "UPDATE orders SET item = 'updated' WHERE id = 2",
     "BEGIN; SAVEPOINT s; INSERT INTO orders VALUES (6, 'in a subtransaction'); COMMIT",
+    "BEGIN; INSERT INTO orders VALUES (8, 'rolled back'); PREPARE TRANSACTION 'undone'",
+    "ROLLBACK PREPARED 'undone'",
+    'SELECT pg_switch_wal()',
+    "BEGIN; INSERT INTO orders VALUES (9, 'only prepared'); PREPARE TRANSACTION 'it''s\n open'",
   );
   await db1.killEverything();
   await db2.start();
@@ -177,11 +181,11 @@ it('names the commits in tenurectl why and in a notification', async () => {
     return text.includes('Discarded') ? text : undefined;
   });
   expectShown(step, text);
-  expect(text).toContain('db1 had 3 commits that db2 lacks');
+  expect(text).toContain('db1 had 4 commits that db2 lacks');
   const message = await waitFor('the notification', DEADLINE_MS, () =>
     receiver.messages.find(({ event }) => event === 'discarded'),
   );
-  expect(message.discarded).toMatchObject({ member: 'db1', commits: 3, keptCommits: 3 });
+  expect(message.discarded).toMatchObject({ member: 'db1', commits: 4, keptCommits: 4 });
   expect(message.text).toContain(`tenurectl backup restore-discarded ${values.id}`);
 });
 
@@ -189,11 +193,14 @@ it('brings their rows back from a backup and the kept WAL, and leaves nothing be
   const [step] = stepsUnder(PAGE, 'Start a server that has them') as [Step];
   const first = await serving(fill(step.command, values));
   expectShown(step, first.shown.text);
-  expect(first.shown.text).toContain('the data with 3 commits');
+  expect(first.shown.text).toContain('the data with 4 commits');
   expect(await typed('tenurectl backup restore-discarded')).toEqual({
     code: 1,
     text: expect.stringContaining('already serves a copy'),
   });
+  const [commit = ''] = /COMMIT PREPARED '.*\n open'/.exec(first.shown.text) ?? [];
+  const psql = `psql -h ${values.socket} -p 5432 -U postgres shop -c "${commit}"`;
+  expect(await typed(psql)).toEqual({ code: 0, text: 'COMMIT PREPARED\n' });
   for (const next of stepsUnder(PAGE, 'Copy the rows back')) {
     const { code, text } = await typed(fill(next.command, values));
     expect(code, text).toBe(0);
@@ -204,6 +211,7 @@ it('brings their rows back from a backup and the kept WAL, and leaves nothing be
       { id: 2, item: 'updated' },
       { id: 5, item: 'prepared' },
       { id: 6, item: 'in a subtransaction' },
+      { id: 9, item: 'only prepared' },
     ]);
     const ids = await inShop(db2, 'SELECT array_agg(id ORDER BY id) AS ids FROM orders');
     expect(ids).toEqual([{ ids: [1, 2, 3, 4, 7] }]);
@@ -226,7 +234,7 @@ it('says what is possible without backups, and refuses a wrong member, id or bac
 
   for (const [words, configFile, cause] of [
     ['', db2.configFile, 'db2 keeps no WAL of discarded commits'],
-    ['../backup', db1.configFile, `${values.id}: db1 had 3 commits`],
+    ['../backup', db1.configFile, `${values.id}: db1 had 4 commits`],
     ['--backup 20200101-000000F', db1.configFile, 'has no backup 20200101-000000F from before'],
   ] as const)
     expect(await typed(`tenurectl backup restore-discarded ${words}`, configFile)).toEqual({
@@ -237,14 +245,14 @@ it('says what is possible without backups, and refuses a wrong member, id or bac
 
 it('takes from the archive what is not kept, and names a file that neither has', async () => {
   const folder = `${db1.dataDir}.tenure/discarded/${values.id}`;
-  const [first = '', last = ''] = readdirSync(folder)
+  const [first = '', , last = ''] = readdirSync(folder)
     .filter((name) => name.length === 24)
     .sort();
   await untilNothingIsKeptAside([db1]);
   rmSync(join(folder, first));
   const { child, shown, code } = await serving('tenurectl backup restore-discarded');
   child.kill('SIGINT');
-  expect([await code, shown.text]).toEqual([0, expect.stringContaining('the data with 3 commits')]);
+  expect([await code, shown.text]).toEqual([0, expect.stringContaining('the data with 4 commits')]);
   rmSync(join(folder, last));
   expect(await typed('tenurectl backup restore-discarded')).toEqual({
     code: 1,

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
 import { packagedBinDirs, parseVersion, Tools } from '../../postgres/exec/tools.ts';
-import { readCommits } from '../../postgres/wal/commits.ts';
+import { readCommits, widened } from '../../postgres/wal/commits.ts';
 import type { Layout } from '../layout.ts';
 import { localSql } from '../postgres/sql.ts';
 import { daemonConfig } from '../recovery/local-server.ts';
@@ -40,7 +40,7 @@ export async function commitsIn(
     const isRead = await readCommits(search, ({ xid, time }) => {
       const ids = [...found.ids, xid];
       found.count += 1;
-      found.times = [found.times[0] ?? time, time];
+      found.times = widened(found.times, time);
       found.ids = [Math.min(...ids), Math.max(...ids)];
     });
     found.complete &&= isRead;

@@ -8,7 +8,7 @@ import type { UpstreamFacts, WalPoint } from '../../core/model/model.ts';
 import { filesIn, matchesName } from '../archive/wal-files.ts';
 import type { Source } from '../exec/tool-progress.ts';
 import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
-import { readCommits } from '../wal/commits.ts';
+import { readCommits, widened } from '../wal/commits.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { forkOf, type Stretch, segmentIn, stretchesAfter } from '../wal/fork.ts';
 import { readHistory } from '../wal/history.ts';
@@ -81,8 +81,7 @@ export async function findCommits(
   const { names, first } = await lastSegments(parts.places.wal, stretches, size);
   const gone = 'PostgreSQL had already removed a part of the WAL beyond the fork';
   if (names.length === 0) return { segments: [], times: [], unread: gone };
-  const lastIn = new Map<number, Omit<Segment, 'name'>>();
-  let commits = 0;
+  const own = names.map((name) => ({ name, commits: 0, endLsn: 0 }));
   let times: string[] = [];
   // The links are named as if on timeline 1, because pg_waldump does not follow timeline switches.
   const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
@@ -101,16 +100,20 @@ export async function findCommits(
     const search = { waldump, folder, clock: parts.clock, ...range, ...limits };
     isRead = await readCommits(search, ({ lsn, length, time }) => {
       const endLsn = recordEnd(lsn, length, size);
-      commits += 1;
-      times = [times[0] ?? time, time];
-      lastIn.set(Math.floor((endLsn - 1 - first) / size), { commits, endLsn });
+      const segment = own[Math.floor((endLsn - 1 - first) / size)];
+      if (segment === undefined) return;
+      times = widened(times, time);
+      segment.commits += 1;
+      segment.endLsn = Math.max(segment.endLsn, endLsn);
     });
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
   const segments: Segment[] = [];
-  for (const [index, name] of names.slice(0, ([...lastIn.keys()].at(-1) ?? -1) + 1).entries())
-    segments.push({ commits: 0, endLsn: 0, ...segments.at(-1), ...lastIn.get(index), name });
+  for (const one of own.slice(0, own.findLastIndex(({ commits }) => commits > 0) + 1)) {
+    const { commits = 0, endLsn = 0 } = segments.at(-1) ?? {};
+    segments.push({ name: one.name, commits: commits + one.commits, endLsn: one.endLsn || endLsn });
+  }
   const unreadable = isRead ? null : 'pg_waldump could not read all of the WAL beyond the fork';
   return {
     segments,
