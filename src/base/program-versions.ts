@@ -95,6 +95,11 @@ export const BEHAVIORS = {
     ranges: [{ from: '1.20' }],
     text: "It has `track_extra_parameters`, in which Tenure lists JDBC's `extra_float_digits`.",
   },
+  confusesRoles: {
+    program: 'pgbouncer',
+    ranges: [{ from: '1.17', before: '1.26.1' }],
+    text: "The password of one role in `auth_file` opens every other role (CVE-2026-107350). Before 1.19 that file has all roles, so Tenure then requires Debian's fixed package.",
+  },
   hangsBeforeLogin: {
     program: 'pgbouncer',
     ranges: [{ from: '1.20', before: '1.26.1' }],

@@ -24,6 +24,7 @@ import {
   QUERY_MS,
   show,
 } from './connection.ts';
+import { copiedRolesProblem } from './copied-roles.ts';
 import { editInTurn } from './ini.ts';
 import { ALL_CREDENTIALS, createLookup, databasesWithLookup, dropLookup } from './lookup.ts';
 import { withRoles } from './users.ts';
@@ -38,6 +39,11 @@ export interface Service {
   /** Reports a failure instead of rejecting. */
   readonly attempt: (duty: string, work: () => Promise<void>) => Promise<void>;
   readonly isFinished: () => boolean;
+}
+
+async function requireSafeCopy(): Promise<void> {
+  const problem = await copiedRolesProblem();
+  if (problem !== null) throw new Error(problem);
 }
 
 export class PgBouncerLogins {
@@ -87,6 +93,10 @@ export class PgBouncerLogins {
           }
           await this.#configure();
           configureAt = clock.now() + CONFIGURE_MS;
+        });
+        // Roles that are already copied stay, because their removal would lock out every client.
+        await attempt("protect the roles in PgBouncer's auth_file", async () => {
+          if (this.#copies) await requireSafeCopy();
         });
         const isConfigured = clock.now() < configureAt;
         if (on && !isConfigured) this.#checkDue = true;
@@ -145,7 +155,10 @@ export class PgBouncerLogins {
     if (text !== corrected) {
       // The former lookup stays in use until the new one works.
       const roles = await this.#primary.query(ALL_CREDENTIALS, QUERY_MS);
-      if (text.includes(COPIED_ROLES_QUERY)) await this.#copyRoles(roles);
+      if (text.includes(COPIED_ROLES_QUERY)) {
+        await requireSafeCopy();
+        await this.#copyRoles(roles);
+      }
       await this.#edit(layout.pgbouncer, (now) => withLookup(this.#machine, now, before));
     }
     if (text !== original) this.#service.log(`updated ${layout.pgbouncer}`);

@@ -17,6 +17,7 @@ import { occupy } from '../../../machines/system/network.ts';
 import { findProgram, output } from '../../../machines/system/programs.ts';
 import { isAside } from '../leave/files.ts';
 import { formerServerProblems, pathsToSetAside } from '../leave/former-data.ts';
+import { copiedRolesProblem } from '../../../machines/pgbouncer/copied-roles.ts';
 import { QUIET } from './backups/repository.ts';
 import { dataDirProblems } from './data-directory.ts';
 import type { DebianCluster } from './debian.ts';
@@ -53,6 +54,7 @@ export async function programProblems(
     const version = minorOf(await output(path, VERSION_FLAGS[name]).catch(() => ''));
     if (!isAtLeast(version, oldest))
       return `${path} is ${name} ${version}, but ${oldest} or later is needed`;
+    if (name === 'pgbouncer') return await copiedRolesProblem();
     const mismatch = name === 'etcd' && etcdVersion !== null && joinProblem(version, etcdVersion);
     return mismatch ? `${path} is ${mismatch}` : null;
   });
