@@ -273,7 +273,7 @@ export function succeeded({ code, text }: Outcome): string {
 }
 
 export function tokenIn(text: string): string {
-  const token = /--token (\S+)/.exec(text)?.[1];
+  const token = /(tenure1\.\S+)/.exec(text)?.[1];
   if (token === undefined) throw new Error(`no token in:\n${text}`);
   return token;
 }

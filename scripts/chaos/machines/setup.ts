@@ -26,7 +26,8 @@ export async function install(machine: Machine): Promise<void> {
 
 export async function join(scene: Scene, operator: Operator, machine: Machine): Promise<void> {
   const printed = await operator.ctl('join-token create');
-  const args = /(?<=sudo tenurectl )join .*/.exec(printed)?.[0] ?? printed;
+  const [, token, line = printed] = /echo (\S+) .*tenurectl (join .*)/.exec(printed) ?? [];
+  const args = line.replace('--token-file -', `--token ${token}`);
   scene.away.delete(machine.name);
   await operator.ctl(args, { on: machine });
   await scene.fault?.over;

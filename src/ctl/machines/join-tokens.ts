@@ -8,6 +8,7 @@ import { clusterClock, compareClocks } from '../../machines/system/cluster-clock
 import { fingerprintOf } from '../../machines/tls/certificates.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import { type Format, printRows } from '../formats.ts';
+import { TOKEN_VARIABLE } from './setup/contact.ts';
 
 const ID_LENGTH = 8;
 
@@ -47,12 +48,13 @@ export async function issueToken(
   };
 }
 
+/** The token is no argument of a program, because `ps` and sudo's log would show it while it still admits a machine. */
 export function joinAdvice({ token, uses, expires, host, options }: IssuedToken): string {
   const limits = `${uses} ${uses === 1 ? 'machine' : 'machines'}, until ${expires}`;
-  const join = ['join', host, '--token', token, ...options].join(' ');
+  const join = (...words: string[]): string => ['join', host, ...words, ...options].join(' ');
   return isContainerMachine()
-    ? `To add a host, start its container with this command (${limits}):\n  ${join}`
-    : `To add a machine, run this on it (${limits}):\n  sudo tenurectl ${join}`;
+    ? `To add a host, start its container like this (${limits}):\n  ${TOKEN_VARIABLE}=${token} docker run -e ${TOKEN_VARIABLE} OPTIONS IMAGE ${join()}`
+    : `To add a machine, run this on it (${limits}):\n  echo ${token} | sudo tenurectl ${join('--token-file', '-')}`;
 }
 
 export async function listTokens(

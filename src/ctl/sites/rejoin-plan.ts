@@ -15,7 +15,7 @@ import { CtlError } from '../../procedures/errors.ts';
 export function primaryToFollow({ status, own, other }: Exchange): Server {
   if (other === null)
     throw new CtlError(
-      `${status.why}. If it no longer knows this site's keys, create a join token there, and add --with ADDRESS --token TOKEN`,
+      `${status.why}. If it no longer knows this site's keys, create a join token there, and add --with ADDRESS --token-file FILE`,
     );
   if (own.leads && !other.leads)
     throw new CtlError(`this is the primary site; run this at ${other.scope}`);

@@ -55,6 +55,7 @@ export class PgBouncerLogins {
   readonly #primary: PoolerConnection;
   readonly #onChange = new OnChange();
   #copies = false;
+  #isCopySafe = false;
   #checkDue = true;
   #resume: (() => void) | undefined;
   /** True at first, because the previous run may have ended between a write and its reload. */
@@ -96,7 +97,9 @@ export class PgBouncerLogins {
         });
         // Roles that are already copied stay, because their removal would lock out every client.
         await attempt("protect the roles in PgBouncer's auth_file", async () => {
-          if (this.#copies) await requireSafeCopy();
+          if (!this.#copies || this.#isCopySafe) return;
+          await requireSafeCopy();
+          this.#isCopySafe = true;
         });
         const isConfigured = clock.now() < configureAt;
         if (on && !isConfigured) this.#checkDue = true;

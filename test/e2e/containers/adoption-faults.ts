@@ -38,7 +38,9 @@ async function killAt(machine: Machine, args: string, step: string): Promise<str
 
 /** @returns the arguments of the `join` that the command prints */
 async function joinFrom(machine: Machine, args: string): Promise<string> {
-  return /join \d.*/.exec(await machine.run(`sudo tenurectl ${args}`))?.[0] ?? '';
+  const printed = await machine.run(`sudo tenurectl ${args}`);
+  const [, token, join = ''] = /echo (\S+) .*(join \d.*)/.exec(printed) ?? [];
+  return join.replace('--token-file -', `--token ${token}`);
 }
 
 async function goBack(scene: AdoptionScene, machines = scene.members): Promise<void> {
@@ -130,7 +132,7 @@ export function testContinuedCommands(scene: AdoptionScene): void {
     await db(1).run('sudo systemctl stop tenure@main');
     const prepared = await db(1).run('sudo tenurectl init --adopt');
     expect(prepared).toContain('Yet to join');
-    expect(prepared).not.toContain('--token');
+    expect(prepared).not.toContain('tenure1.');
     const join = await joinFrom(db(1), 'join-token create --uses 2');
     await db(2).run(`sudo tenurectl ${join}`);
     await expectUnchanged(db(2), join);

@@ -176,7 +176,7 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
   it('lets a new machine join, which serves the same load balancer and archive', async () => {
     const db4 = await scene.machines.bootNew('db4');
     await scene.equip(db4);
-    const [join] = /sudo tenurectl join .*/.exec(await ctl(1, 'join-token create')) ?? [];
+    const [join] = /(echo .*)?sudo tenurectl join .*/.exec(await ctl(1, 'join-token create')) ?? [];
     await db4.run(`${join} --data-dir ${scene.dataDir}`);
     const settings =
       "SELECT name, setting FROM pg_settings WHERE name ~ '^(listen_addresses|ssl_cert_file|TimeZone|lc_time|archive_command|log_filename|data_directory)$' ORDER BY 1";

@@ -110,7 +110,7 @@ export async function killAtEachStep(
 /** Adds a machine with a new token. */
 export async function joinThrough(contact: Machine, machine: Machine): Promise<string> {
   const printed = await contact.run('sudo tenurectl join-token create');
-  return await machine.run(/sudo tenurectl join .*/.exec(printed)?.[0] ?? printed);
+  return await machine.run(/(echo .*)?sudo tenurectl join .*/.exec(printed)?.[0] ?? printed);
 }
 
 /** The image holds these packages, because the machines have no way out. */

@@ -68,7 +68,7 @@ it(
   'joins a host with published ports to the standby site, and lets it lead there',
   LONG,
   async () => {
-    const [, token = ''] = /--token (\S+)/.exec(await dr1.run('docker logs tenure 2>&1')) ?? [];
+    const [, token = ''] = /(tenure1\.\S+)/.exec(await dr1.run('docker logs tenure 2>&1')) ?? [];
     const steps = tutorial.steps('Join the other hosts', PAGE);
     for (const { command } of steps.filter(({ machine }) => machine === 'db3'))
       await dr2.run(

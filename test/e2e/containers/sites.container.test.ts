@@ -112,7 +112,7 @@ describe('two sites with one repository', { timeout: STEP_MS }, () => {
     await eventually(machines.get('db1'), 'sudo tenurectl backup list', FULL_BACKUP);
     oldestBackup = FULL_BACKUP.exec(await ctl('db1', 'backup list'))?.[0] ?? '';
     const created = await type('Set up the second site', 'join-token');
-    tutorial.values.token = /--token (\S+)/.exec(created)?.[1] ?? '';
+    tutorial.values.token = /(tenure1\.\S+)/.exec(created)?.[1] ?? '';
     await type('Set up the second site', 'init');
     await type('Connect applications', 'connection');
     await joinThrough(machines.get('dr1'), machines.get('dr2'));

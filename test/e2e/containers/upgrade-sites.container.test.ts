@@ -95,7 +95,7 @@ describe('two sites of 0.5.0', { timeout: STEP_MS }, () => {
       'shop',
       'init --scope shop --stop-postgresql --backup-repository /mnt/backups',
     );
-    const contact = `${sites.first('shop').address} ${/--token \S+/.exec(printed)?.[0]}`;
+    const contact = `${sites.first('shop').address} --token ${/tenure1\.\S+/.exec(printed)?.[0]}`;
     await ctl('west', `init --standby-of ${contact} --scope west --stop-postgresql`);
     await sites.startApplication();
     await sites.expectWhole('shop');

@@ -50,7 +50,7 @@ it('creates a cluster in /var/lib/pgsql, with the programs in /usr/pgsql-17', as
   await db(1).run(INIT);
   await joinThrough(db(1), db(2));
   const printed = await db(1).run('sudo tenurectl join-token create');
-  await db(3).run(`${/sudo tenurectl join .*/.exec(printed)?.[0]} --witness`);
+  await db(3).run(`${/(echo .*)?sudo tenurectl join .*/.exec(printed)?.[0]} --witness`);
   expect(await etcdVoters(db(1))).toEqual(['db1', 'db2', 'db3']);
   for (const machine of [db(1), db(2)]) {
     expect(await psql(machine, 'SHOW data_directory')).toBe('/var/lib/pgsql/shop');

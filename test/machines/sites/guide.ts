@@ -15,7 +15,7 @@ const DOCTOR_MS = 120_000;
 export function fromGuide(name: string, heading = 'A second site') {
   expect(GUIDE).toContain(`# ${heading}\n`);
   const [, words = '', lines = ''] =
-    new RegExp(`^\\w+\\$ sudo tenurectl (${name}.*)\\n((?:(?!\\w+\\$ |\`).*\\n)*)`, 'm').exec(
+    new RegExp(`^\\w+\\$ (?:echo \\S+ \\| )?sudo tenurectl (${name}.*)\\n((?:(?!\\w+\\$ |\`).*\\n)*)`, 'm').exec(
       GUIDE.slice(GUIDE.indexOf(`# ${heading}\n`)),
     ) ?? [];
   expect(words).toContain(name);

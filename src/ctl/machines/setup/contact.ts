@@ -20,13 +20,16 @@ export interface Contact {
   readonly ownAddress: string;
 }
 
+/** For a container, which has no standard input. */
+export const TOKEN_VARIABLE = 'TENURE_SETUP_TOKEN';
+
 export async function tokenFrom(
   terminal: Terminal,
   { token, tokenFile }: JoinToken,
 ): Promise<string> {
   if (tokenFile === '-') return await terminal.input();
-  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : token;
-  if (text === undefined) throw new Error('--token or --token-file is required');
+  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : (token ?? process.env[TOKEN_VARIABLE]);
+  if (text === undefined) throw new Error(`--token or --token-file is required, or the variable ${TOKEN_VARIABLE}`);
   return text;
 }
 

@@ -68,7 +68,7 @@ export function backups(): void {
   });
 
   it('a hardened machine with a data disk joins once it has the programs and the repository', async () => {
-    const token = /--token (\S+)/.exec(await ctl(1, 'join-token create'))?.[1];
+    const token = /(tenure1\.\S+)/.exec(await ctl(1, 'join-token create'))?.[1];
     await db(4).run(
       asRoot(`${HARDEN}; echo ${token} > /root/token; mkdir /disk
         for folder in /disk /mnt/backups; do mount -t tmpfs -o mode=755 none $folder; done`),

@@ -80,7 +80,7 @@ export function recover(): void {
   it('When a lost machine returns', async () => {
     // The rotation has revoked the token that recover printed.
     const created = await ctl(3, 'join-token create --uses 2');
-    tutorial.values.token = /--token (\S+)/.exec(created)?.[1] ?? '';
+    tutorial.values.token = /(tenure1\.\S+)/.exec(created)?.[1] ?? '';
     await tutorial.follow('When a lost machine returns', 'recovering');
     await expect.poll(() => standbys(db(1)), PATIENTLY).toEqual(['db1', 'db2']);
     await db(3).run(AMCHECK);

@@ -156,7 +156,7 @@ function etcdDisk(): void {
   it('that machine leaves, keeps its data on the disk, and may join again', async () => {
     await ctl(3, 'leave --force');
     expect(await db(3).run('sudo ls /disk')).toMatch(/^aside-\w+\nlost\+found$/);
-    const [join] = /sudo tenurectl join .*/.exec(await ctl(1, 'join-token create')) ?? [];
+    const [join] = /(echo .*)?sudo tenurectl join .*/.exec(await ctl(1, 'join-token create')) ?? [];
     await db(3).run(`${join} --dry-run`);
   });
 
