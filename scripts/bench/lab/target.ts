@@ -3,6 +3,7 @@ import { hasNamespaces } from '../../../test/support/lab/network.ts';
 import { isPatroni, nameOf, type Row } from '../rows.ts';
 import type { Target } from '../target.ts';
 import { bootstrap } from './bootstrap.ts';
+import { coldStart } from './cold-start.ts';
 import { findDaemons, hasQuorumMode } from './daemons.ts';
 import { health } from './health.ts';
 import { IDLE_ON_LOOPBACK, idleOnMachines } from './idle.ts';
@@ -19,7 +20,7 @@ const inGroup = (group: string, rows: readonly Row<DaemonTurn>[]): Row<DaemonTur
 
 export const target: Target<DaemonTurn> = {
   rows: [
-    ...inGroup('loopback', [...LOOPBACK_FAULTS, notification, bootstrap, health]),
+    ...inGroup('loopback', [...LOOPBACK_FAULTS, notification, bootstrap, coldStart, health]),
     ...inGroup('loopback', IDLE_ON_LOOPBACK),
     ...inGroup('machines', [...MACHINE_FAULTS, idleOnMachines]),
   ],

@@ -23,7 +23,7 @@ const RELEASES = process.env.TENURE_TEST_PREVIOUS;
 if (!RELEASES) throw new Error('run this file with `npm run test:upgrade`');
 
 /** The daemons of the releases before these give `tenurectl report` only their status. */
-const WITH_REPORTS = ['a3019844', 'db05fb03'];
+const WITH_REPORTS = ['a3019844', 'db05fb03', 'bb2eae79'];
 const DEADLINE_MS = 60_000;
 const daemonOf = (release: string): string[] => [join(release, 'bin/tenure')];
 const stateDir = (node: Node): string => `${node.dataDir}.tenure`;
