@@ -19,10 +19,10 @@ import {
   type Target,
 } from '../target.ts';
 import { firingTriggers, setTriggers, type Trigger } from '../triggers.ts';
+import { guardTables, removeGuard } from '../write-guard.ts';
 import { runningSubscriptions, setSubscriptions, subscriptionNames } from './own-subscriptions.ts';
 import { dropSlot, dropSubscription, Replication } from './replication.ts';
 import { unreplicatedState } from './unreplicated.ts';
-import { guardTables, removeGuard } from '../write-guard.ts';
 
 /** A setting of the source database from the cut-over on: how it was before, and what a rollback has to know. */
 export interface ReverseRecord {

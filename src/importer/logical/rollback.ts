@@ -11,6 +11,7 @@ import { recopyDisabled } from '../outbound.ts';
 import type { ImportRequest } from '../request.ts';
 import { beginSnapshot, listTables, quotedColumn, type Table, TEXT_FORMATS } from '../tables.ts';
 import { alterDatabase, Target } from '../target.ts';
+import { unguardedTables } from '../write-guard.ts';
 import { catchUp, type Phases, runPhases } from './cutover.ts';
 import { findLeftovers } from './leftovers.ts';
 import { subscriptionNames } from './own-subscriptions.ts';
@@ -28,7 +29,6 @@ import {
 } from './reverse.ts';
 import { allowConnections, closeDatabase, connectBeside, isClosed } from './source-access.ts';
 import { copySequences, requireUnchanged, unreplicatedState } from './unreplicated.ts';
-import { unguardedTables } from '../write-guard.ts';
 
 interface Sides {
   readonly source: Connection;

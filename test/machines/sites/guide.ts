@@ -15,9 +15,10 @@ const DOCTOR_MS = 120_000;
 export function fromGuide(name: string, heading = 'A second site') {
   expect(GUIDE).toContain(`# ${heading}\n`);
   const [, words = '', lines = ''] =
-    new RegExp(`^\\w+\\$ (?:echo \\S+ \\| )?sudo tenurectl (${name}.*)\\n((?:(?!\\w+\\$ |\`).*\\n)*)`, 'm').exec(
-      GUIDE.slice(GUIDE.indexOf(`# ${heading}\n`)),
-    ) ?? [];
+    new RegExp(
+      `^\\w+\\$ (?:echo \\S+ \\| )?sudo tenurectl (${name}.*)\\n((?:(?!\\w+\\$ |\`).*\\n)*)`,
+      'm',
+    ).exec(GUIDE.slice(GUIDE.indexOf(`# ${heading}\n`))) ?? [];
   expect(words).toContain(name);
   const check = (text: string): string => {
     for (const line of lines.split('\n').filter(Boolean)) {

@@ -125,7 +125,8 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     const token = tokenIn(succeeded(await db1.run(...fromGuide('join-token').words)));
     const { words, check } = fromGuide('init');
     const typed = words.map(
-      (word) => ({ '--token-file': '--token', '-': token, [db1.address]: db1.contact })[word] ?? word,
+      (word) =>
+        ({ '--token-file': '--token', '-': token, [db1.address]: db1.contact })[word] ?? word,
     );
     const start = performance.now();
     check(await dr1.setUp(...typed));

@@ -28,8 +28,11 @@ export async function tokenFrom(
   { token, tokenFile }: JoinToken,
 ): Promise<string> {
   if (tokenFile === '-') return await terminal.input();
-  const text = tokenFile ? await readFile(readable(tokenFile), 'utf8') : (token ?? process.env[TOKEN_VARIABLE]);
-  if (text === undefined) throw new Error(`--token or --token-file is required, or the variable ${TOKEN_VARIABLE}`);
+  const text = tokenFile
+    ? await readFile(readable(tokenFile), 'utf8')
+    : (token ?? process.env[TOKEN_VARIABLE]);
+  if (text === undefined)
+    throw new Error(`--token or --token-file is required, or the variable ${TOKEN_VARIABLE}`);
   return text;
 }
 
