@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { appendFile, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { escapeLiteral } from 'pg';
 import * as z from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder } from '../base/files.ts';
@@ -172,14 +171,14 @@ function commitList(
     await appendFile(file, lines.join(''));
   };
   const addPrepared: CommitList['addPrepared'] = async (connect, database) => {
-    const sql = 'SELECT transaction, gid, database FROM pg_prepared_xacts';
+    const sql = 'SELECT transaction, quote_literal(gid) AS gid, database FROM pg_prepared_xacts';
     for (const row of await connect(database, (session) => session.query(sql, QUERY_MS))) {
       const commit = prepared.get(Number(row.transaction));
       if (commit === undefined) continue;
       count += 1;
       await appendFile(file, linesOf(commit));
       warn?.(
-        `one of these transactions was only prepared. To read its rows, run this in database ${row.database} of the separate server: COMMIT PREPARED ${escapeLiteral(String(row.gid))}`,
+        `one of these transactions was only prepared. To read its rows, run this in database ${row.database} of the separate server: COMMIT PREPARED ${row.gid}`,
       );
     }
   };
