@@ -3,6 +3,7 @@
  * synchronous, and process data come from /proc, which a hung disk does not block.
  */
 import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
+import { constants } from 'node:os';
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -114,6 +115,17 @@ export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals)
     return true;
   } catch {
     return false;
+  }
+}
+
+/** Whether the process has been sent this signal and has yet to handle it, as while it is stopped. Null: unknown. */
+export function isSignalPending(pid: number, signal: NodeJS.Signals): boolean | null {
+  try {
+    const mask = /^ShdPnd:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1];
+    if (mask === undefined) return null;
+    return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n;
+  } catch {
+    return null;
   }
 }
 

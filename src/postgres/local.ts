@@ -65,7 +65,9 @@ import {
   slotsAfterShutdown,
 } from './replication/slot-sync.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
+import { Subscriptions } from './replication/subscriptions.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
+import { WaitingCommits } from './replication/waiting-commits.ts';
 import { imageLacks } from './requirements/packages.ts';
 import { abandonRecovery } from './rewind/crash-recovery.ts';
 import { rewindServer } from './rewind/rewind.ts';
@@ -98,6 +100,8 @@ export class LocalPostgres implements Postgres {
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
   readonly #logical: LogicalSlotsWorker;
+  readonly #commits: WaitingCommits;
+  readonly #subscriptions: Subscriptions;
   readonly #bypass: RestoreBypass;
   readonly #restoreProbe: RestoreProbe;
   readonly #listeners: HintListener[] = [];
@@ -138,6 +142,7 @@ export class LocalPostgres implements Postgres {
       () => hint('the session with PostgreSQL ended', 'session-end'),
     );
     const markers = new Markers(places.stateDir);
+    this.#commits = new WaitingCommits({ clock, log, session, instance, postmaster });
     this.#parts = {
       options,
       places,
@@ -148,7 +153,7 @@ export class LocalPostgres implements Postgres {
       markers,
       instance,
       postmaster,
-      suspension: new Suspension(instance, postmaster),
+      suspension: new Suspension(instance, postmaster, (pid) => this.#commits.holds(pid)),
       session,
       configuration,
       upstreams: new Upstreams({
@@ -170,6 +175,7 @@ export class LocalPostgres implements Postgres {
     };
     this.#probe = new ServerProbe(this.#parts, hint);
     this.#logical = new LogicalSlotsWorker(this.#parts, hint);
+    this.#subscriptions = new Subscriptions(this.#parts);
     this.#bypass = new RestoreBypass(this.#parts);
     this.#restoreProbe = new RestoreProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
@@ -205,6 +211,7 @@ export class LocalPostgres implements Postgres {
   async observe(ask: { readonly searchWalEnd: WalSearchDepth }): Promise<PostgresFacts> {
     await this.#cleanUpOnce();
     const facts = await this.#probe.observe(ask.searchWalEnd);
+    this.#protectCommits(facts.sql.known && !facts.sql.value.inRecovery ? facts.sql.value : null);
     const archive = this.archive.observe(facts, this.#working);
     const receiver = facts.sql.known ? facts.sql.value.walReceiver : null;
     const streams = receiver?.status === 'streaming';
@@ -223,7 +230,9 @@ export class LocalPostgres implements Postgres {
   }
 
   async activity(): Promise<Activity | null> {
-    return await this.#probe.activity();
+    const activity = await this.#probe.activity();
+    this.#protectCommits(activity);
+    return activity;
   }
 
   /**
@@ -479,6 +488,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async close(): Promise<void> {
+    this.#commits.close();
     void this.#bypass.end();
     this.statistics.close();
     this.#logical.close();
@@ -487,6 +497,13 @@ export class LocalPostgres implements Postgres {
     this.#parts.upstreams.close();
     this.#probe.close();
     await removeUnusedStubs(this.#parts);
+  }
+
+  /** @param primary null: the server is a standby, or has not answered */
+  #protectCommits(primary: Pick<Activity, 'synchronousStandbyNames'> | null): void {
+    const waitsForStandbys = Boolean(primary?.synchronousStandbyNames);
+    this.#commits.follow(waitsForStandbys);
+    if (waitsForStandbys) this.#subscriptions.follow();
   }
 
   /** Prepares for a promotion ahead of time, while no client is waiting. */

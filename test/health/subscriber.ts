@@ -1,4 +1,4 @@
-/** Run by subscriber.real.test.ts inside namespaces. Two subscriptions go through one cut, and one has the remedy. */
+/** Run by subscriber.real.test.ts inside namespaces. Two subscriptions go through one cut, and one waits for no standby. */
 import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { showDaemonLogs } from '../../scripts/chaos/logs.ts';
@@ -6,7 +6,7 @@ import { waitForVoters } from '../../scripts/lib/takeover.ts';
 import { type Node, PostgresServer, waitFor } from '../support/lab/index.ts';
 import { Machines } from '../support/lab/machines.ts';
 import { runScript } from '../support/lab/script.ts';
-import { doctorOn, typeRemedies } from './doctor-on.ts';
+import { doctorOn } from './doctor-on.ts';
 
 const DEADLINE_MS = 90_000;
 const ROWS = 100;
@@ -46,24 +46,24 @@ await runScript(async (lab) => {
   }
 
   /** The table, the publication, the subscription and its slot all get `name`. */
-  async function subscribe(node: Node, name: string): Promise<void> {
+  async function subscribe(node: Node, name: string, options = ''): Promise<void> {
     for (const server of [publisher, node])
       await server.query(`CREATE TABLE ${name} (id serial PRIMARY KEY)`);
     await publisher.query(`CREATE PUBLICATION ${name} FOR TABLE ${name}`);
     const connection = `host=${network.clientsAddress} port=${publisher.port} user=postgres`;
     await node.query(
-      `CREATE SUBSCRIPTION ${name} CONNECTION '${connection}' PUBLICATION ${name} WITH (copy_data = false)`,
+      `CREATE SUBSCRIPTION ${name} CONNECTION '${connection}' PUBLICATION ${name} WITH (copy_data = false${options})`,
     );
     await missingOn(node, name);
   }
 
-  /** Returns once the publisher would not send the rows of `unchanged` again. */
+  /** Returns once the publisher would not send the rows of `risky` again. */
   async function publishRows(): Promise<void> {
-    for (const table of ['remedied', 'unchanged'])
+    for (const table of ['plain', 'risky'])
       await publisher.query(`INSERT INTO ${table} SELECT FROM generate_series(1, ${ROWS})`);
     const [end] = await publisher.query('SELECT pg_current_wal_lsn() AS lsn');
     const sql =
-      "SELECT FROM pg_replication_slots WHERE slot_name = 'unchanged' AND confirmed_flush_lsn >= $1";
+      "SELECT FROM pg_replication_slots WHERE slot_name = 'risky' AND confirmed_flush_lsn >= $1";
     await waitFor('the confirmation by the old primary', DEADLINE_MS, async () => {
       return (await publisher.query(sql, [end?.lsn])).length > 0;
     });
@@ -72,11 +72,10 @@ await runScript(async (lab) => {
   try {
     await waitForVoters(cluster, DEADLINE_MS);
     const old = await cluster.healthy();
-    await subscribe(old, 'remedied');
+    await subscribe(old, 'plain');
     const before = await verdictOn(old);
-    await typeRemedies(before.findings);
+    await subscribe(old, 'risky', ', synchronous_commit = local');
     const after = await verdictOn(old);
-    await subscribe(old, 'unchanged');
 
     await network.isolate(
       old.name,
@@ -88,8 +87,8 @@ await runScript(async (lab) => {
     // Until it is a standby, the old primary could also take the last rows.
     await cluster.healthy(DEADLINE_MS);
     const missing = {
-      remedied: await missingOn(next, 'remedied'),
-      unchanged: await missingOn(next, 'unchanged'),
+      plain: await missingOn(next, 'plain'),
+      risky: await missingOn(next, 'risky'),
     };
     process.stdout.write(JSON.stringify({ before, after, missing }));
     return 0;

@@ -144,8 +144,8 @@ function* checkSubscription(
   );
   yield {
     id: 'settings.subscription-loses-rows',
-    // Asynchronous replication is a choice to accept losses.
-    severity: waits ? 'error' : 'warning',
+    // The leader changes `off` by itself, so it has failed. Any other value, like asynchronous replication, is a choice.
+    severity: waits && value === 'off' ? 'error' : 'warning',
     member: null,
     subject: `${database}.${name}`,
     problem: waits

@@ -11,9 +11,12 @@ import type { Postmaster } from './postmaster.ts';
 export class Suspension implements ServerSuspension {
   readonly #instance: Instance;
   readonly #postmaster: Postmaster;
+  readonly #staysStopped: (pid: number) => boolean;
   #suspended: ProcessIdentity | null = null;
 
-  constructor(instance: Instance, postmaster: Postmaster) {
+  /** @param staysStopped whether a backend is stopped for another reason, which outlasts the suspension */
+  constructor(instance: Instance, postmaster: Postmaster, staysStopped: (pid: number) => boolean) {
+    this.#staysStopped = staysStopped;
     this.#instance = instance;
     this.#postmaster = postmaster;
   }
@@ -37,7 +40,8 @@ export class Suspension implements ServerSuspension {
     const postmaster = this.#suspended;
     if (postmaster === null) return;
     for (const entry of this.#instance.processes(postmaster))
-      if (entry.pid !== postmaster.pid) signalProcess(entry, 'SIGCONT');
+      if (entry.pid !== postmaster.pid && !this.#staysStopped(entry.pid))
+        signalProcess(entry, 'SIGCONT');
     signalProcess(postmaster, 'SIGCONT');
     this.#suspended = null;
   }

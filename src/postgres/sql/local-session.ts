@@ -138,8 +138,9 @@ export async function withOwnSession<T>(
   parts: Needed,
   settings: string,
   work: (session: Session) => Promise<T>,
+  database?: string,
 ): Promise<T> {
-  const session = localSession(parts, () => undefined, settings);
+  const session = localSession(parts, () => undefined, settings, database);
   try {
     return await work(session);
   } finally {

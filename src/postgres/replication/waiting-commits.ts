@@ -1,0 +1,238 @@
+/**
+ * Keeps a cancel request from acknowledging a commit that no standby has (promise P3, field D38).
+ *
+ * PostgreSQL answers a cancel during the wait for a synchronous standby by reporting success, and has no setting against
+ * that. A cancel is a SIGINT to the backend, however the request has reached the server. The daemon therefore stops each
+ * backend with SIGSTOP while its commit is overdue, so that the signal stays pending. It continues the backend once the
+ * standbys have received the commit. A waiting backend sleeps and holds no lightweight lock, so no other session notices
+ * the stop. Statements that are not committing can be cancelled as usual.
+ */
+import {
+  isSignalPending,
+  type ProcessIdentity,
+  processTitle,
+  readProcess,
+  signalProcess,
+} from '../../base/proc.ts';
+import { parseLsn } from '../../core/model/lsn.ts';
+import { parseRequirement } from '../../core/sync/quorum.ts';
+import type { Parts } from '../parts.ts';
+import { isFrozen } from '../probe/liveness.ts';
+import { procFile } from '../process/activity.ts';
+import { ACTIVITY, SENDERS } from '../sql/lock-free-views.ts';
+
+/** WAL is overdue when the standbys lack it for one interval, so the first commit is stopped after one or two. */
+const TICK_MS = 20;
+/** A timer can end a little early. */
+const OVERDUE_MS = TICK_MS - 2;
+/** The interval while commits are stopped. A slow commit takes up to this much longer. */
+const STOPPED_MS = 3;
+/** After this long without a confirmation, as in strict mode without a standby, the short interval only wastes CPU. */
+const OUTAGE_MS = 60_000;
+/** Between two queries of an idle server. */
+const IDLE_MS = 1000;
+/** Between two looks at the signals of the stopped backends. */
+const SIGNALS_MS = 250;
+const QUERY_MS = 5000;
+
+const WAITING = `(SELECT json_agg(pid) FROM ${ACTIVITY} a WHERE wait_event = 'SyncRep' AND backend_type = 'client backend')`;
+
+/**
+ * It is the standby's write that counts, and not its flush, because a commit with `remote_write` waits for no more. The
+ * daemon would otherwise delay such commits.
+ */
+const sampleSql = (waiting: string): string =>
+  `SELECT json_build_array(current_setting('synchronous_standby_names'), pg_current_wal_flush_lsn(),
+  (SELECT json_agg(json_build_array(pid, write_lsn) ORDER BY write_lsn DESC) FROM ${SENDERS}
+    WHERE sync_state IN ('sync', 'quorum') AND write_lsn IS NOT NULL), ${waiting})::text AS sample`;
+
+type Document = [
+  names: string,
+  flushed: string,
+  senders: [pid: number, written: string][] | null,
+  waiting: number[] | null,
+];
+
+interface Sample {
+  readonly flushedLsn: number;
+  /** Enough standbys have the WAL up to here. Infinite if commits wait for no standby. */
+  readonly receivedLsn: number;
+  /** The walsender that is furthest ahead. */
+  readonly sender: number | undefined;
+  /** The backends that wait for a standby, if they were asked for. */
+  readonly waiting: readonly number[];
+}
+
+function parseSample(text: string): Sample {
+  const [names, flushed, senders, waiting] = JSON.parse(text) as Document;
+  const count = parseRequirement(names)?.count ?? 1;
+  const written = senders?.[count - 1]?.[1] ?? '0/0';
+  return {
+    flushedLsn: parseLsn(flushed),
+    receivedLsn: count === 0 ? Number.POSITIVE_INFINITY : parseLsn(written),
+    sender: senders?.[0]?.[0],
+    waiting: waiting ?? [],
+  };
+}
+
+/** The LSN of the commit for which this backend waits. PostgreSQL shows it only in the process title. */
+function awaitedLsn(pid: number): number | null {
+  const lsn = / waiting for ([\dA-F]+\/[\dA-F]+)$/.exec(processTitle(pid))?.[1];
+  return lsn === undefined ? null : parseLsn(lsn);
+}
+
+interface Commit {
+  readonly backend: ProcessIdentity;
+  readonly lsn: number;
+}
+
+type Needed = Pick<Parts, 'clock' | 'log' | 'session' | 'instance' | 'postmaster'>;
+
+export class WaitingCommits {
+  readonly #parts: Needed;
+  readonly #closed = new AbortController();
+  /** The commits that were stopped, by pid. One that is being terminated stays here, so that it is not stopped again. */
+  readonly #commits = new Map<number, Commit>();
+  #running = false;
+  /** The postmaster whose children were searched for the commits that an earlier daemon has stopped. */
+  #adoptedFrom: number | null = null;
+  #signalsAt = Number.NEGATIVE_INFINITY;
+  #reportedCancel = false;
+
+  constructor(parts: Needed) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Called with each observation of the server. The watch ends by itself when commits need no standby, or a query fails.
+   * @param waitsForStandbys the server is a primary with synchronous_standby_names
+   */
+  follow(waitsForStandbys: boolean): void {
+    const postmaster = this.#parts.postmaster.current();
+    if (this.#running || this.#closed.signal.aborted || postmaster === null) return;
+    this.#adopt(postmaster);
+    if (waitsForStandbys || this.#commits.size > 0) void this.#run(postmaster);
+  }
+
+  holds(pid: number): boolean {
+    return this.#commits.has(pid);
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#giveUp();
+  }
+
+  #adopt(postmaster: ProcessIdentity): void {
+    if (this.#adoptedFrom === postmaster.pid || isFrozen(postmaster)) return;
+    try {
+      for (const { pid, state } of this.#parts.instance.processes(postmaster))
+        if (state === 'T') this.#stop(pid, postmaster, 0);
+      this.#adoptedFrom = postmaster.pid;
+    } catch {
+      // /proc cannot be read now, so the next observation tries again.
+    }
+  }
+
+  /** Never rejects. */
+  async #run(postmaster: ProcessIdentity): Promise<void> {
+    this.#running = true;
+    // A server that stops or does not answer is the HA loop's to report.
+    await this.#watch(postmaster).catch(() => undefined);
+    this.#giveUp();
+    this.#running = false;
+  }
+
+  async #watch(postmaster: ProcessIdentity): Promise<void> {
+    const { clock, session } = this.#parts;
+    const { signal } = this.#closed;
+    /** The primary had flushed this LSN at that time, and the standbys were last seen without it. */
+    let awaited = { lsn: 0, since: 0 };
+    let sender: number | undefined;
+    let isOverdue = false;
+    while (session.connected) {
+      const senderBefore = sender === undefined ? '' : procFile(`${sender}/status`);
+      const startedAt = clock.now();
+      const [row] = await session.query(sampleSql(isOverdue ? WAITING : 'NULL'), QUERY_MS);
+      // The answer may have been on its way when the server was suspended.
+      if (signal.aborted || isFrozen(postmaster)) return;
+      const sample = parseSample(row?.sample ?? '');
+      this.#release(sample.receivedLsn);
+      if (sample.receivedLsn === Number.POSITIVE_INFINITY) return;
+      for (const pid of sample.waiting) this.#stop(pid, postmaster, sample.receivedLsn);
+      this.#checkSignals();
+
+      const now = clock.now();
+      const wasOverdue: boolean = isOverdue;
+      if (sample.receivedLsn >= awaited.lsn) awaited = { lsn: sample.flushedLsn, since: now };
+      isOverdue = now - awaited.since >= OVERDUE_MS;
+      const isIdle = sample.receivedLsn >= sample.flushedLsn && sample.sender === sender;
+      sender = sample.sender;
+      if (isOverdue && !wasOverdue) continue;
+      if (this.#commits.size > 0 && now - awaited.since < OUTAGE_MS)
+        // Hundreds of slow commits must leave time for the lease renewal.
+        await clock.wait(Math.min(TICK_MS, Math.max(STOPPED_MS, now - startedAt)), signal);
+      else if (isIdle && sender !== undefined) await this.#untilSenderWakes(sender, senderBefore);
+      else await clock.wait(TICK_MS, signal);
+    }
+  }
+
+  /** Each flush wakes the walsenders, which changes their counters in /proc. That is cheaper to poll than SQL. */
+  async #untilSenderWakes(sender: number, status: string): Promise<void> {
+    const { signal } = this.#closed;
+    for (let waitedMs = 0; waitedMs < IDLE_MS && !signal.aborted; waitedMs += TICK_MS) {
+      await this.#parts.clock.wait(TICK_MS, signal);
+      if (status === '' || procFile(`${sender}/status`) !== status) return;
+    }
+  }
+
+  #stop(pid: number, postmaster: ProcessIdentity, receivedLsn: number): void {
+    if (this.#commits.has(pid)) return;
+    const lsn = awaitedLsn(pid);
+    if (lsn === null || lsn <= receivedLsn) return;
+    const backend = readProcess(pid);
+    if (backend?.parent !== postmaster.pid || !signalProcess(backend, 'SIGSTOP')) return;
+    // A backend whose commit was confirmed just before the signal may hold locks by now.
+    if (awaitedLsn(pid) === lsn) this.#commits.set(pid, { backend, lsn });
+    else signalProcess(backend, 'SIGCONT');
+  }
+
+  #release(receivedLsn: number): void {
+    for (const [pid, { backend, lsn }] of this.#commits) {
+      if (lsn > receivedLsn) continue;
+      signalProcess(backend, 'SIGCONT');
+      this.#commits.delete(pid);
+    }
+    if (this.#commits.size === 0) this.#reportedCancel = false;
+  }
+
+  /** pg_terminate_backend must keep working. It closes the connection without an acknowledgement, even after a cancel. */
+  #checkSignals(): void {
+    const { clock, log } = this.#parts;
+    if (clock.now() - this.#signalsAt < SIGNALS_MS) return;
+    this.#signalsAt = clock.now();
+    for (const [pid, { backend }] of this.#commits) {
+      if (readProcess(pid)?.startTicks !== backend.startTicks) this.#commits.delete(pid);
+      else if (isSignalPending(pid, 'SIGTERM')) signalProcess(backend, 'SIGCONT');
+      else if (!this.#reportedCancel && isSignalPending(pid, 'SIGINT')) {
+        this.#reportedCancel = true;
+        log(
+          'info',
+          `the commit of backend ${pid} was cancelled before a standby had it; it keeps waiting, so that a failover cannot lose it`,
+        );
+      }
+    }
+  }
+
+  /**
+   * Without an answer from the server, the daemon cannot tell when to continue a commit, and must not leave it stopped. A
+   * cancelled commit would be acknowledged at once, so its session is terminated instead. The others go on waiting.
+   */
+  #giveUp(): void {
+    // A suspended server stays stopped as a whole, until it is killed or the watch begins again.
+    if (isFrozen(this.#parts.postmaster.current())) return;
+    for (const [pid, { backend }] of this.#commits)
+      if (isSignalPending(pid, 'SIGINT') !== false) signalProcess(backend, 'SIGTERM');
+    this.#release(Number.POSITIVE_INFINITY);
+  }
+}
