@@ -100,7 +100,8 @@ function offsetsInRegion(zone: string, wallMs: number): number[] {
   return [...near].filter((offset) => offsetAt(zone, wallMs - offset * MINUTE_MS) === offset);
 }
 
-function offsetInRegion(zone: string, wallMs: number): number {
+/** @throws Error the clocks skip that time, or repeat it */
+export function offsetInRegion(zone: string, wallMs: number): number {
   const offsets = offsetsInRegion(zone, wallMs);
   if (offsets[0] === undefined) throw new Error(`the clocks in ${zone} skip that time`);
   if (offsets.length > 1)

@@ -1,4 +1,6 @@
 /** Parses the time of a scheduled restart or switchover. */
+import { offsetInRegion, offsetText } from '../backup/time-zones.ts';
+import { messageOf } from '../base/errors.ts';
 import { parseInstant } from '../core/model/schedule.ts';
 import { CtlError } from '../procedures/errors.ts';
 
@@ -6,7 +8,7 @@ const MINUTE_MS = 60_000;
 
 /**
  * Returns ISO 8601 with a zone, or null for "now". A time without a zone is local time.
- * @throws CtlError the text is not a time
+ * @throws CtlError the text is not a time, or is a local time that the clocks skip or repeat
  */
 export function parseWhen(text: string): string | null {
   // An empty string is an error, because an unset variable in a script must not mean now.
@@ -15,10 +17,10 @@ export function parseWhen(text: string): string | null {
   if (instant.kind === 'instant') return instant.iso;
   if (instant.kind === 'no zone') {
     const [date = '', time = '00:00'] = text.trim().split(/[T ]\s*/);
-    const here = parseInstant(
-      `${date}T${time}${zoneAt(new Date(`${date}T${time.padStart(5, '0')}`))}`,
-    );
-    if (here.kind === 'instant') return here.iso;
+    const wall = parseInstant(`${date}T${time}Z`);
+    const here =
+      wall.kind === 'instant' && parseInstant(`${date}T${time}${localOffset(text, wall.epochMs)}`);
+    if (here && here.kind === 'instant') return here.iso;
   }
   throw new CtlError(
     `Unable to parse scheduled timestamp (${text}). It should be in an unambiguous format (e.g. ISO 8601)`,
@@ -32,9 +34,17 @@ export function nextHour(now: Date): string {
   return local.toISOString().slice(0, 16);
 }
 
-/** The local offset from UTC at that time, such as `+02:00`. */
-function zoneAt(time: Date): string {
-  const ahead = -time.getTimezoneOffset();
-  const two = (number: number): string => String(Math.floor(number)).padStart(2, '0');
-  return `${ahead < 0 ? '-' : '+'}${two(Math.abs(ahead) / 60)}:${two(Math.abs(ahead) % 60)}`;
+/**
+ * This machine's offset from UTC, such as `+02:00`.
+ * @param wallMs the local date and time, counted as if it were UTC
+ */
+function localOffset(text: string, wallMs: number): string {
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+  // An empty TZ gives no zone, and the C library then uses UTC.
+  if (timeZone === 'Etc/Unknown') return offsetText(0);
+  try {
+    return offsetText(offsetInRegion(timeZone, Math.floor(wallMs)));
+  } catch (error) {
+    throw new CtlError(`${text} cannot be used, because ${messageOf(error)}`);
+  }
 }

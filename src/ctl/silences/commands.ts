@@ -2,6 +2,7 @@
 import { parseDuration } from '../../config/schema/values.ts';
 import { MAX_SILENCE_TEXT, MAX_SILENCES, type Silence } from '../../core/model/health-lists.ts';
 import type { ClusterView } from '../../core/model/model.ts';
+import { parseInstant } from '../../core/model/schedule.ts';
 import { FINDING_IDS, kindOf } from '../../health/checks/index.ts';
 import { hexEscape } from '../../health/remedies.ts';
 import { silenceOf } from '../../health/silences.ts';
@@ -112,11 +113,9 @@ function durationOf(text: string): number {
 }
 
 function timeOf(text: string): number {
-  try {
-    return Date.parse(parseWhen(text) ?? '');
-  } catch {
+  if (parseInstant(text).kind === 'unreadable' && text.toLowerCase() !== 'now')
     throw new CtlError(`--until must be a time such as 2030-01-31T18:00, not "${text}"`);
-  }
+  return Date.parse(parseWhen(text) ?? '');
 }
 
 export async function list(session: Session, format: Format): Promise<void> {

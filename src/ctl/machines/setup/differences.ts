@@ -16,6 +16,7 @@ import { dataDirOf } from '../../../machines/daemon/config.ts';
 import { fetchAuthority } from '../../../machines/protocol.ts';
 import { parseToken } from '../../../machines/registry.ts';
 import { type Machine, readDocument, textAt } from '../../../machines/settings.ts';
+import { readSite } from '../../../machines/sites/trust.ts';
 import { certificatesIn } from '../../../machines/tls/authority-files.ts';
 import { fingerprintOf } from '../../../machines/tls/certificates.ts';
 import type { InitOptions, JoinOptions, SetupOptions } from '../arguments.ts';
@@ -198,20 +199,42 @@ export async function compareJoin(
 }
 
 /**
- * A token from before a rotation names a CA that this machine no longer knows, like the token of another cluster. The
- * two are told apart by asking `target`, which has the token's CA only in the second case. The token is not sent.
+ * Whether `target` and the token belong to a cluster that has none of the `known` CAs. A token from before a rotation
+ * names a CA that this machine no longer knows, like the token of another cluster. The two are told apart by asking
+ * `target`, which has the token's CA only in the second case. The token is not sent.
  */
+async function isOtherCluster(known: string, target: string, token: string): Promise<boolean> {
+  const fingerprint = orElse(() => parseToken(token).fingerprint, null);
+  if (fingerprint === null || certificatesIn(known).map(fingerprintOf).includes(fingerprint))
+    return false;
+  const asked = fetchAuthority(contactAddress(target), fingerprint);
+  return (await within(clock, CONTACT_MS, target, asked).catch(() => null)) !== null;
+}
+
+/** For a repeated `join`. */
 export async function refuseOtherCluster(
   machine: Machine,
   target: string,
   token: string,
 ): Promise<void> {
-  const fingerprint = orElse(() => parseToken(token).fingerprint, null);
-  const own = certificatesIn(await readFile(machine.layout.caCert, 'utf8')).map(fingerprintOf);
-  if (fingerprint === null || own.includes(fingerprint)) return;
-  const asked = fetchAuthority(contactAddress(target), fingerprint);
-  if ((await within(clock, CONTACT_MS, target, asked).catch(() => null)) === null) return;
+  if (!(await isOtherCluster(await readFile(machine.layout.caCert, 'utf8'), target, token))) return;
   throw new Error(
     `${already(machine)}, but ${target} and the token have another CA. Either that is another cluster, or this machine has missed a rotation. To join it, run ${sudo('tenurectl leave')} first. Nothing was changed.`,
+  );
+}
+
+/** For a repeated `init --standby-of`. */
+export async function refuseOtherSite(
+  machine: Machine,
+  target: string,
+  token: string,
+): Promise<void> {
+  const other = (await readSite(machine.layout))?.other;
+  if (!(await isOtherCluster(other?.authorities.join('') ?? '', target, token))) return;
+  const link = other
+    ? `is linked with ${other.scope}, but ${target} and the token have another CA`
+    : 'is no longer linked with another site';
+  throw new Error(
+    `${already(machine)}, which ${link}. To renew the link with the first site, run ${sudo('tenurectl rejoin-site --with ADDRESS --token TOKEN')}. To follow another cluster, run ${sudo('tenurectl leave')} first. Nothing was changed.`,
   );
 }

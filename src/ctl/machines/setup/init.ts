@@ -16,9 +16,10 @@ import * as ready from '../readiness.ts';
 import { filesOfSecretsFile } from '../secret/input.ts';
 import { reportRestore } from './backups/first-start.ts';
 import { withBackupOptions } from './backups/options.ts';
+import { tokenFrom } from './contact.ts';
 import { adoptsVolume } from './container/adopt-volume.ts';
 import { forgetInitdb } from './container/initdb.ts';
-import { compareInit } from './differences.ts';
+import { compareInit, refuseOtherSite } from './differences.ts';
 import { type Host, hostFrom } from './install.ts';
 import { fromBackup } from './origins/backup.ts';
 import { fromNothing } from './origins/new.ts';
@@ -51,6 +52,11 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<Setu
   const host = await hostFrom(options, terminal, files);
   const existing = await findMachine(host.layout);
   if (existing) await compareInit(host, existing, options);
+  if (existing && options.standbyOf !== undefined) {
+    // A linked site needs no token, and its file may have been deleted since.
+    const token = await tokenFrom(terminal, options).catch(() => '');
+    await refuseOtherSite(existing, options.standbyOf, token);
+  }
   const wasFinished = existing !== null && (await isFinished(existing, host.container));
   if (existing && wasFinished && !(await needsPreparation(existing))) {
     const result = unchanged(terminal, existing, options);
