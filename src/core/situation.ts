@@ -100,7 +100,9 @@ export function unknownMember(name: string): Member {
 }
 
 /** Host and port of a member's `conn_url`; null when it has none that can be used. */
-export function upstreamOf(member: Member): Upstream | null {
+export function upstreamOf(
+  member: Pick<Member, 'name'> & Partial<Pick<Member, 'connUrl'>>,
+): Upstream | null {
   const match = /^postgres(?:ql)?:\/\/(?:[^@/]*@)?(\[[^\]]+\]|[^:/?]+)(?::(\d+))?(?:[/?]|$)/.exec(
     member.connUrl ?? '',
   );

@@ -270,6 +270,7 @@ export class Daemon {
       retryTimeoutMs: this.#policy.settings.retryTimeoutMs,
       written: this.#nodeState.sync,
       apiUrl: apiUrl(this.#config),
+      connUrl: identityOf(() => this.#config).connUrl,
       configHistory: {
         withoutSecrets,
         warn: (text) => named('config', this.#log)('warning', text),

@@ -27,6 +27,7 @@ export interface Contender {
   readonly name: string;
   readonly leaseId: string;
   readonly apiUrl: string | null;
+  readonly connUrl?: string | undefined;
   /** The TTL that etcd granted for the lease. Undefined if it is unknown. */
   readonly ttlSeconds?: number | undefined;
 }
@@ -196,10 +197,11 @@ export async function finishBootstrap(
   });
 }
 
-function putLeader({ keys }: Calls, { name, leaseId, apiUrl, ttlSeconds }: Contender): Operation[] {
+function putLeader({ keys }: Calls, contender: Contender): Operation[] {
+  const { name, leaseId, apiUrl, connUrl, ttlSeconds } = contender;
   return [
     { put: keys.leader, value: name, leaseId },
-    { put: keys.elected, value: encodeElected(name, leaseId, apiUrl, ttlSeconds) },
+    { put: keys.elected, value: encodeElected(name, leaseId, apiUrl, ttlSeconds, connUrl) },
   ];
 }
 

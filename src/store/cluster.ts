@@ -62,6 +62,8 @@ export interface ClusterStoreOptions {
   readonly retryTimeoutMs: number;
   /** The member's REST API URL. It is written to `tenure/elected`, which outlives the member key. */
   readonly apiUrl?: string;
+  /** The URL of the member's PostgreSQL, which is written there too. */
+  readonly connUrl?: string;
   /** Lets several clients of one etcd in one process share decoded values. */
   readonly before?: ViewCache;
   /** Saves the last known `/sync` for the next run of the daemon. Without it, nothing is saved. */
@@ -87,6 +89,7 @@ export class ClusterStore implements Store {
   readonly #sync: FormerSync;
   readonly #lastElection: LastElection;
   #apiUrl: string | null;
+  readonly #connUrl: string | undefined;
   #grants: readonly Awaited<ReturnType<Store['grantLease']>>[] = [];
 
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
@@ -95,6 +98,7 @@ export class ClusterStore implements Store {
     this.failovers = new FailoversKey(store, keys, options.clock);
     this.#configHistory = new ConfigHistory(store, keys, options.clock, options.configHistory);
     this.#apiUrl = options.apiUrl ?? null;
+    this.#connUrl = options.connUrl;
     this.#lastElection = new LastElection(keys.elected);
     this.#viewCache = options.before ?? new ViewCache();
     this.#sync = new FormerSync(options.written);
@@ -523,7 +527,7 @@ export class ClusterStore implements Store {
 
   #contender(name: string, leaseId: string): winning.Contender {
     const ttlSeconds = this.#grants.find((grant) => grant.leaseId === leaseId)?.ttlSeconds;
-    return { name, leaseId, apiUrl: this.#apiUrl, ttlSeconds };
+    return { name, leaseId, apiUrl: this.#apiUrl, connUrl: this.#connUrl, ttlSeconds };
   }
 
   #writeAsLeader(leadership: Leadership, key: string, value: string): Promise<boolean> {

@@ -35,7 +35,11 @@ export class RestoreKey {
   ): Promise<boolean> {
     const { keys } = this.#calls;
     const { source, system, timeline } = last;
-    const { leaseId, apiUrl = null } = seen.members.find(({ name }) => name === source) ?? {};
+    const {
+      leaseId,
+      apiUrl = null,
+      connUrl,
+    } = seen.members.find(({ name }) => name === source) ?? {};
     if (!leaseId) return false;
     const claims = encodeReservations([...(seen.timelines?.claims ?? []), [timeline, source]]);
     const sync = encodeSync({ leader: source, standbys: [], quorum: 0 });
@@ -52,7 +56,7 @@ export class RestoreKey {
       more: [
         { put: keys.initialize, value: restoredInitialize(system) },
         { put: keys.leader, value: source, leaseId },
-        { put: keys.elected, value: encodeElected(source, leaseId, apiUrl) },
+        { put: keys.elected, value: encodeElected(source, leaseId, apiUrl, undefined, connUrl) },
         { put: keys.timeline, value: claims },
         seen.sync === null ? { delete: keys.sync } : { put: keys.sync, value: sync },
         resetStatus(status, lost),

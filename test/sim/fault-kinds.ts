@@ -19,6 +19,7 @@ export type FaultKind =
   | 'guard crash'
   | 'guard pause'
   | 'pause, then cut'
+  | 'daemon stopped in a pause'
   | 'daemon pause'
   | 'daemon restart'
   | 'machine pause'
@@ -246,12 +247,16 @@ const DAMAGES: readonly Weighted[] = [
   { kind: 'control damaged', weight: 10, lasts: [0.05, 1.5] },
 ];
 
+/** Only where it is asked for, so that each seed keeps its schedule. */
+const LEFT_RUNNING: Weighted = { kind: 'daemon stopped in a pause', weight: 5, lasts: [4, 7] };
+
 const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];
 export const ALL: readonly Weighted[] = [
   ...DRAWN,
   AS_PRIMARY,
   STRAY,
   STARVED,
+  LEFT_RUNNING,
   ...LOGINS,
   ...DAMAGES,
 ];

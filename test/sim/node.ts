@@ -343,6 +343,7 @@ export class Node implements Machine {
     const client = new StoreClient(world, name, process, clock, 'tenure');
     const sync = keptSync(this.disk, clock);
     const apiUrl = `http://${name}:8008/patroni`;
+    const connUrl = `postgres://${name}:${PORT}/postgres`;
     const store = new WatchedStore(client, {
       namespace: NAMESPACE,
       scope: SCOPE,
@@ -351,6 +352,7 @@ export class Node implements Machine {
       before: world.known,
       written: sync,
       apiUrl,
+      connUrl,
     });
     store.onRead = () => {
       const begun = world.scheduler.now;
@@ -374,7 +376,7 @@ export class Node implements Machine {
       identity: {
         scope: SCOPE,
         name,
-        connUrl: `postgres://${name}:${PORT}/postgres`,
+        connUrl,
         apiUrl,
       },
       clock,

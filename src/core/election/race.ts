@@ -43,6 +43,7 @@ import { activeSync, electors, hasShutdownLsn } from '../sync/eligibility.ts';
 import { includesName } from '../sync/quorum.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
+import { answeringPrimary, awaitUnfencedPrimary } from './after-pause.ts';
 import { backOff, backoffMs } from './backoff.ts';
 import type { Candidacy, CandidateSituation } from './candidacy.ts';
 import { awaitsNamedCandidate, candidacy, fastForwardSource } from './candidates.ts';
@@ -66,7 +67,7 @@ export const leaderRaceRules: readonly Rule[] = [
   (situation) => orStartStandby(situation, honorFailsafePromise(situation)),
   (situation) => orStartStandby(situation, awaitFormerLeader(situation)),
   (situation) => orStartStandby(situation, awaitOldLease(situation)),
-  (situation) => orStartStandby(situation, awaitPausedLeader(situation)),
+  (situation) => orStartStandby(situation, awaitUnfencedPrimary(situation)),
   awaitPrimaryInEmptiedEtcd,
   restoreInitialize,
   awaitUnreportedLsn,
@@ -216,27 +217,6 @@ function whyOldLeaderMayWrite(
   return writes ? `${last} may accept writes until its PostgreSQL has stopped` : null;
 }
 
-/**
- * The last leader may not know that the pause has ended, and a paused primary is not fenced. The race waits until its
- * member key shows that it has resumed, or for one ttl. If it is cut off for longer, an operator has to stop it.
- */
-function awaitPausedLeader(situation: Situation): Decision | null {
-  const { observation, cluster } = situation;
-  const last = observation.memory.lastLeader;
-  if (last === null || last.name === observation.name || last.paused !== true) return null;
-  if (validHandover(situation) !== null || leaderlessMs(situation) > observation.settings.ttlMs)
-    return null;
-  const record = cluster.members.find(({ name }) => name === last.name);
-  if (record !== undefined && !record.pause) return null;
-  return decision(
-    observation,
-    'campaign.still-paused',
-    `delaying failover: ${last.name} may still be paused and accepting writes; waiting up to one ttl for it to resume`,
-    [],
-    SOON_MS,
-  );
-}
-
 /** This member's candidacy, for the race and for explanations; null unless PostgreSQL runs as a standby. */
 export function ownCandidacy(situation: Situation): Candidacy | null {
   const facts = ownFacts(situation);
@@ -314,7 +294,8 @@ export function racePaused(situation: Situation): Decision | null {
     requestedFailover(situation.cluster) !== null && validHandover(situation) === null;
   const primary =
     mayStillRun && !situation.observation.settings.standbyCluster
-      ? primaryWithoutDaemon(situation.sql, situation.cluster)
+      ? (primaryWithoutDaemon(situation.sql, situation.cluster) ??
+        answeringPrimary(situation.observation))
       : null;
   if (primary !== null)
     return decision(

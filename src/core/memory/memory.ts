@@ -33,6 +33,7 @@ import {
   underNextLeader,
 } from './job-results.ts';
 import { rememberLeader } from './last-leader.ts';
+import { rememberLastPrimary, rememberPrimaryAnswer } from './last-primary.ts';
 import { rememberLeaderAnswers } from './leader-answers.ts';
 import { rememberReceived } from './received.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './replay.ts';
@@ -130,6 +131,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
+    lastPrimary: rememberLastPrimary(before.lastPrimary, lastLeader?.name ?? null, cycle),
     unmetFloor: rememberUnmetShutdownLsn(before.unmetFloor, cycle),
     leaderlessSince,
     ...rememberElection(before, cycle),
@@ -224,6 +226,7 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
     parted,
     told,
     leaderAnswers,
+    lastPrimary: rememberPrimaryAnswer(earlier.lastPrimary, observation),
     streamAttempts,
     workingLogins,
   };

@@ -213,6 +213,8 @@ export interface Elected {
   readonly leaseId: string;
   /** The winner's REST address, in case its member key is gone too. Older daemons omit it. */
   readonly apiUrl?: string;
+  /** The address of the winner's PostgreSQL, which can outlive its keys in a pause. Older daemons omit it. */
+  readonly connUrl?: string;
   /** The TTL that the lease was granted with. Older daemons omit it. */
   readonly ttlMs?: number;
   readonly modRevision: number;

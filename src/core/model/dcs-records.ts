@@ -1,5 +1,6 @@
 /** Types for what a member remembers of etcd across a restore or replacement. */
 import type { SeenSync } from './cluster.ts';
+import type { Upstream } from './upstream.ts';
 
 /** `apiUrl` by name. */
 export type Urls = Readonly<Record<string, string>>;
@@ -17,6 +18,18 @@ export interface LastLeader {
   readonly timeline?: number;
   /** The longest TTL that the leader's lease may have been granted with. */
   readonly ttlMs?: number;
+}
+
+/** The last leader's PostgreSQL, which outlives the lease if its daemon is stopped in a pause. */
+export interface LastPrimary {
+  /** The last leader; null if it is unknown. */
+  readonly name: string | null;
+  /** Null: its address is unknown. */
+  readonly server: Upstream | null;
+  /** Its member key has shown that it is not paused, and the cluster has not been paused since. */
+  readonly isFenced: boolean;
+  /** When it last answered as a primary while the leader key was free; null if it has not. */
+  readonly answeredAt: number | null;
 }
 
 export interface FormerMembers {

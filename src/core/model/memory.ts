@@ -10,6 +10,7 @@ import type { WorkingLogins } from './broken-logins.ts';
 import type {
   FormerMembers,
   LastLeader,
+  LastPrimary,
   RememberedPeerReport,
   TimelineDivergence,
   TimelineOwner,
@@ -42,6 +43,8 @@ interface DaemonMemory {
 interface ElectionMemory {
   /** The last seen holder of the leader key, with its lease. */
   readonly lastLeader: LastLeader | null;
+  /** Absent until etcd has been read. */
+  readonly lastPrimary?: LastPrimary | undefined;
   /**
    * Set if the leader key became free again, without a promotion, after the switchover that wrote `tenure/floor` (the
    * shutdown LSN): that key's mod_revision, and when the leader key was first seen free.

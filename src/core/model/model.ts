@@ -178,6 +178,8 @@ export interface Observation {
   readonly upstream: Known<UpstreamFacts>;
   /** Set if `upstream` describes this server of a remote cluster instead of the leader. */
   readonly remote?: Upstream;
+  /** The last leader's PostgreSQL, if it has answered as a primary although the leader key is free. */
+  readonly unfencedPrimary?: Upstream;
   /** The history of the local timeline, read together with `upstream`. Absent if unknown. */
   readonly ownHistory?: readonly HistoryEntry[];
   /**

@@ -160,8 +160,7 @@ export const RULES_BY_SUBJECT = {
     },
     'standby.demote': {
       level: 'info',
-      outcomes: ['info', 'warning'],
-      text: 'The primary is shut down because `standby_cluster` is set. A pause defers this.',
+      text: 'The primary is shut down because `standby_cluster` is set, also in a pause.',
     },
     'standby.demoted': {
       level: 'info',
@@ -264,7 +263,7 @@ export const RULES_BY_SUBJECT = {
     },
     'campaign.still-paused': {
       level: 'warning',
-      text: 'Failover waits up to one `ttl` for a last leader that may still be paused.',
+      text: 'Failover waits while a primary runs without its daemon after a pause, and for one `ttl` if that primary does not answer.',
     },
     'campaign.backoff': {
       level: 'info',

@@ -47,6 +47,7 @@ import { hasQuorumOfVotes } from '../../core/takeover/votes.ts';
 import type { Peers } from '../../peers/peers.ts';
 import { BRIEF_KEEP_MS, type Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
+import { askLastPrimary } from './last-primary.ts';
 import type { PartialObservation } from './partial-observation.ts';
 import { needsRecheck, recheckPrimary, serverAndDiskRespond } from './recheck-primary.ts';
 import { askRemote, needsRemote } from './remote.ts';
@@ -169,11 +170,20 @@ export async function completeObservation(
     return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
   };
   const server = completeFacts();
-  const [answers, ofLeader, vanished, postgres] = await Promise.all([
+  const [answers, ofLeader, vanished, unfenced, postgres] = await Promise.all([
     ask(),
     // This waits for the local WAL end, because the leader is asked whether its history contains it.
     server.then((facts) => askUpstream(sources, cluster, facts, frame, wake)),
     askLease(sources, cluster, frame),
+    cluster === null || busy
+      ? {}
+      : askLastPrimary(
+          sources.postgres,
+          cluster,
+          observation.postgres,
+          frame,
+          peerTimeoutMs(frame),
+        ),
     server,
   ]);
   const { upstream, remote } = needsRemote(cluster, postgres, frame, begun)
@@ -195,6 +205,7 @@ export async function completeObservation(
     ...(remote && { remote }),
     ...(ownHistory && { ownHistory }),
     ...vanished,
+    ...unfenced,
   });
 }
 
@@ -267,6 +278,10 @@ function isNear({ scheduledAt }: FailoverRequest, wallNow: number, settings: Set
   return state.when !== 'later' || state.inMs < NEAR_MS;
 }
 
+function peerTimeoutMs({ settings }: ObservationContext): number {
+  return Math.min(PEER_TIMEOUT_MS, settings.ttlMs / 4);
+}
+
 async function askPeers(
   { peers, clock }: Sources,
   cluster: ClusterView,
@@ -286,7 +301,7 @@ async function askPeers(
   const others = [...urls].map(([name, apiUrl]) => ({ name, apiUrl }));
   const away = vanishedMembers(former, cluster, frame.name);
   const [answers, vanished] = await Promise.all([
-    peers.ask(others, Math.min(PEER_TIMEOUT_MS, frame.settings.ttlMs / 4)),
+    peers.ask(others, peerTimeoutMs(frame)),
     peers.ask(
       away.filter(({ name }) => !urls.has(name)),
       Math.min(VANISHED_MS.most, Math.max(VANISHED_MS.least, requestMs)),

@@ -62,12 +62,14 @@ export function encodeElected(
   leaseId: string,
   apiUrl: string | null,
   ttlSeconds?: number,
+  connUrl?: string | null,
 ): string {
   return compactJson({
     leader: name,
     lease: leaseId,
     api_url: apiUrl ?? undefined,
     ttl: ttlSeconds,
+    conn_url: connUrl ?? undefined,
   });
 }
 
@@ -75,8 +77,11 @@ export function encodeElected(
 export function decodeElected(kv: KeyValue | undefined, report: Report): Elected | null {
   if (!kv) return null;
   const parsed = parseJson(kv.value);
-  const { leader, lease, api_url: apiUrl, ttl } = isObject(parsed) ? parsed : {};
-  const address = typeof apiUrl === 'string' && { apiUrl };
+  const { leader, lease, api_url: apiUrl, conn_url: connUrl, ttl } = isObject(parsed) ? parsed : {};
+  const address = {
+    ...(typeof apiUrl === 'string' && { apiUrl }),
+    ...(typeof connUrl === 'string' && { connUrl }),
+  };
   const granted = isWhole(ttl) && ttl > 0 && { ttlMs: ttl * 1000 };
   if (typeof leader === 'string' && typeof lease === 'string' && /^\d{1,20}$/.test(lease))
     return { name: leader, leaseId: lease, ...address, ...granted, modRevision: kv.modRevision };

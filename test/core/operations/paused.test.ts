@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
+import type { LastLeader } from '../../../src/core/model/dcs-records.ts';
 import type { Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
@@ -295,8 +296,17 @@ describe('in pause', () => itDecides(cases));
 const LAST = { ...given.LAST_LEADER, paused: true };
 
 describe('after a pause', () => {
+  const server = { name: 'n1', host: '10.0.0.1', port: 5432 };
+  const longAgo = (answeredAt: number | null, lastLeader: LastLeader = LAST) =>
+    given.memory({
+      lastRole: 'replica',
+      lastLeader,
+      lastPrimary: { name: 'n1', server, isFenced: false, answeredAt },
+      leaderlessSince: given.NOW - 600_000,
+    });
   const resumed = (pause: boolean | null, change: Partial<Observation> = {}): Observation =>
     given.contender({
+      postgres: given.running(given.standbySql('n1', { walReceiver: null })),
       cluster: given.known(
         given.leaderless({
           members: [
@@ -348,6 +358,40 @@ describe('after a pause', () => {
       rule: 'campaign.race',
       steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
       because: 'somebody has to lead',
+    },
+    {
+      given: 'a primary that answers long after its daemon has stopped',
+      observation: resumed(null, {
+        memory: longAgo(null, given.LAST_LEADER),
+        unfencedPrimary: server,
+      }),
+      rule: 'campaign.still-paused',
+      steps: [],
+      because: 'nothing would ever stop it',
+    },
+    {
+      given: 'such a primary that refuses the query, but sends WAL',
+      observation: resumed(null, {
+        memory: longAgo(null),
+        postgres: given.running(given.standbySql('n1')),
+      }),
+      rule: 'campaign.still-paused',
+      steps: [],
+      because: 'it runs',
+    },
+    {
+      given: 'such a primary that has missed one query',
+      observation: resumed(null, { memory: longAgo(given.NOW - 3000) }),
+      rule: 'campaign.still-paused',
+      steps: [],
+      because: 'a short fault of the network must not decide',
+    },
+    {
+      given: 'such a primary that has not answered for a ttl',
+      observation: resumed(null, { memory: longAgo(given.NOW - 30_001) }),
+      rule: 'campaign.race',
+      steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
+      because: 'it has been stopped, or its machine is lost',
     },
   ]);
 

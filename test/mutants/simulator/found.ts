@@ -15,6 +15,18 @@ export const foundVariants: readonly Variant[] = [
     ],
   },
   {
+    name: 'found-resume-beside-primary',
+    what: 'after a pause a standby is promoted beside a primary whose daemon is stopped (S1)',
+    within: 20,
+    kinds: ['daemon stopped in a pause'],
+    edits: [
+      {
+        find: '(situation) => orStartStandby(situation, awaitUnfencedPrimary(situation)),',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'found-old-look',
     what: 'the fence trusts a look from before PostgreSQL was started (S1)',
     within: 4500,

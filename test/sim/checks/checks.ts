@@ -93,6 +93,7 @@ export class Checks implements Witness {
   readonly #pausedAt = new Map<string, number>();
   /** What each node's last daemon went by. */
   readonly #settings = new Map<string, Settings>();
+  #lastElected: Node | null = null;
   #lookedAt = 0;
   #acknowledgedAt: number | null = null;
 
@@ -131,6 +132,8 @@ export class Checks implements Witness {
     this.takeovers.elected(name);
     this.#damaged.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
+    if (leader !== undefined) this.#notBesideLastPrimary(leader);
+    this.#lastElected = leader ?? null;
     // A primary that kept running without its daemon counts from when it gets the leader key.
     if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
     for (const node of this.#nodes) {
@@ -140,6 +143,19 @@ export class Checks implements Witness {
       if (!knew || !canTell(this.#world, node, leader))
         this.#unheardUntil.set(node.name, revoked.until);
     }
+  }
+
+  /** A primary whose daemon was stopped in a pause is not fenced, so no standby that reaches it may be elected. */
+  #notBesideLastPrimary(winner: Node): void {
+    const last = this.#lastElected;
+    if (last === null || last === winner || winner.patroni !== null || winner.server.serves) return;
+    const { name, server, daemon, frozen, thawedAt, supervised } = last;
+    const { network, scheduler } = this.#world;
+    const wasLeft = daemon === null && !supervised && this.#settings.get(name)?.paused === true;
+    const answers = server.serves && server.accepts && !server.deaf && !frozen;
+    const isSteady = scheduler.now - Math.max(thawedAt, server.since) > CHANCE_MS;
+    if (wasLeft && answers && isSteady && network.connectedFor(winner.name, name, CHANCE_MS))
+      this.violate('two primaries', `${winner.name} was elected beside ${name}, which it reaches`);
   }
 
   /** The store knows of a timeline after the one of this node, which some member is on. */

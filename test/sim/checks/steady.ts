@@ -7,6 +7,7 @@ import type { Watched } from './watched.ts';
 /** Others wait for a whole ttl after these: leases live on without their keys, and a pause has no deadline. */
 export const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'changeover',
+  'daemon stopped in a pause',
   'delete at election',
   'delete leader key',
   'key deleted',

@@ -27,6 +27,7 @@ import {
   changeSynchronousMode,
   deleteOneKey,
   startByHand,
+  stopDaemonInPause,
   wipe,
 } from './operators.ts';
 import { blockReplay, delayReplay, pauseReplay, raiseSetting, slowReplay } from './replay.ts';
@@ -281,6 +282,7 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
     return () => target.put('config', JSON.stringify({ ...target.config(), pause: undefined }));
   },
   'pause, then cut': pauseThenCut,
+  'daemon stopped in a pause': stopDaemonInPause,
   ttl: changeTtl,
   'synchronous mode': changeSynchronousMode,
   'store wiped': wipe,

@@ -72,6 +72,40 @@ export function cancelWaits(target: FaultTarget, node: Node, { forMs, amount }: 
   };
 }
 
+/** Between the steps of an operator who updates the daemons, ms. */
+const STEP_MS = 3000;
+
+/**
+ * The cluster is paused, the leader's daemon is stopped, and the cluster is resumed without it. Half of the time the
+ * other daemons are restarted after its keys have gone, so that they know nothing of the pause.
+ */
+export function stopDaemonInPause(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+  const { scheduler } = target.world;
+  const leader = target.leader() ?? node;
+  const put = (pause: true | undefined): void => {
+    scheduler.entered = true;
+    target.put('config', JSON.stringify({ ...target.config(), pause }));
+  };
+  put(true);
+  const pending = [
+    scheduler.after(STEP_MS, () => {
+      leader.supervised = false;
+      leader.terminateDaemon();
+    }),
+    scheduler.after(2 * STEP_MS, () => put(undefined)),
+    scheduler.after(forMs / 2, () => {
+      if (amount < 0.5) return;
+      for (const other of target.nodes) if (other !== leader) other.terminateDaemon();
+    }),
+  ];
+  return () => {
+    for (const cancel of pending) cancel();
+    put(undefined);
+    leader.supervised = true;
+    leader.startDaemon();
+  };
+}
+
 /** From look to look whether a server that is being stopped is down, and for how long one looks, ms. */
 const DOWN_MS = 50;
 const DOWN_LOOKS = 400;
