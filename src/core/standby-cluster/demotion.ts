@@ -1,29 +1,17 @@
 /** Turns the primary into a standby leader, without releasing the leader key. */
-import { upkeep } from '../leader/upkeep.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision } from '../model/model.ts';
 import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
-import { openGateSteps } from '../sync/client-gate.ts';
 
 const SOON_MS = 200;
 
 /** These rules precede those of synchronous replication, which would release waiting commits as the mode is now off. */
 export const clusterDemotionRules: readonly Rule[] = [demote, demoted];
 
+/** A pause does not defer this, because the other site may already have a primary (rule L1). */
 function demote(situation: Situation): Decision | null {
   const { observation, ours } = situation;
   if (!ours || !runsAsPrimary(situation)) return null;
-  if (observation.settings.paused) {
-    const why =
-      'paused: standby_cluster is set, but this primary accepts writes until the cluster is resumed';
-    return {
-      ...decision(observation, 'standby.demote', why, [
-        ...upkeep(situation),
-        ...openGateSteps(observation, null),
-      ]),
-      level: 'warning',
-    };
-  }
   return decision(
     observation,
     'standby.demote',

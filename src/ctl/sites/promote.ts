@@ -2,7 +2,6 @@
 
 import { messageOf } from '../../base/errors.ts';
 import { pollUntil } from '../../base/wait.ts';
-import { isPaused } from '../../core/model/cluster.ts';
 import { synchronousModeOf } from '../../core/model/settings.ts';
 import { splitText } from '../../health/checks/sites.ts';
 import { megabytes } from '../../health/facts.ts';
@@ -137,7 +136,6 @@ function stopLines(name: string, writes: boolean, found: Exchange | null): strin
 async function stopThroughApi({ store, scope }: Session): Promise<void> {
   const view = await store.read();
   if (isStandby(view)) return;
-  if (isPaused(view)) throw new CtlError(`${scope} is paused; run tenurectl resume there`);
   const values = { ...configOf(view), standby_cluster: STOPPED_SECTION };
   const isWritten =
     view.config.kind === 'valid' &&

@@ -103,9 +103,9 @@ function findingOf(facts: Facts, site: OtherSite): Pick<Finding, 'id' | 'impact'
       impact: 'Both sites may accept writes, and the commits of one will have to be given up.',
       remedy: [
         step(
-          'The site that was promoted earlier stops by itself, unless it is paused or its tenure-machine is down.',
+          'The site that was promoted earlier stops by itself, unless its tenure-machine is down.',
         ),
-        step('At that site, run tenurectl resume, or else tenurectl demote-cluster.'),
+        step('Start tenure-machine at that site, or run tenurectl demote-cluster there.'),
       ],
     };
   if (state === 'no-primary') {

@@ -43,6 +43,27 @@ export async function mayAcceptWrites(machine: Machine, dataDir: string): Promis
   return await isListening(machine, machine.address, machine.ports.postgres);
 }
 
+async function runsPrimary(machine: Machine): Promise<boolean> {
+  if (machine.witness) return false;
+  return await mayAcceptWrites(machine, daemonConfig(machine.layout).postgresql.data_dir);
+}
+
+/** A daemon that is stopped in a pause leaves its primary running, and cannot shut it down when the site has to stop. */
+export async function stopWithoutDaemon(
+  cluster: Cluster,
+  snapshot: Snapshot,
+  log: (line: string) => void,
+): Promise<void> {
+  const { machine } = cluster;
+  const applies = (one: Snapshot): boolean =>
+    roleAt(one) === 'stopped' && !one.view.members.some(({ name }) => name === machine.name);
+  if (!applies(snapshot) || !(await runsPrimary(machine))) return;
+  // The snapshot is from the beginning of the round, and the site may have been promoted since.
+  if (!applies(await cluster.read())) return;
+  log('this site must accept no writes, and the daemon does not run here; stopping PostgreSQL');
+  await stopServer(machine.layout, 'fast');
+}
+
 /**
  * Stops this machine's primary if the other site was promoted later and etcd is down here. Failsafe mode would keep it
  * running, and the role cannot be changed in etcd. Afterwards the daemon starts again, and waits in {@link
@@ -53,9 +74,7 @@ export async function stopWithoutEtcd(
   log: (line: string) => void,
 ): Promise<void> {
   const site = await readSite(machine.layout);
-  if (!site?.leads || machine.witness) return;
-  const { data_dir: dataDir } = daemonConfig(machine.layout).postgresql;
-  if (!(await mayAcceptWrites(machine, dataDir))) return;
+  if (!site?.leads || !(await runsPrimary(machine))) return;
   const other = await askOtherSite(machine, site.other, {}).catch(() => null);
   if (other === null || !isSuperseded(site, other)) return;
   log(`${other.scope} is the primary site, and etcd does not answer here; stopping PostgreSQL`);

@@ -22,7 +22,7 @@ import { type Report, readServer, reportOf, sideSchema } from './report.ts';
 import { changeConfig, changeSite, roleAt } from './role-store.ts';
 import { type Role, roleIn, roleOf, takesOver } from './roles.ts';
 import { digestsOf, withChanges } from './settings.ts';
-import { settleRole, stopWithoutEtcd } from './stop-writes.ts';
+import { settleRole, stopWithoutDaemon, stopWithoutEtcd } from './stop-writes.ts';
 import { askOtherSite, readSite, writeSiteFiles } from './trust.ts';
 import { MoveSchedule, resumeMove } from './unfinished-move.ts';
 
@@ -128,6 +128,7 @@ export class SiteWatch implements Duty {
       if (site === null) return;
       await cluster.update(({ registry }) => ({ site, ...registry }));
     }
+    await stopWithoutDaemon(cluster, snapshot, this.#context.log);
     if (await writeSiteFiles(layout, site)) this.#context.requestReload();
     const own = site && (await this.report(snapshot));
     const stamp = own ? `${own.stamp} ${own.speaker}` : undefined;

@@ -322,8 +322,8 @@ export const cases: readonly Case[] = [
     given: 'the same in a pause',
     observation: leader(primary, keys({ sync }), set({ paused: true })),
     rule: 'standby.demote',
-    steps: [],
-    because: 'nothing would start it again',
+    steps: [stops('fast')],
+    because: 'the other site may already accept writes (L1)',
   },
   {
     given: 'a primary that has shut down',

@@ -163,10 +163,11 @@ function promoted(world: World, name: Name, followed: boolean): World {
 /** The HA loop brings PostgreSQL in line with `/config`. */
 function cycle(world: World, name: Name): World {
   const [own, other] = [world[name], world[otherOf(name)]];
+  if (own.paused && own.isOld) return world;
+  if (hasSection(own) && own.writes) return set(world, name, { writes: false });
   if (own.paused) return world;
   if (!hasSection(own))
     return own.writes ? world : promoted(world, name, own.timeline !== own.reserved);
-  if (own.writes) return set(world, name, { writes: false });
   const streams = isFollowing(own.config) && world.link !== 'cut' && other.writes;
   return streams ? set(world, name, { timeline: other.timeline, hasDrillData: false }) : world;
 }
@@ -282,8 +283,9 @@ function alwaysBroken({ shop, west, history, broken }: World): string | null {
 /** These hold once the sites can talk, and nothing more happens by itself. */
 function finallyBroken(world: World): string | null {
   const sites = NAMES.map((name) => world[name]);
-  if (world.link !== 'up' || sites.some(({ paused }) => paused)) return null;
+  if (world.link !== 'up' || sites.some(({ paused, isOld }) => paused && isOld)) return null;
   if (sites.every((one) => one.writes && roleOf(one) !== 'drill')) return 'L1: both sites write';
+  if (sites.some(({ paused }) => paused)) return null;
   if (sites.every(({ config }) => isFollowing(config))) return 'L2: a move has not ended';
   if (sites.some((one) => roleOf(one) === 'drill' && !isDrill(one.config)))
     return 'L5: a drill archives';

@@ -167,6 +167,29 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     succeeded(await dr1.ctl('rejoin-site', '--force'));
   });
 
+  it.each(['runs', 'is stopped'])(
+    'stops a paused site whose daemon %s, once it reaches its successor',
+    async (daemon) => {
+      await streams();
+      succeeded(await db1.ctl('pause', '--wait'));
+      if (daemon === 'is stopped') await db1.stop('main.yml');
+      await link.cut();
+      succeeded(await dr1.ctl('promote-cluster', '--force'));
+      await insert(db1, `paused, and the daemon ${daemon}`);
+      await link.mend();
+      await guarantee('two writers', () => expect.poll(() => isWritable(db1), POLL).toBe(false));
+      if (daemon === 'is stopped') await db1.start('main.yml');
+      await expect.poll(async () => (await db1.ctl('resume')).text, POLL).toContain('Success');
+      await becomes(db1, false);
+      await guarantee('lost commit', async () =>
+        expect(await notes(db1)).toContain(`paused, and the daemon ${daemon}`),
+      );
+      await expect.poll(async () => (await db1.ctl('list')).text, POLL).toContain('Standby Leader');
+      succeeded(await db1.ctl('promote-cluster', '--stop-other-site', '--force'));
+      succeeded(await dr1.ctl('rejoin-site', '--force'));
+    },
+  );
+
   it('undoes a mistaken promotion without losing a commit of the primary site', async () => {
     await streams();
     await link.cut();
