@@ -208,23 +208,10 @@ function listen(name: 'primary' | 'replicas', { binds, clientsFile }: HaproxyOpt
   return `listen ${name}\n${indented([`bind ${binds[name]}`, clientsFile && clientsRule(clientsFile)])}`;
 }
 
-function cancelRules(...before: Lines): string {
-  const lines = [
-    'Optional, for synchronous replication: drop cancel requests, so that a client cannot cancel a',
-    "commit's wait for its standby. This disables all query cancellation through this port.",
-    ...before,
-    'tcp-request content reject if { req.payload(4,4) -m bin 04d2162e }',
-    'tcp-request content accept if { req.len ge 8 }',
-  ];
-  return indented(lines.map((line) => `# ${line}`));
-}
-
 const logRule: Section = ({ withoutLua }) => ifLua(LOG_RULE, withoutLua && '');
 
 const primarySection: Section = (options) => `${listen('primary', options)}
 ${ifLua(primaryRules(options.binds.retry), options.withoutLua?.primary)}
-
-${cancelRules()}
 
 ${logRule(options)}
 
@@ -235,7 +222,6 @@ const plainPrimarySection: Section = (options) => `${listen('primary', options)}
     # The daemon delays its answer while it is about to become primary, unless HAProxy still has it UP.
     http-check send-state
     http-check expect status 200
-${cancelRules('tcp-request inspect-delay 2s')}
 ${indented(options.servers('replicas'))}`;
 
 const replicasSection: Section = (options) => `${listen('replicas', options)}

@@ -40,7 +40,7 @@ export interface ProxyPorts {
 export interface HAProxyOptions {
   /** Uses httpchk.cfg instead of haproxy.cfg. */
   readonly httpchk?: boolean;
-  /** Enables the file's optional rules that drop cancel requests. */
+  /** Adds rules of an operator that drop cancel requests, and so wait for the client's first bytes. */
   readonly dropCancels?: boolean;
   /** Appended to the `default-server` line of the `defaults` section. */
   readonly serverOptions?: string;
@@ -49,6 +49,11 @@ export interface HAProxyOptions {
   readonly adminSocket?: string;
   readonly program?: string;
 }
+
+const DROP_CANCELS = `\
+    tcp-request content reject if { req.payload(4,4) -m bin 04d2162e }
+    tcp-request content accept if { req.len ge 8 }
+`;
 
 /** The deployed configuration with these servers and listening ports. */
 export function labConfig(
@@ -123,7 +128,9 @@ export class HAProxy {
       /default-server .*/,
       (line) => `${line} ${serverOptions}`,
     );
-    const chosen = dropCancels ? deployed.replaceAll('# tcp-request', 'tcp-request') : deployed;
+    const chosen = dropCancels
+      ? deployed.replace('default-server weight 0\n', `$&${DROP_CANCELS}`)
+      : deployed;
     const bind = alsoOn === undefined ? '' : `    bind ${alsoOn}:${ports.primary}\n`;
     const admin = adminSocket ? `    stats socket ${adminSocket} level admin\n` : '';
     writeFileSync(
