@@ -1,16 +1,15 @@
 /** The logical slots that a change of the primary would lose, and the wait for the copies of new ones. */
-import { isObject } from '../base/objects.ts';
 import { pollUntil } from '../base/wait.ts';
 import { mayLead } from '../core/election/candidacy.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { memberNamed } from '../core/situation.ts';
-import { isLasting, TABLE_SYNC } from '../core/slots/consumer-slots.ts';
+import { TABLE_SYNC } from '../core/slots/consumer-slots.ts';
 import { slotsLackedBy } from '../core/slots/lost-slots.ts';
 import { isSynchronous } from '../core/sync/eligibility.ts';
+import { union } from '../core/sync/quorum.ts';
 import type { Session } from '../procedures/session.ts';
 import { knownLogicalSlots } from './sites/logical-slots.ts';
-import { configOf } from './sites/site.ts';
 
 /** Covers the restarts of several standbys, which take turns. */
 const COPIES = { limitMs: 90_000, everyMs: 250 };
@@ -21,24 +20,16 @@ function loses(action: string, slot: string): string {
     : `the ${action} loses the logical slot ${slot}, whose consumer then needs a new snapshot`;
 }
 
-function keepsSlots(view: ClusterView): boolean {
-  const { tenure } = configOf(view);
-  return isObject(tenure) && /^(true|on|yes|1)$/i.test(String(tenure.keep_logical_slots));
-}
-
 /**
  * Warns about the slots that no standby is meant to copy. The leader refuses a switchover that would lose any other
  * slot.
  */
 export function aboutUnprotectedSlots(view: ClusterView, candidates: readonly Member[]): string[] {
   const { otherSlots = [], consumerSlots = [] } = view.status.logical ?? {};
-  const advice = '; to keep it, first run tenurectl edit-config -s tenure.keep_logical_slots=true';
   return otherSlots
     .filter((name) => !consumerSlots.includes(name))
     .filter((name) => candidates.some(({ tenure }) => !tenure?.usableSlots?.includes(name)))
-    .map(
-      (name) => loses('switchover', name) + (isLasting(name) && !keepsSlots(view) ? advice : ''),
-    );
+    .map((name) => loses('switchover', name));
 }
 
 /** A candidate has a logical slot that the primary lacks, and that Tenure does not drop because it is no copy. */
@@ -81,16 +72,18 @@ export async function awaitSlotCopies(
         mayLead(one) &&
         !one.tags.nostream,
     );
-  const lackedIn = ({ status: { logical } }: ClusterView, member: Member): readonly string[] =>
-    slotsLackedBy(member, logical?.consumerSlots ?? []).filter(
-      (name) => !logical?.lost?.includes(name),
+  const keptIn = ({ status: { logical } }: ClusterView): readonly string[] =>
+    union(logical?.consumerSlots ?? [], logical?.failoverSlots ?? []);
+  const lackedIn = (view: ClusterView, member: Member): readonly string[] =>
+    slotsLackedBy(member, keptIn(view)).filter(
+      (name) => !view.status.logical?.lost?.includes(name),
     );
   const lacked = candidatesIn(first).map((member) => lackedIn(first, member));
   const isCopying = ({ members }: ClusterView): boolean =>
     members.some(({ tenure }) => tenure?.slotCopy === 'restarting');
   const hasCopies = lacked.length === 0 || lacked.some((names) => names.length === 0);
-  const slots = first.status.logical?.consumerSlots;
-  if (slots === undefined || isPaused(first) || (hasCopies && !isCopying(first))) return first;
+  const slots = keptIn(first);
+  if (slots.length === 0 || isPaused(first) || (hasCopies && !isCopying(first))) return first;
   terminal.say(`Waiting for the standbys to copy the logical slots (${slots.join(', ')})`);
   // A standby leaves `/sync` for its restart.
   const isReady = (view: ClusterView, member: Member): boolean =>

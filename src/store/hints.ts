@@ -6,8 +6,8 @@ import { type Keys, memberName } from './codec/keys.ts';
 import type { Change } from './keyvalue.ts';
 
 const POSITIONS = /"(?:xlog_location|replay_lsn|receive_lsn)":\s*\d+,?\s*/g;
-/** In `/status`. Until the standbys have copied a new or changed slot, a failover loses it. */
-const CONSUMER_SLOTS = /"consumer_slots":\s*\[[^\]]*|"definitions":\s*\{[^}]*/g;
+/** In `/status`. Until the standbys have followed, a failover loses a new or changed slot, and brings back a dropped one. */
+const CONSUMER_SLOTS = /"(?:consumer|failover)_slots":\s*\[[^\]]*|"definitions":\s*\{[^}]*/g;
 
 export class Hints {
   readonly #keys: Keys;

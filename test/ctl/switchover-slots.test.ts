@@ -11,10 +11,10 @@ async function sceneWith(logical: object): Promise<Scene> {
   return scene;
 }
 
-it('names an unprotected slot, with the command that protects it', async () => {
+it('names a slot that the standbys do not keep', async () => {
   const scene = await sceneWith({ other_slots: ['feed'] });
   expect(await scene.said('switchover', '--force')).toMatch(
-    /Warning: the switchover loses the logical slot feed, .*keep_logical_slots=true/,
+    /Warning: the switchover loses the logical slot feed, /,
   );
 });
 
@@ -29,28 +29,32 @@ it('names every slot of which the candidate of a failover has no copy', async ()
   expect(said.match(/(?<=failover loses the logical slot )\w+/g)).toEqual(['b', 'c']);
 });
 
-it('requests a switchover only once the candidate has copied a protected slot', async () => {
-  const scene = await sceneWith({ other_slots: ['feed'], consumer_slots: ['feed'] });
-  await scene.change('sync', { sync_standby: 'n2' });
-  const said = scene.said('switchover', '--force', '--candidate', 'n2');
-  await vi.waitFor(() => expect(scene.person.output).toContain('Waiting for the standbys'), 10_000);
-  expect(scene.requests).toEqual([]);
-  await scene.change('members/n2', usable('feed'));
-  await vi.waitFor(() => {
-    scene.clock.advance(250);
-    expect(scene.requests).toHaveLength(1);
-  }, 10_000);
-  expect(await said).not.toContain('loses');
-});
+it.each([{ other_slots: ['feed'], consumer_slots: ['feed'] }, { failover_slots: ['feed'] }])(
+  'requests a switchover only once the candidate has a copy of %j',
+  async (logical) => {
+    const scene = await sceneWith(logical);
+    await scene.change('sync', { sync_standby: 'n2' });
+    const said = scene.said('switchover', '--force', '--candidate', 'n2');
+    await vi.waitFor(
+      () => expect(scene.person.output).toContain('Waiting for the standbys'),
+      10_000,
+    );
+    expect(scene.requests).toEqual([]);
+    await scene.change('members/n2', usable('feed'));
+    await vi.waitFor(() => {
+      scene.clock.advance(250);
+      expect(scene.requests).toHaveLength(1);
+    }, 10_000);
+    expect(await said).not.toContain('loses');
+  },
+);
 
-it('names an initial copy, and advises no setting that is on', async () => {
+it('names an initial copy', async () => {
   const scene = await sceneWith({ other_slots: ['invalid', 'pg_16395_sync_16388_7301'] });
-  await scene.change('config', { tenure: { keep_logical_slots: true } });
   const said = await scene.said('switchover', '--force');
   expect(said).toMatch(
     /loses the logical slot invalid.*\n.*initial copy.*pg_16395_sync_16388_7301/,
   );
-  expect(said).not.toContain('keep_logical_slots');
 });
 
 it('names a slot that only the candidate has', async () => {

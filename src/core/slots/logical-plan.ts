@@ -2,6 +2,7 @@
 import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import type { SlotMark } from '../model/server.ts';
 import type { KeptSlot, LogicalSlot } from '../model/settings.ts';
+import { isLasting, REVERSE_NAME } from './consumer-slots.ts';
 import { isIgnored } from './ownership.ts';
 
 /** From this version on, a standby invalidates a slot when replay removes catalog rows that it needs. */
@@ -112,6 +113,24 @@ export function planSlot(
   if (action.do === 'nothing' && !local.inRecovery && own?.forkLsn != null)
     return { do: 'check', forkLsn: own.forkLsn };
   return action.do !== 'drop' || mayDrop(own, source, task) ? action : NOTHING;
+}
+
+/**
+ * Whether the primary makes this kept slot a failover slot, so that its consumer gets no commit that the standbys lack.
+ * That disconnects the consumer once, which neither a pause nor `ignore_slots` allows. An import follows its own slots.
+ */
+export function becomesFailoverSlot(
+  name: string,
+  task: LogicalSlotsTask,
+  primary: ServerSlots | null,
+): boolean {
+  if (primary === null || primary.inRecovery || primary.version < HAS_FAILOVER_SLOTS) return false;
+  if (!task.createsFailover || !task.mayDrop || task.others?.length === 0) return false;
+  const [row, slot] = [slotNamed(primary, name), task.slots.find((kept) => kept.name === name)];
+  if (row === undefined || slot === undefined || !isCopyable(row, slot)) return false;
+  // The standbys would take over a position that skips changes.
+  if (isBeyondWal(row, primary)) return false;
+  return isLasting(name) && !REVERSE_NAME.test(name) && !isIgnored(row, task.ignore);
 }
 
 /** `ignore_slots` protects a slot, except in the three cases below. */

@@ -12,6 +12,7 @@ import type {
 } from '../../core/model/logical-slots.ts';
 import type { LogicalSlot } from '../../core/model/settings.ts';
 import {
+  becomesFailoverSlot,
   HAS_FAILOVER_SLOTS,
   NOT_VERIFIED,
   notRecreated,
@@ -40,7 +41,13 @@ import {
   type SlotsAnswer,
 } from './logical-queries.ts';
 import { writeFork, writeListed, writeMark } from './slot-files.ts';
-import { hasTemporaryCopy, LOG_SNAPSHOT, syncObstacle, wakeSync } from './slot-sync.ts';
+import {
+  enableFailover,
+  hasTemporaryCopy,
+  LOG_SNAPSHOT,
+  syncObstacle,
+  wakeSync,
+} from './slot-sync.ts';
 
 /** Least time between two rounds, ms. */
 const ROUND_MS = 500;
@@ -50,6 +57,10 @@ const QUICK_ROUNDS = 40;
 const LASTING_MS = 15_000;
 /** A failover slot that stands still for this long is copied in a restart, ms. */
 const IDLE_MS = 60_000;
+/** The same for a slot that has no consumer, or has not become a failover slot. A consumer reconnects sooner. */
+const UNREAD_MS = 15_000;
+/** Between two attempts to make a slot a failover slot, since each one may disconnect its consumer. */
+const CONVERSION_MS = 60_000;
 const LONG_QUERY_MS = 86_400_000;
 const ASKING = { keepMs: 30_000, waitForLogin: true };
 const UNDEFINED_FILE = '58P01';
@@ -84,6 +95,11 @@ export class LogicalSlotsWorker {
   readonly #problems = new Map<string, { readonly since: number; logged?: string }>();
   /** The failover slots without a usable copy: the consumer's position, and since when it has been there. */
   readonly #idle = new Map<string, { readonly lsn: number | null; readonly since: number }>();
+  /** The last attempt to make each slot a failover slot. */
+  readonly #conversions = new Map<
+    string,
+    { readonly at: number; readonly problem: Problem | null }
+  >();
   #next: LogicalSlotsTask | null = null;
   #running = false;
   #pending = false;
@@ -153,7 +169,7 @@ export class LogicalSlotsWorker {
     const names = [...new Set([...kept, ...task.unwanted])];
     this.copier.primary = task.primary;
     this.copier.retain(names);
-    for (const map of [this.#anchors, this.#problems, this.#idle])
+    for (const map of [this.#anchors, this.#problems, this.#idle, this.#conversions])
       for (const name of map.keys())
         if (![ALL, SETTINGS, CONSUMERS, ...names].includes(name)) map.delete(name);
     // The idle slots are chosen before the queries. For a slot whose work ends meanwhile, the answers would be
@@ -175,7 +191,9 @@ export class LogicalSlotsWorker {
       const unverified = action.do === 'advance' && action.copy.mark !== 'safe';
       this.#pending ||= ['copy', 'synchronize', 'check'].includes(action.do) || unverified;
       this.#busy.add(name);
-      const work = this.#carryOut(name, action, { task, local, primary });
+      const work = this.#carryOut(name, action, { task, local, primary }).then(
+        (found) => found ?? this.#convert(name, task, local),
+      );
       void this.#reporting(name, `cannot ${action.do} logical slot ${name}`, work);
     }
     const isSettled = !this.#pending && idle.length === names.length;
@@ -193,20 +211,48 @@ export class LogicalSlotsWorker {
 
   /**
    * Falls back to a copy in a restart when PostgreSQL's synchronization makes no progress. Its copy becomes usable only
-   * when the consumer advances, and a cascading standby gets none.
+   * when the consumer advances, and a cascading standby gets none. A slot that the primary is about to make a failover slot
+   * gets some time too, which spares the restart.
    */
   #plan(name: string, { task, local, primary }: Round): SlotAction {
     const action = planSlot(name, task, local, primary);
-    if (action.do !== 'synchronize') {
+    const awaitsPrimary = action.do === 'copy' && becomesFailoverSlot(name, task, primary);
+    if (action.do !== 'synchronize' && !awaitsPrimary) {
       this.#idle.delete(name);
       return action;
     }
     const now = this.#parts.clock.now();
-    const lsn = task.cascades ? null : (slotNamed(primary, name)?.confirmedLsn ?? null);
+    const source = slotNamed(primary, name);
+    const lsn = task.cascades || awaitsPrimary ? null : (source?.confirmedLsn ?? null);
     const last = this.#idle.get(name);
     const since = last?.lsn === lsn ? last.since : now;
     this.#idle.set(name, { lsn, since });
-    return now - since < IDLE_MS ? action : { do: 'copy' };
+    const mayAdvance = !awaitsPrimary && (task.cascades || source?.active);
+    return { do: now - since < (mayAdvance ? IDLE_MS : UNREAD_MS) ? 'synchronize' : 'copy' };
+  }
+
+  async #convert(
+    name: string,
+    task: LogicalSlotsTask,
+    local: SlotsAnswer,
+  ): Promise<Problem | null> {
+    const { clock, log } = this.#parts;
+    const last = this.#conversions.get(name);
+    if (!becomesFailoverSlot(name, task, local)) return null;
+    if (last !== undefined && clock.now() - last.at < CONVERSION_MS) return last.problem;
+    const obstacle =
+      (await syncObstacle(this.#parts, task.others ?? [])) ??
+      (await enableFailover(this.#parts, this.#session, name).then(() => null, messageOf));
+    const text = `logical slot ${name} cannot become a failover slot, so its consumer waits for no standby: ${obstacle}`;
+    const problem = obstacle === null ? null : { text };
+    this.#conversions.set(name, { at: clock.now(), problem });
+    if (problem !== null) return problem;
+    log(
+      'info',
+      `logical slot ${name} is now a failover slot, whose consumer waits for the standbys`,
+    );
+    this.#hint('a logical slot has become a failover slot');
+    return null;
   }
 
   /**

@@ -1,7 +1,7 @@
 /** Supports PostgreSQL's slot synchronization worker, and checks its results. */
 
-import { escapeLiteral } from 'pg';
-import { within } from '../../base/clock.ts';
+import { escapeIdentifier, escapeLiteral } from 'pg';
+import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { identify, signalProcess } from '../../base/proc.ts';
 import { pollUntil } from '../../base/wait.ts';
@@ -11,7 +11,7 @@ import { HAS_FAILOVER_SLOTS } from '../../core/slots/logical-plan.ts';
 import { tryLogin } from '../diagnostics/logins.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { localReplicationSession, withOwnSession } from '../sql/local-session.ts';
 import { ACTIVITY, SLOT_DEFINITION, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 import { IS_USABLE, QUERY_MS } from './logical-queries.ts';
@@ -20,6 +20,8 @@ import { logicalSlotsOnDisk } from './slot-files.ts';
 /** Covers two restarts of the worker, which the postmaster delays by up to 10 s each. */
 const COPIES_MS = 25_000;
 const POLL_MS = 250;
+/** How long the change of a slot may take before its consumer is disconnected, and how long in all. */
+const ALTER_MS = { unhindered: 100, most: 10_000 };
 const ASKING = { waitForLogin: true, keepMs: 30_000 };
 
 const SYNC_WORKER = `${ACTIVITY} a WHERE backend_type = 'slotsync worker'`;
@@ -64,6 +66,41 @@ export async function wakeSync(session: Session): Promise<void> {
   const [row] = await session.query(sql, QUERY_MS);
   const worker = row && identify(Number(row.pid));
   if (worker) signalProcess(worker, 'SIGUSR1');
+}
+
+/**
+ * Makes a slot a failover slot. PostgreSQL waits until the slot is free, so a consumer that streams is disconnected. The
+ * command is sent first, so that it gets the slot before the consumer is back. A consumer that reads by SQL is awaited.
+ * @throws as Session.query
+ */
+export async function enableFailover(parts: Parts, session: Session, name: string): Promise<void> {
+  const replication = localReplicationSession(parts);
+  try {
+    const [own] = await replication.query('SELECT pg_backend_pid() AS pid', QUERY_MS);
+    const terminate = (which: string): Promise<unknown> =>
+      session.query(
+        `SELECT pg_terminate_backend(pid) FROM ${ACTIVITY} a WHERE backend_type = 'walsender' AND ${which}`,
+        QUERY_MS,
+      );
+    const isOwn = `pid = ${Number(own?.pid)}`;
+    const holds = `pid IN (SELECT active_pid FROM ${SLOTS} WHERE slot_name = ${escapeLiteral(name)})`;
+    const command = `ALTER_REPLICATION_SLOT ${escapeIdentifier(name)} (FAILOVER true)`;
+    const altered = replication.query(command, ALTER_MS.most);
+    try {
+      await within(parts.clock, ALTER_MS.unhindered, 'the slot', altered).catch(
+        async (error: unknown) => {
+          if (error instanceof TimeoutError) await terminate(`${holds} AND NOT ${isOwn}`);
+          await altered;
+        },
+      );
+    } catch (error) {
+      // A command that waits for the slot does not notice the end of its connection.
+      await terminate(isOwn);
+      throw error;
+    }
+  } finally {
+    replication.close();
+  }
 }
 
 /** False also if the member does not answer. */

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { LogicalSlotsTask } from '../../../src/core/model/logical-slots.ts';
 import {
+  becomesFailoverSlot,
   planSlot,
   type ServerSlots,
   type SlotRow,
@@ -170,4 +171,21 @@ it('flags a slot beyond the WAL, and replaces its copy once the slot is replaced
     'report',
     'drop',
   ]);
+});
+
+it.each<[string, Row, Task, boolean, version?: number]>([
+  ['an entry of slots', {}, {}, true],
+  ["a consumer's slot that is in use", { active: true }, CONSUMERS, true],
+  ['a slot on PostgreSQL 16', {}, {}, false, 160_000],
+  ['a failover slot', FAILOVER, {}, false],
+  ['a slot that is not kept', {}, { slots: [] }, false],
+  ['a slot that is being created', { confirmedLsn: null }, {}, false],
+  ['an invalidated slot', { lost: true }, {}, false],
+  ['an ignored slot', {}, { ignore: [MATCHER] }, false],
+  ['a slot in a pause', {}, { mayDrop: false }, false],
+  ['a slot without a standby', {}, { others: [] }, false],
+])('makes %s a failover slot: %j, %j, %s', (_what, row, task, expected, version = 170_000) => {
+  const others = [{ name: 'n2', host: '10.0.0.2', port: 5432 }];
+  const whole = { ...TASK, createsFailover: true as const, others, ...task };
+  expect(becomesFailoverSlot('cdc', whole, { ...server(row, false), version })).toBe(expected);
 });
