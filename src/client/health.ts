@@ -11,6 +11,8 @@ export interface Health extends Position {
   readonly systemId: string;
   readonly standby: boolean;
   readonly hasWalReceiver: boolean;
+  /** The server's daemon says that it takes no reads. */
+  readonly noloadbalance?: boolean;
   /** Null without the privileges of pg_read_all_stats. */
   readonly receivedTimeline: number | null;
   /** When the check was sent and answered, on the monotonic clock. */
@@ -26,6 +28,7 @@ const HEALTH = `SELECT standby,
   CASE WHEN standby
     THEN greatest((pg_control_checkpoint()).timeline_id, (pg_control_recovery()).min_recovery_end_timeline)
     ELSE ${PRIMARY_TIMELINE} END AS timeline,
+  current_setting('tenure.noloadbalance', true) AS noloadbalance,
   receiver.pid, receiver.received_tli
 FROM pg_is_in_recovery() AS standby LEFT JOIN pg_stat_wal_receiver AS receiver ON true`;
 
@@ -38,6 +41,7 @@ export async function readHealth(connection: Connection, timeoutMillis: number):
     timeline: Number(row.timeline),
     lsn: BigInt(row.lsn ?? 0),
     hasWalReceiver: row.pid !== null,
+    noloadbalance: row.noloadbalance === 'on',
     receivedTimeline: Number(row.received_tli) || null,
     sentAt,
     answeredAt: performance.now(),

@@ -2,6 +2,8 @@
 import type { Health } from './health.ts';
 
 const MAX_SAMPLES = 3600;
+/** The primary counts as out of reach once it has not answered for this long. */
+const SILENCE_MILLIS = 5000;
 
 /** Infinity stands for unknown, which exceeds every limit. */
 export interface Lag {
@@ -19,8 +21,11 @@ export function followedTimeline(health: Health, published: number | null): numb
 export class LagMeter {
   /** The first report of each position on the current timeline, oldest first. */
   #samples: Health[] = [];
+  /** When the primary's latest report was requested. */
+  #heardAt = -Infinity;
 
   record(primary: Health): void {
+    this.#heardAt = primary.sentAt;
     const last = this.#samples.at(-1);
     if (last?.timeline !== primary.timeline || last.systemId !== primary.systemId)
       this.#samples = [primary];
@@ -43,7 +48,11 @@ export class LagMeter {
       followedTimeline(health, publishedTimeline) ??
       (health.hasWalReceiver ? primary.timeline : health.timeline);
     if (health.systemId !== primary.systemId || timeline !== primary.timeline) return undefined;
-    if (health.lsn >= primary.lsn) return { bytes: 0, millis: 0 };
+    if (health.lsn >= primary.lsn) {
+      // Without a stream, the replica lacks whatever the primary has written since the client last heard from it.
+      const isCutOff = !health.hasWalReceiver && now - this.#heardAt > SILENCE_MILLIS;
+      return { bytes: 0, millis: isCutOff ? Math.ceil(now - this.#heardAt) : 0 };
+    }
     const replayed = samples.findLastIndex(({ lsn }) => lsn <= health.lsn);
     const firstMissing = replayed < 0 ? undefined : samples[replayed + 1];
     return {

@@ -190,7 +190,7 @@ export function settingsOf(options: ClusterOptions): Settings {
     checkIntervalMillis: options.checkIntervalMillis ?? 1000,
     checkTimeoutMillis: options.checkTimeoutMillis ?? 3000,
     maxLagBytes: options.maxLagBytes ?? 16 * 2 ** 20,
-    maxLagMillis: options.maxLagMillis ?? Infinity,
+    maxLagMillis: options.maxLagMillis ?? 30_000,
     readYourWrites: options.readYourWrites ?? false,
   };
 }

@@ -4,6 +4,7 @@ import pg from 'pg';
 import { Connection } from './connection.ts';
 import { NotCommittedError, queueFull } from './errors.ts';
 import { clientConfigOf, type Settings } from './options.ts';
+import type { PreferredTls } from './tls.ts';
 import type { ServerInfo } from './types.ts';
 
 /** A connection that was idle for longer is checked before use, while a retry is still safe. */
@@ -15,11 +16,19 @@ export class Pool {
   readonly #pool: pg.Pool;
   readonly #settings: Settings;
   readonly #readOnly: boolean;
+  readonly #tls: PreferredTls;
   readonly #connections = new Set<Connection>();
   readonly #waiting = new Set<(error: Error) => void>();
   #lastLossAt = -Infinity;
 
-  constructor(server: ServerInfo, settings: Settings, readOnly: boolean, events: EventEmitter) {
+  constructor(
+    server: ServerInfo,
+    settings: Settings,
+    readOnly: boolean,
+    events: EventEmitter,
+    tls: PreferredTls,
+  ) {
+    this.#tls = tls;
     this.#settings = settings;
     this.#readOnly = readOnly;
     const track = (connection: Connection): void => {
@@ -31,7 +40,7 @@ export class Pool {
     };
     class PooledConnection extends Connection {
       constructor() {
-        const config = clientConfigOf(settings, server);
+        const config = tls.applyTo(clientConfigOf(settings, server));
         config.connectionTimeoutMillis ||= CONNECT_TIMEOUT_MILLIS;
         // Reads are repeated freely, so they must not write on a primary either.
         if (readOnly) config.options = `${config.options} -c default_transaction_read_only=on`;
@@ -75,11 +84,20 @@ export class Pool {
         if (this.#waiting.delete(reject)) resolve(connection);
         else connection.release();
       };
-      this.#pool.connect((error, client) => {
-        if (!(client instanceof Connection)) fail(error);
-        else if (this.#trusts(client)) deliver(client);
-        else this.#check(client).then(deliver, fail);
-      });
+      this.#tls
+        .either(() => this.#connect())
+        .then((client) => {
+          if (this.#trusts(client)) deliver(client);
+          else this.#check(client).then(deliver, fail);
+        }, fail);
+    });
+  }
+
+  #connect(): Promise<Connection> {
+    return new Promise((resolve, reject) => {
+      this.#pool.connect((error, client) =>
+        client instanceof Connection ? resolve(client) : reject(error),
+      );
     });
   }
 

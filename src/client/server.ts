@@ -8,6 +8,7 @@ import { isConnectionLoss, isTransient } from './errors.ts';
 import { type Health, readHealth } from './health.ts';
 import { clientConfigOf, type Settings } from './options.ts';
 import { Pool } from './pool.ts';
+import { PreferredTls } from './tls.ts';
 import type { ServerInfo } from './types.ts';
 
 export type Access = 'write' | 'read';
@@ -22,6 +23,7 @@ export class Server {
   readonly pools = new Map<Access, Pool>();
   readonly #settings: Settings;
   readonly #events: EventEmitter;
+  readonly #tls: PreferredTls;
   #monitor: Connection | undefined;
   #checking = false;
   #closed = false;
@@ -31,11 +33,17 @@ export class Server {
     this.member = member;
     this.#settings = settings;
     this.#events = events;
+    this.#tls = new PreferredTls(clientConfigOf(settings, member));
   }
 
   get info(): ServerInfo {
     const { name, host, port } = this.member;
     return { name, host, port };
+  }
+
+  /** According to `hosts`, a daemon or the server itself. */
+  get noloadbalance(): boolean {
+    return this.member.noloadbalance || this.health?.noloadbalance === true;
   }
 
   get checked(): boolean {
@@ -45,7 +53,7 @@ export class Server {
   pool(access: Access): Pool {
     let pool = this.pools.get(access);
     if (pool === undefined) {
-      pool = new Pool(this.info, this.#settings, access === 'read', this.#events);
+      pool = new Pool(this.info, this.#settings, access === 'read', this.#events, this.#tls);
       this.pools.set(access, pool);
     }
     return pool;
@@ -74,9 +82,15 @@ export class Server {
     } catch (error) {
       // The end of one session says nothing about the server.
       if (this.#closed || !isConnectionLoss(error)) throw error;
-      this.#monitor?.destroy('the health check reconnects');
     }
-    const config = clientConfigOf(this.#settings, this.info);
+    this.#tls.reset();
+    return readHealth(await this.#tls.either(() => this.#connectMonitor(timeout)), timeout);
+  }
+
+  async #connectMonitor(timeout: number): Promise<Connection> {
+    this.#monitor?.destroy('the health check reconnects');
+    if (this.#closed) throw new Error('the server was closed');
+    const config = this.#tls.applyTo(clientConfigOf(this.#settings, this.info));
     const monitor = new Connection(
       { ...config, connectionTimeoutMillis: timeout, statement_timeout: timeout },
       true,
@@ -85,7 +99,7 @@ export class Server {
     if (this.#settings.pool.allowExitOnIdle)
       (monitor.connection.stream as Partial<Socket>).unref?.();
     await monitor.connect();
-    return readHealth(monitor, timeout);
+    return monitor;
   }
 
   #checkFailed(error: unknown): void {

@@ -48,7 +48,7 @@ export class Topology {
     const eligible = this.servers.filter((server) => {
       const { member, health } = server;
       const lag = this.#lagOf(server);
-      if (!this.#started || !health || !lag || member.noloadbalance) return false;
+      if (!this.#started || !health || !lag || server.noloadbalance) return false;
       if (
         timeline !== undefined &&
         timeline !== (followedTimeline(health, member.timeline) ?? health.timeline)
@@ -120,7 +120,7 @@ export class Topology {
         : known(health?.timeline),
       lagBytes: known(lag?.bytes),
       lagMillis: known(lag?.millis),
-      noloadbalance: member.noloadbalance,
+      noloadbalance: server.noloadbalance,
       error: error === undefined ? null : describe(error).replace(/^not committed: /, ''),
     };
   }

@@ -24,7 +24,7 @@ export interface WriteOptions extends CallOptions {
 export interface ReadOptions extends CallOptions {
   /** Skips replicas whose replay is further behind the primary. Default: 16 MiB. */
   readonly maxLagBytes?: number | undefined;
-  /** Skips replicas that have not replayed WAL of this age. Default: no limit. */
+  /** Skips replicas that have not replayed WAL of this age. Default: 30000. */
   readonly maxLagMillis?: number | undefined;
   /** Makes the read see everything that the primary committed before the call. */
   readonly readYourWrites?: boolean | undefined;

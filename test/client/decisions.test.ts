@@ -68,6 +68,14 @@ describe('the lag of a replica', () => {
       meter.record(health({ timeline: 2, lsn: BigInt(n * 100), sentAt: n * 1000 }));
     expect(meter.lagOf(health({ standby: true, ...changes }), null, 5000)).toEqual(lag);
   });
+
+  it('grows while neither the client nor the replica reaches the primary', () => {
+    const meter = new LagMeter();
+    for (const sentAt of [1000, 9000]) meter.record(health({ lsn: 100n, sentAt }));
+    const millis = (hasWalReceiver: boolean, now: number): number | undefined =>
+      meter.lagOf(health({ standby: true, lsn: 100n, hasWalReceiver }), null, now)?.millis;
+    expect([millis(false, 10_000), millis(false, 49_000), millis(true, 49_000)]).toEqual([0, 40_000, 0]);
+  });
 });
 
 describe('whether a query may commit', () => {

@@ -1,4 +1,4 @@
-/** Settings that override the operator's while a disk lacks room, or the data are damaged. */
+/** Settings that follow the member's state: a disk lacks room, the data are damaged, or it takes no reads. */
 import type { Refusal } from '../../protocol/disk-reserve.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';
@@ -21,6 +21,8 @@ export class TemporarySettings {
   keepsWal = false;
   /** As a standby, the member refuses clients. */
   isDamaged = false;
+  /** The member has that tag. */
+  noloadbalance = false;
   version = 0;
   /** The version that a running server is known to have. */
   applied = 0;
@@ -32,7 +34,10 @@ export class TemporarySettings {
     this.keepsWal = conf.includes('wal_keep_size', withoutTemporary(conf).length);
   }
 
-  set<K extends 'refuses' | 'keepsWal' | 'isDamaged'>(key: K, value: this[K]): void {
+  set<K extends 'refuses' | 'keepsWal' | 'isDamaged' | 'noloadbalance'>(
+    key: K,
+    value: this[K],
+  ): void {
     if (this[key] !== value) this.version++;
     this[key] = value;
     if (key === 'keepsWal') this.#backlogChecked = true;
