@@ -72,7 +72,7 @@ export function rememberReadLag(
 export interface Contact {
   readonly isStreaming: boolean;
   /** The last read of etcd, or null if it failed. */
-  readonly cluster: Pick<ClusterView, 'leader' | 'status'> | null;
+  readonly cluster: Pick<ClusterView, 'leader' | 'status' | 'members' | 'otherSite'> | null;
   readonly paused: boolean;
   /** The leader has no etcd, and reaches this member. */
   readonly failsafe: boolean;
@@ -80,9 +80,20 @@ export interface Contact {
 
 /** A walreceiver that is cut off still says `streaming` for a minute, so that state alone proves nothing. */
 export function knowsLeaderPosition({ isStreaming, cluster, paused, failsafe }: Contact): boolean {
+  if (cluster !== null && isCutOffSite(cluster)) return false;
   if (isStreaming && (cluster !== null || failsafe)) return true;
   // Without a leader nothing is written, except in a pause.
   return cluster !== null && cluster.status.optime !== null && (cluster.leader !== null || !paused);
+}
+
+/** The leader of a second site says nothing about the primary's position while it does not stream from there. */
+function isCutOffSite({ otherSite, leader, members }: NonNullable<Contact['cluster']>): boolean {
+  const holder = members.find(({ name }) => name === leader?.name);
+  return (
+    otherSite !== undefined &&
+    holder?.role === 'standby_leader' &&
+    holder.replicationState !== 'streaming'
+  );
 }
 
 /** A lagging standby gets no new reads. An overdue one also loses its sessions. */

@@ -107,13 +107,23 @@ it('does not take a standby for fresh that hears neither etcd nor its upstream',
 });
 
 const etcd = (leader: object | null, optime: number | null = 5) =>
-  ({ leader, status: { optime } }) as Contact['cluster'];
+  ({ leader, status: { optime }, members: [] }) as unknown as Contact['cluster'];
+
+/** The keys of a second site, whose leader is in this state. */
+const secondSite = (replicationState: string | null) =>
+  ({
+    ...etcd({ name: 'west1' }),
+    members: [{ name: 'west1', role: 'standby_leader', replicationState }],
+    otherSite: { scope: 'shop' },
+  }) as unknown as Contact['cluster'];
 
 it.each<[string, Partial<Contact>, boolean]>([
   ['reads etcd', { cluster: etcd({}) }, true],
   ['finds no leader', { cluster: etcd(null) }, true],
   ['finds no leader in a pause', { cluster: etcd(null), paused: true }, false],
   ['streams in such a pause', { cluster: etcd(null), paused: true, isStreaming: true }, true],
+  ['is at a second site', { cluster: secondSite('streaming'), isStreaming: true }, true],
+  ['is at a site that is cut off', { cluster: secondSite(null), isStreaming: true }, false],
   ['finds no position', { cluster: etcd({}, null) }, false],
   ['seems to stream, without etcd', { isStreaming: true }, false],
   ['streams in failsafe mode', { isStreaming: true, failsafe: true }, true],

@@ -44,9 +44,11 @@ export async function printConnection(
   const settings = driver && DRIVER_SETTINGS[driver];
   const obstacle = settings?.obstacle?.(target);
   if (obstacle) throw new Error(obstacle);
-  if (other && !target.direct)
+  if (other && !target.direct && driver !== 'tenure-client')
     terminal.warn(
-      `Warning: these settings find the primary only while it is not at ${other.scope}.`,
+      target.replicas
+        ? `Note: these settings read from this site only. For the other one, run the command at ${other.scope}.`
+        : `Warning: these settings find the primary only while it is not at ${other.scope}.`,
     );
   terminal.say(settings ? settings.text(target) : overview(machine, snapshot, options));
   if (settings?.note) terminal.warn(`Note: ${settings.note}`);

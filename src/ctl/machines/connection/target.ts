@@ -105,7 +105,8 @@ export function targetOf(
   const hostOf = (one: Pick<Entry, 'name' | 'address'>): string => hostIn(company, one);
   // A proxy knows only the primary of its own site.
   const other = pgbouncer || options.host !== undefined ? undefined : registry.site?.other;
-  const direct = options.direct === true || other !== undefined;
+  // Only a proxy keeps reads from a standby that is far behind.
+  const direct = options.direct === true || (other !== undefined && !replicas);
   const machines = registry.machines.filter(({ witness }) => !witness);
   const here = machines.flatMap((one) => (isForReports(view, one) ? [] : hostOf(one)));
   const there = (other?.machines ?? []).flatMap((one) => (one.readOnly ? [] : hostOf(one)));
