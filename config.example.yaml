@@ -1,5 +1,6 @@
 # Example Tenure configuration. The keys are Patroni's; docs/reference/configuration.md lists them all.
-# Change the names, addresses, directories and passwords. Commented-out keys are optional.
+# Change the names, addresses and directories. All members need the same passwords, and the daemon creates no
+# cluster with a published one. Commented-out keys are optional.
 
 # Cluster name (the same on every member) and the key prefix in etcd.
 scope: demo
@@ -23,11 +24,12 @@ restapi:
   # cafile: /etc/tenure/ca.pem
   # Require a client certificate signed by cafile for write requests (optional) or all requests (required).
   # verify_client: optional
-  # The login for write requests, the same on every member. tenurectl token creates logins with fewer rights.
-  authentication:
-    username: admin
-    password: change-me-4
-  # Require a login for reads too, except for the health checks.
+  # Changes, the dashboard and /config need the name and password of the superuser below, or this login instead.
+  # It must be the same on every member. tenurectl token creates logins with fewer rights.
+  # authentication:
+  #   username: admin
+  #   password: ...
+  # Require a login for /cluster and /metrics too. The health checks never need one.
   # protect_reads: true
 
 # How the daemon and tenurectl connect to members. Certificates are verified with cacert, or else restapi.cafile.
@@ -48,7 +50,7 @@ etcd3:
   # cert: /etc/tenure/etcd-client.pem
   # key: /etc/tenure/etcd-client-key.pem
   # username: tenure
-  # password: change-me
+  # password: ...
 
 # Used only to create a new cluster. A member without this section never creates one.
 bootstrap:
@@ -88,7 +90,6 @@ bootstrap:
         wal_log_hints: on
   initdb:
     - encoding: UTF8
-    - data-checksums
   # Runs once on the new primary, with a connection string as its last argument.
   # post_bootstrap: /etc/tenure/create-databases.sh
 
@@ -115,15 +116,20 @@ postgresql:
       username: rewinder
       password: change-me-3
   # Replaces pg_hba.conf. Omit this key to manage the file yourself.
+  # hostssl requires TLS. The daemon makes a self-signed certificate unless you set the parameter ssl.
   pg_hba:
     - local all all peer
     # The daemon connects from this address.
     - host all all 127.0.0.1/32 scram-sha-256
-    - host all all 10.0.0.0/24 scram-sha-256
-    - host replication replicator 10.0.0.0/24 scram-sha-256
+    - hostssl all all 10.0.0.0/24 scram-sha-256
+    - hostssl replication replicator 10.0.0.0/24 scram-sha-256
   # Parameters for this member only. Put shared ones in the dynamic configuration.
   parameters:
     unix_socket_directories: /var/run/postgresql
+    # With your own certificate, clients can verify the server.
+    # ssl: on
+    # ssl_cert_file: /etc/tenure/server.pem
+    # ssl_key_file: /etc/tenure/server-key.pem
   basebackup:
     - checkpoint: fast
 

@@ -8,10 +8,10 @@ export const MAXIMUM_LAG = 1_048_576;
 
 /** What each changes in the settings of `tenurectl init`. */
 export const MODE_SETTINGS: Readonly<Record<Mode, Readonly<Record<string, unknown>>>> = {
-  asynchronous: { synchronous_mode: undefined, failsafe_mode: undefined },
+  asynchronous: { synchronous_mode: 'off', failsafe_mode: undefined },
   synchronous: { synchronous_mode: true, failsafe_mode: undefined },
   quorum: { synchronous_mode: 'quorum' },
-  failsafe: { synchronous_mode: undefined, failsafe_mode: true },
+  failsafe: { synchronous_mode: 'off', failsafe_mode: true },
 };
 
 /** No acknowledged write may be lost: promise P1 of docs/design/guarantees.md. */

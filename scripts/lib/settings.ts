@@ -41,7 +41,7 @@ export function settingsOf(chosen: Chosen, changes: Settings = {}): Settings {
 export function demoCluster(chosen: Chosen): ClusterOptions {
   if (chosen.daemon === undefined)
     return { dcs: settingsOf(chosen, UNLIMITED_TAKEOVERS), pgbouncer: true };
-  const plain = { synchronous_mode: undefined, tenure: undefined };
+  const plain = { synchronous_mode: 'off', tenure: undefined };
   return {
     dcs: settingsOf({ ttl: SHORT_TTL, ...chosen }, plain),
     daemon: chosen.daemon.split(' '),

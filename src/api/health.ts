@@ -148,7 +148,10 @@ function passesSyncCheck(snapshot: Snapshot, query: URLSearchParams, path: strin
       return role === 'quorum_standby' && isReplica(snapshot, query);
     case '/async':
     case '/asynchronous':
-      return role === null && isReplica(snapshot, query);
+      // A load balancer with this check was set up for an asynchronous cluster, and must keep its servers.
+      return (
+        (role === null || !!snapshot.settings.synchronousByDefault) && isReplica(snapshot, query)
+      );
     case '/read-only-sync':
     case '/read-only-synchronous':
       return isLeaderForReads(snapshot) || (role === 'sync_standby' && isReplica(snapshot, query));

@@ -47,12 +47,18 @@ export interface RequestDesk {
 export interface Access {
   /** Null: no password is configured. */
   readonly credentials: { readonly username: string; readonly password: string } | null;
-  /** `restapi.second_password` */
+  /** `restapi.authentication` is not set, and `credentials` are those of a PostgreSQL role. A login is needed even if they are null. */
+  readonly hasDefaultLogin?: boolean;
+  /** Something else identifies this caller (default-login.ts). */
+  readonly waivesPassword?: true;
+  /** `restapi.second_password`, or the role's own password beside the key that is derived from it. */
   readonly secondPassword?: string;
   /** Undefined: the cluster has never had a token. */
   readonly tokens?: readonly StoredToken[] | undefined;
   /** `restapi.protect_reads` */
   readonly protectReads?: boolean;
+  /** `restapi.protect_reads` is not set, so the reads that can show names of tables or roles need a login. */
+  readonly protectNames?: boolean;
   /** Addresses, networks and host names. Null: no allowlist is configured. */
   readonly allowlist: readonly string[] | null;
   /** `restapi.allowlist_include_members` */

@@ -60,7 +60,9 @@ function postgresFields(snapshot: Snapshot): Fields {
     ...(sql.inRecovery && syncFields(snapshot)),
     timeline: sql.timeline,
     ...(replicationState(sql) !== null && { replication_state: replicationState(sql) }),
-    ...(sql.walSenders.length > 0 && { replication: sql.walSenders.map(replicationFields) }),
+    ...(sql.walSenders.length > 0 && {
+      replication: sql.walSenders.map((one) => replicationFields(one, snapshot)),
+    }),
   };
 }
 
@@ -86,9 +88,9 @@ function syncFields(snapshot: Snapshot): Fields {
   return role ? { [role]: true } : {};
 }
 
-function replicationFields(sender: SqlFacts['walSenders'][number]): Fields {
+function replicationFields(sender: SqlFacts['walSenders'][number], { settings }: Snapshot): Fields {
   return {
-    usename: sender.userName,
+    ...(!settings.hidesRoleNames && { usename: sender.userName }),
     application_name: sender.applicationName,
     client_addr: sender.clientAddress,
     state: sender.state,

@@ -93,6 +93,14 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'POST /failsafe': 'member',
 };
 
+/**
+ * The reads for `viewer` that show no names of tables or roles. Prometheus and the client library use them, so they need
+ * a login only if `restapi.protect_reads` is on.
+ */
+const WITHOUT_NAMES = ['/cluster', '/history', '/failsafe', '/metrics', '/openapi.json'];
+
+export const mayShowNames = ({ path }: Route): boolean => !WITHOUT_NAMES.includes(path);
+
 export function routeName(route: Route): string {
   return `${route.kind === 'write' ? route.method : 'GET'} ${route.path}`;
 }

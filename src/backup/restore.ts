@@ -9,7 +9,7 @@ import type { Config } from '../config/config.ts';
 import type { Tree } from '../config/merge.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import { restoreCopies } from '../postgres/conf/files.ts';
-import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
+import { createRoles, samplePasswordRefusal, setSuperuser } from '../postgres/sql/roles.ts';
 import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { localTimelines } from '../postgres/wal/history.ts';
 import { describeDamage, readCatalog } from './catalog.ts';
@@ -57,6 +57,8 @@ export interface RestoreRequest extends DataRequest {
 export async function restoreCluster(task: Task, request: RestoreRequest): Promise<string[]> {
   const { config, tool, from } = request;
   const { data_dir: dataDir } = config.postgresql;
+  const refusal = samplePasswordRefusal(postgresOptions(config));
+  if (refusal !== null) throw new Error(refusal);
   await refuseUsedPlaces(request);
   if (tool.stanza === from || (await readCatalog(task, tool)) !== null)
     throw new Error(

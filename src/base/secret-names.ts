@@ -11,6 +11,10 @@ const HARMLESS = /^key$|(^|\.)(password_encryption|samplePasswords|secrets_dir|s
 export const SECRET_WORD =
   '(?:passw(?:or)?d|passphrase|secrets?|token|authorization|pwd|sshpass|[_-]pass|(?:[_-]|api)key(?:[_-]id)?)';
 
+/** The sample configuration and the manual publish these passwords. */
+export const isSamplePassword = (value: unknown): boolean =>
+  typeof value === 'string' && value.startsWith('change-me');
+
 /** For refusing or dropping a value. Only the end of the name counts, because `password_min_length` is no secret. */
 export function isSecretName(name: string): boolean {
   return SECRET_ENDING.test(name);

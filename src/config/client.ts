@@ -8,6 +8,7 @@ import { isObject, valueAt } from '../base/objects.ts';
 import { textOf } from '../core/model/text.ts';
 import { postgresqlInForce } from './bin-dir.ts';
 import { peerCredentials } from './component-options.ts';
+import type { Roles } from './defaults.ts';
 import { ConfigError, describeFound } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
@@ -16,6 +17,7 @@ import { storeFaults } from './local-validation.ts';
 import type { Tree } from './merge.ts';
 import { addressText, isWildcard, parseAddress } from './schema/address.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './schema/network.ts';
+import { authenticationSchema } from './schema/postgresql.ts';
 import { text } from './schema/values.ts';
 import { peerTls, readClientTls } from './tls.ts';
 
@@ -37,7 +39,9 @@ const clientSchema = z.looseObject({
   scope: text().optional(),
   namespace: text().default('/service'),
   ctl: ctlSchema,
-  restapi: restapiSchema.pick({ authentication: true, cafile: true }).prefault({}),
+  restapi: restapiSchema
+    .pick({ authentication: true, cafile: true, protect_writes: true })
+    .prefault({}),
   etcd3: etcd3Schema,
 });
 
@@ -66,7 +70,7 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     hasSecondRepository: valueAt(tree, ['tenure', 'backup', 'second']) !== undefined,
     hasBackupSection: valueAt(tree, ['tenure', 'backup', 'repository']) !== undefined,
     apiUrl: memberApiUrl(tree.restapi),
-    credentials: peerCredentials(config),
+    credentials: peerCredentials({ ...config, postgresql: rolesIn(tree) }),
     token: config.ctl.token,
     /**
      * Read on demand, so that a user without access to the private key can still list the cluster.
@@ -98,10 +102,16 @@ export function loadApiClient(options: ClientOptions, environment: Environment) 
   return {
     urls: addresses.map((address) => `${scheme}://${addressText(address)}/patroni`),
     postgresql: () => postgresqlInForce(tree),
-    credentials: peerCredentials(config),
+    credentials: peerCredentials({ ...config, postgresql: rolesIn(tree) }),
     token: config.ctl.token,
     tls: { ...peers, insecure: peers.insecure || options.insecure },
   };
+}
+
+/** A member's file has the roles from which the default login of the REST API comes. */
+function rolesIn(tree: Tree): { readonly authentication: Roles } | undefined {
+  const { data } = authenticationSchema.safeParse(valueAt(tree, ['postgresql', 'authentication']));
+  return data && { authentication: data };
 }
 
 /** The REST API of the member that the file belongs to. Only a fallback, so an invalid address is not an error. */

@@ -8,6 +8,7 @@ import type { WatchdogPolicy } from '../core/model/watchdog.ts';
 import type { BootstrapMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
 import { methodOf } from './custom-methods.ts';
+import { defaultRestLogin, type Roles, withDerivedKey } from './defaults.ts';
 import type { Tree } from './merge.ts';
 import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
 import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
@@ -133,30 +134,56 @@ export function watchdogOptions({ watchdog }: Pick<Config, 'watchdog'>): {
   };
 }
 
+interface Logins {
+  readonly ctl: Pick<Config['ctl'], 'authentication'>;
+  readonly restapi: Pick<Config['restapi'], 'authentication' | 'protect_writes'>;
+  /** Absent in a client's file. */
+  readonly postgresql?: { readonly authentication: Roles } | undefined;
+}
+
 /** The access rules of the REST API. */
-export function restAccess({ restapi }: Pick<Config, 'restapi'>): {
+export function restAccess(config: Logins & Pick<Config, 'restapi'>): {
   readonly credentials: Credentials | null;
+  readonly hasDefaultLogin: boolean;
   readonly secondPassword?: string;
   readonly allowlist: readonly string[] | null;
   readonly includeMembers: boolean;
   readonly protectReads: boolean;
+  readonly protectNames: boolean;
 } {
+  const { restapi } = config;
   const { authentication, allowlist = [], allowlist_include_members: includeMembers } = restapi;
+  const hasDefaultLogin = authentication === undefined && restapi.protect_writes;
+  const second = hasDefaultLogin ? roleLogin(config)?.password : restapi.second_password;
   return {
-    credentials: authentication ?? null,
-    ...given('secondPassword', restapi.second_password),
+    credentials: hasDefaultLogin ? peerCredentials(config) : (authentication ?? null),
+    hasDefaultLogin,
+    ...given('secondPassword', second),
     allowlist: allowlist.length === 0 && !includeMembers ? null : allowlist,
     includeMembers,
-    protectReads: restapi.protect_reads,
+    ...readProtection(restapi),
   };
 }
 
-/** The login for write requests to other members (C-3.8). */
-export function peerCredentials({
-  ctl,
-  restapi,
-}: Pick<Config, 'ctl'> & { readonly restapi: Pick<Config['restapi'], 'authentication'> }) {
-  return ctl.authentication ?? restapi.authentication ?? null;
+export function readProtection({
+  protect_reads: chosen,
+}: {
+  readonly protect_reads?: boolean | undefined;
+}): {
+  readonly protectReads: boolean;
+  readonly protectNames: boolean;
+} {
+  return { protectReads: chosen === true, protectNames: chosen === undefined };
+}
+
+/** The login for requests to other members (C-3.8). */
+export function peerCredentials(config: Logins): Credentials | null {
+  const { ctl, restapi } = config;
+  return ctl.authentication ?? restapi.authentication ?? withDerivedKey(roleLogin(config));
+}
+
+function roleLogin({ restapi, postgresql }: Logins): Credentials | null {
+  return restapi.protect_writes && postgresql ? defaultRestLogin(postgresql.authentication) : null;
 }
 
 /** The headers of every response. Names are in lower case, so that a later header overrides one of the same name. */

@@ -4,17 +4,13 @@
  */
 
 import { isObject } from '../base/objects.ts';
-import {
-  asksForStandbyCluster,
-  isDrill,
-  type Settings,
-  synchronousModeOf,
-} from '../core/model/settings.ts';
+import { asksForStandbyCluster, isDrill, type Settings } from '../core/model/settings.ts';
 import type { CallbackCommands } from '../postgres/exec/callbacks.ts';
 import type { ScriptCommands } from '../postgres/exec/scripts.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
 import { sharedBackup, withClusterBackup } from './cluster-backup.ts';
 import type { Config } from './config.ts';
+import { DEFAULT_MAXIMUM_LAG_ON_READS_MS, synchronousModeWithDefault } from './defaults.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
 import { remoteServers } from './schema/standby-cluster.ts';
@@ -48,6 +44,8 @@ export function effectiveSettings(
   dynamic: Tree | null,
   cluster: {
     readonly allMembersRunTenure: boolean;
+    /** An open adoption can still be rolled back to Patroni. */
+    readonly mayReturnToPatroni?: boolean;
     readonly hasCascade?: boolean;
     readonly consumerSlots?: readonly string[];
   },
@@ -62,11 +60,15 @@ export function effectiveSettings(
   const timing = effectiveTiming(wantedTiming(read.values), cluster.allMembersRunTenure);
   warnings.push(...timing.warnings);
   const useSlots = read.postgresql.use_slots ?? true;
-  const synchronous = synchronousPolicy(read).synchronousMode !== 'off';
+  const patroniMayLead = !cluster.allMembersRunTenure || cluster.mayReturnToPatroni === true;
+  const commits = synchronousPolicy(config, read, patroniMayLead);
+  const synchronous = commits.synchronousMode !== 'off';
   const usual = serverSettings(config, read, { useSlots, synchronous }, warnings);
   const hasBackups = Boolean(local.tenure.backup ?? sharedBackup(dynamic));
   const server = isDrill(dynamic) ? inDrill(usual, hasBackups) : usual;
   if (synchronous) warnings.push(...weakCommits(server));
+  if (commits.synchronousByDefault && read.values.synchronous_mode_strict)
+    warnings.push('synchronous_mode_strict has no effect until you also set synchronous_mode');
   const settings: Settings = {
     ...timing.timing,
     ...policy(config, read),
@@ -75,7 +77,7 @@ export function effectiveSettings(
     ...(read.values.tenure?.keep_logical_slots === true && { keepsConsumerSlots: true }),
     ...(cluster.consumerSlots?.length && { consumerSlots: cluster.consumerSlots }),
     ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
-    ...synchronousPolicy(read),
+    ...commits,
     ...takeoverPolicy(read.values.tenure),
     ...timeoutPolicy(read.values.tenure),
     ...proxyPolicy(read.values.tenure),
@@ -83,6 +85,7 @@ export function effectiveSettings(
       remoteServers: remoteServers(read.values.standby_cluster ?? {}),
     }),
     standbyCluster: asksForStandbyCluster(read.raw.standby_cluster),
+    ...(config.restapi.protect_reads !== false && { hidesRoleNames: true }),
     tags: effectiveTags(config.tags, config.typedTags),
     mayBootstrap: config.bootstrap !== undefined,
     ...(hasNoLeaderMethod(server) && { clonesWithoutLeader: true }),
@@ -168,12 +171,25 @@ function policy(config: Config, { values, postgresql }: Dynamic) {
   };
 }
 
-function synchronousPolicy({ values, raw }: Dynamic) {
-  const standby = asksForStandbyCluster(raw.standby_cluster);
+function synchronousPolicy(
+  config: Config,
+  { values, raw, postgresql }: Dynamic,
+  patroniMayLead: boolean,
+) {
+  const hasOwnStandbyNames = [config.postgresql, postgresql].some(
+    ({ parameters, parameters_primary: asPrimary }) =>
+      asPrimary?.synchronous_standby_names ?? parameters?.synchronous_standby_names,
+  );
+  // A standby cluster's own setting does not apply (C-5.15).
+  const mode = asksForStandbyCluster(raw.standby_cluster)
+    ? ('off' as const)
+    : synchronousModeWithDefault(raw.synchronous_mode, { patroniMayLead, hasOwnStandbyNames });
+  const byDefault = mode !== 'off' && raw.synchronous_mode == null;
   return {
-    // A standby cluster's own setting does not apply (C-5.15).
-    synchronousMode: standby ? ('off' as const) : synchronousModeOf(raw.synchronous_mode),
-    synchronousModeStrict: values.synchronous_mode_strict ?? false,
+    synchronousMode: mode,
+    ...(byDefault && { synchronousByDefault: true as const }),
+    // In Patroni this key does nothing without the mode, so a default must not let it block a lone primary's commits.
+    synchronousModeStrict: !byDefault && (values.synchronous_mode_strict ?? false),
     synchronousNodeCount: values.synchronous_node_count ?? 1,
     maximumLagOnSyncnode: values.maximum_lag_on_syncnode ?? -1,
     ...(values.tenure?.synchronous_cross_zone === true && { synchronousCrossZone: true as const }),
@@ -191,13 +207,13 @@ function proxyPolicy({
   log_connections: logs,
   spread_reads: spread,
   reads_on_primary: onPrimary,
-  maximum_lag_on_reads: maximumLagOnReadsMs,
+  maximum_lag_on_reads: maximumLagOnReadsMs = DEFAULT_MAXIMUM_LAG_ON_READS_MS,
 }: Dynamic['values']['tenure'] = {}): Partial<Settings> {
   return {
     ...(logs && { logConnections: true }),
     ...(spread && { spreadReads: true }),
     ...(onPrimary && { readsOnPrimary: true }),
-    ...(maximumLagOnReadsMs && { maximumLagOnReadsMs }),
+    ...(maximumLagOnReadsMs > 0 && { maximumLagOnReadsMs }),
   };
 }
 

@@ -1,5 +1,6 @@
 /** Generates a first configuration (C-6.9): a sample for this machine, or one for a running PostgreSQL. */
 
+import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { stringify } from 'yaml';
@@ -34,21 +35,25 @@ function yamlAddress(host: string, port: string): string {
   return text.startsWith('[') ? JSON.stringify(text) : text;
 }
 
-/** config.example.yaml with name and address of this machine. */
+/** It begins with a letter, so that YAML never reads it as a number. */
+const newPassword = (): string => `p${randomBytes(16).toString('hex')}`;
+
+/** config.example.yaml with the name and address of this machine, and random passwords. */
 export function sampleConfig(address = ownAddress()): string {
   const wildcard = address.includes(':') ? '::' : '0.0.0.0';
   return readFileSync(packageFile(EXAMPLE) ?? EXAMPLE, 'utf8')
     .replace(/^name: .*$/m, `name: ${JSON.stringify(ownName())}`)
     .replace(/(?<=listen: )0\.0\.0\.0:(\d+)/g, (_all, port) => yamlAddress(wildcard, port))
     .replace(/10\.0\.0\.11:(\d+)/g, (_all, port) => yamlAddress(address, port))
-    .replaceAll('10.0.0.0/24', 'samenet');
+    .replaceAll('10.0.0.0/24', 'samenet')
+    .replace(/change-me-\d/g, newPassword);
 }
 
 /** Parameters that the daemon sets, or that PostgreSQL derives at startup. */
 export const LEFT_OUT =
   /^(?:data_directory|config_file|hba_file|ident_file|external_pid_file|primary_\w+|recovery_(?:target\w*|end_command|min_apply_delay)|restore_command|archive_cleanup_command|promote_trigger_file|listen_addresses|port|cluster_name|hot_standby)$/;
 
-/** A configuration with which Tenure would run this server as it is; passwords have to be filled in. */
+/** A configuration with which Tenure would run this server as it is. The roles that it adds get random passwords. */
 export function configOf(server: Inventory): string {
   const listen = server.listenAddresses === '' ? '127.0.0.1' : server.listenAddresses;
   const host = reachableHost(listen) ?? ownAddress();
@@ -63,11 +68,7 @@ export function configOf(server: Inventory): string {
     // Debian's name 15/main would add a level to the etcd keys, and to the file names of patronictl edit-config.
     scope: server.clusterName.replaceAll('/', '-') || 'demo',
     name: ownName(),
-    restapi: {
-      listen: api,
-      connect_address: api,
-      authentication: { username: 'admin', password: 'change-me-4' },
-    },
+    restapi: { listen: api, connect_address: api },
     etcd3: { hosts: ['127.0.0.1:2379'] },
     bootstrap: {
       dcs: {
@@ -85,9 +86,9 @@ export function configOf(server: Inventory): string {
       ...(server.binDir !== null && { bin_dir: server.binDir }),
       ...(server.overSocket && { use_unix_socket: true }),
       authentication: {
-        superuser: { username: server.user, password: 'change-me-1' },
-        replication: { username: 'replicator', password: 'change-me-2' },
-        rewind: { username: 'rewinder', password: 'change-me-3' },
+        superuser: { username: server.user },
+        replication: { username: 'replicator', password: newPassword() },
+        rewind: { username: 'rewinder', password: newPassword() },
       },
       ...(server.hba.length > 0 && { pg_hba: server.hba }),
       ...(server.ident.length > 0 && { pg_ident: server.ident }),
@@ -95,14 +96,16 @@ export function configOf(server: Inventory): string {
     },
   };
   const head = `# Generated from PostgreSQL ${server.version} in ${server.dataDir}.
-# Fill in the etcd hosts and the passwords, and review the other settings.
+# Fill in the etcd hosts, add the superuser's password, and review the other settings.
+# Changes over the REST API need that password or, if there is none, that of replicator.
 # postgresql.listen must include the address in connect_address, or replicas cannot connect.
-# Use the same scope and a different name on each node. Start the daemon on the primary first.
+# Use the same scope and passwords, and a different name, on each node. Start the daemon on the primary first.
 # Tenure creates roles only in a new cluster. Run this once on the primary, with the passwords below:
 #   CREATE ROLE replicator LOGIN REPLICATION PASSWORD '…';
 #   CREATE ROLE rewinder LOGIN PASSWORD '…';
 #   GRANT EXECUTE ON FUNCTION ${REWIND_FUNCTIONS.join(', ')} TO rewinder;
 # pg_hba must allow both roles to connect from every node: replicator to replication, rewinder to postgres.
+# Use hostssl rules. If the server has no TLS settings, the daemon then makes a self-signed certificate.
 `;
   return `${head}${stringify(tree, { version: '1.1', lineWidth: 0 })}`;
 }

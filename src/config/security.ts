@@ -1,5 +1,7 @@
 /** Finds settings that leave a member open to unauthorized access. */
 import { valueAt } from '../base/objects.ts';
+import { isSamplePassword } from '../base/secret-names.ts';
+import { restAccess } from './component-options.ts';
 import type { Config } from './config.ts';
 
 const PASSWORD_KEYS = [
@@ -14,18 +16,17 @@ const PASSWORD_KEYS = [
 
 /** The keys that still have a password from the sample configuration or the manual. */
 export function samplePasswordKeys(config: Config): string[] {
-  return PASSWORD_KEYS.filter((key) => {
-    const value = valueAt({ ...config }, key.split('.'));
-    return typeof value === 'string' && value.startsWith('change-me');
-  });
+  return PASSWORD_KEYS.filter((key) => isSamplePassword(valueAt({ ...config }, key.split('.'))));
 }
 
 export function securityWarnings(config: Config): string[] {
-  const { authentication, certfile, verify_client: verifyClient } = config.restapi;
+  const { credentials, hasDefaultLogin } = restAccess(config);
+  const { certfile, verify_client: verifyClient } = config.restapi;
   const { allowlist = [], allowlist_include_members: includeMembers } = config.restapi;
   const warnings: string[] = [];
-  if (authentication === undefined && (certfile === undefined || verifyClient === 'none')) {
-    const who = allowlist.length > 0 || includeMembers ? 'in its allowlist' : 'who can reach it';
+  if (credentials === null && (certfile === undefined || verifyClient === 'none')) {
+    const others = allowlist.length > 0 || includeMembers ? 'in its allowlist' : 'who can reach it';
+    const who = hasDefaultLogin ? "on a member's machine" : others;
     warnings.push(
       `the REST API has no login, so anyone ${who} can change the cluster and run commands as this user; set restapi.authentication`,
     );

@@ -1,12 +1,13 @@
 /** The member table printed by `list` and `topology`. */
 
+import { synchronousModeIn } from '../config/defaults.ts';
 import { hostPort } from '../core/model/address.ts';
 import { outdatedText } from '../core/model/binaries.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { procedureLine } from '../core/model/procedure.ts';
 import { restoreLine } from '../core/model/restore.ts';
-import { asksForStandbyCluster, synchronousModeOf } from '../core/model/settings.ts';
+import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { upgradeLine } from '../core/model/upgrade.ts';
 import type { Session } from '../procedures/session.ts';
 import type { Terminal } from '../procedures/terminal.ts';
@@ -43,8 +44,7 @@ const LONGEST_REASON = 50;
 function bodyOf(scope: string, view: ClusterView): ClusterBody {
   const values = view.config.kind === 'valid' ? view.config.values : {};
   const standbyCluster = asksForStandbyCluster(values.standby_cluster);
-  const synchronousMode = standbyCluster ? 'off' : synchronousModeOf(values.synchronous_mode);
-  const settings = { synchronousMode, standbyCluster } as const;
+  const settings = { synchronousMode: synchronousModeIn(view), standbyCluster };
   return clusterBody({ scope, paused: isPaused(view), settings }, view);
 }
 

@@ -18,6 +18,7 @@ const TAKEOVER = edit(
 export const QUORUM_CHECKS =
   'in quorum mode, the health checks /async and /sync answer 503 on every standby that can confirm commits; first let your load balancer check /replica';
 
+/** The mode that is written, which is how Patroni reads it. */
 export function replicationOf({
   synchronous_mode: mode,
 }: Tree): 'quorum' | 'synchronous' | 'asynchronous' {
@@ -25,23 +26,30 @@ export function replicationOf({
   return parseBoolean(mode) ? 'synchronous' : 'asynchronous';
 }
 
+/** Whether commits wait for no standby, once Tenure alone manages the cluster. */
+export const isAsynchronous = (dynamic: Tree): boolean =>
+  dynamic.synchronous_mode != null && replicationOf(dynamic) === 'asynchronous';
+
 /** Undefined: a failover waits for the lease. */
 function takeoverMs(dynamic: Tree): number | undefined {
   const after = valueAt(dynamic, ['tenure', 'takeover_after']);
-  return (replicationOf(dynamic) !== 'asynchronous' && parseDuration(after)) || undefined;
+  return (!isAsynchronous(dynamic) && parseDuration(after)) || undefined;
 }
 
 const checksNote = (dynamic: Tree): string =>
   replicationOf(dynamic) === 'quorum' ? '' : `\n    Note: ${QUORUM_CHECKS}.`;
 
+/** For an open adoption, in which only a written mode applies. */
 export function failoverOffer(dynamic: Tree): string {
   const afterMs = takeoverMs(dynamic);
-  if (afterMs !== undefined)
+  if (afterMs !== undefined && replicationOf(dynamic) !== 'asynchronous')
     return `If the primary's machine is lost, a failover takes about ${Math.ceil(afterMs / 1000) + 1} s.`;
   const ttl = (readDynamic(dynamic).values.ttl ?? 30_000) / 1000;
-  const isAsynchronous = replicationOf(dynamic) === 'asynchronous';
-  const cost = isAsynchronous ? 'each commit waits for one standby, and ' : '';
-  return `If the primary's machine is lost, a failover takes up to ${ttl} s${isAsynchronous ? ', and can lose the last commits' : ''}.
+  const cost = isAsynchronous(dynamic) ? 'each commit waits for one standby, and ' : '';
+  const until = isAsynchronous(dynamic) ? '' : ' until the adoption is finished';
+  const loss =
+    replicationOf(dynamic) === 'asynchronous' ? `, and can lose the last commits${until}` : '';
+  return `If the primary's machine is lost, a failover takes up to ${ttl} s${loss}.
 In quorum mode with takeover it takes about 2 s, and loses no commit that waited for a standby.
 In return, ${cost}a primary that is unreachable for a second is replaced. To turn it on:
   ${TAKEOVER}${checksNote(dynamic)}`;

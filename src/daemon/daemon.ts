@@ -76,6 +76,8 @@ import { DaemonFiles } from './file-facts.ts';
 import { FullDisk } from './full-disk.ts';
 import { HealthService, type MachineSource } from './health/service.ts';
 import { named } from './loggers.ts';
+import { readerCredentials } from './member-access.ts';
+import { showNoloadbalance } from './noloadbalance.ts';
 import { Notifications } from './notifications.ts';
 import { Policy } from './policy.ts';
 import { PoolerLoader } from './poolers.ts';
@@ -537,6 +539,7 @@ export class Daemon {
     stopped.signal.addEventListener('abort', this.#credentials.watch());
     void this.#scanner.run(stopped.signal);
     void this.#damage.run();
+    showNoloadbalance(this.#runtime.status, this.#postgres.parts);
     void this.#postgres.discarded.run(stopped.signal);
     void this.#voters.run(stopped.signal, () => this.#health.wake());
     void recordExpectedMembers(
@@ -603,11 +606,7 @@ export class Daemon {
       etcdVoters: (answering) => this.#voters.voters(answering),
       leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
-      credentials: () => {
-        // The password is sent only where it is needed.
-        const { rest, peers } = this.#credentials.access;
-        return rest.protectReads ? peers.credentials : null;
-      },
+      credentials: () => readerCredentials(this.#credentials.access),
       onError: (error) => this.#log('error', `monitoring error: ${String(error)}`),
     });
   }

@@ -24,6 +24,11 @@ export function accessOf(config: Config, tls: TlsInForce): Access {
   };
 }
 
+/** The login for reading from other members. The password is sent only where it is needed. */
+export function readerCredentials({ rest, peers }: Access): PeerAccess['credentials'] {
+  return rest.protectReads || rest.protectNames ? peers.credentials : null;
+}
+
 /** The certificate, key and CA files that members use to authenticate each other. */
 export function memberFiles({ restapi, ctl }: Config): readonly string[] {
   const { certfile, keyfile, cafile } = restapi;

@@ -13,6 +13,7 @@ import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { RECEIVERS, type ReceiverStatus, type TestReply } from '../protocol/notifications.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Credentials } from './credentials.ts';
+import { readerCredentials } from './member-access.ts';
 import { StateFile } from './state-file.ts';
 
 interface Options extends Pick<Context, 'clock' | 'log' | 'failovers' | 'discarded'> {
@@ -112,11 +113,8 @@ export class Notifications {
         const { role, state } = snapshot();
         return state === 'running' && (role === 'primary' || role === 'standby_leader');
       },
-      askPeer: (apiUrl) => {
-        // The password is sent only where it is needed.
-        const { rest, peers } = access();
-        return askPeer(apiUrl, rest.protectReads ? peers : { ...peers, credentials: null });
-      },
+      askPeer: (apiUrl) =>
+        askPeer(apiUrl, { ...access().peers, credentials: readerCredentials(access()) }),
     });
     if (this.#status) this.#notifier.observe(this.#status);
   }

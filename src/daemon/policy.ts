@@ -66,6 +66,7 @@ export class Policy implements PolicySource {
   /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
   #usable: Tree | null = null;
   #allMembersRunTenure = true;
+  #mayReturnToPatroni = false;
   #hasCascade = false;
   #saved = '';
   #saving: Promise<void> | null = null;
@@ -181,6 +182,7 @@ export class Policy implements PolicySource {
   effectiveWith(dynamic: Tree | null): Effective {
     return effectiveSettings(this.#config, dynamic, {
       allMembersRunTenure: this.#allMembersRunTenure,
+      mayReturnToPatroni: this.#mayReturnToPatroni,
       hasCascade: this.#hasCascade,
       consumerSlots: this.#consumerSlots,
     });
@@ -217,7 +219,9 @@ export class Policy implements PolicySource {
     const { optime, logical } = cluster.status;
     // Without a position, the key is not a primary's list of its slots.
     const consumerSlots = logical?.consumerSlots ?? (optime ? [] : this.#consumerSlots);
+    const mayReturnToPatroni = cluster.mayReturnToPatroni === true;
     const same =
+      mayReturnToPatroni === this.#mayReturnToPatroni &&
       consumerSlots.join() === this.#consumerSlots.join() &&
       JSON.stringify(restriction) === JSON.stringify(this.#restriction) &&
       this.#cloneHold.applied &&
@@ -225,6 +229,7 @@ export class Policy implements PolicySource {
       JSON.stringify(maintenance) === JSON.stringify(this.#maintenance);
     const cascade = cluster.members.some(({ tags }) => tags.replicatefrom === this.#config.name);
     if (tenure === this.#allMembersRunTenure && cascade === this.#hasCascade && same) return false;
+    this.#mayReturnToPatroni = mayReturnToPatroni;
     this.#hasCascade = cascade;
     this.#consumerSlots = consumerSlots;
     this.#restriction = restriction;

@@ -7,7 +7,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { isReachable } from '../base/net/accepts.ts';
 import { pollUntil } from '../base/wait.ts';
-import { restHeaders, restOptions } from '../config/component-options.ts';
+import { readProtection, restHeaders, restOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
 import { restTls } from '../config/tls.ts';
 import { RestListener } from './rest-listener.ts';
@@ -61,10 +61,16 @@ export class ReadOnlyApi {
   async #apply(config: Config, signal: AbortSignal): Promise<void> {
     const { read_only_api: section } = config.tenure;
     if (section === undefined) return await this.#closeListener();
-    const { server_tokens, connect_address } = config.restapi;
+    const { server_tokens, connect_address, protect_writes } = config.restapi;
     const own = {
       ...config,
-      restapi: { server_tokens, connect_address, allowlist_include_members: false, ...section },
+      restapi: {
+        server_tokens,
+        connect_address,
+        protect_writes,
+        allowlist_include_members: false,
+        ...section,
+      },
     };
     const tls = restTls(own);
     if (isDeepStrictEqual(section, this.#open?.section)) {
@@ -78,7 +84,7 @@ export class ReadOnlyApi {
     const restricted = (access: Access): Access => ({
       ...access,
       credentials: section.authentication ?? access.credentials,
-      protectReads: section.protect_reads,
+      ...readProtection(section),
       // No client has this address. An empty list would admit /failsafe.
       allowlist: ['0.0.0.0'],
       includeMembers: false,

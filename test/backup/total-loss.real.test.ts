@@ -63,6 +63,9 @@ function blocks(language: string, etcdHosts = ''): string[] {
     '-p 5432': `-p ${restored.postgresPort}`,
     '10.0.0.0/24': '127.0.0.1/32',
     's3.example.com': 'localhost',
+    'change-me': 'my-own',
+    // The lab's own sessions use no TLS.
+    hostssl: 'host',
   };
   const pattern = new RegExp(`^ {3}\`\`\`${language}\n(.*?)^ {3}\`\`\``, 'gms');
   return [...SECTION.matchAll(pattern)].map(([, block = '']) => {

@@ -74,7 +74,9 @@ describe('the lag of a replica', () => {
     for (const sentAt of [1000, 9000]) meter.record(health({ lsn: 100n, sentAt }));
     const millis = (hasWalReceiver: boolean, now: number): number | undefined =>
       meter.lagOf(health({ standby: true, lsn: 100n, hasWalReceiver }), null, now)?.millis;
-    expect([millis(false, 10_000), millis(false, 49_000), millis(true, 49_000)]).toEqual([0, 40_000, 0]);
+    expect([millis(false, 10_000), millis(false, 49_000), millis(true, 49_000)]).toEqual([
+      0, 40_000, 0,
+    ]);
   });
 });
 

@@ -67,18 +67,18 @@ it('writes a sample that it takes itself, and writes over nothing', () => {
   const checked = tenure('--validate-config', '-i', '-p', path);
   expect(checked.code).toBe(0);
   expect(checked.out).toContain('scope: "demo" # ');
-  expect(checked.out + checked.error).not.toContain('change-me');
-  expect(checked.error).toContain(
-    'warning: the sample passwords are public; set your own in restapi.authentication.password, postgresql.authentication.superuser.password,',
-  );
-  expect(checked.error).not.toContain('has no login');
+  const passwords = before.match(/(?<=^ +password: ).*/gm) ?? [];
+  expect(new Set(passwords).size).toBe(3);
+  for (const password of passwords) expect(checked.out + checked.error).not.toContain(password);
+  expect(checked.error).not.toMatch(/sample passwords|has no login/);
 });
 
 it('warns about an API without a login, and still ends with 0', () => {
-  const { code, error } = tenure('--validate-config', '-i', file(MINIMAL));
+  const sampled = file(MINIMAL.replace('rep-secret', 'change-me-2'));
+  const { code, error } = tenure('--validate-config', '-i', sampled);
   expect(code).toBe(0);
-  expect(error).toContain('warning: the REST API has no login');
-  expect(error).not.toContain('sample passwords');
+  expect(error).toContain("warning: the REST API has no login, so anyone on a member's machine");
+  expect(error).toContain('warning: the sample passwords are public');
 });
 
 it('refuses protected reads without a login', () => {

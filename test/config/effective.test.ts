@@ -30,7 +30,7 @@ describe('what applies', () => {
       useSlots: true,
       usePgRewind: false,
       paused: false,
-      synchronousMode: 'off',
+      synchronousMode: 'quorum',
       synchronousModeStrict: false,
       synchronousNodeCount: 1,
       maximumLagOnSyncnode: -1,
@@ -43,7 +43,7 @@ describe('what applies', () => {
       pgIdent: null,
       recoveryConf: {},
       parameters: {},
-      synchronous: false,
+      synchronous: true,
     });
   });
 
@@ -262,6 +262,15 @@ describe('failsafe mode', () => {
   });
 });
 
+it.each([
+  [undefined, 30_000],
+  ['5s', 5000],
+  [0, undefined],
+])('maximum_lag_on_reads %s limits the age of reads to %s ms', (limit, ms) => {
+  const { settings, warnings } = effective({ tenure: { maximum_lag_on_reads: limit } });
+  expect([settings.maximumLagOnReadsMs, warnings]).toEqual([ms, []]);
+});
+
 describe('synchronous replication', () => {
   it.each([
     [{ synchronous_mode: true }, 'on', 0],
@@ -272,7 +281,10 @@ describe('synchronous replication', () => {
     [{ synchronous_mode: { on: true } }, 'on', 1],
     [{ synchronous_mode: { toString: {} } }, 'on', 1],
     [{ synchronous_mode: 'off' }, 'off', 0],
-    [{ synchronous_mode: null }, 'off', 0],
+    [{ synchronous_mode: null }, 'quorum', 0],
+    [{}, 'quorum', 0],
+    [{ postgresql: { parameters: { synchronous_standby_names: 'backup' } } }, 'off', 0],
+    [{ standby_cluster: { host: 'x' } }, 'off', 0],
     // C-5.15: a standby cluster ignores it.
     [{ synchronous_mode: true, standby_cluster: { host: 'x' } }, 'off', 0],
   ])('%j is %s', (dynamic, synchronousMode, count) => {
@@ -280,6 +292,15 @@ describe('synchronous replication', () => {
     expect(settings).toMatchObject({ synchronousMode });
     expect(server.synchronous).toBe(synchronousMode !== 'off');
     expect(warnings).toHaveLength(count);
+  });
+
+  it('has no default while Patroni may lead, and none that blocks a lone primary', () => {
+    const adopted = { allMembersRunTenure: true, mayReturnToPatroni: true };
+    expect(effective({}, plain, false).settings.synchronousMode).toBe('off');
+    expect(effectiveSettings(plain, {}, adopted).settings.synchronousMode).toBe('off');
+    const { settings, warnings } = effective({ synchronous_mode_strict: true });
+    expect(settings).toMatchObject({ synchronousMode: 'quorum', synchronousModeStrict: false });
+    expect(warnings).toEqual([expect.stringContaining('until you also set synchronous_mode')]);
   });
 
   it('has its own numbers, and the user their own names', () => {

@@ -55,7 +55,7 @@ test('auth, the former name, closes the REST API', () => {
   expect(secretsOf(config)).toEqual(expect.arrayContaining(['one:two', 'three']));
   const both = read('auth: a:b\n  authentication: {username: c, password: d}');
   expect(restAccess(both.config).credentials).toEqual({ username: 'c', password: 'd' });
-  expect(restAccess(read("auth: ''").config).credentials).toBeNull();
+  expect(restAccess(read("auth: ''").config).hasDefaultLogin).toBe(true);
   expect(() => read('auth: admin')).toThrow(ConfigError);
 });
 

@@ -43,7 +43,7 @@ it('computes the effect of a configuration without applying it', () => {
     paused: true,
     synchronousMode: 'on',
   });
-  expect(policy.settings).toMatchObject({ paused: false, synchronousMode: 'off' });
+  expect(policy.settings).toMatchObject({ paused: false, synchronousMode: 'quorum' });
 });
 
 it('warns about an unreadable cache file and continues', async () => {

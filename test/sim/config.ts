@@ -52,6 +52,7 @@ export function configOf(
   const base = baseConfig();
   const mayRemove = !(modes.keepsData === true && usePgRewind);
   const tenure = {
+    maximum_lag_on_reads: 0,
     ...(modes.takeover && { takeover_after: '1s' }),
     ...(modes.slots && { keep_logical_slots: true }),
     ...(modes.timeouts && { standby_timeout: '2s', hang_timeout: '10s' }),
@@ -65,8 +66,8 @@ export function configOf(
       ...timing,
       maximum_lag_on_failover: maximumLag,
       ...(modes.failsafe ? { failsafe_mode: true } : {}),
-      ...(modes.synchronous === 'off' ? {} : synchronous(modes)),
-      ...(Object.keys(tenure).length > 0 && { tenure }),
+      ...(modes.synchronous === 'off' ? { synchronous_mode: 'off' } : synchronous(modes)),
+      tenure,
       postgresql: {
         use_pg_rewind: usePgRewind,
         remove_data_directory_on_rewind_failure: mayRemove,

@@ -4,6 +4,7 @@ import type { ClusterView } from '../../core/model/model.ts';
 import { type Identity, identitySchema } from '../../protocol/identity.ts';
 import { TOKEN_ROLES } from '../../protocol/tokens.ts';
 import { type Caller, denied } from '../http/access.ts';
+import { accessFor } from '../http/default-login.ts';
 import { lacksRole, loginOf } from '../http/login.ts';
 import { type Access, type Reply, reply } from '../operator.ts';
 import { ROUTE_ROLES } from '../roles.ts';
@@ -69,7 +70,8 @@ function open({ sessions, login, caller: { authorization, session } }: WriteCont
   return { status: 201, body: { session: id }, headers, auditResult: 'logged in' };
 }
 
-export function identityOf(access: Access, caller: Caller, view: ClusterView | null): Identity {
+export function identityOf(rules: Access, caller: Caller, view: ClusterView | null): Identity {
+  const access = accessFor(rules, caller, view, 'admin');
   const hasRole = (role: Identity['role']): boolean =>
     lacksRole(access, role, caller.authorization) === null;
   return {

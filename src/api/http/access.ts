@@ -80,8 +80,13 @@ export function loginOnly(access: Access): Access {
 
 function isListed(access: Access, address: string, view: ClusterView | null): boolean {
   if (access.allowlist === null && !access.includeMembers) return true;
+  return isAmong(allowedNetworks(access, view), address);
+}
+
+/** @param networks addresses, and networks with a prefix length */
+export function isAmong(networks: readonly string[], address: string): boolean {
   const list = new BlockList();
-  for (const entry of allowedNetworks(access, view)) {
+  for (const entry of networks) {
     const [base = '', bits] = entry.split('/');
     const version = isIP(base);
     if (version === 0) continue;
@@ -99,17 +104,16 @@ export function allowedNetworks(access: Access, view: ClusterView | null): reado
   const listed = (allowlist ?? []).flatMap((entry) =>
     entry.includes('/') || isIP(entry) !== 0 ? [entry] : (addressesOf?.(entry) ?? []),
   );
-  return includeMembers ? [...listed, ...memberAddresses(view, addressesOf)] : listed;
+  const members = includeMembers ? (view?.members ?? []) : [];
+  return [...listed, ...members.flatMap(({ apiUrl }) => addressesOfUrl(apiUrl, addressesOf))];
 }
 
-/** The IP addresses of the members' REST APIs. `addressesOf` resolves host names. */
-export function memberAddresses(
-  view: ClusterView | null,
+/** The IP addresses of a member's REST API. `addressesOf` resolves host names. */
+export function addressesOfUrl(
+  apiUrl: string | null,
   addressesOf: Access['addressesOf'] = () => [],
-): string[] {
-  return (view?.members ?? []).flatMap(({ apiUrl }) => {
-    if (apiUrl === null || !URL.canParse(apiUrl)) return [];
-    const host = new URL(apiUrl).hostname.replace(/^\[|\]$/g, '');
-    return isIP(host) === 0 ? addressesOf(host) : [host];
-  });
+): readonly string[] {
+  if (apiUrl === null || !URL.canParse(apiUrl)) return [];
+  const host = new URL(apiUrl).hostname.replace(/^\[|\]$/g, '');
+  return isIP(host) === 0 ? addressesOf(host) : [host];
 }

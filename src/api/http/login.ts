@@ -7,8 +7,8 @@ import { findToken } from './tokens.ts';
 
 /**
  * - `anyone` never needs a login.
- * - A read for `viewer` needs one only with `restapi.protect_reads`.
- * - `member` accepts only `restapi.authentication`, so that no token can affect a failover.
+ * - A read for `viewer` needs one according to `restapi.protect_reads`.
+ * - `member` accepts only the password, so that no token can affect a failover.
  */
 export type Role = 'anyone' | TokenRole | 'member';
 
@@ -53,8 +53,10 @@ export function loginOf(access: Access, authorization?: string): Login | null {
 
 /** Null if the caller has `role`, or this API asks for no login. */
 export function lacksRole(access: Access, role: Role, authorization?: string): Reply | null {
+  const asksForPassword =
+    (access.credentials !== null || access.hasDefaultLogin) && !access.waivesPassword;
   // Once tokens exist, a login is required even without a password. Otherwise omitting a token would grant more rights.
-  const closed = access.credentials !== null || (access.tokens !== undefined && role !== 'member');
+  const closed = asksForPassword || (access.tokens !== undefined && role !== 'member');
   if (!closed || role === 'anyone') return null;
   const login = loginOf(access, authorization);
   if (login === null)
@@ -67,9 +69,14 @@ export function lacksRole(access: Access, role: Role, authorization?: string): R
   };
 }
 
-function whyUnauthenticated({ credentials, tokens }: Access, authorization?: string): string {
+function whyUnauthenticated(access: Access, authorization?: string): string {
+  const { credentials, hasDefaultLogin, tokens } = access;
   if (tokens !== undefined && bearerOf(authorization) !== undefined)
     return 'the token is unknown or has been revoked';
+  if (hasDefaultLogin && credentials !== null)
+    return "restapi.authentication is not set, so log in with the PostgreSQL superuser's password from this member's file, or with a token";
+  if (hasDefaultLogin && tokens === undefined)
+    return "this member's file has no password, so it accepts this request only from the members' addresses; set restapi.authentication";
   if (credentials === null)
     return 'this cluster uses API tokens; send one, or set restapi.authentication on this member';
   return authorization === undefined ? 'no auth header received' : 'not authenticated';

@@ -16,6 +16,7 @@ import type { StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { ApiListenError, problemOf } from '../errors.ts';
 import { lookTime, withoutAnswers } from '../facts.ts';
+import { withoutSubjects } from '../metrics/finding-metric.ts';
 import { statusForScrapes } from '../metrics/scrape.ts';
 import type { Operator } from '../operator.ts';
 import type { Fields, ReadRoute, ViewRoute, WriteRoute } from '../route.ts';
@@ -42,7 +43,7 @@ import {
 } from './limits.ts';
 import { loginOf } from './login.ts';
 import type { LoginHold } from './login-hold.ts';
-import { readRefusal } from './read-access.ts';
+import { maySeeNames, readRefusal } from './read-access.ts';
 import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
 import { SESSION_HEADER, Sessions } from './sessions.ts';
@@ -292,7 +293,7 @@ function guarded(
   const instead =
     route.kind === 'read' && route.healthCheckIfRefused ? answering(status, healthCheck) : null;
   return (request, reply) => {
-    const refusal = readRefusal(operator.access(), route, request.raw, gate);
+    const refusal = readRefusal(operator, route, request.raw, gate);
     if (refusal === null) return handler(request, reply);
     return instead ? instead(request, reply) : send(reply, refusal);
   };
@@ -352,7 +353,8 @@ function answeringWithCluster(
   const { clock, monitor } = operator;
   const recentStatus = statusForScrapes(clock, () => monitor.clusterStatus(), onError);
   return async (request, reply) => {
-    const cluster = request.method === 'GET' ? await recentStatus() : null;
+    const whole = request.method === 'GET' ? await recentStatus() : null;
+    const cluster = whole && (maySeeNames(operator, request.raw) ? whole : withoutSubjects(whole));
     await queue.turn(request.raw.socket);
     return answering(status, (snapshot, question) => view(snapshot, question, cluster))(
       request,

@@ -2,6 +2,20 @@
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Metric } from './exposition.ts';
 
+/** A subject can be the name of a table or a role. Findings that differ only in it become one. */
+export function withoutSubjects(status: ClusterStatus): ClusterStatus {
+  const { health } = status;
+  if (!health) return status;
+  const byLabels = new Map(
+    health.findings.map(({ subject: _subject, ...finding }) => {
+      const { id, severity, member, silenced, maintenance } = finding;
+      const state = silenced ? 'silenced' : maintenance === undefined;
+      return [JSON.stringify([id, severity, member, state]), finding];
+    }),
+  );
+  return { ...status, health: { ...health, findings: [...byLabels.values()] } };
+}
+
 export const FINDING_METRIC: Metric<ClusterStatus> = {
   name: 'tenure_finding',
   type: 'gauge',

@@ -6,6 +6,7 @@ import { isTooDeep } from '../../core/model/input-limits.ts';
 import { type ProblemName, problem } from '../errors.ts';
 import { callerOf, denied, listedOnly, loginOnly } from '../http/access.ts';
 import type { AuditLog } from '../http/audit.ts';
+import { accessFor } from '../http/default-login.ts';
 import { networkOf, type RateLimit, type Refusals, WRONG_PASSWORD_COST } from '../http/limits.ts';
 import { type Login, lacksRole } from '../http/login.ts';
 import { DASHBOARD_HEADER, isCrossOrigin } from '../http/origin.ts';
@@ -53,7 +54,9 @@ export async function answerWrite(
   const fields = handle.schema === undefined ? {} : fieldsOf(request, optionalBody === true);
   if (typeof fields === 'string') return problemReply(fields);
   const caller = callerOf(request.raw);
-  const refusal = lacksRole(operator.access(), roleForBody(route, fields), caller.authorization);
+  const role = roleForBody(route, fields);
+  const access = accessFor(operator.access(), caller, operator.snapshot().cluster, role);
+  const refusal = lacksRole(access, role, caller.authorization);
   if (refusal !== null) return { ...refusal, refused: true };
   // The response waits for the outcome, which may take longer than the socket's idle timeout.
   const { socket } = request.raw;
@@ -89,12 +92,14 @@ export function refusalOf(
     refusals.add(address, `${name} was refused: too many requests`);
     return TOO_MANY_REQUESTS;
   }
-  const rules = route.forReaders ? loginOnly(operator.access()) : operator.access();
+  const { cluster } = operator.snapshot();
+  const own = accessFor(operator.access(), caller, cluster, roleOf(route));
+  const rules = route.forReaders ? loginOnly(own) : own;
   const access = route.listedOnly ? listedOnly(rules) : rules;
   // The origin is checked before the password, or a foreign page could make the browser prompt for it.
   const refusal = isCrossOrigin(request.headers, headers())
     ? CROSS_ORIGIN
-    : denied(access, caller, operator.snapshot().cluster, roleOf(route));
+    : denied(access, caller, cluster, roleOf(route));
   if (refusal === null) return null;
   refusals.add(address, `${name} was refused: ${String(refusal.body)}`);
   if (refusal.status === 401 && authorization !== undefined)

@@ -69,10 +69,11 @@ export const dynamicSchema = z.looseObject(
       .optional()
       .meta({
         description:
-          'With on, a commit waits for every standby listed in /sync. With quorum, it waits for any synchronous_node_count of them. Default: off.',
+          'With on, a commit waits for every standby listed in /sync. With quorum, it waits for any synchronous_node_count of them. Default: quorum, but off while a member runs Patroni, an adoption from Patroni is open, or postgresql.parameters sets synchronous_standby_names.',
       }),
     synchronous_mode_strict: boolean().optional().meta({
-      description: 'Block commits while no synchronous standby is available. Default: off.',
+      description:
+        'Block commits while no synchronous standby is available. Needs an explicit synchronous_mode. Default: off.',
     }),
     synchronous_node_count: integer(1).optional().meta({
       description:
@@ -126,10 +127,13 @@ export const dynamicSchema = z.looseObject(
             description:
               "HAProxy sends new sessions on the replicas' port to the primary while no standby takes them. tenurectl init turns it on. Default: off.",
           }),
-          maximum_lag_on_reads: duration(1).optional().meta({
-            description:
-              "A standby fails the replica health checks, and so gets no new reads, while it has not replayed WAL that the leader had this long ago, or has not known the leader's position for this long. 10s later, HAProxy closes its sessions. Minimum 1s. tenurectl init sets 30s. Default: no limit.",
-          }),
+          maximum_lag_on_reads: duration(0)
+            .refine((ms) => ms === 0 || ms >= 1000, '0, or at least 1s')
+            .optional()
+            .meta({
+              description:
+                "A standby fails the replica health checks, and so gets no new reads, while it has not replayed WAL that the leader had this long ago, or has not known the leader's position for this long. 10s later, HAProxy closes its sessions. Minimum 1s; 0 means no limit. Default: 30s.",
+            }),
           synchronous_cross_zone: boolean().optional().meta({
             description:
               'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',

@@ -77,15 +77,19 @@ export const restapiSchema = z
       }),
       authentication: basic().optional().meta({
         description:
-          'HTTP Basic credentials required for write requests. They have the role admin.',
+          'HTTP Basic credentials required for write requests. They have the role admin. Default: ctl.authentication, or else the name and password of the superuser in postgresql.authentication, or else those of the replication role.',
       }),
       second_password: secret().optional().meta({
         description:
           'Also accepted for the user of authentication, so that members can log in to each other while its password changes.',
       }),
-      protect_reads: boolean().default(false).meta({
+      protect_writes: boolean().default(true).meta({
         description:
-          'Require the credentials or a token for every read except the health checks. Needs authentication. Default: off.',
+          'Off: without authentication, the API asks for no login, as in Patroni, and anyone who reaches it can run commands as the user of the daemon. Default: on.',
+      }),
+      protect_reads: boolean().optional().meta({
+        description:
+          'On: every read except the health checks needs the credentials or a token, and authentication must be set. Off: no read needs them. Default: only the reads that can show names of tables or roles need them.',
       }),
       allowlist: allowlist().optional().meta({
         description:

@@ -90,7 +90,10 @@ export const bootstrapSchema = z
         description:
           'How to create the first data directory: initdb, or the name of a section under bootstrap. That section holds command, no_params, recovery_conf, keep_existing_recovery_conf and options for the command. Default: initdb.',
       }),
-      initdb: toolOptions().default([]).meta({ description: 'Options for initdb.' }),
+      initdb: toolOptions().default([]).meta({
+        description:
+          'Options for initdb. The daemon adds data-checksums unless no-data-checksums is given. Without postgresql.pg_hba, it also adds auth-local and auth-host, so that no login is trusted, unless these or auth are given.',
+      }),
       pg_hba: lines().optional().meta({
         description: 'Lines added to pg_hba.conf at bootstrap, if postgresql.pg_hba is not set.',
       }),

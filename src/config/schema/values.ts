@@ -320,7 +320,9 @@ function optionsOf(entry: string | Readonly<Record<string, Plain>>): ToolOption[
     return [{ name, value: rest.length > 0 ? rest.join('=') : null }];
   }
   return Object.entries(entry).flatMap(([name, value]) => {
-    if (value === false) return [];
+    // Checksums are a default, so leaving the option out would not turn them off.
+    if (value === false)
+      return name === 'data-checksums' ? [{ name: `no-${name}`, value: null }] : [];
     return [{ name: name.replace(/^--/, ''), value: value === true ? null : String(value) }];
   });
 }

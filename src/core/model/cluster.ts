@@ -337,6 +337,8 @@ export interface ClusterView {
   };
   /** Absent: the cluster was not adopted from another daemon. */
   readonly adoption?: 'open' | 'finished';
+  /** The adoption is open, and its rollback would return the cluster to Patroni. */
+  readonly mayReturnToPatroni?: true;
   /** Those of the machines that are no witnesses. */
   readonly databaseMachines?: readonly { readonly name: string; readonly address: string }[];
   readonly expected?: HealthLists['expected'] & { readonly modRevision: number };

@@ -62,6 +62,8 @@ export interface Settings {
   readonly spreadReads?: true;
   /** `tenure.reads_on_primary`. */
   readonly readsOnPrimary?: true;
+  /** The open health checks leave out the roles of replication connections. */
+  readonly hidesRoleNames?: true;
   /** `tenure.maximum_lag_on_reads`; absent: no limit. */
   readonly maximumLagOnReadsMs?: number;
   readonly maximumTimelinesHistory: number;
@@ -95,6 +97,8 @@ export interface Settings {
   readonly failsafeTimeoutMs: number;
   /** `on`: every named standby must confirm a commit. `quorum`: enough of them must. */
   readonly synchronousMode: 'off' | 'on' | 'quorum';
+  /** `synchronous_mode` is not written, and commits wait by default. */
+  readonly synchronousByDefault?: true;
   /** Commits wait even if no standby is available. */
   readonly synchronousModeStrict: boolean;
   /** Standbys that have to confirm, at most; at least 1. */
@@ -124,7 +128,7 @@ export interface Settings {
   readonly clonesFromRepository?: true;
 }
 
-/** An unrecognized value means `on`, because ignoring it could lose commits. */
+/** The mode as it is written, without Tenure's default. An unrecognized value means `on`, because ignoring it could lose commits. */
 export function synchronousModeOf(value: unknown): Settings['synchronousMode'] {
   if (value === undefined || value === null) return 'off';
   const word = textOf(value).toLowerCase();

@@ -2,7 +2,7 @@
 import { parseBoolean } from '../../config/schema/values.ts';
 import { sharedDelayKeys } from '../../config/shared-delay.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
-import { replicationOf } from '../unused-features.ts';
+import { isAsynchronous } from '../unused-features.ts';
 
 export function failoverWarnings({ before, after }: ConfigChange): string[] {
   const known = new Set(obstaclesIn(before));
@@ -17,7 +17,7 @@ function obstaclesIn(config: ConfigChange['after']): string[] {
   if (parseBoolean(config.pause) === true)
     obstacles.push('pause turns off automatic failover and fencing until you run tenurectl resume');
   const allowsNoLag = Number.parseFloat(String(config.maximum_lag_on_failover)) === 0;
-  if (allowsNoLag && replicationOf(config) === 'asynchronous')
+  if (allowsNoLag && isAsynchronous(config))
     obstacles.push(
       'with maximum_lag_on_failover 0, there is no automatic failover if the standbys lack any WAL that the primary has reported; to lose no commit, set synchronous_mode instead',
     );

@@ -18,6 +18,7 @@ import { changes } from '../../peers/config-checks.ts';
 import { settingsOf } from '../../postgres/conf/configuration.ts';
 import { readSetting } from '../../postgres/conf/conftext.ts';
 import { readWithIncludes } from '../../postgres/conf/included.ts';
+import { hasTlsRule } from '../../postgres/conf/self-signed.ts';
 import { type TrialSettings, trialStart } from '../../postgres/conf/trial-start.ts';
 import { databaseOf, type Parts } from '../../postgres/parts.ts';
 import { presentTarget } from '../../postgres/sql/local-session.ts';
@@ -195,7 +196,7 @@ async function accessOf(
   return {
     hba: await lines(parameters.hba_file, pgHba, places.hba),
     ident: await lines(parameters.ident_file, pgIdent, places.ident),
-    ssl: parseBoolean(ssl) === true,
+    ssl: ssl === null ? hasTlsRule(pgHba) : parseBoolean(ssl) === true,
     systemUser: systemUser(),
   };
 }

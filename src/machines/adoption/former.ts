@@ -65,7 +65,7 @@ export interface Rules {
 /** Like Patroni's members, it does not verify certificates. It changes nothing. */
 export function askDaemon(config: Config, path: string, url = apiUrl(config)): Promise<Answer> {
   const tls = { ...peerTls(config), insecure: true };
-  const credentials = config.restapi.protect_reads ? peerCredentials(config) : null;
+  const credentials = config.restapi.protect_reads === false ? null : peerCredentials(config);
   const member = { name: url, apiUrl: url };
   return new HttpMemberApi({ tls, credentials }).send(member, 'GET', path, REQUEST_MS);
 }

@@ -11,6 +11,8 @@ export const adoptionSchema = z.looseObject({
     'returned',
     'finished',
   ]),
+  /** The former daemon. Absent: Patroni. */
+  product: z.string().optional(),
   /** The order in which the machines change their daemon. The primary is last. */
   order: z.array(z.string()).default([]),
   /** The machines that run the daemon which the phase asks for. */

@@ -28,7 +28,6 @@ export const FAST_FAILOVER = { takeover_after: '1s', standby_timeout: '2s', hang
 export const READ_SETTINGS = {
   spread_reads: true,
   reads_on_primary: true,
-  maximum_lag_on_reads: '30s',
 };
 
 const READ_ONLY_TAGS = { nofailover: true, nosync: true, noloadbalance: true };

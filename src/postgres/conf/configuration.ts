@@ -51,6 +51,7 @@ import { exceeding } from './held-values.ts';
 import { readWithIncludes } from './included.ts';
 import { replacePlaceholder } from './placeholder.ts';
 import { CHANGE_MS, SerialQueue } from './queue.ts';
+import { hasTlsRule, OWN_TLS_SETTINGS, selfSignedSettings } from './self-signed.ts';
 import { rulesWithoutClients, TemporarySettings } from './temporary.ts';
 import { SettingsValidator } from './validate.ts';
 
@@ -274,6 +275,8 @@ export class Configuration {
     const defaults = {
       ...(await this.#defaults(as, before, version)),
       ...(await this.#archiveDefaults(settings, before)),
+      ...(await this.#tlsDefaults(settings)),
+      ...(this.temporary.noloadbalance && { 'tenure.noloadbalance': 'on' }),
     };
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
@@ -402,6 +405,25 @@ export class Configuration {
     // From version 16 on, the archiver fails if both a library and a command are set.
     const { archive_command: _command, ...others } = defaults;
     return library ? others : defaults;
+  }
+
+  async #tlsDefaults({ pgHba, parameters }: ServerSettings): Promise<Values> {
+    if (!hasTlsRule(pgHba) || OWN_TLS_SETTINGS.some((name) => name in parameters)) return {};
+    const { baseConf, configDir, dataDir, stateDir } = this.#places;
+    const files = [
+      resolve(configDir, this.#options.customConf ?? baseConf),
+      join(dataDir, 'postgresql.auto.conf'),
+    ];
+    const text = (await Promise.all(files.map((one) => readWithIncludes(one)))).join('\n');
+    if (OWN_TLS_SETTINGS.some((name) => readSetting(text, name) !== null)) return {};
+    try {
+      return await selfSignedSettings(stateDir, this.#options.clock);
+    } catch (error) {
+      this.#warnings.warn(
+        `ssl is off, so no hostssl rule applies, because a certificate could not be created: ${messageOf(error)}`,
+      );
+      return {};
+    }
   }
 
   /** archive_mode stays on until a restart, and without a command the WAL would fill the disk. */

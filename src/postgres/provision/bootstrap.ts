@@ -1,8 +1,9 @@
 /** Bootstraps a cluster: runs initdb, configures and starts the server, runs post_bootstrap and creates the users. */
 import { appendFile, mkdir, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
+import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, orElse } from '../../base/errors.ts';
 import { entriesOf, exists, isMissing, makePrivateFolder, readIfThere } from '../../base/files.ts';
 import { removeTree } from '../../base/remove-tree.ts';
 import { failureOf, run, runOrThrow } from '../exec/run.ts';
@@ -16,9 +17,10 @@ import { killOrphanedProcesses, waitUntilGone } from '../process/wait-for-exit.t
 import { dataVersion, localTarget } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
 import { withOwnSession } from '../sql/local-session.ts';
-import { createRoles, setSuperuser } from '../sql/roles.ts';
+import { createRoles, samplePasswordRefusal, setSuperuser } from '../sql/roles.ts';
 import { readControlHeader } from '../wal/controlfile.ts';
 import { runBootstrapMethod, saveAccessRules, startRestored } from './custom-bootstrap.ts';
+import { lacksInitdbLogin, withInitdbDefaults } from './initdb-defaults.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { realDataDir } from './swap.ts';
 import { withSyncfs } from './syncfs.ts';
@@ -28,8 +30,10 @@ import { linkedDirectories, removePostgresFiles } from './tablespaces.ts';
 const CONTROL_READ_MS = 2000;
 /** From sysexits.h: the command's configuration is wrong. */
 const EX_CONFIG = 78;
+const NO_LOGIN =
+  'the daemon could not log in to the new server; set postgresql.authentication.superuser.password or postgresql.use_unix_socket';
 
-/** post_bootstrap has said that another attempt would fail too. */
+/** Another attempt with this configuration would fail too. */
 export class BootstrapRefused extends PostgresError {}
 
 /** @throws PostgresError on failure; the server is then stopped, and the directory is kept as `<dataDir>.failed` */
@@ -41,6 +45,9 @@ export async function bootstrapServer(
   const { options, places, markers, clock } = parts;
   const method = options.bootstrapMethod;
   const initdb = initdbArguments(parts);
+  const lacksLogin = !method && lacksInitdbLogin(initdb, options, parts.configuration.settings);
+  const refusal = lacksLogin ? NO_LOGIN : samplePasswordRefusal(options);
+  if (refusal !== null) throw new BootstrapRefused(`${refusal}, and restart the daemon`);
   await clearUnfinished(parts);
   const incarnation = newIncarnation();
   const marker: WorkMarker = {
@@ -150,7 +157,7 @@ async function clearUnfinished(parts: Parts): Promise<void> {
 
 async function runInitdb(
   parts: Parts,
-  initdb: readonly string[],
+  given: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
   const { options, places, clock, tools } = parts;
@@ -163,6 +170,8 @@ async function runInitdb(
   });
   const version = parseVersion(stdout);
   if (version !== null) refuseOld(version);
+  const machine = { version, systemUser: orElse(() => userInfo().username, '') };
+  const initdb = withInitdbDefaults(given, options, parts.configuration.settings, machine);
   await mkdir(places.configDir, { recursive: true, mode: 0o700 });
   const { username, password } = options.superuser;
   const target = { parts, folder: places.dataDir, options: initdb, signal };

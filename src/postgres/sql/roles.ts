@@ -1,6 +1,7 @@
 /** Creates the database users that the cluster needs. */
 import { escapeIdentifier, escapeLiteral } from 'pg';
 import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
+import { isSamplePassword } from '../../base/secret-names.ts';
 import type { Credentials, LocalPostgresOptions } from '../options.ts';
 import type { Session } from './session.ts';
 
@@ -33,6 +34,16 @@ async function ensureRole(session: Session, user: Credentials, attributes: strin
 }
 
 type Users = Pick<LocalPostgresOptions, 'superuser' | 'replication' | 'rewind'>;
+
+/** Why a new cluster must not get these passwords. Null: it may. */
+export function samplePasswordRefusal({ superuser, replication, rewind }: Users): string | null {
+  const keys = Object.entries({ superuser, replication, rewind })
+    .filter(([, user]) => isSamplePassword(user?.password))
+    .map(([role]) => `postgresql.authentication.${role}.password`);
+  return keys.length === 0
+    ? null
+    : `the sample passwords are public; set your own in ${keys.join(', ')}`;
+}
 
 /**
  * Sets the superuser's password in a cluster that initdb did not create, which has another cluster's password.

@@ -36,7 +36,10 @@ export function decodeRemoved(
 
 export function decodeMachines(
   kv: KeyValue | undefined,
-): Pick<ClusterView, 'machineAddresses' | 'databaseMachines' | 'adoption' | 'otherSite'> {
+): Pick<
+  ClusterView,
+  'machineAddresses' | 'databaseMachines' | 'adoption' | 'mayReturnToPatroni' | 'otherSite'
+> {
   const registry = kv && parseJson(kv.value);
   if (!isObject(registry) || !Array.isArray(registry.machines)) return {};
   const others = valueAt(registry, ['site', 'other', 'machines']);
@@ -52,6 +55,8 @@ export function decodeMachines(
     machineAddresses: addresses.flat().filter((one) => typeof one === 'string'),
     ...(isObject(registry.adoption) && {
       adoption: registry.adoption.phase === 'finished' ? 'finished' : 'open',
+      ...(registry.adoption.phase !== 'finished' &&
+        registry.adoption.product !== 'Tenure' && { mayReturnToPatroni: true }),
     }),
     ...(databaseMachines.length > 0 && { databaseMachines }),
     ...decodeSite(registry.site),

@@ -119,6 +119,9 @@ async function prepare(
   const dsn = `host=${first.folder} port=${first.postgresPort} user=${userInfo().username}`;
   const generated = await run([...TENURE, '--generate-config', '--dsn', dsn]);
   for (const node of cluster.nodes) useConfig(node, generated, version);
+  const { replication, rewind } = parse(generated).postgresql.authentication;
+  for (const { username, password } of [replication, rewind])
+    await psql(first, `ALTER ROLE ${username} PASSWORD '${password}'`);
   const ctl = (command: string, ...words: string[]): Promise<string> =>
     run([
       join(CHECKOUT, 'bin/tenurectl'),

@@ -63,9 +63,9 @@ export class AdoptionScene extends FormerCluster {
   request(
     { address }: Machine,
     path: string,
-    { method = 'GET', body = '' } = {},
+    { method = 'GET', body = '', auth = '' } = {},
   ): Promise<Response> {
-    const options = { method, rejectUnauthorized: false, signal: AbortSignal.timeout(5000) };
+    const options = { method, auth, rejectUnauthorized: false, signal: AbortSignal.timeout(5000) };
     const send = this.scheme === 'https' ? secureRequest : plainRequest;
     return new Promise((resolve, reject) => {
       send(`${this.scheme}://${address}:8008/${path}`, options, (answer) => {

@@ -1,8 +1,10 @@
 /** The sections of "Migrating from Patroni", and the features that an adopted cluster gets. */
 import { expect, it } from 'vitest';
 import { query } from '../../support/lab/index.ts';
+import { expectSafeDefaults, type Member } from '../defaults/checks.ts';
 import { type AdoptionScene, PATIENTLY } from './adoption-checks.ts';
 import { eventually, psql } from './cluster-checks.ts';
+import type { Machine } from './machines.ts';
 
 export function testTheRefusal(scene: AdoptionScene): void {
   it('names all obstacles at once', async () => {
@@ -34,8 +36,10 @@ export function testTheAdoption(scene: AdoptionScene): void {
 
   it('adopts the cluster without a restart, a failed write or a change of its mode', async () => {
     const before = await scene.servers();
-    const config = async () =>
-      (await scene.request(scene.db(1), 'config')).json() as Promise<{ postgresql: object }>;
+    const config = async (auth = '') =>
+      (await scene.request(scene.db(1), 'config', { auth })).json() as Promise<{
+        postgresql: object;
+      }>;
     const { postgresql, ...settings } = await config();
     const failed = scene.writer.unknown.length;
     // Autobase's checks of these ports have a condition on the lag, and a failed one closes the sessions.
@@ -45,7 +49,8 @@ export function testTheAdoption(scene: AdoptionScene): void {
     for (const reader of readers) await reader.query('SELECT 1').finally(() => reader.end());
     expect(scene.writer.unknown).toHaveLength(failed);
     expect(await scene.servers()).toEqual(before);
-    expect(await config()).toEqual({
+    const password = await scene.db(1).run("sudo sed -n 's/^api: //p' /etc/tenure/passwords.yml");
+    expect(await config(`admin:${password.replaceAll('"', '')}`)).toEqual({
       ...settings,
       postgresql: { ...postgresql, pg_hba: expect.any(Array) },
     });
@@ -133,6 +138,12 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
     await scene.db(9).run(`sudo -iu postgres ${pgCtl} stop`);
   });
 
+  it("has Patroni's default mode while the way back is open", async () => {
+    await ctl(1, 'edit-config --force -s synchronous_mode=null');
+    const names = async () => psql(await scene.primary(), 'SHOW synchronous_standby_names');
+    await expect.poll(names, PATIENTLY).toBe('');
+  });
+
   it('finishes, and leaves no unit for the way back', async () => {
     await scene.follow('Finish');
     for (const one of scene.members)
@@ -144,6 +155,20 @@ export function testTheWholeProduct(scene: AdoptionScene): void {
     expect((await scene.db(2).type('sudo tenurectl adopt --rollback --force')).output).toContain(
       'the adoption is finished',
     );
+  });
+
+  it('then has safe defaults', async () => {
+    const primary = await scene.primary();
+    const standby = scene.db(primary === scene.db(1) ? 2 : 1);
+    const member = ({ address }: Machine): Member => ({
+      apis: [`${scene.scheme}://${address}:8008`, `https://${address}:8018`],
+      login: scene.login(address, 5432),
+    });
+    await expectSafeDefaults({
+      primary: member(primary),
+      standby: member(standby),
+      keepsServer: true,
+    });
   });
 
   it("turns on PgBouncer, and rotates without changing the operator's roles", async () => {

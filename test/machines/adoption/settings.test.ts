@@ -148,7 +148,7 @@ it("keeps the member's values as they are, and drops the store and the API's log
     name: FILE.name,
     tags: { nofailover: true },
     restapi: { listen: { port: 8018 } },
-    tenure: { read_only_api: { listen: { hosts: ['0.0.0.0'], port: 8008 }, protect_reads: false } },
+    tenure: { read_only_api: { listen: { hosts: ['0.0.0.0'], port: 8008 } } },
     postgresql: {
       connect_address: { host: '10.0.0.1' },
       parameters: { ...parameters, unix_socket_directories: '..', ssl: 'on' },

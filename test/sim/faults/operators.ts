@@ -18,14 +18,16 @@ export function changeSynchronousMode(target: FaultTarget, _node: Node, { amount
   const present = MODES.findIndex((mode) => mode === (synchronous_mode ?? 'off'));
   // Of six, two leave the mode as it is, and change the rest.
   const mode = MODES[(present + ((pick % 6) >> 1)) % MODES.length];
-  const same = mode === synchronous_mode;
+  // Only a cluster that is, or once was, synchronous has a node count.
+  const wasSynchronous = synchronous_node_count !== undefined;
+  const same = wasSynchronous && mode === synchronous_mode;
   const changed = {
     synchronous_mode: mode,
     synchronous_mode_strict: same ? synchronous_mode_strict !== true : pick % 7 < 2,
     synchronous_node_count: 1 + (pick % 2),
   };
   target.put('config', JSON.stringify({ ...target.config(), ...changed }));
-  if (before.synchronous_mode !== undefined && amount < 0.5) return () => undefined;
+  if (wasSynchronous && amount < 0.5) return () => undefined;
   return () => target.put('config', JSON.stringify({ ...target.config(), ...before }));
 }
 

@@ -113,6 +113,9 @@ export class Node {
       loop_wait: 1,
       retry_timeout: 2,
       maximum_lag_on_failover: 1_048_576,
+      // Patroni's defaults, here, in `restapi` and in `initdb`. test/e2e/defaults covers Tenure's.
+      synchronous_mode: false,
+      tenure: { maximum_lag_on_reads: 0 },
       postgresql: {
         use_pg_rewind: true,
         use_slots: true,
@@ -125,11 +128,13 @@ export class Node {
       restapi: {
         listen: `${this.address}:${this.restPort}`,
         connect_address: `${this.address}:${this.restPort}`,
+        protect_writes: false,
+        protect_reads: false,
       },
       etcd3: { hosts: options.etcdHosts },
       bootstrap: {
         dcs: merge(dcs, options.dcs ?? {}),
-        initdb: [{ encoding: 'UTF8' }, 'data-checksums'],
+        initdb: [{ encoding: 'UTF8' }, 'data-checksums', { auth: 'trust' }],
         pg_hba: hba,
       },
       postgresql: {

@@ -20,6 +20,8 @@ export interface RestRequest {
   readonly deadlineMs?: number;
   /** For https. */
   readonly trust?: Trust | undefined;
+  /** Like a load balancer's check, it verifies no certificate. */
+  readonly unverified?: boolean | undefined;
 }
 
 export interface Answered {
@@ -60,6 +62,7 @@ export function ask(url: string, options: RestRequest = {}): Promise<Answered> {
         ...headers,
       },
       ...material(trust),
+      rejectUnauthorized: !options.unverified,
     });
     sent.on('error', reject);
     sent.on('response', (response) => {

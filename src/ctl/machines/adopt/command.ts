@@ -35,7 +35,8 @@ async function openRecord({ layout }: Host): Promise<FormerRecord> {
 
 export async function continueAdoption(host: Host, options: ProcedureOptions): Promise<void> {
   const { terminal, layout, timeout } = host;
-  await runAdoption(host, await openRecord(host), options);
+  const record = await openRecord(host);
+  await runAdoption(host, record, options);
   if (options.dryRun) return;
   await withCluster(layout, async (cluster) => {
     await waitFor(
@@ -43,7 +44,7 @@ export async function continueAdoption(host: Host, options: ProcedureOptions): P
       async () => ready.proxyReachesPrimary(cluster, await cluster.read()),
       timeout,
     );
-    terminal.say(`\n${gainText(configOf(await cluster.read()))}`);
+    terminal.say(`\n${gainText(configOf(await cluster.read()), record.product)}`);
   });
 }
 

@@ -11,7 +11,7 @@ import type { Former } from '../../../machines/adoption/files.ts';
 import { STORES } from '../../../machines/adoption/former.ts';
 import { httpsUrl } from '../../../machines/layout.ts';
 import type { Machine } from '../../../machines/settings.ts';
-import { failoverOffer, replicationOf } from '../../unused-features.ts';
+import { failoverOffer, isAsynchronous, replicationOf } from '../../unused-features.ts';
 import { packagedMethods } from './settings.ts';
 import {
   callbacksOf,
@@ -38,11 +38,11 @@ const section = (title: string, lines: readonly (string | false)[]): string =>
   [title, ...lines.flatMap((line) => (line ? `  - ${line}` : []))].join('\n');
 
 export function reportText(survey: Survey, machine: Machine): string {
-  const { config, tree, dynamic, members, server } = survey;
+  const { config, tree, members, server } = survey;
   const store = STORES.find((key) => tree[key] !== undefined);
   return [
     section(
-      `Cluster ${config.scope}: PostgreSQL ${server.version}, ${replicationOf(dynamic)} replication, store ${store}`,
+      `Cluster ${config.scope}: PostgreSQL ${server.version}, ${formerReplication(survey)} replication, store ${store}`,
       members.map(memberLine),
     ),
     section('What stays', stays(survey, machine)),
@@ -52,6 +52,22 @@ export function reportText(survey: Survey, machine: Machine): string {
     `Files and programs were checked on ${config.name}. This command with --dry-run checks them on any other member.\n`,
   ].join('\n\n');
 }
+
+const WAITING_COMMITS =
+  'Once the adoption is finished, each commit waits for one standby, unless you set synchronous_mode=off.';
+
+/** Tenure applies its default mode already, and Patroni has none. */
+function inForce(dynamic: Tree, product: string): Tree {
+  return product === 'Tenure'
+    ? { ...dynamic, synchronous_mode: dynamic.synchronous_mode ?? 'quorum' }
+    : dynamic;
+}
+
+const formerReplication = ({ dynamic, former }: Survey): ReturnType<typeof replicationOf> =>
+  replicationOf(inForce(dynamic, former.product));
+
+const changesAtFinish = (survey: Survey): boolean =>
+  formerReplication(survey) === 'asynchronous' && !isAsynchronous(survey.dynamic);
 
 function memberLine(member: Member): string {
   const { name, host, port, role, state, tags, status } = member;
@@ -67,7 +83,7 @@ function memberLine(member: Member): string {
 }
 
 function stays(survey: Survey, { cluster }: Machine): (string | false)[] {
-  const { config, server, members, dynamic, rules } = survey;
+  const { config, server, members, rules } = survey;
   const callbacks = Object.keys(callbacksOf(survey));
   const slots = server.slots.filter(
     ({ name }) => !members.some((one) => slotName(one.name) === name),
@@ -75,7 +91,7 @@ function stays(survey: Survey, { cluster }: Machine): (string | false)[] {
   return [
     `PostgreSQL keeps running, with its sessions, on port ${config.postgresql.listen.port} and in ${config.postgresql.data_dir}. No member is cloned.`,
     `Names, tags, parameters, roles and their passwords, and the ${rules.hba.length} rules of pg_hba.`,
-    `Replication stays ${replicationOf(dynamic)}.`,
+    `Replication stays ${formerReplication(survey)}${changesAtFinish(survey) ? ` until ${COMMANDS.finish}` : ''}.`,
     `Health checks and monitoring at ${new URL(apiUrl(config)).origin}, and likewise on each member.`,
     slots.length > 0 &&
       `The slots ${slots.map(({ name, type }) => `${name} (${type})`).join(', ')}.`,
@@ -88,11 +104,12 @@ function stays(survey: Survey, { cluster }: Machine): (string | false)[] {
 }
 
 function forClients(survey: Survey, { address, ports, cluster }: Machine): (string | false)[] {
-  const { server, config, dynamic } = survey;
+  const { server, config } = survey;
   return [
     'Each member may miss one health check while its daemon is replaced.',
+    changesAtFinish(survey) && WAITING_COMMITS,
     !cluster.former?.shared_keys &&
-      replicationOf(dynamic) !== 'asynchronous' &&
+      formerReplication(survey) !== 'asynchronous' &&
       "The checks /sync and /quorum fail for longer: until the primary's daemon has been replaced too.",
     !hasOwnCertificate(server) &&
       (server.settings.ssl === 'on'
@@ -113,7 +130,7 @@ function forOperators(survey: Survey, { address, ports, cluster }: Machine): (st
     ...(ownEtcd ? [ports.etcdClient, ports.etcdPeer] : []),
   ];
   return [
-    `Changes need tenurectl, or a login at ${httpsUrl(address, ports.rest)}. The former address refuses them, and patronictl no longer reaches the members.`,
+    `Changes need tenurectl, or a login at ${httpsUrl(address, ports.rest)}. The former address refuses them, and needs a login for /config. patronictl no longer reaches the members.`,
     `The machines must reach each other on the ports ${opened.join(', ')}${ownEtcd ? "; the last two are Tenure's own etcd" : ''}.`,
     `The roles ${roles.replication} and ${roles.rewind} are added, with their rules. pg_hba is then changed with tenurectl edit-config.`,
     ...packagedMethods(survey).map((name) => `pg_basebackup replaces the replica method ${name}.`),
@@ -138,8 +155,8 @@ function course({ former, members, dynamic }: Survey, { cluster }: Machine): (st
   ];
 }
 
-export function gainText(dynamic: Tree): string {
-  return `${failoverOffer(dynamic)}
+export function gainText(dynamic: Tree, product: string): string {
+  return `${failoverOffer(inForce(dynamic, product))}
 
 ${sudo('tenurectl doctor')} names what else you can turn on.
 To go back, run on each machine:  ${COMMANDS.rollback}

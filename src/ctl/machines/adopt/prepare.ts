@@ -164,7 +164,12 @@ const recordsAdoption: ready.Condition = async (cluster) => {
   if (formerManages(layout))
     await cluster.update(({ registry }) => ({
       ...withEtcdFailed(registry, address, false),
-      adoption: registry.adoption ?? { phase: 'joining', order: [], done: [] },
+      adoption: registry.adoption ?? {
+        phase: 'joining',
+        product: cluster.machine.cluster.former?.product,
+        order: [],
+        done: [],
+      },
     }));
   return null;
 };

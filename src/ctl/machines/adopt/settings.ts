@@ -100,7 +100,8 @@ export function adoptedFile(machine: Machine, passwords: Passwords, survey: Surv
   const api = only(
     sectionOf(tree, 'restapi'),
     (key) =>
-      key in readOnlyApiSchema.shape && (key !== 'authentication' || config.restapi.protect_reads),
+      key in readOnlyApiSchema.shape &&
+      (key !== 'authentication' || config.restapi.protect_reads === true),
   );
   return configText(machine, {
     ...{ scope, namespace, name, restapi, etcd3 },

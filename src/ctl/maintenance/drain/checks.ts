@@ -1,11 +1,12 @@
 /** The reasons to refuse a drain, and its plan. Pure. */
+import { synchronousModeIn } from '../../../config/defaults.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import { keeperWarning, upgradeProblem } from '../../../core/model/in-progress.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
 import { describePromotionObstacle } from '../../../core/model/promotion-obstacle.ts';
-import { asksForStandbyCluster, synchronousModeOf } from '../../../core/model/settings.ts';
+import { synchronousModeOf } from '../../../core/model/settings.ts';
 import { staysOutOfRace } from '../../../core/model/tags.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import { includesName } from '../../../core/sync/quorum.ts';
@@ -21,11 +22,11 @@ import { switchoverCandidates } from '../switchover.ts';
 import { localVoters, quorumProblem } from './etcd.ts';
 import type { DrainFacts } from './facts.ts';
 
-export function synchronousModeIn({ config }: ClusterView): 'off' | 'on' | 'strict' {
-  const values = config.kind === 'valid' ? config.values : {};
-  if (asksForStandbyCluster(values.standby_cluster)) return 'off';
-  if (synchronousModeOf(values.synchronous_mode) === 'off') return 'off';
-  return parseBoolean(values.synchronous_mode_strict) ? 'strict' : 'on';
+function strictnessIn(view: ClusterView): 'off' | 'on' | 'strict' {
+  if (synchronousModeIn(view) === 'off') return 'off';
+  const values = view.config.kind === 'valid' ? view.config.values : {};
+  const isWritten = synchronousModeOf(values.synchronous_mode) !== 'off';
+  return isWritten && parseBoolean(values.synchronous_mode_strict) ? 'strict' : 'on';
 }
 
 /** Whether the leader's PostgreSQL counts the standby's confirmations. */
@@ -102,7 +103,7 @@ function whyNoSuccessor(facts: DrainFacts, { name, tags, tenure }: LiveMember): 
 
 function synchronousProblem(facts: DrainFacts): string | null {
   const { name, view, leader, members } = facts;
-  const mode = synchronousModeIn(view);
+  const mode = strictnessIn(view);
   if (mode === 'strict' && confirmers(facts).length === 0)
     return `synchronous_mode_strict is on, and no other standby could confirm commits without ${name}`;
   // The next leader may have the same setting, and name this member in it.
@@ -169,7 +170,7 @@ export function drainWarnings(facts: DrainFacts): string[] {
   const warnings = [
     keeperWarning(view, name) ?? false,
     standbys.every(({ tags }) => staysOutOfRace(tags)) && 'no standby is left for a failover',
-    synchronousModeIn(view) === 'on' &&
+    strictnessIn(view) === 'on' &&
       confirmers(facts).length === 0 &&
       'no standby is left to confirm commits, so replication becomes asynchronous',
     !othersServeReads({ ...facts, members }, name) && 'no standby is left to serve reads',

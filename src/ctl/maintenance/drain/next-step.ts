@@ -1,4 +1,6 @@
 /** The next step of a drain. It follows from the facts alone, so the drain has no state. Pure. */
+
+import { synchronousModeIn } from '../../../config/defaults.ts';
 import type { Drain } from '../../../core/model/drain.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import { includesName } from '../../../core/sync/quorum.ts';
@@ -13,7 +15,7 @@ import {
 } from '../reads.ts';
 import { awaitSteadyHealth } from '../steady-health.ts';
 import { isSwitchingOver, switchoverCandidates } from '../switchover.ts';
-import { confirmsCommits, drainProblems, synchronousModeIn } from './checks.ts';
+import { confirmsCommits, drainProblems } from './checks.ts';
 import { etcdSuccessor, localVoters } from './etcd.ts';
 import type { DrainFacts } from './facts.ts';
 

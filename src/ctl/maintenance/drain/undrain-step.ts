@@ -1,5 +1,6 @@
 /** The next step of an undrain. Pure. */
 
+import { synchronousModeIn } from '../../../config/defaults.ts';
 import { isDrained } from '../../../core/model/drain.ts';
 import { whyLeftEmpty } from '../../../core/model/in-progress.ts';
 import {
@@ -9,7 +10,6 @@ import {
   whyUnready,
 } from '../../../procedures/members.ts';
 import type { Step } from '../../../procedures/procedure.ts';
-import { synchronousModeIn } from './checks.ts';
 
 /** @param now do not wait for the member to catch up */
 export function nextUndrainStep(
