@@ -15,6 +15,10 @@ export interface Health extends Position {
   readonly noloadbalance?: boolean;
   /** Null without the privileges of pg_read_all_stats. */
   readonly receivedTimeline: number | null;
+  /** The server's site is in a drill, or has not been the primary site since one. */
+  readonly drill?: 'open' | 'ended' | undefined;
+  /** Whether `default_transaction_read_only` is on for this client. */
+  readonly readOnlyByDefault?: boolean;
   /** When the check was sent and answered, on the monotonic clock. */
   readonly sentAt: number;
   readonly answeredAt: number;
@@ -29,7 +33,9 @@ const HEALTH = `SELECT standby,
     THEN greatest((pg_control_checkpoint()).timeline_id, (pg_control_recovery()).min_recovery_end_timeline)
     ELSE ${PRIMARY_TIMELINE} END AS timeline,
   current_setting('tenure.noloadbalance', true) AS noloadbalance,
-  receiver.pid, receiver.received_tli
+  receiver.pid, receiver.received_tli,
+  current_setting('tenure.drill', true) AS drill,
+  current_setting('default_transaction_read_only') AS read_only
 FROM pg_is_in_recovery() AS standby LEFT JOIN pg_stat_wal_receiver AS receiver ON true`;
 
 export async function readHealth(connection: Connection, timeoutMillis: number): Promise<Health> {
@@ -43,6 +49,8 @@ export async function readHealth(connection: Connection, timeoutMillis: number):
     hasWalReceiver: row.pid !== null,
     noloadbalance: row.noloadbalance === 'on',
     receivedTimeline: Number(row.received_tli) || null,
+    drill: row.drill === 'open' || row.drill === 'ended' ? row.drill : undefined,
+    readOnlyByDefault: row.read_only === 'on',
     sentAt,
     answeredAt: performance.now(),
   };

@@ -18,6 +18,12 @@ export function followedTimeline(health: Health, published: number | null): numb
   return health.receivedTimeline ?? published;
 }
 
+/** Such a standby streams, but from the drill's server. After the drill, it does so until it is rewound. */
+function mayHaveDrillData({ drill, timeline }: Health, primary: Health): boolean {
+  if (drill === undefined || primary.drill !== undefined) return false;
+  return drill === 'open' || timeline > primary.timeline;
+}
+
 export class LagMeter {
   /** The first report of each position on the current timeline, oldest first. */
   #samples: Health[] = [];
@@ -42,7 +48,8 @@ export class LagMeter {
     if (!health?.standby) return undefined;
     const samples = this.#samples;
     const primary = samples.findLast(({ sentAt }) => sentAt <= health.answeredAt) ?? samples[0];
-    if (primary === undefined) return UNKNOWN;
+    if (primary === undefined) return health.drill === 'open' ? undefined : UNKNOWN;
+    if (mayHaveDrillData(health, primary)) return undefined;
     // Positions on different timelines are not comparable. A diverged standby cannot keep streaming.
     const timeline =
       followedTimeline(health, publishedTimeline) ??

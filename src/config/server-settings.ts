@@ -17,6 +17,12 @@ import type { StandbySection } from './schema/standby-cluster.ts';
 import { toolOptionList } from './schema/values.ts';
 import { allowedOptions } from './tool-options.ts';
 
+/**
+ * Tells the client library that the server may be on a drill's timeline. That timeline is higher than production's, so
+ * the library would otherwise take it for the result of a failover.
+ */
+const DRILL_PARAMETER = 'tenure.drill';
+
 type Layers = readonly [local: Config['postgresql'], dynamic: Dynamic['postgresql']];
 
 /** Each unusable setting adds a line to `warnings`. */
@@ -38,6 +44,7 @@ export function serverSettings(
     parameters: {
       ...effectiveParameters({}, config.tenure.default_parameters ?? {}, warnings),
       ...effectiveParameters(dynamic.parameters ?? {}, local.parameters ?? {}, warnings),
+      ...(standby?.after_drill && { [DRILL_PARAMETER]: 'ended' }),
     },
     pgHba: local.pg_hba ?? dynamic.pg_hba ?? null,
     pgIdent: local.pg_ident ?? dynamic.pg_ident ?? null,
@@ -85,7 +92,12 @@ export function serverSettings(
 export function inDrill(server: ServerSettings, hasBackups: boolean): ServerSettings {
   const discarding = <T extends Pick<RoleSettings, 'parameters'>>(one: T): T => ({
     ...one,
-    parameters: { ...one.parameters, archive_command: 'true', default_transaction_read_only: 'on' },
+    parameters: {
+      ...one.parameters,
+      archive_command: 'true',
+      default_transaction_read_only: 'on',
+      [DRILL_PARAMETER]: 'open',
+    },
   });
   const { byRole, standbyLeader } = server;
   return {

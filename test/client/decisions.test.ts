@@ -50,6 +50,44 @@ describe('the choice of the primary', () => {
   });
 });
 
+describe('the choice of the primary beside a drill', () => {
+  const production = server('db1', {});
+  const down = { ...production, health: undefined };
+  const neverReached = { ...down, lastHealth: undefined };
+  const drill = server('dr1', { timeline: 12, drill: 'open', readOnlyByDefault: true });
+  const optedIn = server('dr1', { timeline: 12, drill: 'open' });
+
+  it.each([
+    ['the drill is open', drill],
+    ['the client has turned the read-only default off', optedIn],
+    [
+      'the drill has ended, and is not rewound yet',
+      server('dr1', { timeline: 12, standby: true, drill: 'ended' }),
+    ],
+  ])('stays with production when %s', (_when, other) => {
+    expect(choosePrimary([other, production], production)).toBe(production);
+  });
+
+  it("ignores the timeline that the drill's daemon publishes", () => {
+    const leader = server('db1', {}, true);
+    const published = { ...drill, member: { name: 'dr1', leader: true, timeline: 12 } };
+    expect(choosePrimary([published, leader], leader)).toBe(leader);
+  });
+
+  it.each([down, neverReached])('waits while production does not answer', (silent) => {
+    expect(choosePrimary([drill, silent], undefined)).toContain('dr1 is the primary of a drill');
+  });
+
+  it("gives the drill's server to a tester who knows no other site", () => {
+    expect(choosePrimary([optedIn], undefined)).toBe(optedIn);
+  });
+
+  it('keeps a primary that is read-only for another reason, such as a full disk', () => {
+    const readOnly = server('db2', { timeline: 2, readOnlyByDefault: true });
+    expect(choosePrimary([production, readOnly], production)).toBe(readOnly);
+  });
+});
+
 describe('the lag of a replica', () => {
   it.each([
     [{ lsn: 300n }, { bytes: 0, millis: 0 }],
@@ -62,6 +100,12 @@ describe('the lag of a replica', () => {
     [{ lsn: 900n, receivedTimeline: 1 }, undefined],
     [{ lsn: 900n, hasWalReceiver: false }, undefined],
     [{ lsn: 900n, systemId: '2' }, undefined],
+    [{ lsn: 900n, drill: 'open' as const }, undefined],
+    [{ lsn: 900n, drill: 'ended' as const, timeline: 12 }, undefined],
+    [
+      { lsn: 300n, drill: 'ended' as const },
+      { bytes: 0, millis: 0 },
+    ],
   ])('with %o is %o', (changes, lag) => {
     const meter = new LagMeter();
     for (const n of [1, 2, 3])

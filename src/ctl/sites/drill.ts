@@ -35,7 +35,8 @@ async function machineObstacles(machine: Machine, { registry, view }: Snapshot):
         return [UNKNOWN_REQUEST.test(why) ? outdated : `${name} cannot be checked: ${why}`];
       });
   });
-  return (await Promise.all(answers)).flat();
+  // Every machine reports the settings of the roles and databases.
+  return [...new Set((await Promise.all(answers)).flat())];
 }
 
 export async function beginDrill(sites: Sites, force: boolean): Promise<void> {

@@ -74,14 +74,25 @@ export async function hasVersion(
 const DRILL_QUERY = `SELECT
   EXISTS (SELECT FROM pg_file_settings WHERE name = 'archive_command' AND sourcefile LIKE '%/postgresql.auto.conf'),
   EXISTS (SELECT FROM pg_file_settings WHERE name = 'archive_library' AND applied AND setting <> ''),
-  current_setting('max_logical_replication_workers') <> '0' AND EXISTS (SELECT FROM pg_subscription WHERE subenabled)`;
+  current_setting('max_logical_replication_workers') <> '0' AND EXISTS (SELECT FROM pg_subscription WHERE subenabled),
+  EXISTS (SELECT FROM pg_file_settings WHERE name = 'default_transaction_read_only' AND sourcefile LIKE '%/postgresql.auto.conf' AND NOT setting::boolean)`;
+
+/** The settings of roles and databases that take precedence over the drill's read-only default, as ALTER names them. */
+const WRITERS_QUERY = `SELECT CASE WHEN setrole = 0 AND setdatabase <> 0 THEN format('DATABASE %I', datname)
+    ELSE concat('ROLE ', coalesce(quote_ident(rolname), 'ALL'), ' IN DATABASE ' || quote_ident(datname)) END
+  FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole LEFT JOIN pg_database ON pg_database.oid = setdatabase,
+    unnest(setconfig) AS setting
+  WHERE CASE WHEN split_part(setting, '=', 1) = 'default_transaction_read_only' THEN NOT split_part(setting, '=', 2)::boolean END
+  ORDER BY 1`;
 
 /**
  * Lists the settings with which this machine's PostgreSQL would affect production in a drill, and which the daemon
  * cannot override.
  */
 export async function drillObstacles(machine: Machine): Promise<string[]> {
-  const [[command, library, subscribes] = []] = await (await localSql(machine))(DRILL_QUERY);
+  const sql = await localSql(machine);
+  const [[command, library, subscribes, writable] = []] = await sql(DRILL_QUERY);
+  const writers = (await sql(WRITERS_QUERY)).flat();
   const { name } = machine;
   return [
     command &&
@@ -90,5 +101,11 @@ export async function drillObstacles(machine: Machine): Promise<string[]> {
       `${name} has an archive_library, and would archive the drill. Remove it at this site`,
     subscribes &&
       `${name} would start the subscriptions, and take their changes away from the primary site. For the drill, set max_logical_replication_workers to 0 at this site, and restart it`,
+    writable &&
+      `${name} has default_transaction_read_only from ALTER SYSTEM, so production could write to the drill. Run ALTER SYSTEM RESET default_transaction_read_only there`,
+    ...writers.map(
+      (one) =>
+        `a setting turns default_transaction_read_only off, so production could write to the drill. At the primary site, run ALTER ${one} RESET default_transaction_read_only`,
+    ),
   ].filter((one) => typeof one === 'string');
 }

@@ -42,16 +42,19 @@ describe('a drill', () => {
       expect(server.archiveDefaults).toEqual({ archive_mode: 'on' });
       expect(server.byRole?.primary.parameters.archive_command).toBe('true');
       expect(server.parameters.default_transaction_read_only).toBe('on');
+      expect(server.parameters['tenure.drill']).toBe('open');
     }
   });
 
   it('keeps the WAL of a late member out of the archive until the next real promotion', () => {
     const returned = take([rejoin({ host: 'db1' })], stopped, seen).state;
     expect(serverWith(returned.config).drill).toBe('ended');
+    expect(serverWith(returned.config).parameters['tenure.drill']).toBe('ended');
     const silence = { ...seen, other: null, otherWrites: false };
     for (const before of [returned, stopped]) {
       const server = serverWith(take([COMMANDS.promote], before, silence).state.config);
       expect(server.drill).toBeUndefined();
+      expect(server.parameters['tenure.drill']).toBeUndefined();
       expect(server.parameters.default_transaction_read_only).toBeUndefined();
       expect(server.archiveDefaults?.archive_command).toContain('--stanza=shop');
     }
