@@ -1,6 +1,8 @@
 /** Merges the local file and `/config` into the settings for PostgreSQL and replica creation. */
 
-import { asksForStandbyCluster } from '../core/model/settings.ts';
+import { valueAt } from '../base/objects.ts';
+import { SITE_SLOT } from '../core/model/names.ts';
+import { asksForStandbyCluster, SLOT_KEYS } from '../core/model/settings.ts';
 import { BASEBACKUP_OWN, REWIND_OWN } from '../postgres/exec/tool-options.ts';
 import type { CustomMethod } from '../postgres/options.ts';
 import type {
@@ -39,6 +41,7 @@ export function serverSettings(
   const { backup } = config.tenure;
   const mayRestore = backup !== undefined && backup.create_replicas !== false && standby === null;
   const preferred = mayRestore ? [repositoryMethod(config)] : [];
+  const isLinked = SLOT_KEYS.some((key) => valueAt(read.raw, [key, SITE_SLOT]) !== undefined);
   return {
     ...shared,
     parameters: {
@@ -53,6 +56,7 @@ export function serverSettings(
       ...archiveCommands(standby ?? {}),
     },
     ...(standby === null && { skippableRestore: true }),
+    ...(standby === null && isLinked && { sharesArchive: true }),
     ...(backup && { archiveDefaults: archiveDefaults(config, standby !== null) }),
     ...(standby?.after_drill && { drill: 'ended' }),
     ...(standby && {

@@ -30,6 +30,8 @@ export interface ServerSettings {
   readonly admittedNetworks?: readonly string[];
   /** The daemon may bypass restore_command. Absent in a standby cluster, which may have no other source of WAL. */
   readonly skippableRestore?: true;
+  /** The cluster is linked with another site, which may write its own timelines to the same archive. */
+  readonly sharesArchive?: true;
   /** restore_command, archive_cleanup_command, recovery_min_apply_delay and the like. */
   readonly recoveryConf: Readonly<Record<string, string>>;
   /** From `tenure.backup`. The operator's settings override them, whichever file those are in. */

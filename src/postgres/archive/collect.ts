@@ -19,6 +19,7 @@ import { Spool, withOpenFiles } from './spool.ts';
 import {
   changeMark,
   filesIn,
+  isHistory,
   isSegment,
   marked,
   markPath,
@@ -256,7 +257,8 @@ export async function supersedeDivergedWal(
 
 /**
  * The archiver never gets past a file that the archive refuses. That happens to a file that was archived just
- * before a crash, and to a file of an earlier timeline that another member has archived under the same name.
+ * before a crash, to a file of an earlier timeline that another member has archived under the same name, and to
+ * the history of a timeline that the other site has skipped.
  * Returns whether the archiver can go on.
  */
 export async function unblockArchiver(
@@ -268,6 +270,11 @@ export async function unblockArchiver(
   const { wal } = parts.places;
   if ((await spool.names()).includes(refused)) return false;
   if (timelineOf(refused) < timeline) await setAside(state, [refused]);
+  else if (await isSkippedByOtherSite(state, refused))
+    parts.log(
+      'warning',
+      `the archive has a placeholder for ${refused}, so the other site was promoted, and a restore follows its timeline; see tenurectl doctor`,
+    );
   else {
     const settings = await archiveSettings(parts);
     // A restore_command may read another repository than the one that fails, so it proves nothing here.
@@ -282,4 +289,11 @@ export async function unblockArchiver(
   await changeMark(wal, refused, 'ready', 'done');
   wakeArchiver(parts);
   return true;
+}
+
+/** No restore needs the real file. If this site is kept, it moves to a higher timeline, whose history names this one. */
+async function isSkippedByOtherSite({ parts, spool }: ArchiveState, name: string): Promise<boolean> {
+  if (!parts.configuration.settings.sharesArchive || !isHistory(name)) return false;
+  const [settings, path] = [await archiveSettings(parts), join(parts.places.wal, name)];
+  return (await compareWithArchive(parts, settings, path, spool.path('compared'))) === 'stub';
 }

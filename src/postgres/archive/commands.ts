@@ -11,8 +11,9 @@ import { exists } from '../../base/files.ts';
 import { failureOf, run } from '../exec/run.ts';
 import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
+import { isStub } from '../wal/history.ts';
 import { sameUntilSwitch } from '../wal/switched-segment.ts';
-import { isSegment } from './wal-files.ts';
+import { isHistory, isSegment } from './wal-files.ts';
 
 export interface ArchiveSettings {
   readonly mode: string;
@@ -65,7 +66,7 @@ export async function runArchiveCommand(
 }
 
 /** What the archive holds under a file's name. `unknown` includes a file that was not found. */
-export type InArchive = 'same' | 'different' | 'empty' | 'unknown';
+export type InArchive = 'same' | 'different' | 'stub' | 'empty' | 'unknown';
 
 /**
  * Many commands fail for a name that the archive already has, and that looks like any other failure.
@@ -83,7 +84,8 @@ export async function compareWithArchive(
     const isSame =
       (await digestOf(copy)) === (await digestOf(path)) ||
       (isSegment(name) && sameUntilSwitch(await contentsOf(copy), await contentsOf(path)));
-    return isSame ? 'same' : 'different';
+    if (isSame) return 'same';
+    return isHistory(name) && isStub(String(await contentsOf(copy))) ? 'stub' : 'different';
   };
   try {
     const target = localTarget(command, name);

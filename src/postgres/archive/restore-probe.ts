@@ -117,7 +117,7 @@ export class RestoreProbe {
     await mkdir(scratch, { recursive: true });
     this.#fetching = { name, since: this.#parts.clock.now() };
     try {
-      const wrapped = `${wrapRestoreCommand(command, files)}; exit 0`;
+      const wrapped = `${wrapRestoreCommand(command, files, this.#parts.configuration.settings)}; exit 0`;
       await runCommand(this.#parts, 'restore_command', wrapped, join(scratch, name));
       const failure = await readIfThere(files.failure);
       if (failure !== null)

@@ -4,8 +4,11 @@
  * the wrapper through files, because PostgreSQL 13 needs a restart to change `restore_command`.
  */
 import { join } from 'node:path';
+import type { ServerSettings } from '../postgres.ts';
+import { STUB_REASON } from '../wal/history.ts';
 
 type Values = Readonly<Record<string, string>>;
+type Sharing = Pick<ServerSettings, 'sharesArchive'>;
 
 /** PostgreSQL reads a status up to this as "no such file". Tools differ in which one they use for that. */
 export const LAST_MISS_STATUS = 125;
@@ -69,8 +72,26 @@ const IS_SEGMENT = [
   'test "$(od -An -j24 -N8 "%p")" = "$(od -An -N8 global/pg_control)"',
 ].join(' && ');
 
+/**
+ * Reports the stubs in an archive as missing, if the other site may have written them (rule L4).
+ *
+ * A site that is promoted archives a stub for each number that it skips, and those include the other site's numbers.
+ * If that site still runs, its PostgreSQL would count up through the stubs, and promote to the number after the
+ * successor's timeline. It would also prefer such a stub to the real history of its own timeline. A standby gets the
+ * stubs of its own site from its upstream instead. Only a restored backup that has no history file yet needs those of
+ * the archive, to find the leader's timeline before it replays anything.
+ */
+const HIDE_STUB = [
+  'set -- pg_wal/*.history',
+  `test $s = 0 && case %f in *.history) { test -e backup_label && ! test -e "$1"; } || tail -n1 "%p" | grep -qvF '${STUB_REASON}' || s=1;; esac`,
+];
+
 /** The operator's command runs in a shell of its own, which the daemon may kill once `skip` exists. */
-export function wrapRestoreCommand(command: string, files: RestoreFiles): string {
+export function wrapRestoreCommand(
+  command: string,
+  files: RestoreFiles,
+  { sharesArchive }: Sharing = {},
+): string {
   const unlessSkipped = `test -e ${path(files.skip)} && exit 1`;
   const attempt = [
     unlessSkipped,
@@ -79,6 +100,7 @@ export function wrapRestoreCommand(command: string, files: RestoreFiles): string
     'why="exit status $s"',
     'test $s = 0 && ! test -e "%p" && s=1',
     'test $s = 0 && ! valid 2>/dev/null && s=255 why="the file is incomplete, damaged or from another cluster"',
+    ...(sharesArchive ? HIDE_STUB : []),
     `test $s = 0 || { rm -f "%p"; ${unlessSkipped}; }`,
     `test $s -gt ${LAST_MISS_STATUS} && echo "%f $why" 2>/dev/null >${path(files.failure)}`,
     'case %f in *.history) break;; esac',
@@ -106,9 +128,9 @@ function wrapHook(command: string, statusFile: string): string {
   return `echo running >${path(statusFile)}; timeout --foreground ${HOOK_WAIT_SECONDS} sh -c '(${limited}); exit $?' ${quote(command)} ${path(statusFile)}; case $? in 0|124) ;; *) exit 1;; esac`;
 }
 
-export function withWrappedCommands(settings: Values, stateDir: string): Values {
+export function withWrappedCommands(settings: Values, stateDir: string, sharing: Sharing = {}): Values {
   const wrap = (name: string, value: string): string => {
-    if (name === 'restore_command') return wrapRestoreCommand(value, restoreFiles(stateDir));
+    if (name === 'restore_command') return wrapRestoreCommand(value, restoreFiles(stateDir), sharing);
     const isHook = HOOK_COMMANDS.some((hook) => hook === name);
     return isHook ? wrapHook(value, hookStatusFile(stateDir, name)) : value;
   };

@@ -111,7 +111,7 @@ export class SpoolSender {
       compareWithArchive(parts, settings, path, spool.path('fetched'));
     try {
       // A member that was promoted and lost may have archived the real history of a skipped number.
-      const present = isHistory(name) && ['same', 'different'].includes(await compare());
+      const present = isHistory(name) && ['same', 'different', 'stub'].includes(await compare());
       if (!present) await this.#archive(settings, name);
     } catch (error) {
       if (!(await exists(path)) || this.#isReported(settings, name)) return;

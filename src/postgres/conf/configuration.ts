@@ -518,7 +518,7 @@ export class Configuration {
   }
 
   #wrapped(values: Values): Values {
-    return withWrappedCommands(values, this.#places.stateDir);
+    return withWrappedCommands(values, this.#places.stateDir, this.#settings);
   }
 
   #asStandbyLeader(upstream: Upstream | null): ServerSettings['standbyLeader'] {

@@ -7,7 +7,7 @@ import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
 import { PostgresError } from '../postgres.ts';
 
 /** The reason in a stub's last line, by which Tenure recognizes its stubs. */
-const STUB_REASON = 'reserved by tenure, never promoted';
+export const STUB_REASON = 'reserved by tenure, never promoted';
 /** A timeline reservation that skips more numbers than this is a mistake and is refused. */
 const MAX_STUBS = 1000;
 /** Stubs written in parallel: their fsyncs share a file system commit without saturating the disk. */

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { withWrappedCommands } from '../../../src/postgres/archive/restore-wrapper.ts';
+import { STUB_REASON } from '../../../src/postgres/wal/history.ts';
 
 const SEGMENT = '000000010000000000000003';
 const HISTORY = '00000002.history';
@@ -27,8 +28,14 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(cwd, { recursive: true }));
 
-function statusOf(command: string, name: string, setting = 'restore_command'): number | null {
-  const wrapped = withWrappedCommands({ [setting]: command }, join(cwd, STATE))[setting] ?? '';
+function statusOf(
+  command: string,
+  name: string,
+  setting = 'restore_command',
+  sharing = {},
+): number | null {
+  const wrapped =
+    withWrappedCommands({ [setting]: command }, join(cwd, STATE), sharing)[setting] ?? '';
   const line = wrapped.replace(
     /%./g,
     (one) => ({ '%f': name, '%p': 'out', '%%': '%' })[one] ?? one,
@@ -72,6 +79,23 @@ it('fetches only what pg_wal lacks while restore.local exists', () => {
   expect(statusOf('cp %f %p', SEGMENT)).toBe(0);
   writeFileSync(join(cwd, STATE, 'restore.local'), '');
   expect([SEGMENT, HISTORY].map((name) => statusOf('cp %f %p', name))).toEqual([1, 0]);
+});
+
+it('hides the stubs in an archive that two sites share, except from a restored backup', () => {
+  const stub = '00000003.history';
+  writeFileSync(join(cwd, stub), `1\t0/2FFFFFF\t${STUB_REASON}\n`);
+  const shared = (name: string) =>
+    statusOf('cp %f %p', name, 'restore_command', { sharesArchive: true });
+  expect(statusOf('cp %f %p', stub)).toBe(0);
+  expect([SEGMENT, HISTORY, stub].map(shared)).toEqual([0, 0, 1]);
+  expect(existsSync(join(cwd, 'out'))).toBe(false);
+  expect(existsSync(join(cwd, STATE, 'restore.failure'))).toBe(false);
+  writeFileSync(join(cwd, 'backup_label'), '');
+  expect(shared(stub)).toBe(0);
+  // A rewound server has a backup_label too, and the history files of its source.
+  mkdirSync(join(cwd, 'pg_wal'));
+  writeFileSync(join(cwd, 'pg_wal', HISTORY), '');
+  expect(shared(stub)).toBe(1);
 });
 
 it('neither hides errors from the recovery of a backup, nor bypasses its archive', () => {
