@@ -1,6 +1,7 @@
 /** Which site is the primary one. Two machines share a repository, and each test begins with shop as the primary site. */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { guarantee, Lab, waitFor } from '../../support/lab/index.ts';
@@ -24,14 +25,22 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
   const stored = (pattern: string) => globSync(pattern, { cwd: repository }).sort();
   const insert = (machine: TestMachine, note: string) =>
     valuesOn(machine, `INSERT INTO t VALUES ('${note}')`);
+  const runAtShop = (command: readonly string[], env = {}) => {
+    const { superuser } = parse(readFileSync(db1.layout.passwords, 'utf8'));
+    return run([...db1.enter, ...command], {
+      env: { PGUSER: userInfo().username, PGPASSWORD: superuser, ...env },
+    });
+  };
   /** From db1, to the first of the machines that libpq takes for a primary. */
   const insertThrough = (hosts: readonly TestMachine[], note: string) => {
     const host = hosts.map(({ address }) => address).join();
     const target = `host=${host} port=${PORTS.postgres} dbname=postgres sslmode=require target_session_attrs=read-write`;
-    const { superuser } = parse(readFileSync(db1.layout.passwords, 'utf8'));
-    return run([...db1.enter, 'psql', target, '-c', `INSERT INTO t VALUES ('${note}')`], {
-      env: { PGUSER: userInfo().username, PGPASSWORD: superuser },
-    });
+    return runAtShop(['psql', target, '-c', `INSERT INTO t VALUES ('${note}')`]);
+  };
+  const insertThroughLibrary = (hosts: readonly TestMachine[], note: string, env = {}) => {
+    const addresses = hosts.map(({ address }) => `${address}:${PORTS.postgres}`).join();
+    const program = join(import.meta.dirname, 'application.ts');
+    return runAtShop([process.execPath, program, addresses, note], env);
   };
   const insertAsTester = () =>
     run(
@@ -96,6 +105,14 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
       'dr1 has archive_command from ALTER SYSTEM',
     );
     await valuesOn(dr1, 'ALTER SYSTEM RESET archive_command');
+    const roleSettings = () => valuesOn(dr1, 'SELECT 1 FROM pg_db_role_setting WHERE setdatabase <> 0');
+    await valuesOn(db1, 'CREATE ROLE "App"');
+    await valuesOn(db1, 'ALTER ROLE "App" IN DATABASE postgres SET default_transaction_read_only = 0');
+    await expect.poll(roleSettings, POLL).toEqual([1]);
+    const refusal = (await dr1.ctl('promote-cluster', '--drill', '--force')).text;
+    expect(refusal).toContain('production could write to the drill');
+    await valuesOn(db1, /ALTER ROLE .* RESET \w+/.exec(refusal)?.[0] ?? '');
+    await expect.poll(roleSettings, POLL).toEqual([]);
     await type(dr1, 'promote-cluster', heading);
     expect(succeeded(await dr1.run('connection', '--driver', 'libpq'))).toContain(
       `@${db1.address}:`,
@@ -123,10 +140,14 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     );
     await expect(insert(dr1, 'astray')).rejects.toThrow('read-only transaction');
     await insertThrough([dr1, db1], 'during the drill');
+    await insertThroughLibrary([dr1, db1], 'through the library');
+    const optIn = { PGOPTIONS: '-c default_transaction_read_only=off' };
+    await insertThroughLibrary([dr1], 'tester', optIn);
+    expect(await notes(dr1)).toContain('tester');
 
     const [remedy = []] = await remediesAt(dr1);
     fromGuide('rejoin-site', heading).check(succeeded(await dr1.tenurectl([...remedy, '--force'])));
-    await expect.poll(() => notes(dr1), POLL).toEqual(['during the drill']);
+    await expect.poll(() => notes(dr1), POLL).toEqual(['during the drill', 'through the library']);
     await guarantee('bad restore', () => {
       expect(stored('archive/shop/*/*').filter((one) => !/\/00000001\w{8}$/.test(one))).toEqual([]);
       expect(stored('backup/shop/*')).toEqual(backups);
