@@ -50,8 +50,16 @@ export async function demoteCluster(
   await changeRole(session, sectionOf(options), options.force);
 }
 
+/** Without a link, Tenure cannot stop the remote primary. The operator chooses two primaries only knowingly. */
 export async function promoteCluster(session: Session, force: boolean): Promise<void> {
-  await changeRole(session, null, force);
+  const [leader] = membersOf(await session.store.read(), 'leader');
+  const lines =
+    leader?.role === 'standby_leader' && leader.replicationState === 'streaming'
+      ? [
+          `${leader.name} still streams from the remote cluster, and this command does not stop a primary there. Both clusters may then accept writes. To move the primary instead, use tenurectl switchover-site.`,
+        ]
+      : [];
+  await changeRole(session, null, force, { lines });
 }
 
 /**

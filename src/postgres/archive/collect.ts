@@ -292,7 +292,10 @@ export async function unblockArchiver(
 }
 
 /** No restore needs the real file. If this site is kept, it moves to a higher timeline, whose history names this one. */
-async function isSkippedByOtherSite({ parts, spool }: ArchiveState, name: string): Promise<boolean> {
+async function isSkippedByOtherSite(
+  { parts, spool }: ArchiveState,
+  name: string,
+): Promise<boolean> {
   if (!parts.configuration.settings.sharesArchive || !isHistory(name)) return false;
   const [settings, path] = [await archiveSettings(parts), join(parts.places.wal, name)];
   return (await compareWithArchive(parts, settings, path, spool.path('compared'))) === 'stub';

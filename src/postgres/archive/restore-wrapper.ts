@@ -128,9 +128,14 @@ function wrapHook(command: string, statusFile: string): string {
   return `echo running >${path(statusFile)}; timeout --foreground ${HOOK_WAIT_SECONDS} sh -c '(${limited}); exit $?' ${quote(command)} ${path(statusFile)}; case $? in 0|124) ;; *) exit 1;; esac`;
 }
 
-export function withWrappedCommands(settings: Values, stateDir: string, sharing: Sharing = {}): Values {
+export function withWrappedCommands(
+  settings: Values,
+  stateDir: string,
+  sharing: Sharing = {},
+): Values {
   const wrap = (name: string, value: string): string => {
-    if (name === 'restore_command') return wrapRestoreCommand(value, restoreFiles(stateDir), sharing);
+    if (name === 'restore_command')
+      return wrapRestoreCommand(value, restoreFiles(stateDir), sharing);
     const isHook = HOOK_COMMANDS.some((hook) => hook === name);
     return isHook ? wrapHook(value, hookStatusFile(stateDir, name)) : value;
   };

@@ -95,13 +95,8 @@ it("changes nothing at a second site, and refuses that site's token at the first
   const second = ['init', '--standby-of', created.host, '--token', created.token];
   expect(await dr1.setUp(...second, '--token-uses', '0')).not.toContain('tenure1.');
   await expectUnchanged(dr1, ...second);
-  const foreign = await dr1.newToken();
-  expect(await refusal(witness, 'join', dr1.contact, '--witness', '--token', foreign)).toContain(
-    'the token have another CA',
-  );
-  expect(await refusal(dr1, 'init', '--standby-of', dr1.contact, '--token', foreign)).toContain(
-    `is linked with shop, but ${dr1.contact} and the token have another CA`,
-  );
+  const foreign = ['join', dr1.contact, '--witness', '--token', await dr1.newToken()];
+  expect(await refusal(witness, ...foreign)).toContain('the token have another CA');
 });
 
 it('starts nothing on a machine whose services were stopped', async () => {

@@ -97,6 +97,16 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
     expect(await names(db1)).not.toContain('of-west');
   });
 
+  it('refuses a repeated init with the address and token of a cluster that it does not follow', async () => {
+    const repeat = async (first: TestMachine) =>
+      await dr1.run('init', '--standby-of', first.contact, '--token', await first.newToken());
+    expect(succeeded(await repeat(db1))).toContain('Nothing was changed');
+    expect(await repeat(dr1)).toMatchObject({
+      code: 1,
+      text: expect.stringContaining(`is linked with shop, but ${dr1.contact} and the token have`),
+    });
+  });
+
   it('rehearses beside the primary site, through a crash and a cut, and returns', async () => {
     const heading = 'Rehearse the loss of a site';
     const backups = stored('backup/shop/*');
@@ -105,9 +115,13 @@ describe('the roles of two sites', needs(await canCreateNamespaces(), 'network n
       'dr1 has archive_command from ALTER SYSTEM',
     );
     await valuesOn(dr1, 'ALTER SYSTEM RESET archive_command');
-    const roleSettings = () => valuesOn(dr1, 'SELECT 1 FROM pg_db_role_setting WHERE setdatabase <> 0');
+    const roleSettings = () =>
+      valuesOn(dr1, 'SELECT 1 FROM pg_db_role_setting WHERE setdatabase <> 0');
     await valuesOn(db1, 'CREATE ROLE "App"');
-    await valuesOn(db1, 'ALTER ROLE "App" IN DATABASE postgres SET default_transaction_read_only = 0');
+    await valuesOn(
+      db1,
+      'ALTER ROLE "App" IN DATABASE postgres SET default_transaction_read_only = 0',
+    );
     await expect.poll(roleSettings, POLL).toEqual([1]);
     const refusal = (await dr1.ctl('promote-cluster', '--drill', '--force')).text;
     expect(refusal).toContain('production could write to the drill');

@@ -39,11 +39,11 @@ describe('two cut-off sites', needs(await canCreateNamespaces(), 'network namesp
     await dr1.setUp('init', '--standby-of', db1.contact, '--token', token, '--scope', 'west');
     await waitFor('a backup', POLL.timeout, () => stored('backup/shop/latest').length > 0);
     await db1.edit(...NO_SCHEDULE);
-    await expect.poll(() => siteFindings(dr1), POLL).toEqual([]);
   });
   afterAll(() => lab.close());
 
   it('keep to their own timelines, and a restore follows the promoted one', async () => {
+    await expect.poll(() => siteFindings(dr1), POLL).toEqual([]);
     await link.cut();
     succeeded(await dr1.ctl('promote-cluster', '--force'));
     const promoted = await archived(dr1, 'west');
