@@ -156,11 +156,7 @@ beforeAll(async () => {
   lab = Lab.open();
   repository = join(lab.folder, 'repository');
   const backup = { repository, retention: 9, schedule: { full: 0, incremental: 0, verify: 0 } };
-  // From version 18 on, initdb turns checksums on.
-  const hasChecksums = (await run([join(binDir(), 'initdb'), '--help'])).includes(
-    '--no-data-checksums',
-  );
-  const initdb = [{ 'wal-segsize': 1 }, ...(hasChecksums ? ['no-data-checksums'] : [])];
+  const initdb = [{ 'wal-segsize': 1 }, 'no-data-checksums'];
   const cluster = await Cluster.create(lab, {
     nodes: 1,
     haproxy: false,

@@ -62,7 +62,7 @@ beforeAll(async () => {
     config: {
       restapi: { authentication, certfile, keyfile, cafile: authority.file },
       etcd3: { protocol: 'https', cacert: authority.file, cert: certfile, key: keyfile },
-      bootstrap: { initdb: [{ encoding: 'UTF8' }] },
+      bootstrap: { initdb: [{ encoding: 'UTF8' }, 'no-data-checksums', { auth: 'trust' }] },
       postgresql: { pg_hba: undefined },
     },
   });

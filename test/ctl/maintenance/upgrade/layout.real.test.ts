@@ -69,7 +69,7 @@ describe(
             }));
           node.configure({
             bootstrap: isFirst
-              ? { initdb: [{ encoding: 'UTF8' }, { waldir: wal(node) }], post_bootstrap: script }
+              ? { initdb: [{ encoding: 'UTF8' }, 'no-data-checksums', { waldir: wal(node) }], post_bootstrap: script }
               : undefined,
             postgresql: {
               config_dir: configDir(node),
