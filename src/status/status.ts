@@ -569,6 +569,7 @@ export class Status implements StatusSource {
       maintenance: true,
       failoverSlots: true,
       siteRoles: true,
+      restLogin: true,
       usableSlots: this.#usableSlots,
       missing: missing.slice(0, PUBLISHED_MISSING),
       ...(collations && { collations }),

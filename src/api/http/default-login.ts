@@ -1,4 +1,4 @@
-/** The callers who need no password at an API that has only the default login, because something else identifies them. */
+/** The callers who need no login where only a default asks for one, because something else identifies them. */
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Access } from '../operator.ts';
 import { addressesOfUrl, type Caller, isAmong } from './access.ts';
@@ -13,8 +13,22 @@ export function accessFor(
   view: ClusterView | null,
   role: Role,
 ): Access {
-  if (!access.hasDefaultLogin || !isExempt(access, caller, view, role)) return access;
-  return { ...access, waivesPassword: true, protectNames: false };
+  const { hasDefaultLogin, protectNames } = access;
+  if (!hasDefaultLogin && !protectNames) return access;
+  const isAdmitted =
+    awaitsUpdate(access, caller, view) || (hasDefaultLogin && isExempt(access, caller, view, role));
+  if (!isAdmitted) return access;
+  return { ...access, protectNames: false, ...(hasDefaultLogin && { waivesPassword: true }) };
+}
+
+/**
+ * Whether the caller is on the machine of a member whose daemon knows no default login. Its reports, scans and
+ * notifications must go on working. Its own API admits the same requests from anyone, so this opens nothing further.
+ */
+function awaitsUpdate(access: Access, caller: Caller, view: ClusterView | null): boolean {
+  const members = view?.members.filter(({ tenure }) => tenure !== null && !tenure.restLogin) ?? [];
+  const addresses = members.flatMap(({ apiUrl }) => addressesOfUrl(apiUrl, access.addressesOf));
+  return addresses.length > 0 && isAmong(addresses, caller.address);
 }
 
 /**

@@ -102,6 +102,8 @@ export interface TenureRecord extends DamageReport {
   readonly failoverSlots?: true;
   /** The member knows drills, and keeps its data during the clone of its site. */
   readonly siteRoles?: true;
+  /** The member's REST API has the default login, and the member sends that login to the others. */
+  readonly restLogin?: true;
   /** The logical slots that would survive its promotion. Absent: its version neither reports nor considers them. */
   readonly usableSlots?: readonly string[];
   /** Some of what the data or the settings need and its machine lacks. Absent: its version neither reports nor considers that. */

@@ -19,8 +19,16 @@ const accessOf = (text: string): Scene['access'] => ({
   clientCertificates: false,
 });
 
+const DAEMON = { version: '1', incarnation: null };
 const CLUSTER = view({
-  members: [member('n2', { apiUrl: 'http://10.0.0.2:8008/patroni' })],
+  members: [
+    member('n2', {
+      apiUrl: 'http://10.0.0.2:8008/patroni',
+      tenure: { ...DAEMON, restLogin: true },
+    }),
+    member('n3', { apiUrl: 'http://10.0.0.3:8008/patroni', tenure: DAEMON }),
+    member('n4', { apiUrl: 'http://10.0.0.4:8008/patroni', tenure: null }),
+  ],
   failsafe: { n1: 'http://10.0.0.1:8008/patroni' },
 });
 
@@ -46,6 +54,9 @@ const OWN_LOGIN = restapi(SUPERUSER, 'authentication: {username: admin, password
 test.each<[string, string, Request, number]>([
   ['a change without a login', SUPERUSER, {}, 401],
   ["one from a member's machine", SUPERUSER, { from: '10.0.0.2' }, 401],
+  ['one from a member that runs Patroni', SUPERUSER, { from: '10.0.0.4' }, 401],
+  ['one from a member that is not updated', SUPERUSER, { from: '10.0.0.3' }, 200],
+  ['the same, beside a login', OWN_LOGIN, { from: '10.0.0.3' }, 401],
   ['one from this machine', SUPERUSER, { from: '127.0.0.1' }, 401],
   ["the superuser's password", SUPERUSER, { login: 'postgres:top-secret' }, 200],
   ['the replication password', SUPERUSER, { login: 'replicator:rep-secret' }, 401],

@@ -33,7 +33,6 @@ it('keeps failsafe mode, switchovers and failovers working in between', {
     node.useDaemon([join(CHECKOUT, 'bin/tenure')]);
     await node.start();
     await cluster.healthy();
-    expect((await node.rest('/config', { method: 'PATCH', body: { ttl: 41 } })).status).toBe(401);
   };
   const switchOver = async (to: Node): Promise<void> => {
     const args = ['-c', to.configFile, 'switchover', '--candidate', to.name, '--force'];
@@ -59,6 +58,7 @@ it('keeps failsafe mode, switchovers and failovers working in between', {
 
   // The previous release leads, and asks an updated member for failsafe mode without a login.
   await update(second);
+  expect((await second.rest('/api/db/node')).json).toHaveProperty('monitor');
   await expectStandbys(first, 'async');
   await outlastsEtcd(first);
 
@@ -77,6 +77,9 @@ it('keeps failsafe mode, switchovers and failovers working in between', {
   await switchOver(second);
   await update(heir);
   await expectStandbys(second, 'quorum');
+
+  const change = { method: 'PATCH', body: { ttl: TTL_SECONDS } };
+  await expect.poll(async () => (await second.rest('/config', change)).status, SOON).toBe(401);
 
   await writer.stop();
   for (const node of cluster.nodes) await everyRow(writer, node, DEADLINE_MS);
