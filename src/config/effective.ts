@@ -69,12 +69,15 @@ export function effectiveSettings(
   if (synchronous) warnings.push(...weakCommits(server));
   if (commits.synchronousByDefault && read.values.synchronous_mode_strict)
     warnings.push('synchronous_mode_strict has no effect until you also set synchronous_mode');
+  // An operator who has unknown slots dropped does not want them kept.
+  const keepsConsumerSlots =
+    read.values.tenure?.keep_logical_slots ?? !config.tenure.drop_unknown_slots;
   const settings: Settings = {
     ...timing.timing,
     ...policy(config, read),
     useSlots,
     ...permanentSlots(read.values, warnings, asksForStandbyCluster(read.raw.standby_cluster)),
-    ...(read.values.tenure?.keep_logical_slots === true && { keepsConsumerSlots: true }),
+    ...(keepsConsumerSlots && { keepsConsumerSlots: true }),
     ...(cluster.consumerSlots?.length && { consumerSlots: cluster.consumerSlots }),
     ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
     ...commits,

@@ -200,6 +200,16 @@ describe('permanent slots', () => {
     expect(effective(local, malformed).settings.dropUnknownSlots).toBeUndefined();
   });
 
+  it("include the consumers' own, unless the operator has chosen otherwise", () => {
+    const keeps = (local: string, tenure: Record<string, boolean>) =>
+      effective(local, { tenure }).settings.keepsConsumerSlots;
+    const dropping = 'tenure: {drop_unknown_slots: true}\n';
+    expect(keeps('', {})).toBe(true);
+    expect(keeps('', { keep_logical_slots: false })).toBeUndefined();
+    expect(keeps(dropping, {})).toBeUndefined();
+    expect(keeps(dropping, { keep_logical_slots: true })).toBe(true);
+  });
+
   it('have names that PostgreSQL takes', () => {
     const path = file(`${MINIMAL}bootstrap: {dcs: {slots: {My-Slot: 1}}}\n`);
     expect(loadConfig(path, {}).warnings).toEqual([

@@ -47,7 +47,13 @@ describe('early warnings', needs(canMount, 'mount namespaces', { timeout: 240_00
     const cluster = await Cluster.create(lab, {
       nodes: 2,
       haproxy: false,
-      dcs: { ttl: 30, retry_timeout: 10, postgresql: { parameters } },
+      // A restart to copy a slot would end the standby's sessions.
+      dcs: {
+        ttl: 30,
+        retry_timeout: 10,
+        tenure: { keep_logical_slots: false },
+        postgresql: { parameters },
+      },
       place: (name) => (name === 'n1' ? small : LOOPBACK),
     });
     [n1, n2] = cluster.nodes as [Node, Node];

@@ -1,12 +1,11 @@
 /** pg_recvlogical creates a slot of its own in the cluster of `init`, and gets every change. The tests share one cluster, in order. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { execa } from 'execa';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { OLD } from '../ctl/maintenance/upgrade/site.ts';
 import { type Receiver, startReceiver } from '../e2e/cluster/consumers.ts';
 import { binDir } from '../support/lab/binaries.ts';
-import { CHECKOUT, guarantee, Lab, SteadyWriter, waitFor } from '../support/lab/index.ts';
+import { guarantee, Lab, SteadyWriter, waitFor } from '../support/lab/index.ts';
 import { PATIENTLY } from './etcd/etcd-site.ts';
 import { found, PORTS, siteIn, succeeded, type TestMachine } from './site.ts';
 
@@ -48,7 +47,11 @@ async function hasEveryChange(): Promise<void> {
 async function isProtected(): Promise<void> {
   const quorum = "SELECT FROM pg_stat_replication WHERE sync_state = 'quorum' HAVING count(*) = 2";
   await expect.poll(() => onPrimary(`SELECT EXISTS (${quorum})`), PATIENTLY).toEqual([true]);
-  const mark = `SELECT NOT pg_is_in_recovery() OR pg_read_file('pg_replslot/feed/tenure') = 'safe'`;
+  const isUsable =
+    OLD >= 17
+      ? 'EXISTS (SELECT FROM pg_replication_slots WHERE synced AND NOT temporary)'
+      : "pg_read_file('pg_replslot/feed/tenure') = 'safe'";
+  const mark = `SELECT NOT pg_is_in_recovery() OR ${isUsable}`;
   for (const machine of machines)
     await expect.poll(() => machine.values(mark), PATIENTLY).toEqual([true]);
 }
@@ -113,22 +116,16 @@ it(
   TEST_MS,
 );
 
-it(
-  'without the setting, names the slot in the plan, and protects it by the remedy of doctor',
+// From PostgreSQL 17 on, the slot has become a failover slot, which the setting does not concern.
+it.runIf(OLD < 17)(
+  'names the slot in the plan while keep_logical_slots is off, and protects it again afterwards',
   async () => {
-    await db3.edit('-s', 'tenure.keep_logical_slots=null');
+    await db3.edit('-s', 'tenure.keep_logical_slots=false');
     const holders = async () => (await Promise.all(machines.map(slotsOn))).flat();
     await expect.poll(holders, PATIENTLY).toEqual(['feed']);
     const plan = async () => (await db3.ctl('switchover', '--dry-run')).text;
     await expect.poll(plan, PATIENTLY).toContain('the switchover loses the logical slot feed');
-    const finding = await waitFor('the finding', 120_000, async () =>
-      (await slotFindings()).find(({ id }) => id === 'slots.unprotected'),
-    );
-    const PATH = `${join(CHECKOUT, 'bin')}:${process.env.PATH}`;
-    await execa('sh', ['-c', finding.remedy[0]?.command ?? 'false'], {
-      env: { PATH },
-      input: 'y\n',
-    });
+    await db3.edit('-s', 'tenure.keep_logical_slots=null');
     await isProtected();
     await expect.poll(slotFindings, PATIENTLY).toEqual([]);
     await hasEveryChange();

@@ -54,7 +54,6 @@ export function configOf(
   const tenure = {
     maximum_lag_on_reads: 0,
     ...(modes.takeover && { takeover_after: '1s' }),
-    ...(modes.slots && { keep_logical_slots: true }),
     ...(modes.timeouts && { standby_timeout: '2s', hang_timeout: '10s' }),
     ...(tags?.[name]?.zone !== undefined && { synchronous_cross_zone: true }),
   };

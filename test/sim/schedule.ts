@@ -65,7 +65,7 @@ export interface Modes {
   readonly timeouts?: boolean;
   /** The members form a standby cluster of a second cluster. Never drawn by seed. */
   readonly standbyCluster?: boolean;
-  /** Consumers create, change and drop logical slots, with `tenure.keep_logical_slots`. Never drawn by seed. */
+  /** Consumers create, change and drop logical slots. Never drawn by seed. */
   readonly slots?: boolean;
 }
 

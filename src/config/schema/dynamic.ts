@@ -113,7 +113,7 @@ export const dynamicSchema = z.looseObject(
           }),
           keep_logical_slots: boolean().optional().meta({
             description:
-              'Keep the logical slots that consumers create through switchovers and failovers, like those in slots. Each replica restarts once to copy a new one, unless it is a failover slot. Default: off; init turns it on for a new cluster.',
+              'Keep the logical slots that consumers create through switchovers and failovers, like those in slots. From PostgreSQL 17 on they become failover slots. Before that, each replica restarts once to copy a new one. Default: on, unless tenure.drop_unknown_slots is set.',
           }),
           log_connections: boolean().optional().meta({
             description:

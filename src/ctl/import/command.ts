@@ -48,7 +48,7 @@ class TerminalOperator {
     const tenure = config.kind === 'valid' ? config.values.tenure : undefined;
     return {
       members: [...primary, ...standbys].flatMap((one) => upstreamOf(one) ?? []),
-      kept: /^(true|on|yes|1)$/i.test(String(Object(tenure).keep_logical_slots)),
+      kept: !/^(false|off|no|0)$/i.test(String(Object(tenure).keep_logical_slots)),
       lacking: standbys
         .filter((one) => mayLead(one) && !one.tenure?.usableSlots?.includes(name))
         .map((one) => one.name),

@@ -139,7 +139,6 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
       ...INITIAL_SETTINGS,
       tenure: {
         ...INITIAL_SETTINGS.tenure,
-        ...(adopted === undefined && { keep_logical_slots: true }),
         ...READ_SETTINGS,
         pgbouncer: machine.cluster.pgbouncer,
         pools: { mode: 'transaction' },

@@ -184,6 +184,8 @@ it(
     await standby.query('SELECT pg_reload_conf()');
     await expect.poll(() => saidBy(standby), POLL).toMatch(/WARNING: .*check hot_standby_feedback/);
     await writeFile(join(standby.dataDir, 'pg_replslot/sub/tenure'), 'unverified');
+    // No standby is to copy the slot `manual`.
+    await send(primary, 'PATCH', '/config', { tenure: { keep_logical_slots: false } });
     await primary.query("SELECT pg_create_logical_replication_slot('manual', 'pgoutput')");
     const states = await statesDuring(standby, async () => {
       await send(primary, 'PATCH', '/config', { pause: true, slots: { late: LOGICAL } });

@@ -7,7 +7,7 @@ import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { NEW, NEW_BIN_DIR } from '../../ctl/maintenance/upgrade/site.ts';
 import { ACCOUNTS, Cluster, Lab, type Node } from '../../support/lab/index.ts';
-import { SHIPPED_TAKEOVER } from '../../support/lab/sample.ts';
+import { sampleSettings } from '../../support/lab/sample.ts';
 import { needs } from '../../support/needs.ts';
 import { saidBy, tellOnFailure } from '../daemon/watching.ts';
 import { slotFindings } from './consumers.ts';
@@ -104,7 +104,9 @@ describe(
         loop_wait: 1,
         retry_timeout: 5,
         synchronous_mode: 'quorum',
-        tenure: SHIPPED_TAKEOVER,
+        // The slot `plain` is to be lost.
+        tenure: sampleSettings({ tenure: { takeover_limit: 20, keep_logical_slots: false } })
+          .tenure,
         postgresql: { parameters },
       };
       const config = { postgresql: { bin_dir: NEW_BIN_DIR } };

@@ -1,4 +1,4 @@
-/** `keep_logical_slots` copies the slot that a subscription has created itself. The tests share one cluster, in order. */
+/** The standbys copy the slot that a subscription has created itself. The tests share one cluster, in order. */
 
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -20,7 +20,6 @@ import {
   copiesAreSafe,
   markOn,
   POLL,
-  send,
   startPublisher,
   switchOver,
   TEST_MS,
@@ -52,7 +51,6 @@ describe("a subscription's own slot", WITH_TWO_PHASE, () => {
     lab = Lab.open();
     ({ cluster, subscriber, writer } = await startPublisher(lab));
     const primary = await cluster.healthy(WAIT_MS);
-    await send(primary, 'PATCH', '/config', { tenure: { keep_logical_slots: true } });
     await primary.query(`CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);
       CREATE PUBLICATION orders FOR TABLE orders`);
     await subscriber.query('CREATE TABLE orders (id int PRIMARY KEY)');

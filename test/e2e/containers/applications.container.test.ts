@@ -103,7 +103,7 @@ async function expectNothingMissing(): Promise<void> {
 /** Until both standbys confirm commits, and `doctor` finds their copies of the slot usable. */
 async function isWhole(): Promise<void> {
   await expect.poll(() => standbys(db(3)), PATIENTLY).toHaveLength(2);
-  const mark = `SELECT NOT pg_is_in_recovery() OR pg_read_file('pg_replslot/feed/tenure') = 'safe'`;
+  const mark = `SELECT NOT pg_is_in_recovery() OR EXISTS (SELECT FROM pg_replication_slots WHERE synced AND NOT temporary)`;
   for (const number of [1, 2, 3])
     await expect.poll(() => psql(db(number), mark), PATIENTLY).toBe('t');
 }

@@ -78,7 +78,7 @@ it('refuses a misspelt key under tenure', async () => {
 
 it('refuses a limit below what the server holds', async () => {
   // The standby would otherwise restart during the checks, to copy the slot.
-  await db1.edit('-s', 'tenure.keep_logical_slots=null', '-p', 'max_prepared_transactions=5');
+  await db1.edit('-s', 'tenure.keep_logical_slots=false', '-p', 'max_prepared_transactions=5');
   // The standby comes first, because the primary's limits may not exceed its own.
   for (const name of ['db2', 'db1']) succeeded(await db1.ctl('restart', 'shop', name, '--force'));
   await expect.poll(() => db1.values('SHOW wal_level'), WAIT).toEqual(['logical']);

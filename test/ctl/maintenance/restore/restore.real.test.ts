@@ -67,7 +67,13 @@ describe('a restore in place', { timeout: 600_000 }, () => {
 
   beforeAll(async () => {
     lab = Lab.open();
-    const dcs = { failsafe_mode: true, postgresql: { parameters: { wal_level: 'logical' } } };
+    // No standby is to restart for a slot during the restore.
+    const tenure = { keep_logical_slots: false };
+    const dcs = {
+      failsafe_mode: true,
+      tenure,
+      postgresql: { parameters: { wal_level: 'logical' } },
+    };
     const bootstrap = { initdb: ['data-checksums', { 'wal-segsize': 1 }] };
     cluster = await startWithBackups(lab, { dcs, config: { bootstrap } });
     [keeper, source, absent] = await rolesIn(cluster);

@@ -59,7 +59,10 @@ describe(
       mkdirSync(source);
       cluster = await startUpgradable(
         lab,
-        { dcs: { synchronous_mode_strict: true, postgresql } },
+        // No standby is to restart for a slot during the upgrade.
+        {
+          dcs: { synchronous_mode_strict: true, tenure: { keep_logical_slots: false }, postgresql },
+        },
         (node) => {
           const isFirst = node.name === 'n1';
           const mappings = ['n1', 'n2', 'n3']
@@ -69,7 +72,10 @@ describe(
             }));
           node.configure({
             bootstrap: isFirst
-              ? { initdb: [{ encoding: 'UTF8' }, 'no-data-checksums', { waldir: wal(node) }], post_bootstrap: script }
+              ? {
+                  initdb: [{ encoding: 'UTF8' }, 'no-data-checksums', { waldir: wal(node) }],
+                  post_bootstrap: script,
+                }
               : undefined,
             postgresql: {
               config_dir: configDir(node),

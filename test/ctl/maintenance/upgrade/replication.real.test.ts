@@ -51,7 +51,7 @@ describe(
       const parameters = { wal_level: 'logical', wal_retrieve_retry_interval: 500 };
       // A consumer that stands still stays connected.
       const postgresql = { parameters: { ...parameters, wal_sender_timeout: '10min' } };
-      const dcs = { tenure: { keep_logical_slots: true }, postgresql };
+      const dcs = { postgresql };
       const config = { postgresql: { bin_dir: NEW_BIN_DIR } };
       cluster = await startUpgradable(lab, { nodes: 2, pgbouncer: false, dcs, config });
       outside = await PostgresServer.start(lab, { name: 'outside', parameters });
