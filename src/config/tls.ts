@@ -18,6 +18,7 @@ export interface RestTls extends OwnCertificate {
   readonly ca?: Buffer;
   readonly ciphers?: string;
   readonly verifyClient: 'none' | 'optional' | 'required';
+  readonly plainChecks?: boolean;
 }
 
 /** The TLS settings for requests to other members. */
@@ -92,7 +93,8 @@ export function restTls({ restapi }: Config): RestTls | null {
   if (ciphers !== undefined) checkContext('restapi.ciphers', { ciphers });
   const tls = { ...own, ...ca, ...(ciphers === undefined ? {} : { ciphers }) };
   checkContext('restapi.certfile', tls);
-  return { ...tls, verifyClient: restapi.verify_client };
+  const plain = restapi.plain_health_checks && { plainChecks: true };
+  return { ...tls, verifyClient: restapi.verify_client, ...plain };
 }
 
 export function peerTls({ restapi, ctl }: Pick<Config, 'ctl'> & AuthorityOfRest): PeerTls {

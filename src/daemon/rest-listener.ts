@@ -29,7 +29,9 @@ export class RestListener {
   async move(to: Binding): Promise<boolean> {
     const { host, port, tls } = this.#options;
     const server = this.#server;
-    const same = to.host === host && to.port === port && (to.tls === null) === (tls === null);
+    const sameProtocols =
+      (to.tls === null) === (tls === null) && to.tls?.plainChecks === tls?.plainChecks;
+    const same = to.host === host && to.port === port && sameProtocols;
     if (this.#closed || (same && server !== null)) return false;
     this.#server = null;
     // Close the old socket first, because the two addresses may overlap.

@@ -43,6 +43,7 @@ import {
 } from './limits.ts';
 import { loginOf } from './login.ts';
 import type { LoginHold } from './login-hold.ts';
+import { admitPlainChecks } from './plain-checks.ts';
 import { maySeeNames, readRefusal } from './read-access.ts';
 import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
@@ -176,6 +177,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
   if (tls !== null) dropAbandoned(app.server);
+  if (tls?.plainChecks) admitPlainChecks(app, REQUEST_MS);
   const { onChange } = options.operator ?? {};
   const { onProbe, loginHold } = options;
   bypassForChecks(

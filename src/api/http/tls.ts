@@ -15,6 +15,8 @@ export interface ApiTls {
   readonly ciphers?: string;
   /** `optional`: writes need a client certificate. `required`: every request needs one. */
   readonly verifyClient: 'none' | 'optional' | 'required';
+  /** Health checks are also answered without TLS. Read when the API opens. */
+  readonly plainChecks?: boolean;
 }
 
 const HANDSHAKE_MS = 5_000;

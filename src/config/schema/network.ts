@@ -69,6 +69,10 @@ export const restapiSchema = z
         description:
           'Which requests need a client certificate signed by cafile: none, write requests (optional) or all requests (required). Default: none.',
       }),
+      plain_health_checks: boolean().optional().meta({
+        description:
+          'With certfile, also answer the health checks and /metrics in plain HTTP, on the same port. Default: off.',
+      }),
       http_extra_headers: headers()
         .optional()
         .meta({ description: 'Headers added to every response.' }),

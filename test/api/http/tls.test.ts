@@ -107,6 +107,40 @@ function ask(
   });
 }
 
+describe('plain health checks', () => {
+  const plainly = (api: ApiServer, line: string) => raw(api.port, `${line} HTTP/1.0\r\n\r\n`);
+
+  test.each([
+    ['GET /primary', 200],
+    ['OPTIONS /replica?drain', 503],
+    ['GET /patroni', 200],
+    ['GET /readiness', 200],
+    ['GET /metrics', 200],
+    ['GET /config', 403],
+    ['GET /%63onfig', 403],
+    ['GET /ui', 403],
+    ['POST /reload', 403],
+    ['POST /api/db/session', 403],
+  ])('%s gets %i', async (line, status) => {
+    const api = await listen({ ...tlsOf(), plainChecks: true });
+    expect(await plainly(api, line)).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+  });
+
+  test('leave the whole API to HTTPS, on the same port', async () => {
+    const api = await listen({ ...tlsOf(), plainChecks: true });
+    expect(await plainly(api, 'POST /reload')).toContain('use https');
+    expect((await ask(api, '/reload', { method: 'POST' })).status).toBe(202);
+  });
+
+  test('do not let a silent connection delay the close', async () => {
+    const api = await listen({ ...tlsOf(), plainChecks: true });
+    const silent = raw(api.port, '');
+    await ask(api, '/primary');
+    await api.close();
+    expect(await silent).toBe('');
+  });
+});
+
 describe('certificates of clients', () => {
   test('none: nobody is asked for one', async () => {
     const api = await listen(tlsOf());
