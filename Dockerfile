@@ -15,12 +15,14 @@ RUN apt-get update \
  && install -d -o etcd -g etcd -m 0700 /var/lib/etcd
 # Every setting of etcd is a variable ETCD_…. Without compaction its database grows until it refuses writes.
 ENV ETCD_DATA_DIR=/var/lib/etcd/data ETCD_AUTO_COMPACTION_MODE=periodic ETCD_AUTO_COMPACTION_RETENTION=1h
+COPY deploy/containers/encryption-stage.sh deploy/containers/etcd.sh /usr/lib/tenure/containers/
+RUN ln -s /usr/lib/tenure/containers/etcd.sh /usr/local/bin/etcdctl
 VOLUME /var/lib/etcd
 USER etcd
-EXPOSE 2379 2380
+EXPOSE 2379 2380 2382
 HEALTHCHECK --interval=5s --timeout=5s --retries=5 --start-period=30s \
-  CMD ["etcdctl", "--endpoints=http://127.0.0.1:2379", "--command-timeout=3s", "endpoint", "health"]
-ENTRYPOINT ["tini", "--", "etcd"]
+  CMD ["etcdctl", "--endpoints=127.0.0.1:2379", "--command-timeout=3s", "endpoint", "health"]
+ENTRYPOINT ["tini", "--", "/usr/lib/tenure/containers/etcd.sh", "etcd"]
 
 FROM ${DEBIAN} AS haproxy
 RUN apt-get update \
@@ -34,10 +36,13 @@ ENTRYPOINT ["tini", "--", "haproxy", "-W", "-db"]
 CMD ["-f", "/etc/haproxy/haproxy.cfg"]
 
 FROM ${DEBIAN} AS pgbouncer
+RUN groupadd --system --gid 997 postgres \
+ && useradd --system --uid 997 --gid postgres --home-dir /var/lib/postgresql --shell /usr/sbin/nologin postgres
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends pgbouncer tini \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/log/*.log /var/log/apt \
  && install -o postgres -g postgres -m 0600 /dev/null /etc/pgbouncer/userlist.txt
+COPY deploy/containers/encryption-stage.sh /usr/lib/tenure/containers/
 USER postgres
 EXPOSE 6432
 # SIGINT waits for open transactions; SIGTERM would wait for every client to disconnect.

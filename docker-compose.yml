@@ -4,6 +4,9 @@
 #   docker compose --profile monitoring up -d     adds Prometheus and Grafana
 # In production, use three hosts (docs/guide/docker-hosts.md).
 
+# The CA, the certificates and the encryption stage. Each key is readable only by the user of its container.
+x-encryption: &encryption encryption:/run/encryption:ro
+
 x-etcd: &etcd
   image: ${ETCD_IMAGE:-tenure-etcd}
   build:
@@ -11,6 +14,9 @@ x-etcd: &etcd
     target: etcd
   restart: unless-stopped
   networks: [cluster]
+  depends_on:
+    encryption: { condition: service_completed_successfully }
+# The image changes these URLs to https, and port 2380 to 2382, as the encryption stage says.
 x-etcd-environment: &etcd-environment
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
   ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
@@ -61,6 +67,20 @@ x-node: &node
     etcd3: { condition: service_healthy }
 
 services:
+  # Runs once before the others. A new cluster requires TLS, and an existing one keeps its stage.
+  encryption:
+    image: ${TENURE_IMAGE:-tenure}
+    build:
+      context: .
+      target: tenure
+    entrypoint: [/usr/lib/tenure/containers/encryption.sh, prepare]
+    user: root
+    network_mode: none
+    environment:
+      CERTIFICATES: etcd1:998 etcd2:998 etcd3:998 pgbouncer:997
+    volumes: ["encryption:/run/encryption", "etcd1:/etcd/1:ro", "etcd2:/etcd/2:ro", "etcd3:/etcd/3:ro"]
+    healthcheck: { disable: true }
+
   etcd1:
     <<: *etcd
     hostname: etcd1
@@ -69,7 +89,7 @@ services:
       ETCD_NAME: etcd1
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd1:2380
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd1:2379
-    volumes: ["etcd1:/var/lib/etcd"]
+    volumes: ["etcd1:/var/lib/etcd", *encryption]
   etcd2:
     <<: *etcd
     hostname: etcd2
@@ -78,7 +98,7 @@ services:
       ETCD_NAME: etcd2
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd2:2380
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd2:2379
-    volumes: ["etcd2:/var/lib/etcd"]
+    volumes: ["etcd2:/var/lib/etcd", *encryption]
   etcd3:
     <<: *etcd
     hostname: etcd3
@@ -87,21 +107,21 @@ services:
       ETCD_NAME: etcd3
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd3:2380
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd3:2379
-    volumes: ["etcd3:/var/lib/etcd"]
+    volumes: ["etcd3:/var/lib/etcd", *encryption]
 
   # The host name is the member's name and its address for the other members.
   node1:
     <<: *node
     hostname: node1
-    volumes: ["node1:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application]
+    volumes: ["node1:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application, *encryption]
   node2:
     <<: *node
     hostname: node2
-    volumes: ["node2:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application]
+    volumes: ["node2:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application, *encryption]
   node3:
     <<: *node
     hostname: node3
-    volumes: ["node3:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application]
+    volumes: ["node3:/var/lib/postgresql", "backups:/var/lib/pgbackrest", *application, *encryption]
 
   haproxy:
     image: ${HAPROXY_IMAGE:-tenure-haproxy}
@@ -129,7 +149,7 @@ services:
     restart: unless-stopped
     networks: [cluster]
     command: ["sh", "/deploy/start-container.sh"]
-    volumes: ["./deploy/pgbouncer:/deploy:ro", *application]
+    volumes: ["./deploy/pgbouncer:/deploy:ro", *application, *encryption]
     secrets: [superuser, restapi]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<> /dev/tcp/127.0.0.1/6432"]
@@ -137,7 +157,9 @@ services:
       timeout: 5s
       retries: 3
     ports: ["127.0.0.1:6432:6432"]
-    depends_on: [haproxy]
+    depends_on:
+      encryption: { condition: service_completed_successfully }
+      haproxy: { condition: service_started }
 
   prometheus:
     profiles: [monitoring]
@@ -172,6 +194,7 @@ networks:
   cluster: {}
 
 volumes:
+  encryption: {}
   etcd1: {}
   etcd2: {}
   etcd3: {}

@@ -7,7 +7,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { CommanderError } from 'commander';
 import { RealClock } from './base/clock.ts';
-import { isContainerMachine } from './base/container.ts';
+import { isContainerMachine, SIDECAR_CONFIG } from './base/container.ts';
 import { messageOf } from './base/errors.ts';
 import { become, isRoot, withAccountHint, withSudoHint } from './base/users/account.ts';
 import { keptListing, readable } from './base/users/kept-files.ts';
@@ -35,8 +35,10 @@ const SITE_VARIABLE = /^(DCS_URL$|(TENURE|PATRONI)_(SCOPE|NAMESPACE|ETCD|CTL_|RE
 
 const { env, stdin, stdout, stderr } = process;
 // The image names the file of a container that runs only the daemon.
-if (env.TENURECTL_CONFIG_FILE === '/etc/tenure/tenure.yml' && isContainerMachine())
-  delete env.TENURECTL_CONFIG_FILE;
+if (env.TENURECTL_CONFIG_FILE === '/etc/tenure/tenure.yml') {
+  if (isContainerMachine()) delete env.TENURECTL_CONFIG_FILE;
+  else if (existsSync(SIDECAR_CONFIG)) env.TENURECTL_CONFIG_FILE = SIDECAR_CONFIG;
+}
 /** In the home directory of the user who started the command. */
 let usualFile: string | undefined;
 let hasNotedLeftovers = false;

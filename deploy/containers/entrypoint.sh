@@ -1,12 +1,18 @@
 #!/bin/sh
 # The image's entry point. With init, join or machine, the container is a whole machine. Otherwise it runs only the
 # daemon, with a configuration file or directory, a tenure option, or the image's configuration. It also runs
-# another program (psql, bash).
+# another program (psql, bash). With encryption, it prepares the CA of a cluster of sidecars.
 set -eu
 default=/etc/tenure/tenure.yml
 
 case ${1:-} in
   init | join | machine) exec "${0%/*}/machine.sh" "$@" ;;
+  encryption) exec "${0%/*}/encryption.sh" prepare "${2:-}" ;;
+  tenurectl)
+    # In a container of its own, the command needs a certificate too.
+    "${0%/*}/encryption.sh" sidecar "$default" > /dev/null
+    exec "$@"
+    ;;
   '')
     if [ -d /var/lib/postgresql/tenure.d ] || [ -e /var/local/tenure/set-up ]; then exec "${0%/*}/machine.sh"; fi
     set -- "$default"
@@ -49,5 +55,11 @@ if [ "${1:-}" = "$default" ]; then
       exit 1
     }
   done
+  . "${0%/*}/encryption-stage.sh"
+  # An existing cluster must keep running without a CA, and only the bootstrap knows that a cluster is new.
+  if [ -z "$chosen_stage" ] && cmp -s "$default" "${0%/*}/tenure.yml"; then export ENCRYPTION_UNDECIDED=true; fi
+  config=$("${0%/*}/encryption.sh" sidecar "$default")
+  shift
+  set -- "$config" "$@"
 fi
 exec tenure "$@"

@@ -209,6 +209,8 @@ case $1 in
     bootstrap machine
     ;;
   sidecar)
+    [ -z "$ENCRYPTION_UNDECIDED" ] \
+      || fail "a new cluster needs its CA at /run/encryption (docs/guide/containers.md), or else TENURE_ENCRYPTION=none to send passwords and rows in plain text"
     check_application
     bootstrap sidecar
     # Last, because it leaves alone a role or database that a script has created.

@@ -32,7 +32,6 @@ bootstrap:
   post_bootstrap: /usr/lib/tenure/containers/initdb.sh sidecar
   initdb:
     - encoding: UTF8
-    - data-checksums
 
 postgresql:
   listen: '*:5432'
@@ -49,6 +48,7 @@ postgresql:
   pg_ident:
     - container /^(.*)$ \1
     - container postgres all
+  # At the encryption stage required, the entry point turns host into hostssl, but only in the image's own file.
   pg_hba:
     - local all all peer map=container
     - host all all all scram-sha-256

@@ -105,7 +105,7 @@ fi
 
 # prepare_NAME builds what the task or the IMAGES of that name may need.
 here=test/e2e/containers
-deb= previous_deb= rclone= image_file= machine=machine lab=lab
+deb= previous_deb= previous_tree= rclone= image_file= machine=machine lab=lab
 prepare_compose() {
   base_images
   if [ -n "$buildkit" ]; then
@@ -114,7 +114,7 @@ prepare_compose() {
     compose="docker compose"
     say "building with $(docker buildx version), $(docker compose version)"
   fi
-  for one in etcd haproxy pgbouncer; do product_image "$one" '' Dockerfile --target "$one" .; done
+  for one in etcd haproxy pgbouncer; do product_image "$one" '' 'Dockerfile deploy/containers' --target "$one" .; done
   # Without a name, the stage with npm's packages would be pruned.
   for one in build tenure; do product_image "$one" '' "$image_inputs" --target "$one" .; done
 }
@@ -167,8 +167,9 @@ prepare_tests() {
   [ -n "$no_tutorial" ] || prepare_tutorial
   prepare_compose
   for one in lab two-versions; do image_on_tenure $one $here/$one.Dockerfile; done
-  # The last release whose Compose cluster was asynchronous.
-  earlier_release 9ce8cb059bd32dd12858372caf087131afd17e4f
+  # The last release whose Compose cluster had no TLS.
+  earlier_release bb2eae796d98716e0d5c049dfafe9977e68e4247
+  previous_tree=$release
   product_image previous "$commit" '' "$release"
 }
 prepare_postgres() {
@@ -191,7 +192,7 @@ beside_containers() {
     TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$images/trixie" TENURE_TEST_COMPOSE="$compose" \
     TENURE_TEST_MACHINE="$images/$machine" TENURE_TEST_NEWER_MACHINE="$images/os-trixie" TENURE_TEST_DEB="$deb" TENURE_TEST_PREVIOUS_DEB="$previous_deb" TENURE_LAB_RCLONE="$rclone" \
     TENURE_TEST_DOCKER_HOST="$images/docker-host" TENURE_TEST_PATRONI="$images/patroni${conda_postgres:+-conda}" TENURE_TEST_IMAGE_FILE="$image_file" \
-    TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
+    TENURE_TEST_TWO_VERSIONS="$images/two-versions" TENURE_TEST_PREVIOUS_IMAGE="$images/previous" TENURE_TEST_PREVIOUS_TREE="$previous_tree" TENURE_TEST_POSTGRES="$machine_postgres" TENURE_TEST_PREVIOUS_COMMIT="$from" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="$report" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@" 9<&-
 }

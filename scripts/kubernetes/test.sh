@@ -42,8 +42,8 @@ package_image() {
 build_pause() { printf 'FROM %s\nENTRYPOINT ["sleep", "infinity"]\n' "$debian" | docker_build -t "$1" -; }
 
 checkout_packages
-# The last release without TLS and the application role.
-earlier_release 9ce8cb059bd32dd12858372caf087131afd17e4f
+# The last release whose etcd and REST API had no TLS.
+earlier_release bb2eae796d98716e0d5c049dfafe9977e68e4247
 open_images
 base_images
 package_image "$packages/tenure.tgz" "$work" first

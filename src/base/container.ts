@@ -9,6 +9,9 @@ export const VOLUME = '/var/lib/postgresql';
 /** /etc/tenure and /var/lib/tenure are links into this directory. The name of no cluster has a dot. */
 export const MACHINE_FOLDER = `${VOLUME}/tenure.d`;
 
+/** A sidecar's file, and its TLS settings. deploy/containers/encryption.sh fills this directory at the start. */
+export const SIDECAR_CONFIG = '/run/postgresql/config';
+
 export function isContainerMachine(): boolean {
   return existsSync(SERVICE_FOLDER);
 }

@@ -50,20 +50,28 @@ config:
     post_bootstrap: env APPLICATION_PASSWORD_FILE=/etc/passwords/application /usr/lib/tenure/containers/initdb.sh sidecar
     initdb:
       - encoding: UTF8
-      - data-checksums
   postgresql:
+    # The chart replaces HOST by hostssl at the encryption stage required, and otherwise by host.
     pg_hba:
       - local all all peer
-      - host all all all scram-sha-256
-      - host replication replicator all scram-sha-256
+      - HOST all all all scram-sha-256
+      - HOST replication replicator all scram-sha-256
 
 # A Secret with the keys superuser, replication, rewind, restapi, application (optional) and, if enabled, pgbouncer.
 # If empty, the chart generates the passwords.
 existingSecret: ""
 
-# TLS for the clients of PostgreSQL and PgBouncer.
+# TLS for etcd, the REST API, PostgreSQL and PgBouncer. etcd admits only clients with a certificate of the members' CA.
+encryption:
+  # none, offered, preferred, required, or auto: required for a new cluster, unchanged for an existing one.
+  # An existing cluster takes the stages one at a time.
+  stage: auto
+  # A Secret with a self-signed CA in the keys tls.crt and tls.key. If empty, the chart generates one.
+  existingSecret: ""
+
+# The certificate that PostgreSQL and PgBouncer show to their clients.
 tls:
-  # true, false, or auto: on for a new release, unchanged for an existing one.
+  # true, false, or auto: on from the encryption stage offered, and otherwise unchanged.
   enabled: auto
   # A Secret with the keys tls.crt and tls.key. If empty, the chart generates a CA and a certificate.
   existingSecret: ""

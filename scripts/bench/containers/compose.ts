@@ -8,8 +8,7 @@ const row: Row<Composed> = {
   figures: { 'power-loss': figure('write outage when the primary loses power', 's', { max: 2.5 }) },
   measure: async (cluster) => {
     const primary = await cluster.whole();
-    const host = await cluster.address('haproxy');
-    const login = { host, port: 5000, password: cluster.secret('superuser') };
+    const login = await cluster.login('haproxy', 5000);
     const outcome = await powerLoss(login, async () => {
       // The network goes first, because a machine without power closes no connection.
       await cluster.cut(primary);

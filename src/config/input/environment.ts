@@ -137,9 +137,9 @@ export function environmentVariables(): readonly (readonly [string, string])[] {
   return [...TARGETS].map(([name, [path]]) => [name, path.join('.')] as const);
 }
 
-/** Read by the loader, the launcher, the Compose file or the tests; not settings. */
+/** Read by the loader, the launcher, the image, the Compose file or the tests; not settings. */
 const NOT_SETTINGS =
-  /^(CONFIGURATION|NODE|VERSION|IMAGE|SECRETS|CHROMIUM|FUZZ|(TEST|LAB|SIM|FUZZ|CHAOS|CONTAINERS|SETUP)_.+)$/;
+  /^(CONFIGURATION|NODE|VERSION|IMAGE|SECRETS|ENCRYPTION|CHROMIUM|FUZZ|(TEST|LAB|SIM|FUZZ|CHAOS|CONTAINERS|SETUP)_.+)$/;
 
 const OURS = /^(PATRONI|TENURE)_(.+)$/;
 

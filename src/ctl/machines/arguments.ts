@@ -232,10 +232,20 @@ function addMembership(program: Command, run: Run, remove: Remove): void {
     await program.parseAsync(setupArguments(program, process.env), { from: 'user' });
   });
   program
+    .command('__create-authority <folder>', { hidden: true })
+    .action(async (folder: string) => (await certificates()).createContainerAuthority(folder));
+  program
+    .command('__issue-certificate <authority> <folder> <name> [address]', { hidden: true })
+    .action(async (authority: string, folder: string, name: string, address?: string) =>
+      (await certificates()).issueContainerCertificate(authority, folder, name, address),
+    );
+  program
     .command('__root-worker', { hidden: true })
     .option('--root <directory>')
     .action(run('serveRoot'));
 }
+
+const certificates = () => import('./container-certificates.ts');
 
 function addJoin(program: Command, run: Run): void {
   setup(program, 'join', 'add this machine to a cluster that init created')

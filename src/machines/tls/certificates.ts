@@ -9,9 +9,12 @@ import type { Layout } from '../layout.ts';
 import { clusterClock } from '../system/cluster-clock.ts';
 import { output } from '../system/programs.ts';
 
-const CA_SECONDS = 30 * 365 * 86_400;
+export const CA_SECONDS = 30 * 365 * 86_400;
 /** The organizational unit of the machines that hold the CA's key. Only they are sent a join token. */
 export const DATABASE_UNIT = 'database';
+
+/** `lib` takes the temporary files. */
+type AuthorityFiles = Pick<Layout, 'caCert' | 'caKey' | 'lib'>;
 
 export interface Subject {
   readonly name: string;
@@ -78,14 +81,17 @@ export function requestFor(key: string): Promise<string> {
  * Returns this machine's signing request, and first creates it and the key if necessary. Renewals keep the key, so
  * that replacing one file is enough and no program can read a certificate with the wrong key.
  */
-export async function ensureRequest({ key, request }: Layout): Promise<string> {
+export async function ensureRequest({
+  key,
+  request,
+}: Pick<Layout, 'key' | 'request'>): Promise<string> {
   if (!(await exists(key))) await createKey(key);
   if (!(await exists(request))) await writeAtomically(request, await requestFor(key), 0o600);
   return await readFile(request, 'utf8');
 }
 
 export async function createAuthority(
-  layout: Layout,
+  layout: AuthorityFiles,
   scope: string,
   name = 'Tenure CA',
 ): Promise<void> {
@@ -105,15 +111,17 @@ export async function createAuthority(
 
 /** Identifies one machine in etcd, the REST API and tenure-machine, as a server and as a client. */
 export function issue(
-  layout: Layout,
+  layout: AuthorityFiles,
   { name, address, witness, request }: Subject,
   seconds: number,
+  otherNames: readonly string[] = [],
 ): Promise<string> {
   const names = [
     `IP:${address}`,
     'IP:127.0.0.1',
     `DNS:${name}`,
     'DNS:localhost',
+    ...otherNames.map((other) => `DNS:${other}`),
     // Before version 15, libpq looks for an IP address among the DNS names.
     ...(isIPv4(address) ? [`DNS:${address}`] : []),
   ];
@@ -141,7 +149,7 @@ interface Signing {
 }
 
 /** Uses `openssl ca` with a throwaway database, because `openssl x509` counts in whole days before version 3.4. */
-export async function sign(layout: Layout, signing: Signing): Promise<string> {
+export async function sign(layout: AuthorityFiles, signing: Signing): Promise<string> {
   const folder = await mkdtemp(join(layout.lib, 'signing-'));
   const file = (name: string): string => join(folder, name);
   const config = `[ca]

@@ -7,8 +7,10 @@ import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { CHECKOUT, guarantee, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { expectSafeDefaults } from '../defaults/checks.ts';
 import { printStepTimes } from './cluster-checks.ts';
 import { Composed, NODES, told } from './composed.ts';
+import { expectOnlyTls } from './encryption-checks.ts';
 
 printStepTimes();
 
@@ -46,6 +48,19 @@ describe('docker-compose.yml', () => {
     }
   };
 
+  const startWriter = async (table = 'steady'): Promise<void> => {
+    await writer?.stop();
+    const login = await cluster.login('haproxy', 5000);
+    writer = await SteadyWriter.start({ ...login, table, everyMs: 50, connectMs: 2000 });
+  };
+
+  const onlyTls = async (): Promise<void> =>
+    expectOnlyTls({
+      postgres: [await cluster.login('haproxy', 5000), await cluster.login('pgbouncer', 6432)],
+      member: await cluster.address(await cluster.whole()),
+      etcd: await cluster.address('etcd1'),
+    });
+
   it('forms a cluster that takes writes through HAProxy', async () => {
     const leader = await cluster.whole();
     expect((await cluster.rest(leader, '/config')).json).toMatchObject({
@@ -56,15 +71,22 @@ describe('docker-compose.yml', () => {
       const statuses = await Promise.all(NODES.map((node) => cluster.rest(node, '/quorum')));
       return statuses.some(({ status }) => status === 200);
     });
-    writer = await SteadyWriter.start({
-      host: await cluster.address('haproxy'),
-      port: 5000,
-      password: cluster.secret('superuser'),
-      everyMs: 50,
-    });
+    await startWriter();
     await writer.acknowledges(20);
     const page = await fetch(`http://${await cluster.address('haproxy')}:7000/`);
     expect(await page.text()).toContain('Statistics Report');
+  });
+
+  it('refuses plain text, and admits nobody to etcd without a certificate', onlyTls);
+
+  it('has the safe defaults', async () => {
+    const member = async (node: string) => {
+      const login = await cluster.login(node);
+      return { apis: [`https://${login.host}:8008`], login };
+    };
+    const leader = await cluster.whole();
+    const standby = await member(leader === 'node1' ? 'node2' : 'node1');
+    await expectSafeDefaults({ primary: await member(leader), standby, remote: {} });
   });
 
   it('has PostgreSQL in its log, secrets in nobody’s environment, and tini as process 1', async () => {
@@ -101,8 +123,7 @@ describe('docker-compose.yml', () => {
 
   it('lets the unprivileged application role write through PgBouncer', async () => {
     const client = new pg.Client({
-      host: await cluster.address('pgbouncer'),
-      port: 6432,
+      ...(await cluster.login('pgbouncer', 6432)),
       user: 'app',
       password: cluster.secret('application/password'),
     });
@@ -116,10 +137,8 @@ describe('docker-compose.yml', () => {
     const before = await cluster.whole();
     // PgBouncer refuses the statement_timeout that cluster.connect() sends.
     const client = new pg.Client({
-      host: await cluster.address('pgbouncer'),
-      port: 6432,
+      ...(await cluster.login('pgbouncer', 6432)),
       user: 'postgres',
-      password: cluster.secret('superuser'),
     }).on('error', () => {});
     await client.connect();
     const server = async () => (await client.query('SELECT inet_server_addr() AS a')).rows[0].a;
@@ -183,33 +202,37 @@ describe('docker-compose.yml', () => {
     expect(await cluster.logs(before)).toContain('replica has been created from');
   });
 
-  it('opens the volumes of the previous release with their settings, until the guide’s command', async () => {
+  // `npm run test:upgrade` runs this test alone, and selects it by its title.
+  it('updates the previous release one container at a time, and then encrypts it as the guide says', async () => {
     const config = async () => (await cluster.rest(await cluster.whole(), '/config')).json;
-    const psql = async (sql: string) =>
-      (await cluster.exec(await cluster.whole(), 'psql', '-Atc', sql)).output.trim();
-    // `npm run test:upgrade` runs this test alone, and selects it by its title.
+    const guide = readFileSync(join(CHECKOUT, 'docs/guide/containers.md'), 'utf8');
+    const [, record, recreate = ''] =
+      /```sh\nstage=offered\n(.*)\n([^`]*)```/.exec(guide) ?? expect.fail('the guide has no steps');
     await writer?.stop();
     await cluster.compose(['down', '--volumes', '--timeout', '0']);
-    cluster.removeApplicationSecret();
-    await cluster.compose(['up', '-d', '--no-build'], told('TENURE_TEST_PREVIOUS_IMAGE'));
+    await cluster.script('docker compose up -d --no-build', 'previous');
+    await cluster.followEncryption();
     const edit = { postgresql: { parameters: { work_mem: '7MB' } } };
     const { json: earlier } = await cluster.rest(await cluster.whole(), '/config', 'PATCH', edit);
-    expect(earlier).not.toHaveProperty('synchronous_mode');
-    await psql('CREATE TABLE earlier AS SELECT 7 AS id');
+    await startWriter();
 
-    await cluster.compose(['up', '-d', '--no-build']);
+    await cluster.script(recreate);
     expect((await cluster.inspect('node1')).Config.Image).toBe(told('TENURE_IMAGE'));
-    expect(await config()).toEqual(earlier);
-    expect(
-      await psql("SELECT id, current_setting('work_mem'), to_regrole('app') FROM earlier"),
-    ).toBe('7|7MB|');
-    expect(await cluster.logs('pgbouncer')).toContain('process up');
+    // An ordinary start must not take these volumes for a new cluster's.
+    await cluster.compose(['up', '-d', '--no-build']);
+    expect(await cluster.logs('encryption')).toContain('the encryption stage none');
+    await expect(cluster.script(`stage=required\n${record}`)).rejects.toThrow('one at a time');
 
-    const guide = readFileSync(join(CHECKOUT, 'docs/guide/containers.md'), 'utf8');
-    const [command = ''] = /tenurectl edit-config [^`]*/.exec(guide) ?? [];
-    expect(await cluster.exec('node1', 'sh', '-c', command)).toMatchObject({ code: 0 });
-    await expect
-      .poll(config, { timeout: 30_000 })
-      .toMatchObject({ synchronous_mode: 'quorum', tenure: { takeover_after: '1s' } });
-  });
+    for (const stage of ['offered', 'preferred', 'required']) {
+      await writer.acknowledges(20);
+      await nothingLost();
+      if (stage === 'required') await startWriter('encrypted');
+      await cluster.script(`stage=${stage}\n${record}\n${recreate}`);
+      await cluster.followEncryption();
+    }
+    await writer.acknowledges(20);
+    await nothingLost();
+    await onlyTls();
+    expect(await config()).toEqual(earlier);
+  }, 1_200_000);
 });

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { promisify } from 'node:util';
 import type pg from 'pg';
 import {
@@ -12,6 +13,7 @@ import {
   type StartedDockerComposeEnvironment,
   Wait,
 } from 'testcontainers';
+import { bodyOf, sendRequest } from '../../../src/base/net/http.ts';
 import { CHECKOUT, connect, waitFor } from '../../support/lab/index.ts';
 
 const FILES = ['docker-compose.yml', 'docker-compose.ci.yml'];
@@ -55,6 +57,7 @@ export class Composed {
   readonly #project: string;
   readonly #secrets: string;
   readonly #environment: StartedDockerComposeEnvironment;
+  #tls: { readonly ca: string; readonly servername: string } | null = null;
 
   private constructor(
     client: ContainerRuntimeClient,
@@ -88,7 +91,9 @@ export class Composed {
         .withStartupTimeout(180_000)
         .up();
       const client = await getContainerRuntimeClient();
-      return new Composed(client, project, secrets, environment);
+      const cluster = new Composed(client, project, secrets, environment);
+      await cluster.followEncryption();
+      return cluster;
     } catch (error) {
       rmSync(secrets, { recursive: true, force: true });
       throw error;
@@ -104,19 +109,30 @@ export class Composed {
     return readFileSync(join(this.#secrets, name), 'utf8');
   }
 
-  /** Leaves the secrets folder as earlier releases made it. */
-  removeApplicationSecret(): void {
-    rmSync(join(this.#secrets, 'application'), { recursive: true });
-  }
-
-  /** A command of compose on this project; `image`: what the nodes are made of from now on. */
-  async compose(args: readonly string[], image = told('TENURE_IMAGE')): Promise<void> {
-    const [first = '', ...more] = composeCommand();
+  /** Runs a script in which `docker compose` means this project. With `release`, it has that release's file and image. */
+  async script(text: string, release: 'current' | 'previous' = 'current'): Promise<void> {
+    const [cwd, image] =
+      release === 'current'
+        ? [CHECKOUT, told('TENURE_IMAGE')]
+        : [told('TENURE_TEST_PREVIOUS_TREE'), told('TENURE_TEST_PREVIOUS_IMAGE')];
     const files = FILES.flatMap((file) => ['-f', file]);
-    await run(first, [...more, '-p', this.#project, ...files, ...args], {
-      cwd: CHECKOUT,
+    const compose = [...composeCommand(), '-p', this.#project, ...files].join(' ');
+    await run('sh', ['-ec', text.replaceAll('docker compose', compose)], {
+      cwd,
       env: { ...process.env, TENURE_SECRETS: this.#secrets, TENURE_IMAGE: image },
     });
+  }
+
+  compose(args: readonly string[]): Promise<void> {
+    return this.script(`docker compose ${args.join(' ')}`);
+  }
+
+  /** Reads which protocols the nodes serve now. */
+  async followEncryption(): Promise<void> {
+    const { output: stage } = await this.exec('node1', 'cat', '/run/encryption/stage');
+    const { output: ca } = await this.exec('node1', 'cat', '/run/encryption/ca.crt');
+    // The certificates have the names that a client on the Docker host uses.
+    this.#tls = /^(preferred|required)/.test(stage) ? { ca, servername: 'localhost' } : null;
   }
 
   /** The container of a service as it is now; one that was made anew is another. */
@@ -192,21 +208,35 @@ export class Composed {
   /** One request to a node's REST API, as the operator. */
   async rest(node: string, path: string, method = 'GET', body?: unknown): Promise<Answer> {
     const operator = Buffer.from(`operator:${this.secret('restapi')}`).toString('base64');
-    const response = await fetch(`http://${await this.address(node)}:8008${path}`, {
+    const options = {
+      ...(this.#tls && { protocol: 'https:', ...this.#tls }),
+      host: await this.address(node),
+      port: 8008,
+      path,
       method,
-      // A change of the configuration is answered after every member has tried it.
-      signal: AbortSignal.timeout(method === 'GET' ? 5000 : 60_000),
       headers: { authorization: `Basic ${operator}`, 'content-type': 'application/json' },
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+    };
+    // A change of the configuration is answered after every member has tried it.
+    const timeoutMs = method === 'GET' ? 5000 : 60_000;
+    return sendRequest({ options, body: JSON.stringify(body), timeoutMs }, async (response) => {
+      const text = await bodyOf(response);
+      const json: unknown = text.startsWith('{') ? JSON.parse(text) : text;
+      return { status: response.statusCode ?? 0, json };
     });
-    const text = await response.text();
-    return { status: response.status, json: text.startsWith('{') ? JSON.parse(text) : text };
   }
 
-  /** A session with a node's PostgreSQL, or through HAProxy. */
+  /** The superuser's login at a node, at HAProxy or at PgBouncer. */
+  async login(service: string, port = 5432) {
+    const ssl = this.#tls !== null && {
+      ca: this.#tls.ca,
+      checkServerIdentity: (_host: string, shown: PeerCertificate) =>
+        checkServerIdentity('127.0.0.1', shown),
+    };
+    return { host: await this.address(service), port, password: this.secret('superuser'), ssl };
+  }
+
   async connect(service: string, port = 5432): Promise<pg.Client> {
-    const host = await this.address(service);
-    return connect({ host, port, password: this.secret('superuser') });
+    return connect(await this.login(service, port));
   }
 
   /** Waits until a node other than `not` says that it is primary. */

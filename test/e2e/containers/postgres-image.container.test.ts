@@ -15,6 +15,7 @@ const HOME = '/var/lib/postgresql';
 const PASSWORD = `it's a $ecret\\"`;
 const INIT = ['init', '--scope', 'shop', '--address', FIRST, '--memory', '512MB'];
 const ADOPT = [...INIT, '--adopt'];
+const TMPFS = ['--tmpfs=/run/postgresql:uid=999,gid=999', '--tmpfs=/tmp'];
 const WAIT_MS = 180_000;
 
 const containers: string[] = [];
@@ -115,6 +116,7 @@ postgresql:
   connect_address: db2:5432
   data_dir: /data
   pgpass: /tmp/pgpass
+  pg_hba: [host all all all scram-sha-256]
   parameters: { unix_socket_directories: /run/postgresql }
   authentication:
     superuser: { username: postgres, password: secret-1 }
@@ -298,8 +300,20 @@ describe('a new cluster', () => {
       PATRONI_SUPERUSER_PASSWORD: 'secret-1',
       PATRONI_REPLICATION_PASSWORD: 'secret-2',
     });
-    const id = await start([...host(1), ...mount('data'), ...scripts(), ...given], []);
+    const flags = [...host(1), ...mount('data'), ...scripts(), ...given];
+    const undecided = await start(flags, []);
+    await logged(undecided, /a new cluster needs its CA/);
+    await docker('stop', '-t', '60', undecided);
+
+    const authority = mount('encryption', '/run/encryption');
+    await docker('run', '--rm', '--user=root', ...authority, told('TENURE_IMAGE'), 'encryption');
+    const id = await start([...flags, ...authority, '--read-only', ...TMPFS], []);
     await logged(id, /the leader with the lock/);
+    expect(await docker('exec', id, 'tenurectl', 'reload', 'pair', '--force')).toContain(
+      'Reload request',
+    );
+    const plain = ['exec', '-e', 'PGSSLMODE=disable', id, 'psql', '-wh', FIRST, '-p', '5432'];
+    expect((await attempt(...plain)).all).toContain('no encryption');
     expect(await remote(id, `shop@${FIRST}:5432`, RAN)).toBe('7 gzip xz zstd');
     const role = "SELECT rolsuper, rolpassword IS NULL FROM pg_authid WHERE rolname = 'app'";
     expect(await local(id, 'shop', role)).toBe('f|t');

@@ -2,8 +2,9 @@
 import { execa } from 'execa';
 import pg from 'pg';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { TENURE_VERSION } from '../../../src/base/version.ts';
 import { SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { expectOnlyTls } from '../containers/encryption-checks.ts';
+import { expectSafeDefaults } from '../defaults/checks.ts';
 import {
   CHART,
   create,
@@ -26,12 +27,15 @@ import {
 const IMAGE = 'localhost/tenure:first';
 const NEXT_IMAGE = 'localhost/tenure:second';
 const DATABASE = '--set=extraEnv[0].name=POSTGRES_DB,extraEnv[0].value=shop';
+const STEADY = { everyMs: 50, connectMs: 2000 };
 const install = () =>
   helm('install', 'db', CHART, `--set=image=${IMAGE},antiAffinity=preferred`, DATABASE);
 const upgrade = (...values: string[]) =>
   helm('upgrade', 'db', CHART, '--reset-then-reuse-values', `--set=${values.join()}`);
 const passwords = () =>
-  Promise.all(['passwords', 'generated-tls'].map((name) => field(`secret/db-${name}`, '.data')));
+  Promise.all(
+    ['passwords', 'generated-tls', 'encryption'].map((name) => field(`secret/db-${name}`, '.data')),
+  );
 const eventually = (what: string, probe: () => Promise<unknown>) =>
   waitFor(what, DEADLINE_MS, probe, 2000);
 
@@ -44,6 +48,15 @@ async function expectNoLostRow(service = 'db-rw'): Promise<void> {
   const acknowledged = writer.acknowledged.map(({ id }) => id);
   const stored = await withClient(await endpoint(service, 5432), (client) => writer.ids(client));
   expect(acknowledged.filter((id) => !stored.has(id))).toEqual([]);
+}
+
+async function onlyTls(release: string, ports: readonly number[] = []): Promise<void> {
+  const others = await Promise.all(ports.map((port) => endpoint(`${release}-rw`, port)));
+  await expectOnlyTls({
+    postgres: [await endpoint(`${release}-rw`, 5432), ...others],
+    member: await field(`pod/${release}-postgres-0`, '.status.podIP'),
+    etcd: await field(`pod/${release}-etcd-0`, '.status.podIP'),
+  });
 }
 
 /** The lab's client sends statement_timeout at startup, which PgBouncer refuses. */
@@ -68,37 +81,36 @@ afterEach(async ({ task }) => {
 afterAll(() => writer?.stop());
 
 // `npm run test:upgrade` runs this test alone, and selects it by its title.
-it('upgrades the earlier chart and its image, and keeps the rows and the settings', async () => {
-  const values = '--set=antiAffinity=preferred,replicas=2,haproxy.replicas=1';
+it('upgrades the earlier chart and its image, and then encrypts it, under a writer', async () => {
+  const values =
+    '--set=antiAffinity=preferred,replicas=2,haproxy.replicas=1,pgbouncer.enabled=true';
   const earlier = `${WORK}/earlier/package/deploy/helm/tenure`;
   await helm('install', 'old', earlier, `${values},image=localhost/tenure:earlier`);
-  const version = () => kubectl('exec', 'old-postgres-0', '--', 'tenure', '--version');
-  expect(await version()).toContain('0.3.0');
   const login = await endpoint('old-rw', 5432);
   await withClient(login, (client) => client.query('SELECT'));
-  writer = await SteadyWriter.start({ ...login, everyMs: 50 });
+  writer = await SteadyWriter.start({ ...login, ...STEADY });
   await writer.acknowledges(20, DEADLINE_MS);
-  const state = "SELECT current_setting('ssl') AS ssl, to_regrole('app') AS role";
-  for (const [flag, ssl] of [
-    ['--reuse-values', 'off'],
-    ['--reset-then-reuse-values', 'off'],
-    [`${values},tls.enabled=true`, 'on'],
-  ] as const) {
-    await helm('upgrade', 'old', CHART, flag, `--set=image=${IMAGE}`);
+
+  await helm('upgrade', 'old', CHART, '--reuse-values', `--set=image=${IMAGE}`);
+  await expectNoLostRow('old-rw');
+  const advance = (stage: string) =>
+    helm('upgrade', 'old', CHART, '--reset-then-reuse-values', `--set=encryption.stage=${stage}`);
+  await expect(advance('required')).rejects.toThrow('one at a time');
+  for (const stage of ['offered', 'preferred', 'required']) {
+    await withClient({ ...login, ssl: false }, (client) => client.query('SELECT'));
+    await advance(stage);
     await expectNoLostRow('old-rw');
-    const { rows } = await withClient(login, (client) => client.query(state));
-    expect(rows).toEqual([{ ssl, role: null }]);
   }
-  expect(await version()).toContain(TENURE_VERSION);
+  await onlyTls('old', [6432]);
   await writer.stop();
   await helm('uninstall', 'old', '--cascade=foreground');
-});
+}, 1_800_000);
 
 it('installs under the restricted profile, with a read-write and a read-only Service', async () => {
   await install();
   await expect(kubectl('run', 'plain', `--image=${IMAGE}`)).rejects.toThrow('violates PodSecurity');
   await standbys();
-  writer = await SteadyWriter.start({ ...(await endpoint('db-rw', 5432)), everyMs: 50 });
+  writer = await SteadyWriter.start({ ...(await endpoint('db-rw', 5432)), ...STEADY });
 
   const { rows } = await withClient(await endpoint('db-ro', 5432), (client) =>
     client.query('SELECT pg_is_in_recovery()'),
@@ -123,8 +135,20 @@ it('lets the unprivileged application role write over verified TLS', async () =>
   await expect(client.query('CREATE ROLE other')).rejects.toThrow('permission denied');
 });
 
+it('refuses plain text, and admits nobody to etcd without a certificate', () => onlyTls('db'));
+
 it('passes doctor', async () => {
   expect(await tenurectl('doctor')).toContain('would survive the loss of any one machine');
+});
+
+it('has the safe defaults', async () => {
+  const member = async (pod: string) => {
+    const login = await endpoint(pod, 5432);
+    return { apis: [`https://${login.host}:8008`], login };
+  };
+  const [standby = ''] = (await standbys()).keys();
+  const primary = await member(await leader());
+  await expectSafeDefaults({ primary, standby: await member(standby), remote: {} });
 });
 
 it('loses no row of a client that stays connected to a primary that is cut off', async () => {
@@ -287,7 +311,7 @@ it('replaces an etcd member that lost its volume', async () => {
   // etcd refuses a change of members for some seconds after one has reconnected.
   await eventually('etcd to remove the member', () => etcdctl('remove', String(oldId)));
   await eventually('etcd to accept a member', () =>
-    etcdctl('add', 'db-etcd-2', '--peer-urls=http://db-etcd-2:2380'),
+    etcdctl('add', 'db-etcd-2', '--peer-urls=https://db-etcd-2:2382'),
   );
   await kubectl('delete', 'pvc/data-db-etcd-2', 'pod/db-etcd-2');
 

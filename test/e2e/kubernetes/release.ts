@@ -17,6 +17,7 @@ export interface Endpoint {
   readonly host: string;
   readonly port: number;
   readonly password: string;
+  readonly ssl: pg.ClientConfig['ssl'];
 }
 
 export async function kubectl(...args: string[]): Promise<string> {
@@ -60,6 +61,7 @@ export async function endpoint(service: string, port: number): Promise<Endpoint>
     host,
     port,
     password: atob(await field(`secret/${release}-passwords`, '.data.superuser')),
+    ssl: { rejectUnauthorized: false },
   };
 }
 

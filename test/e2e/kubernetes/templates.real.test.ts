@@ -16,12 +16,18 @@ const OPTIONS = {
   podMonitor: { enabled: true },
   notificationSecret: 'hooks',
 };
+const OWN_SECRETS = {
+  existingSecret: 'mine',
+  tls: { existingSecret: 'server' },
+  encryption: { stage: 'required', existingSecret: 'authority' },
+};
 const POD_ENVIRONMENT = {
   TENURE_NAME: 'db-postgres-0',
   TENURE_RESTAPI_CONNECT_ADDRESS: '192.0.2.1:8008',
   TENURE_POSTGRESQL_CONNECT_ADDRESS: '192.0.2.1:5432',
   TENURE_SUPERUSER_USERNAME: 'postgres',
   TENURE_REPLICATION_USERNAME: 'replicator',
+  TENURE_REWIND_USERNAME: 'rewinder',
 };
 const scratch = mkdtempSync(join(tmpdir(), 'chart-'));
 const read = (path: string) => readFileSync(join(CHECKOUT, path), 'utf8');
@@ -54,14 +60,33 @@ describe.each([
 it.each([
   ['a new release', true, [], {}],
   ['an upgrade', false, ['--is-upgrade'], {}],
-  ['reused values', false, ['--is-upgrade'], { tls: null, serviceAccountName: null }],
+  ['reused values', false, ['--is-upgrade'], { tls: null, encryption: null }],
   ['an upgrade that asks for it', true, ['--is-upgrade'], { tls: { enabled: true } }],
-  ['helm template', false, [], { existingSecret: 'own' }],
+  ['an upgrade to the stage offered', true, ['--is-upgrade'], { encryption: { stage: 'offered' } }],
+  ['helm template', false, [], { existingSecret: 'own', encryption: { stage: 'none' } }],
   ['a given certificate', false, [], { tls: { existingSecret: 'own' } }],
   ['given TLS parameters', false, [], { config: { postgresql: { parameters: { ssl: 'on' } } } }],
 ])('generates a certificate for %s: %s', async (_, generated, flags, values) => {
   const text = await helm(['template', 'db', ...flags], values);
   expect(text.includes('db-generated-tls')).toBe(generated);
+});
+
+const OWN_RULES = { postgresql: { pg_hba: ['host all all 10.0.0.0/8 scram-sha-256'] } };
+it.each([
+  ['a new release', {}, ['local', 'hostssl', 'hostssl'], 'require'],
+  [
+    'the stage preferred',
+    { encryption: { stage: 'preferred' } },
+    ['local', 'host', 'host'],
+    'prefer',
+  ],
+  ['no TLS for clients', { tls: { enabled: false } }, ['local', 'host', 'host'], undefined],
+  ["the operator's rules", { config: OWN_RULES }, ['host'], 'require'],
+])('admits the clients of %s', async (_, values, types, pooler) => {
+  const manifests = await render({ ...values, pgbouncer: { enabled: true } });
+  const rules: string[] = parse(file(manifests, 'tenure.yml')).postgresql.pg_hba;
+  expect(rules.map((rule) => rule.split(' ')[0])).toEqual(types);
+  expect(/client_tls_sslmode = (.*)/.exec(file(manifests, 'pgbouncer.ini'))?.[1]).toBe(pooler);
 });
 
 it('gives the members an existing service account, with access to the zones', async () => {
@@ -117,10 +142,13 @@ it('tells the members the number of replicas without restarting them', async () 
   expect(parse(file(after, 'tenure.yml')).tenure.replicas_file).toBe('/etc/statefulset/replicas');
 });
 
-it('creates no etcd and no Secret when both exist elsewhere', async () => {
+it('creates no etcd, passwords or certificates when they exist elsewhere', async () => {
   const external = { hosts: ['etcd.example:2379'], tlsSecret: 'tls', authSecret: 'login' };
-  const manifests = await render({ existingSecret: 'mine', etcd: { external } });
-  expect(Object.keys(manifests).filter((name) => /etcd|Secret/.test(name))).toEqual([]);
+  const manifests = await render({ ...OWN_SECRETS, etcd: { external } });
+  expect(Object.keys(manifests).filter((name) => /etcd|Secret/.test(name))).toEqual([
+    'Secret/db-encryption',
+  ]);
+  expect(manifests['Secret/db-encryption']).toHaveProperty('data', { stage: btoa('required') });
   expect(parse(file(manifests, 'tenure.yml')).etcd3).toMatchObject({
     hosts: external.hosts,
     protocol: 'https',
@@ -135,7 +163,7 @@ it.each([
   const backup = { ...OPTIONS.backup, existingSecret: 's3', restore: { from: 'old', target } };
   const restore = { args: ['--from=old', option], envFrom: [{ secretRef: { name: 's3' } }] };
   expect((await render({ replicas: 1, backup }))['StatefulSet/db-postgres']).toMatchObject({
-    spec: { template: { spec: { initContainers: [restore] } } },
+    spec: { template: { spec: { initContainers: [{ name: 'certificate' }, restore] } } },
   });
 });
 
@@ -260,7 +288,7 @@ describe('huge pages', () => {
   const OFF = { set: 'huge_pages=off' };
 
   it('are off for initdb and the server', async () => {
-    const initdb = [OFF, { encoding: 'UTF8' }, 'data-checksums'];
+    const initdb = [OFF, { encoding: 'UTF8' }];
     expect(await settings({})).toEqual({ initdb, server: 'off' });
   });
 
@@ -272,7 +300,7 @@ describe('huge pages', () => {
   it('are left to PostgreSQL in a pod that has some', async () => {
     const resources = { limits: { 'hugepages-2Mi': '1Gi' } };
     expect(await settings({ resources })).toEqual({
-      initdb: [{ encoding: 'UTF8' }, 'data-checksums'],
+      initdb: [{ encoding: 'UTF8' }],
       server: undefined,
     });
   });
@@ -297,6 +325,10 @@ it.each([
   [{ haproxy: { idleTimeout: '1h\nlisten more' } }, 'idleTimeout'],
   [{ haproxy: { idleTimeout: '600h' } }, 'at most 24d'],
   [{ service: { externalTrafficPolicy: 'Local' } }, 'NodePort or LoadBalancer'],
+  [{ existingSecret: 'mine' }, 'set encryption.stage'],
+  [{ ...OWN_SECRETS, tls: null }, 'new certificates every time'],
+  [{ ...OWN_SECRETS, encryption: { stage: 'required' } }, 'new certificates every time'],
+  [{ encryption: { stage: 'on' } }, 'stage'],
   [{ image: '' }, 'image is not set'],
   [{ replicas: 0 }, 'replicas'],
   [{ replicaCount: 3 }, 'replicaCount'],

@@ -27,7 +27,7 @@ describe('helm upgrade', () => {
     },
   };
   const KINDS = {
-    v1: ['Pod', 'Service', 'ConfigMap'],
+    v1: ['Pod', 'Service', 'ConfigMap', 'Secret'],
     'apps/v1': ['StatefulSet'],
     'policy/v1': ['PodDisruptionBudget'],
     'networking.k8s.io/v1': ['NetworkPolicy'],
@@ -80,11 +80,11 @@ describe('helm upgrade', () => {
   });
   afterAll(() => void api.close());
 
-  function upgrade(changed: Record<string, Pod>): Promise<string> {
+  function upgrade(changed: Record<string, Pod>, stage = 'auto'): Promise<string> {
     pods = changed;
     const target = [`--kubeconfig=${kubeconfig}`, '--namespace=shop', '--dry-run=server'];
     const command = ['template', 'db', '--is-upgrade', '--disable-openapi-validation'];
-    return helm([...command, ...target], { existingSecret: 'mine' });
+    return helm([...command, ...target], { existingSecret: 'mine', encryption: { stage } });
   }
 
   it.each<[string, Pod]>([
@@ -93,6 +93,17 @@ describe('helm upgrade', () => {
     ['db-proxy-0', { ...READY, metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }],
   ])('is refused while %s is down', async (name, pod) => {
     await expect(upgrade({ [name]: pod })).rejects.toThrow(`pod ${name} is not ready`);
+  });
+
+  it('takes the encryption stages one at a time', async () => {
+    expect(await upgrade({})).not.toContain('tenure/encryption');
+    expect(await upgrade({}, 'offered')).toContain('tenure/encryption: offered');
+    await expect(upgrade({}, 'preferred')).rejects.toThrow('has the encryption stage none');
+  });
+
+  it('generates no second CA for pods that have one', async () => {
+    const pod = { ...READY, metadata: { annotations: { 'tenure/encryption': 'offered' } } };
+    await expect(upgrade({ 'db-etcd-1': pod }, 'offered')).rejects.toThrow('would not trust');
   });
 
   const metadata = { annotations: { 'tenure/ignore-unready': 'true' } };

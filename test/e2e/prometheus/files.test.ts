@@ -32,7 +32,7 @@ it("the panels fill Grafana's 24 columns without gaps or overlaps", () => {
 
 it('the Compose profile scrapes every node and mounts the provisioned dashboard', () => {
   const { services } = parse(shipped('../../docker-compose.yml'), { merge: true });
-  const nodes = Object.keys(services).filter((name) => services[name].build?.target === 'tenure');
+  const nodes = Object.keys(services).filter((name) => services[name].environment?.TENURE_SCOPE);
   const [{ targets }] = parse(shipped('prometheus.yml')).scrape_configs[0].static_configs;
   expect(targets).toEqual(nodes.map((name) => `${name}:8008`));
   const [{ options }] = parse(shipped('grafana/provisioning/dashboards/tenure.yml')).providers;

@@ -13,9 +13,12 @@ auth_user = pgbouncer_admin
 auth_dbname = postgres
 auth_query = SELECT * FROM pgbouncer.credentials($1)
 {{- with include "tenure.tlsSecret" . }}
-client_tls_sslmode = prefer
+client_tls_sslmode = {{ if include "tenure.atLeast" (list $ "required") }}require{{ else }}prefer{{ end }}
 client_tls_cert_file = /etc/tenure-tls/tls.crt
 client_tls_key_file = /etc/tenure-tls/tls.key
+{{- end }}
+{{- if and (include "tenure.atLeast" (list . "preferred")) (include "tenure.postgresHasTls" .) }}
+server_tls_sslmode = require
 {{- end }}
 {{- /* JDBC sends extra_float_digits. Ignoring it instead would meet the condition of CVE-2026-107349. */}}
 track_extra_parameters = {{ .Values.pgbouncer.settings.track_extra_parameters | default "IntervalStyle" }}, extra_float_digits

@@ -34,6 +34,8 @@ securityContext:
 {{- $root := first . }}
 {{- $selector := include "tenure.selector" . | fromYaml }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+{{- $stage := include "tenure.stage" $root }}
+{{- $annotations := eq $stage "none" | ternary (dict) (dict "tenure/encryption" $stage) }}
 {{- $preferred := list }}
 {{- if ne $root.Values.antiAffinity "required" }}
 {{- $preferred = append $preferred (dict "weight" 100 "podAffinityTerm" $term) }}
@@ -60,7 +62,7 @@ spec:
     metadata:
       labels: {{ toJson $selector }}
       annotations:
-        {{- merge (dict) (last .) $root.Values.podAnnotations | toYaml | nindent 8 }}
+        {{- merge $annotations (last .) $root.Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "tenure.pod" $root | nindent 6 }}
       affinity:

@@ -1,5 +1,6 @@
 {{- $files := dict "tenure.yml" (include "tenure.config" .) }}
 {{- $restore := .Values.backup.restore }}
+{{- $hasCertificate := include "tenure.atLeast" (list . "offered") }}
 {{- $etcd := .Values.etcd.external -}}
 {{ include "tenure.statefulSet" (list . "postgres" .Values.replicas $files) }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
@@ -63,6 +64,9 @@
             - {name: run, mountPath: /run/postgresql}
             - {name: tmp, mountPath: /tmp}
             - {name: shm, mountPath: /dev/shm}
+            {{- if $hasCertificate }}
+            - {name: certificate, mountPath: /run/encryption}
+            {{- end }}
             {{- with include "tenure.tlsSecret" . }}
             - {name: tenure-tls, mountPath: /etc/tenure-tls}
             {{- end }}
@@ -81,9 +85,12 @@
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
-      {{- if or .Values.zoneTags $restore.from }}
+      {{- if or $hasCertificate .Values.zoneTags $restore.from }}
       initContainers:
       {{- end }}
+        {{- if $hasCertificate }}
+        {{- include "tenure.certificateContainer" (list . .Values "/run/encryption") | nindent 8 }}
+        {{- end }}
         {{- if .Values.zoneTags }}
         - name: zone
           {{- include "tenure.container" (list . .Values) | nindent 10 }}
@@ -118,6 +125,9 @@
         - {name: replicas, configMap: {name: {{ .Release.Name }}-replicas, optional: true}}
         - {name: run, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}
+        {{- if $hasCertificate }}
+        {{- include "tenure.certificateVolumes" . | nindent 8 }}
+        {{- end }}
         {{- with include "tenure.tlsSecret" . }}
         - {name: tenure-tls, secret: {secretName: {{ quote . }}, defaultMode: 0640}}
         {{- end }}
