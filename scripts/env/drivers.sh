@@ -49,6 +49,11 @@ postgres_js() {
     unavailable
 }
 
+# The oldest version of pg that tenure-client supports.
+oldest_pg() {
+  npm install --prefix "$prefix" --no-audit --no-fund --loglevel=error pg@8.16.3 >&2 || unavailable
+}
+
 # once STEP [FILE]: runs the step in a directory of its name, unless it has succeeded with this FILE.
 once() {
   prefix=$drivers/$1
@@ -67,5 +72,6 @@ exec 9> "$drivers/lock"
 flock 9
 once python_ruby_and_exporter
 once postgres_js
+once oldest_pg
 once go_drivers "$go_client"
 echo "$drivers"

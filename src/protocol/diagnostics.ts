@@ -12,6 +12,8 @@ const text = (): z.ZodType<string | null> => z.string().nullable();
 const dates = () => ({
   notBefore: z.iso.datetime(),
   notAfter: z.iso.datetime(),
+  /** The CA whose dates these are, if it expires before the certificate itself. */
+  authority: z.string().optional(),
 });
 
 const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
@@ -381,6 +383,8 @@ export function diagnosticsSchema() {
     ).optional(),
     /** The member keeps reads away because of its collation versions. */
     sortsDifferently: z.literal(true).optional(),
+    /** As the primary, it refuses clients until it has rebuilt outdated unique indexes. */
+    rebuildsIndexes: z.literal(true).optional(),
     data: dataHealth().optional(),
     archive: known(archive()),
     /** Older daemons omit it. */

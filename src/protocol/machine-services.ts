@@ -58,7 +58,9 @@ const machineHealth = () =>
         file: z.string(),
         /** It is from `tenurectl certificate set`, so the operator renews it. */
         isCompany: z.boolean().optional(),
-        dates: z.object({ notBefore: z.string(), notAfter: z.string() }).nullable(),
+        dates: z
+          .object({ notBefore: z.string(), notAfter: z.string(), authority: z.string().optional() })
+          .nullable(),
       }),
     ),
     files: fileFacts().optional(),

@@ -146,14 +146,31 @@ export function checkContext(name: string, options: SecureContextOptions): void 
 
 /** Returns a warning if a certificate is not valid now or expires soon, otherwise null. */
 export function validity(name: string, file: string, pem: Buffer, now: Date): string | null {
-  const [first] = certificatesOf(name, file, pem) as [X509Certificate];
-  const [from, to] = [first.validFromDate, first.validToDate];
+  const all = certificatesOf(name, file, pem);
+  const [from, to] = [(all[0] as X509Certificate).validFromDate, firstToExpire(all).validToDate];
   if (from > now)
     return `${name}: the certificate in ${file} is not valid before ${from.toISOString()}`;
   if (to < now)
     return `${name}: the certificate in ${file} has been expired since ${to.toISOString()}`;
   const soon = to.getTime() - now.getTime() < EXPIRY_WARNING_MS;
   return soon ? `${name}: the certificate in ${file} expires on ${to.toISOString()}` : null;
+}
+
+export const signs = (issuer: X509Certificate, one: X509Certificate): boolean =>
+  one.issuer === issuer.subject && one.verify(issuer.publicKey);
+
+const lastFirst = (a: X509Certificate, b: X509Certificate): number =>
+  b.validToDate.getTime() - a.validToDate.getTime();
+
+/**
+ * The certificate that ends the validity of a file's first one, which may be one of its CAs. If the file has several
+ * certificates of one CA, clients can use the one that lasts longest.
+ */
+function firstToExpire(all: readonly X509Certificate[]): X509Certificate {
+  const [candidates, chain] = [all.toSorted(lastFirst), new Set(all.slice(0, 1))];
+  // The loop also visits the issuers that it adds, and a Set ends a cycle of cross-signed CAs.
+  for (const one of chain) chain.add(candidates.find((issuer) => signs(issuer, one)) ?? one);
+  return [...chain].reduce((a, b) => (b.validToDate < a.validToDate ? b : a));
 }
 
 type Dates = Readonly<Record<'notBefore' | 'notAfter', string>>;
@@ -181,18 +198,21 @@ function datesOf({ validFromDate, validToDate }: X509Certificate): Dates {
 }
 
 /**
- * Returns the dates of a file's first certificate. For a CA bundle, which may keep retired certificates, it
- * uses the last to expire.
+ * Returns the dates of a file's first certificate, or those of its CA if that expires earlier; `authority` then names
+ * the CA. For a CA bundle, which may keep retired certificates, it uses the last to expire.
  * @throws CertificateError
  */
 export function certificateDates(
   setting: string,
   pem: Buffer,
   kind: 'own' | 'authority',
-): Dates & { readonly setting: string } {
+): Dates & { readonly setting: string; readonly authority?: string } {
   const all = certificatesOf(setting, 'the file', pem);
-  if (kind === 'authority') all.sort((a, b) => b.validToDate.getTime() - a.validToDate.getTime());
-  return { setting, ...datesOf(all[0] as X509Certificate) };
+  if (kind === 'authority')
+    return { setting, ...datesOf(all.toSorted(lastFirst)[0] as X509Certificate) };
+  const limiting = firstToExpire(all);
+  const authority = limiting.subject.replaceAll('\n', ', ');
+  return { setting, ...datesOf(limiting), ...(limiting !== all[0] && { authority }) };
 }
 
 /** The dates of the certificate that the other side presented. Null without TLS. */

@@ -113,7 +113,7 @@ export function* checkDates({ now }: Facts, certificate: Certificate): Results {
     severity,
     member,
     subject,
-    problem: `The certificate of ${subject} ${when}.`,
+    problem: `The ${dates.authority === undefined ? 'certificate' : `CA "${dates.authority}" in the chain`} of ${subject} ${when}.`,
     impact: IMPACT,
     remedy: [remedy],
   });

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { duplexPair } from 'node:stream';
 import { connect, createSecureContext, getCACertificates, TLSSocket } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
+import { certificateDates, signs } from '../../base/net/certificates.ts';
 import { type Secrets, secretValue } from '../secrets/secrets.ts';
 import { certificatesIn } from './authority-files.ts';
 
@@ -50,6 +51,12 @@ export function secretsFor(certificate: CompanyCertificate | null): Map<string, 
 
 export const oneLine = (name: string | undefined): string => (name ?? '').replaceAll('\n', ', ');
 
+/** The day on which the certificate or one of its CAs expires. */
+export function expiryOf({ pem }: CompanyCertificate): string {
+  const { notAfter, authority } = certificateDates('', Buffer.from(pem), 'own');
+  return `${notAfter.slice(0, 10)}${authority === undefined ? '' : `, with its CA "${authority}"`}`;
+}
+
 /** The DNS names and addresses for which a certificate is valid. */
 export function namesIn({ subjectAltName, subject }: X509Certificate): string[] {
   const names = subjectAltName?.match(/(?<=(?:^|, )(?:DNS|IP Address):)[\w.:*-]+/g);
@@ -71,6 +78,7 @@ export async function companyCertificate(files: CertificateFiles): Promise<Compa
   const chain = new Set([leaf, ...issuers.slice(0, -1), ...others, root].map(String));
   const pem = [...chain, key.export({ type: 'pkcs8', format: 'pem' })].join('');
   await tryHandshake(pem, root);
+  requireSignatureHash(issuers[0] ?? leaf);
   return { pem, leaf, root };
 }
 
@@ -92,9 +100,6 @@ function privateKey(text: string): KeyObject {
   }
 }
 
-const signs = (issuer: X509Certificate, one: X509Certificate): boolean =>
-  one.issuer === issuer.subject && one.verify(issuer.publicKey);
-
 /** Ends with a self-signed certificate, because libpq trusts no other. Empty if `leaf` is one. */
 function issuersOf(leaf: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const issuers: X509Certificate[] = [];
@@ -111,6 +116,15 @@ function issuersOf(leaf: X509Certificate, known: readonly X509Certificate[]): X5
     last = next;
   }
   return issuers;
+}
+
+/** SCRAM binds a login to the server's certificate with the hash function of its signature, and EdDSA names none. */
+function requireSignatureHash({ publicKey, subject }: X509Certificate): void {
+  const type = publicKey.asymmetricKeyType;
+  if (type === 'ed25519' || type === 'ed448')
+    throw new Error(
+      `"${oneLine(subject)}" has signed it with an ${type.replace('e', 'E')} key, and libpq cannot use such a signature for the channel binding of SCRAM, so psql and the standbys could not log in; get a certificate from a CA with an RSA or ECDSA key`,
+    );
 }
 
 /** Leaves the dates, the purposes and the key sizes of the whole chain to OpenSSL, as the real clients do. */

@@ -56,14 +56,17 @@ const go =
   (driver: string): Command =>
   ({ text, query }) => [unpacked('go-client'), driver, text, query];
 
-/** @param postgres the package that stands for postgres.js */
+/**
+ * @param postgres the package that stands for postgres.js
+ * @param pg the module that stands for pg
+ */
 const node =
-  (postgres = 'postgres'): Command =>
+  (postgres = 'postgres', pg = import.meta.resolve('pg')): Command =>
   ({ text, query }) => [
     ...[process.execPath, '--input-type=module', '-e'],
     `${text
       .replace("'tenure-client'", `'${CHECKOUT}/src/client/index.ts'`)
-      .replace("from 'pg'", `from '${import.meta.resolve('pg')}'`)
+      .replace("from 'pg'", `from '${pg}'`)
       .replace(
         "from 'postgres'",
         `from '${UNPACKED}/postgres_js/node_modules/${postgres}/src/index.js'`,
@@ -105,6 +108,10 @@ export const CLIENTS = {
   'postgres.js': { driver: 'postgres.js', command: node() },
   'postgres.js 3': { driver: 'postgres.js', command: node('postgres3') },
   'node-postgres': { driver: 'node-postgres', command: node() },
+  'node-postgres 8.16': {
+    driver: 'node-postgres',
+    command: node('postgres', `${UNPACKED}/oldest_pg/node_modules/pg/lib/index.js`),
+  },
   'tenure-client': { driver: 'tenure-client', command: node() },
   'lib/pq': { driver: 'url', command: go('postgres') },
   'lib/pq for PgBouncer': {

@@ -3,9 +3,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { consequences } from '../../../src/ctl/machines/certificate/plan.ts';
+import { certificateDates } from '../../../src/base/net/certificates.ts';
+import { consequences, describe as described } from '../../../src/ctl/machines/certificate/plan.ts';
 import { targetOf } from '../../../src/ctl/machines/connection/target.ts';
 import { planCertificate } from '../../../src/ctl/machines/setup/former-certificate.ts';
+import { checkDates } from '../../../src/health/checks/machine-certificates.ts';
+import type { Facts } from '../../../src/health/facts.ts';
 import type { Snapshot } from '../../../src/machines/cluster.ts';
 import { DEFAULT_PORTS, layoutOf } from '../../../src/machines/layout.ts';
 import { readLocalSecrets } from '../../../src/machines/secrets/files.ts';
@@ -55,10 +58,34 @@ describe('the files of the operator', () => {
     [/is encrypted/, () => filesOf(ca.issue('locked', { password: 'secret' }))],
     [/"CN=company" is missing/, () => ({ authorities: text(otherCa.file) })],
     [/reject.*too small/, () => filesOf(selfSigned('-newkey', 'rsa:1024'))],
+    [/Ed25519 key.*channel binding/, () => filesOf(selfSigned('-newkey', 'ed25519'))],
     [/reject.*purpose/, () => filesOf(selfSigned('-addext', 'extendedKeyUsage=clientAuth'))],
   ])('are refused with %s', async (message, change) => {
     await expect(companyCertificate({ ...good, ...change() })).rejects.toThrow(message);
   });
+});
+
+it('expires with the first CA of its chain, unless the chain has a renewal of that CA', async () => {
+  const [certfile, keyfile] = [join(folder, 'short.crt'), join(folder, 'short.key')];
+  const renewed = join(folder, 'renewed.crt');
+  const request = (subject: string, days: number, ...more: string[]): void => {
+    const args = ['-noenc', '-subj', `/CN=${subject}`, '-days', String(days), ...more];
+    execFileSync('openssl', ['req', '-x509', ...args], { stdio: 'pipe' });
+  };
+  const ofRoot = ['-CA', ca.file, '-CAkey', join(folder, 'company.key')];
+  request('short', 3, '-keyout', keyfile, '-out', certfile, ...ofRoot);
+  request('short', 25, '-key', keyfile, '-out', renewed, ...ofRoot);
+  const leaf = filesOf(selfSigned('-days', '20', '-CA', certfile, '-CAkey', keyfile));
+  const wanted = await companyCertificate({ ...leaf, chain: leaf.chain + text(certfile) });
+  const dates = certificateDates('server.pem', Buffer.from(wanted.pem), 'own');
+  const remedy = { text: '', command: null };
+  const certificate = { member: 'db1', subject: 'server.pem', dates, remedy };
+  expect([...checkDates({ now: Date.now() } as Facts, certificate)]).toMatchObject([
+    { id: 'certificates.expiring', problem: expect.stringContaining('CA "CN=short"') },
+  ]);
+  expect(described(wanted)).toContain(`${dates.notAfter.slice(0, 10)}, with its CA "CN=short"`);
+  const withRenewal = Buffer.from(wanted.pem + text(renewed));
+  expect(certificateDates('server.pem', withRenewal, 'own')).not.toHaveProperty('authority');
 });
 
 it('warns only of a change that locks clients out', async () => {

@@ -1,5 +1,6 @@
 /** `tenurectl certificate`. Every machine trusts a new CA before any presents its certificate. Each step can be repeated. */
 import { readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { isReachable } from '../../../base/net/accepts.ts';
@@ -8,7 +9,9 @@ import { readable } from '../../../base/users/kept-files.ts';
 import { pollUntil } from '../../../base/wait.ts';
 import { accessListOf } from '../../../config/access.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
+import { localAddress } from '../../../machines/layout.ts';
 import { type Status, statusOf } from '../../../machines/protocol.ts';
+import { daemonConfig } from '../../../machines/recovery/local-server.ts';
 import {
   type SecretChanges,
   secretValue,
@@ -16,6 +19,7 @@ import {
   withChanges,
 } from '../../../machines/secrets/secrets.ts';
 import { openSecrets, updateSecrets } from '../../../machines/secrets/store.ts';
+import type { Machine } from '../../../machines/settings.ts';
 import { askOtherSite } from '../../../machines/sites/trust.ts';
 import { certificatesIn, generationOf } from '../../../machines/tls/authority-files.ts';
 import {
@@ -27,11 +31,14 @@ import {
   secretsFor,
   storedCertificate,
 } from '../../../machines/tls/company-certificate.ts';
+import { Tools } from '../../../postgres/exec/tools.ts';
+import { dataVersion } from '../../../postgres/sql/connect.ts';
 import { CtlError } from '../../../procedures/errors.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { CertificateOptions } from '../arguments.ts';
 import { checkSize } from '../secret/input.ts';
 import { consequences, describe, resultLines, type Wanted, whyNotPresented } from './plan.ts';
+import { tryLogin } from './trial-login.ts';
 
 const STEP = { everyMs: 250, limitMs: 60_000 };
 
@@ -59,10 +66,20 @@ export async function readCertificate(
     if (generationOf(String(found.root), machine.scope) !== null)
       throw new Error("it is from the cluster's own CA, which a rotation replaces");
     if (namesIn(found.leaf).length === 0) throw new Error('it names no host');
+    await tryLogin(found, await presentBinDir(machine), localAddress(machine.address));
     return found;
   } catch (cause) {
     throw new Error(`${file} cannot be used: ${messageOf(cause)}`, { cause });
   }
+}
+
+/** A major upgrade leaves `bin_dir` unchanged. */
+async function presentBinDir({ layout }: Machine): Promise<string> {
+  const { postgresql, tenure } = daemonConfig(layout);
+  const version = await dataVersion({ dataDir: postgresql.data_dir }).catch(() => null);
+  return dirname(
+    new Tools(postgresql.bin_dir, undefined, tenure.state_dir).find('postgres', version),
+  );
 }
 
 export async function changeCertificate(

@@ -3,6 +3,7 @@ import type { Presented, Status } from '../../../machines/protocol.ts';
 import { fingerprintOf } from '../../../machines/tls/certificates.ts';
 import {
   type CompanyCertificate,
+  expiryOf,
   namesIn,
   oneLine,
 } from '../../../machines/tls/company-certificate.ts';
@@ -17,7 +18,7 @@ export function describe(wanted: Wanted): string {
   return [
     `Names:   ${namesIn(leaf).join(', ')}`,
     `Root CA: ${oneLine(root.subject)}`,
-    `Expires: ${leaf.validToDate.toISOString().slice(0, 10)}`,
+    `Expires: ${expiryOf(wanted)}`,
   ].join('\n');
 }
 

@@ -1,4 +1,5 @@
 /** The settings that are modules for Node.js. Pure. */
+import { isIP } from 'node:net';
 import {
   ANSWER_SECONDS,
   CONNECT_SECONDS,
@@ -13,10 +14,27 @@ import {
 } from './parameters.ts';
 import type { Target } from './target.ts';
 
-const nodeLogin = ({ user, database, caFile }: Target): string => `\
+const addressesIn = (hosts: readonly string[]): string[] => hosts.filter((one) => isIP(one) !== 0);
+
+const nodeImports = (hosts: readonly string[]): string =>
+  `import { readFileSync } from 'node:fs';${addressesIn(hosts).length === 0 ? '' : "\nimport { checkServerIdentity } from 'node:tls';"}`;
+
+/** pg 8.16 and postgres.js 3 do not tell Node.js which address they connect to, and a company's certificate lacks `localhost`. */
+function nodeTls(caFile: string, hosts: readonly string[]): string {
+  const [ca, addresses] = [`ca: readFileSync(${quoted(caFile)})`, addressesIn(hosts)];
+  if (addresses.length === 0) return `{ ${ca} }`;
+  return `{
+    ${ca},
+    // For an address, some versions of the driver look for the name localhost.
+    checkServerIdentity: (name, certificate) =>
+      [name, ${addresses.map(quoted).join(', ')}].map((one) => checkServerIdentity(one, certificate)).reduce((a, b) => a && b),
+  }`;
+}
+
+const nodeLogin = ({ user, database, caFile }: Target, hosts: readonly string[]): string => `\
   user: ${quoted(user)},
   database: ${quoted(database)},
-  ssl: { ca: readFileSync(${quoted(caFile)}) },`;
+  ssl: ${nodeTls(caFile, hosts)},`;
 
 const lines = (parameters: Parameters): string =>
   Object.entries(parameters)
@@ -42,7 +60,7 @@ function stream() {
 }`;
 
 export function nodePostgres(target: Target): string {
-  return `import { readFileSync } from 'node:fs';
+  return `${nodeImports([target.single])}
 import { Socket } from 'node:net';
 import pg from ${quoted('pg')};
 ${NODE_STREAM}
@@ -51,7 +69,7 @@ ${NODE_STREAM}
 export const pool = new pg.Pool({
   host: ${quoted(target.single)},
   port: ${target.port},
-${nodeLogin({ ...target, database: databaseOf(target) })}${lines(readOnly(target))}
+${nodeLogin({ ...target, database: databaseOf(target) }, [target.single])}${lines(readOnly(target))}
   connectionTimeoutMillis: 10000,
   keepAlive: true,
   keepAliveInitialDelayMillis: 10000,
@@ -71,13 +89,13 @@ export function postgresJs(target: Target): string {
     ...(target.pooled ? ['prepare: false'] : []),
     ...(options ? [`connection: { options: ${quoted(options)} }`] : []),
   ];
-  return `import { readFileSync } from 'node:fs';
+  return `${nodeImports(hosts)}
 import postgres from ${quoted('postgres')};
 // Before version 4, a query fails if its connection meets a machine that is off.
 export const sql = postgres({
   host: ${quotedList(hosts)},
   port: [${hosts.map(() => target.port).join(', ')}],
-${nodeLogin({ ...target, database: databaseOf(target) })}${lines(wantedRole(target))}
+${nodeLogin({ ...target, database: databaseOf(target) }, hosts)}${lines(wantedRole(target))}
   connect_timeout: ${CONNECT_SECONDS},
   keep_alive: 10,
 ${optional.map((line) => `  ${line},\n`).join('')}});`;
@@ -86,12 +104,12 @@ ${optional.map((line) => `  ${line},\n`).join('')}});`;
 /** The first call waits for one check of every server. */
 export function tenureClient(target: Target): string {
   const { hosts, port } = target.servers;
-  return `import { readFileSync } from 'node:fs';
+  return `${nodeImports(hosts)}
 import { createCluster } from 'tenure-client';
 // It needs no proxy: pool.query() goes to the primary, and pool.read() to a replica.
 export const pool = createCluster({
   hosts: ${quoted(hostList(hosts, port))},
-${nodeLogin(target)}
+${nodeLogin(target, hosts)}
   checkTimeoutMillis: 2000,
 });`;
 }

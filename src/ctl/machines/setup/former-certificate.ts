@@ -9,7 +9,11 @@ import { parseBoolean } from '../../../config/schema/values.ts';
 import type { Sql } from '../../../machines/postgres/sql.ts';
 import { readLocalSecrets, writeLocalSecrets } from '../../../machines/secrets/files.ts';
 import { withChanges } from '../../../machines/secrets/secrets.ts';
-import { companyCertificate, secretsFor } from '../../../machines/tls/company-certificate.ts';
+import {
+  companyCertificate,
+  expiryOf,
+  secretsFor,
+} from '../../../machines/tls/company-certificate.ts';
 import type { Inventory } from '../../../postgres/probe/inventory.ts';
 import type { Step } from '../../../procedures/step-list.ts';
 import type { Host } from './install.ts';
@@ -57,7 +61,7 @@ export async function planCertificate(
         withChanges(before, secretsFor(kept), clock.wall().getTime()),
       );
       terminal.say(
-        `      Every machine presents a copy, which expires on ${kept.leaf.validToDate.toISOString().slice(0, 10)}. Renew it with: ${sudo('tenurectl certificate set')}`,
+        `      Every machine presents a copy, which expires on ${expiryOf(kept)}. Renew it with: ${sudo('tenurectl certificate set')}`,
       );
     };
     return { problems: [], steps: [{ title: `Keep the certificate ${file}`, run }] };

@@ -48,9 +48,16 @@ async function pgCtl({ binDir, dataDir }: Directories, ...words: string[]): Prom
 
 export const stopServer = (server: Directories): Promise<void> => pgCtl(server, 'stop');
 
-export async function startServer(server: Omit<Server, 'superuser'>, log: string): Promise<void> {
+export async function startServer(
+  server: Omit<Server, 'superuser'> & { readonly ssl?: 'on' },
+  log: string,
+): Promise<void> {
   // The former certificate and standbys may be gone.
-  const own = { data_directory: server.dataDir, ssl: 'off', synchronous_standby_names: '' };
+  const own = {
+    data_directory: server.dataDir,
+    ssl: server.ssl ?? 'off',
+    synchronous_standby_names: '',
+  };
   const options = Object.entries({ ...server.settings, ...own }).map(
     (pair) => `-c '${pair.join('=').replaceAll("'", "'\\''")}'`,
   );
