@@ -97,8 +97,9 @@ function leads(snapshot: Snapshot): boolean {
   return holdsLeadership(snapshot) && takesWrites(withLastHeard(snapshot));
 }
 
-/** This member leads, and its client gate is open (field D39). */
+/** This member leads, its client gate is open (field D39), and it uses no outdated index. */
 function isPrimary(snapshot: Snapshot): boolean {
+  if (snapshot.indexHold) return false;
   return leads(snapshot) && withLastHeard(snapshot).postgres?.doorShut !== true;
 }
 

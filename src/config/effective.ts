@@ -80,6 +80,7 @@ export function effectiveSettings(
     ...(keepsConsumerSlots && { keepsConsumerSlots: true }),
     ...(cluster.consumerSlots?.length && { consumerSlots: cluster.consumerSlots }),
     ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
+    ...(read.values.tenure?.use_outdated_indexes === true && { usesOutdatedIndexes: true }),
     ...commits,
     ...takeoverPolicy(read.values.tenure),
     ...timeoutPolicy(read.values.tenure),

@@ -30,6 +30,7 @@ import {
 import { loadedCredentials } from '../config/loaded-credentials.ts';
 import { addressText } from '../config/schema/address.ts';
 import { withoutSecrets } from '../config/withheld-secrets.ts';
+import type { SqlFacts } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { type Guard, GuardError, noGuard } from '../fence/guard.ts';
@@ -75,6 +76,7 @@ import { recordExpectedMembers } from './expected-members.ts';
 import { DaemonFiles } from './file-facts.ts';
 import { FullDisk } from './full-disk.ts';
 import { HealthService, type MachineSource } from './health/service.ts';
+import { IndexWatch } from './indexes/watch.ts';
 import { named } from './loggers.ts';
 import { readerCredentials } from './member-access.ts';
 import { showNoloadbalance } from './noloadbalance.ts';
@@ -134,6 +136,7 @@ export class Daemon {
   readonly #replacements: Replacements;
   readonly #fullDisk: FullDisk;
   readonly #damage: DamageWatch;
+  readonly #indexes: IndexWatch;
   readonly #scanner: Scanner;
   readonly #voters = new VoterWatch(() => this.#credentials.tls.store, this.#clock);
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
@@ -208,10 +211,11 @@ export class Daemon {
       poolers: () => withLoginHold(clock, this.#loginHold, this.#poolerLoader.poolers),
       beforeCycle,
       onSeen: () => this.#onObserved(),
-      onServerSeen: (sql) => this.#requirements.observed(sql),
+      onServerSeen: (sql) => this.#onServerSeen(sql),
       exclusiveWork: (seen) => this.#replacements.see(seen),
     });
     this.#postgres.awaitTurn = this.#newCloneTurn();
+    this.#indexes = this.#newIndexWatch();
     this.#scanner = this.#newScanner();
     this.#damage = this.#newDamageWatch();
     this.#backups = this.#newBackups();
@@ -232,6 +236,17 @@ export class Daemon {
       view: () => this.#runtime.status.snapshot().cluster,
       wakeLoop: () => this.#runtime.hint('a clone waits for its turn'),
     });
+  }
+
+  #newIndexWatch(): IndexWatch {
+    const indexes = new IndexWatch(this.#postgres.parts, this.#runtime.status);
+    this.#postgres.admission = indexes;
+    return indexes;
+  }
+
+  #onServerSeen(sql: SqlFacts): void {
+    this.#requirements.observed(sql);
+    this.#indexes.observed(sql);
   }
 
   #newCallbacks(): Callbacks {
@@ -290,6 +305,7 @@ export class Daemon {
       peers: this.#peers,
       policy: this.#policy,
       runtime: () => this.#runtime,
+      indexesWithdrawn: () => this.#indexes.withdrawn(),
       awaitPoolers: async () => await this.#poolerLoader.poolers?.close(),
     });
   }
@@ -519,6 +535,7 @@ export class Daemon {
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
       this.#replacements.close();
+      this.#indexes.close();
       // The next daemon resumes the poolers, once the upgraded primary runs.
       if (!restarts) await this.#poolerLoader.poolers?.close();
       unwatch();
@@ -568,6 +585,7 @@ export class Daemon {
         this.#etcdMembers.load(),
         this.#tokens.load(),
         this.#damage.load(),
+        this.#indexes.load(),
         this.#replacements.start(),
       ]).then(
         () => null,

@@ -118,6 +118,7 @@ export async function collectDiagnostics(
     software: inventory,
     files,
     ...(snapshot.sortOrder === 'different' && { sortsDifferently: true }),
+    ...(snapshot.indexHold === 'outdated' && { rebuildsIndexes: true }),
     data: data?.(),
     access: accessOf(snapshot),
     backup,

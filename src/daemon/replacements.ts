@@ -30,6 +30,7 @@ export interface Options {
   readonly policy: Policy;
   readonly runtime: () => Runtime;
   readonly awaitPoolers: () => Promise<void>;
+  readonly indexesWithdrawn: () => Promise<number>;
 }
 
 /** @param procedure its name, for the log */
@@ -104,6 +105,7 @@ function upgradeContext(options: Options, closed: AbortSignal): UpgradeContext {
     ...memberContext(options, closed, 'the major upgrade'),
     store,
     askPeer: async (member) => (await peers.ask([member], PEER_STATUS_MS))[0],
+    indexesWithdrawn: options.indexesWithdrawn,
     hasBackups: () => config().tenure.backup !== undefined,
     hasUnarchivedWal: () => (postgres.archive.backlog()?.pending ?? 0) > 0,
     whyNoBackups: async (version) =>

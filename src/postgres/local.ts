@@ -84,6 +84,12 @@ const FILE_MS = 2000;
 /** Time for tools left by a previous run of the daemon to exit, ms. */
 const LEFTOVER_TOOLS_MS = 5000;
 
+/** Surrounds each start and promotion, and so can keep clients out of the new server. */
+export interface Admission {
+  starting(as: 'primary' | 'standby', start: () => Promise<void>): Promise<void>;
+  promoting<T>(promote: () => Promise<T>): Promise<T>;
+}
+
 export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
   readonly diagnostics: DiagnosticsReader;
@@ -97,6 +103,8 @@ export class LocalPostgres implements Postgres {
   planReplica: ReplicaPlanner = () => Promise.reject(new PostgresError('backups are not set up'));
   /** The daemon supplies it, because it needs the other members. */
   awaitTurn: AwaitTurn = () => Promise.resolve();
+  /** The daemon supplies it, because it needs the member's status. */
+  admission: Admission = { starting: (_as, start) => start(), promoting: (promote) => promote() };
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
   readonly #logical: LogicalSlotsWorker;
@@ -314,7 +322,9 @@ export class LocalPostgres implements Postgres {
     if (as === 'standby') await this.archive.beforeStandbyStart();
     if (as === 'standby') await this.#logical.copier.beforeStandbyStart(upstream, signal);
     const request = { as, upstream, timeoutMs, progress, signal, behindGate, whileAdvancing };
-    await this.#bypass.starting(as, () => startServer(this.#parts, request));
+    await this.admission.starting(as, () =>
+      this.#bypass.starting(as, () => startServer(this.#parts, request)),
+    );
   }
 
   async openClientGate(): Promise<void> {
@@ -369,8 +379,10 @@ export class LocalPostgres implements Postgres {
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {
     const [claim, stallMs, , , { archiveWaitMs } = {}] = how;
     const histories = this.#restoreProbe.historiesFrom(claim ?? 0);
-    const timeline = await this.#bypass.promoting({ archiveWaitMs, stallMs, histories }, () =>
-      promoteServer(this.#parts, (replayed) => this.#probe.timeline(replayed), ...how),
+    const timeline = await this.admission.promoting(() =>
+      this.#bypass.promoting({ archiveWaitMs, stallMs, histories }, () =>
+        promoteServer(this.#parts, (replayed) => this.#probe.timeline(replayed), ...how),
+      ),
     );
     const running = this.#parts.postmaster.current();
     if (running !== null) signalProcess(running, 'SIGHUP');

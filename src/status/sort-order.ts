@@ -1,5 +1,10 @@
 /** Compares this member's collation versions with the primary's, for the health checks and the member key. */
-import { type Collations, type CollationVersions, differsFrom } from '../core/model/collations.ts';
+import {
+  type Collations,
+  type CollationVersions,
+  differsFrom,
+  VERSION_MARKS,
+} from '../core/model/collations.ts';
 import type { ClusterView, SqlFacts } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { memberNamed } from '../core/situation.ts';
@@ -11,6 +16,8 @@ const PUBLISHED_VERSIONS = 20;
 export type SortVerdict = 'same' | 'different' | 'unchecked';
 
 export class SortOrder {
+  /** Why this member refuses clients as the primary: it has outdated indexes, or it does not know yet. */
+  hold: 'outdated' | 'unchecked' | null = null;
   #own: Collations = { used: [], provided: {} };
   /** The start time of the postmaster that `#own` describes. Undefined: nothing reads the collations. */
   #readFrom: string | null | undefined;
@@ -45,9 +52,25 @@ export class SortOrder {
     return this.#readFrom === sql.postmasterStartTime ? 'same' : 'unchecked';
   }
 
-  /** For the member key. Undefined: none has been read. */
+  /** Whether the catalogs record another version than this server provides. */
+  get hasMismatch(): boolean {
+    return differsFrom(this.#own, {});
+  }
+
+  /** The version of glibc that the last known primary has published. */
+  get primaryLibc(): string | undefined {
+    return this.#primary.libc;
+  }
+
+  /**
+   * For the member key. Undefined: none has been read. While the indexes suit no library, a primary publishes versions
+   * that no standby has, so that none serves reads.
+   */
   published(): CollationVersions | undefined {
-    const versions = Object.entries(this.#own.provided).slice(0, PUBLISHED_VERSIONS);
+    const mark = this.hold === 'outdated' ? VERSION_MARKS.unfinished : '';
+    const versions = Object.entries(this.#own.provided)
+      .slice(0, PUBLISHED_VERSIONS)
+      .map(([name, version]) => [name, version + mark]);
     return versions.length === 0 ? undefined : Object.fromEntries(versions);
   }
 

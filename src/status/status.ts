@@ -86,6 +86,8 @@ export interface Snapshot {
   readonly overdueForReads?: boolean;
   /** Whether this standby sorts text as the primary does. */
   readonly sortOrder?: SortVerdict;
+  /** Why this member refuses clients as the primary, if it does so for its indexes. */
+  readonly indexHold?: SortOrder['hold'];
   /** This member's data are damaged, or its new copy has not passed a scan yet. */
   readonly isDamaged?: boolean;
   /** When a query of the HA loop last timed out, in monotonic ms. */
@@ -443,6 +445,7 @@ export class Status implements StatusSource {
       name: this.#identity.name,
       settings: sortOrder === 'different' ? this.sortOrder.withoutReads(settings) : settings,
       sortOrder,
+      indexHold: this.sortOrder.hold,
       isDamaged,
       cluster: this.#cluster,
       clusterReadAt: this.#clusterReadAt,

@@ -3,10 +3,10 @@
  * them as they are, and no catalog records that they are outdated.
  */
 import type { Parts } from '../postgres/parts.ts';
-import type { DependentIndex } from '../postgres/sql/collations.ts';
+import { type DependentIndex, indexesWhere } from '../postgres/sql/index-marks.ts';
 import { select } from '../replacement/inspect.ts';
 
-export interface Outdated {
+export interface Computed {
   readonly indexes: readonly DependentIndex[];
   /** Descriptions of columns and materialized views. */
   readonly values: readonly string[];
@@ -132,20 +132,17 @@ function rowOf({ when = 'true', needsBuiltin, functions, operatorClasses, types 
 }
 
 /** Works before and after the upgrade, and takes no lock on a user's table. */
-export function readOutdated(
+export function readComputed(
   parts: Parts,
   database: string,
   { from, to }: Versions,
-): Promise<Outdated> {
+): Promise<Computed> {
   const changes = CHANGES.filter(
     ({ versions }) => versions?.some((one) => from < one && one <= to) ?? true,
   );
   const sql = `WITH RECURSIVE ${LOCALE}, changes (functions, operator_classes, types, needs_builtin) AS MATERIALIZED (
       ${changes.map(rowOf).join(' UNION ALL ')}), ${CHANGED}, ${USES}, ${OUTDATED}
     SELECT ${namesOf('value')} AS "values", ${namesOf('condition')} AS conditions,
-      ARRAY(SELECT json_build_object('name', indexrelid::regclass, 'tableOid', indrelid::int8,
-          'bytes', relpages * current_setting('block_size')::int8, 'isUnique', indisunique, 'isExclusion', indisexclusion)
-        FROM outdated JOIN pg_index ON indexrelid = index JOIN pg_class c ON c.oid = indexrelid
-        WHERE relkind = 'i' AND relpersistence <> 't' AND indisvalid ORDER BY indisunique DESC, relname) AS indexes`;
+      ${indexesWhere('indisvalid AND c.oid IN (SELECT index FROM outdated)')} AS indexes`;
   return select(parts, sql, database);
 }

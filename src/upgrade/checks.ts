@@ -20,7 +20,7 @@ import type {
 import { isInContainer, renameProblems } from '../replacement/inspect.ts';
 import { deleteTree, disabledControl } from '../replacement/logged-files.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
-import { type Outdated, readOutdated } from './changed-functions.ts';
+import { type Computed, readComputed } from './changed-functions.ts';
 import { type CollationChange, findCollationChanges } from './collations.ts';
 import {
   holdsData,
@@ -104,6 +104,12 @@ async function checkUpgrade(
   const problems = [
     ...(await directoryProblems(parts, dataDir, inventory, databases)),
     ...installed.missing,
+    ...databases
+      .filter(({ awaitsRebuild }) => awaitsRebuild && inventory.isPrimary)
+      .map(
+        ({ name }) =>
+          `indexes in the database ${name} await a rebuild; finish it first (docs/guide/operating-system.md)`,
+      ),
     ...(await unknownColumnOptions(toolsIn(parts, newBinDir).find('postgres', version), databases)),
     ...(await rejectedSettings(parts, newBinDir, version, inventory)),
     // pg_upgrade does not read the member's pg_hba.conf, so the server would fail only after the commit.
@@ -182,7 +188,7 @@ function shortened(all: readonly string[]): string[] {
 function dependents({
   indexes,
   conditions,
-}: Omit<Outdated, 'values'>): Pick<PlannedCollation, 'indexes' | 'bytes' | 'conditions'> {
+}: Omit<Computed, 'values'>): Pick<PlannedCollation, 'indexes' | 'bytes' | 'conditions'> {
   return {
     indexes: shortened(indexes.map((index) => index.name)),
     bytes: indexes.reduce((sum, { bytes }) => sum + bytes, 0),
@@ -202,7 +208,7 @@ async function findOutdated(
 ): Promise<PlannedOutdated[]> {
   const all: PlannedOutdated[] = [];
   for (const database of databases) {
-    const found = await readOutdated(parts, database, { from, to });
+    const found = await readComputed(parts, database, { from, to });
     if (found.indexes.length + found.values.length + found.conditions.length > 0)
       all.push({ database, values: shortened(found.values), ...dependents(found) });
   }

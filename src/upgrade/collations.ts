@@ -5,9 +5,10 @@
 import {
   providedVersionIn,
   providedVersionStatements,
-  textOf,
   type UsedCollation,
 } from '../postgres/sql/collations.ts';
+import { type DependentIndex, markStatements, textOf } from '../postgres/sql/index-marks.ts';
+import { readComputed } from './changed-functions.ts';
 import { readCollations } from './inventory.ts';
 import type { Conversion } from './pg-upgrade.ts';
 import { runSingleUser } from './single-user.ts';
@@ -56,6 +57,34 @@ export async function carryOverCollationVersions(
     );
     await runInNewCluster(conversion, database, statements);
   }
+}
+
+/** By database, the indexes that use a function which the new version computes differently. */
+export type ComputedIndexes = ReadonlyMap<string, readonly DependentIndex[]>;
+
+export async function findComputedIndexes({
+  parts,
+  inventory,
+  version,
+}: Conversion): Promise<ComputedIndexes> {
+  const found = new Map<string, readonly DependentIndex[]>();
+  for (const database of inventory.databases) {
+    const { indexes } = await readComputed(parts, database, {
+      from: inventory.version,
+      to: version,
+    });
+    if (indexes.length > 0) found.set(database, indexes);
+  }
+  return found;
+}
+
+/** No version in the catalogs shows that they are outdated, so the new primary needs the marks before it admits clients. */
+export async function markComputedIndexes(
+  conversion: Conversion,
+  computed: ComputedIndexes,
+): Promise<void> {
+  for (const [database, indexes] of computed)
+    await runInNewCluster(conversion, database, markStatements(indexes));
 }
 
 function runInNewCluster(

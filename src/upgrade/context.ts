@@ -9,6 +9,8 @@ export interface Context extends MemberContext {
     'read' | 'upgrade' | 'dropLeaderKey' | 'grantLease' | 'leaseRemaining'
   >;
   readonly askPeer: (member: ClusterView['members'][number]) => Promise<PeerFacts | undefined>;
+  /** Resolves once this primary uses no outdated index, with the number of those that it has rebuilt for that. */
+  readonly indexesWithdrawn: () => Promise<number>;
   readonly hasBackups: () => boolean;
   /** The daemon has saved WAL that it has yet to archive. */
   readonly hasUnarchivedWal: () => boolean;

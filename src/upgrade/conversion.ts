@@ -25,8 +25,11 @@ import {
 } from './carry-over.ts';
 import {
   type CollationChange,
+  type ComputedIndexes,
   carryOverCollationVersions,
   findCollationChanges,
+  findComputedIndexes,
+  markComputedIndexes,
 } from './collations.ts';
 import type { Context } from './context.ts';
 import {
@@ -55,7 +58,13 @@ const KEEPER_WAIT = { limitMs: 5000, everyMs: 50 };
 export interface Prepared {
   readonly conversion: Conversion;
   readonly journal: Journal;
+  readonly changes: Changes;
+}
+
+/** What makes indexes outdated on the new version. */
+interface Changes {
   readonly collations: readonly CollationChange[];
+  readonly computed: ComputedIndexes;
 }
 
 /** Creates the empty new cluster while the server still runs. */
@@ -89,7 +98,12 @@ export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
     links: Boolean(upgrade.links?.length),
     layout: await readLayout(parts),
   } as const;
-  return { conversion, journal, collations: await findCollationChanges(conversion) };
+  const collations = await findCollationChanges(conversion);
+  return {
+    conversion,
+    journal,
+    changes: { collations, computed: await findComputedIndexes(conversion) },
+  };
 }
 
 /** @returns pg_control of the stopped primary @throws Error a rollback or an old backup would lack commits */
@@ -137,7 +151,7 @@ export async function verifyShutdown(
 export async function convertData(
   prepared: Conversion,
   control: ControlData,
-  collations: readonly CollationChange[],
+  { collations, computed }: Changes,
   { keepsSlots, links }: Upgrade,
 ): Promise<void> {
   const { parts, dataDir, version, inventory } = prepared;
@@ -155,6 +169,7 @@ export async function convertData(
   await convert(conversion, old);
   await requireNoTransactionSince(conversion, disabledControl(old), nextTransactionId);
   await carryOverCollationVersions(conversion, collations);
+  await markComputedIndexes(conversion, computed);
   await carryOverHistory(conversion, old, control.timeline);
   if (links?.length) await leaveLinkFiles(conversion, stopped);
   await carryOverForks(old, folder);

@@ -5,6 +5,7 @@ import { SITE_SLOT } from '../core/model/names.ts';
 import type { Parts } from '../postgres/parts.ts';
 import { type Requirements, readRequirements } from '../postgres/requirements/read.ts';
 import { collationsQuery, type UsedCollation } from '../postgres/sql/collations.ts';
+import { HAS_MARKS } from '../postgres/sql/index-marks.ts';
 import type { Replication } from '../protocol/upgrade.ts';
 import { select } from '../replacement/inspect.ts';
 
@@ -87,6 +88,8 @@ export interface DatabaseInventory {
   /** pg_upgrade links the tables, but writes the catalogs anew. */
   readonly catalogBytes: number;
   readonly tables: number;
+  /** An index is marked as outdated. pg_upgrade would lose its mark, and leave out an invalid index. */
+  readonly awaitsRebuild: boolean;
   /** PostgreSQL's own options of columns, such as `pg_attver`. */
   readonly columnOptions: readonly string[];
 }
@@ -94,6 +97,7 @@ export interface DatabaseInventory {
 const DATABASE = `SELECT current_database() AS name,
   (SELECT coalesce(json_object_agg(extname, extversion), '{}') FROM pg_extension) AS extensions,
   (SELECT count(*) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'p', 'm')) AS tables,
+  ${HAS_MARKS} AS "awaitsRebuild",
   ARRAY(SELECT DISTINCT option_name FROM pg_attribute, pg_options_to_table(attoptions)
     WHERE attrelid >= 16384 AND NOT attisdropped AND starts_with(option_name, 'pg_')) AS "columnOptions",
   (SELECT sum(pg_total_relation_size(oid)) FROM pg_class

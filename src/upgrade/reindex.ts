@@ -1,11 +1,11 @@
 /** Rebuilds the indexes whose collation or functions have changed with an upgrade. Can be repeated after a crash. */
 import { messageOf } from '../base/errors.ts';
 import type { Reindexing } from '../core/model/upgrade.ts';
-import { type Maintenance, rebuildAndRefresh } from '../postgres/sql/reindex.ts';
+import { localMaintenance } from '../postgres/sql/maintenance-session.ts';
+import { readOutdated, rebuildAndRefresh } from '../postgres/sql/reindex.ts';
 import { select } from '../replacement/inspect.ts';
-import { readOutdated, type Versions } from './changed-functions.ts';
-import { type ClusterInventory, readCluster, readCollations } from './inventory.ts';
-import { runMaintenance } from './maintenance-session.ts';
+import { readComputed, type Versions } from './changed-functions.ts';
+import { readCluster } from './inventory.ts';
 import type { Work } from './programs.ts';
 
 /** Every HA cycle reads the record of the upgrade, so it has to stay small. */
@@ -18,7 +18,7 @@ export async function rebuildIndexes(work: Work, versions: Versions): Promise<Re
   const [left, unverified, outdated]: [string[], string[], string[]] = [[], [], []];
   let rebuilt = 0;
   for (const database of inventory.databases) {
-    const done = await rebuildIn(work, inventory, database, versions).catch(
+    const done = await rebuildIn(work, database, versions).catch(
       async (error: unknown): Promise<Reindexing> => {
         work.signal.throwIfAborted();
         await select(parts, 'SELECT 1');
@@ -44,22 +44,12 @@ export async function rebuildIndexes(work: Work, versions: Versions): Promise<Re
   };
 }
 
-async function rebuildIn(
-  work: Work,
-  inventory: ClusterInventory,
-  database: string,
-  versions: Versions,
-): Promise<Reindexing> {
-  const collations = await readCollations(work.parts, inventory, database, 'mismatched');
-  const computed = await readOutdated(work.parts, database, versions);
-  const maintenance: Maintenance = {
-    select: (sql) => select(work.parts, sql, database),
-    run: (statement) => runMaintenance(work, database, statement),
-    announce: (statement) =>
-      work.parts.log('info', `running ${statement} in the database ${database}`),
-  };
-  const { rebuilt, left } = await rebuildAndRefresh(maintenance, collations, computed.indexes);
-  const unverified = [...new Set([...collations, computed].flatMap((one) => one.conditions))];
+async function rebuildIn(work: Work, database: string, versions: Versions): Promise<Reindexing> {
+  const maintenance = localMaintenance(work, database);
+  const outdated = await readOutdated(maintenance, versions.to);
+  const computed = await readComputed(work.parts, database, versions);
+  const { rebuilt, left, unchecked } = await rebuildAndRefresh(maintenance, outdated);
+  const unverified = [...new Set([...unchecked, ...computed.conditions])];
   return { rebuilt, left, unverified, outdated: computed.values };
 }
 

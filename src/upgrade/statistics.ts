@@ -7,10 +7,10 @@ import { runOrThrow } from '../postgres/exec/run.ts';
 import { databaseOf, toolFor } from '../postgres/parts.ts';
 import { toolLogin } from '../postgres/sql/conninfo.ts';
 import { presentTarget } from '../postgres/sql/local-session.ts';
+import { MAINTENANCE_SETTINGS, runMaintenance } from '../postgres/sql/maintenance-session.ts';
 import { select } from '../replacement/inspect.ts';
 import { deleteFile } from '../replacement/logged-files.ts';
 import { readCluster } from './inventory.ts';
-import { MAINTENANCE_SETTINGS, runMaintenance } from './maintenance-session.ts';
 import type { Work } from './programs.ts';
 
 /** Neither vacuumdb nor autovacuum analyzes partitioned tables. ANALYZE of a root covers every level below it. */

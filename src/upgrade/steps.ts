@@ -81,7 +81,7 @@ async function upgradePrimary(context: StepContext, requested: Upgrade): Promise
  */
 async function convertAndCommit(
   context: StepContext,
-  { conversion, journal, collations }: Prepared,
+  { conversion, journal, changes }: Prepared,
   upgrade: Upgrade,
 ): Promise<void> {
   const { name, parts, store, journalFile, failures, onProgress } = context;
@@ -92,7 +92,7 @@ async function convertAndCommit(
   await journalFile.write(journal);
   let mayBeCommitted = false;
   try {
-    await convertData({ ...conversion, onProgress }, control, collations, upgrade);
+    await convertData({ ...conversion, onProgress }, control, changes, upgrade);
 
     const { leader, upgrade: now } = await store.read();
     if (leader?.name !== name || leader.leaseId === null) throw new Error(NOT_COMMITTED);
@@ -134,7 +134,10 @@ async function completeSwitch(context: StepContext, journal: Journal): Promise<v
 }
 
 /** 4. A member that runs on the target reports that, which gives the next member its turn. */
-async function reportReady({ name, parts, records }: StepContext, upgrade: Upgrade): Promise<void> {
+async function reportReady(context: StepContext, upgrade: Upgrade): Promise<void> {
+  const { name, parts, records } = context;
+  // A standby must not serve reads from indexes that the primary has yet to withdraw.
+  await context.indexesWithdrawn();
   await discardOwnFiles(await realDataDir(parts.places), parts.log);
   await records.update(upgrade, ({ ready }) => ({ ready: [...new Set([...ready, name])] }));
 }
@@ -197,11 +200,12 @@ async function checkRoom(context: StepContext, upgrade: Upgrade): Promise<void> 
 /** 6. The primary rebuilds the statistics, and the indexes whose collation or functions have changed. */
 async function analyze(context: StepContext, upgrade: Upgrade): Promise<void> {
   const { name, store, records, signal } = context;
+  // ANALYZE would wait for the locks of that rebuild.
+  const rebuiltFirst = await context.indexesWithdrawn();
   const statistics = await rebuildStatistics(context).then(() => STATISTICS_REBUILT, messageOf);
-  const reindexing = await rebuildIndexes(context, {
-    from: upgrade.former.version,
-    to: upgrade.target.version,
-  });
+  const versions = { from: upgrade.former.version, to: upgrade.target.version };
+  const done = await rebuildIndexes(context, versions);
+  const reindexing = { ...done, rebuilt: rebuiltFirst + done.rebuilt };
   // After a change of the leader, the next one begins again.
   const { leader } = await store.read();
   if (leader?.name === name && !signal.aborted)

@@ -54,7 +54,8 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
 /** The remedy is advice. Its commands, if it has any, match {@link CHANGES_NOTHING}. */
 export const ADVICE: readonly string[] = ids(`
   archive.backlog archive.failing archive.recovery-command backup.member-cannot-archive backup.not-configured
-  backup.repository-unreadable backup.retention-not-set certificates.locked-out certificates.unreadable data.not-scanned data.repaired
+  backup.repository-unreadable backup.retention-not-set certificates.locked-out certificates.unreadable collation.rebuilding
+  data.not-scanned data.repaired
   disk.ephemeral  disk.inodes etcd.data-lost etcd.no-quorum etcd.slow etcd.slow-disk etcd.unreachable etcd.version
   failover.cluster-unreadable failover.commits-wait failover.lagging failover.no-access failover.no-daemon
   failover.no-leader failover.no-member-key failover.no-primary failover.no-remote-stream

@@ -47,7 +47,7 @@ describe('reindex', { timeout: 120_000 }, () => {
   afterAll(() => lab.close());
 
   it('changes nothing while the versions match', async () => {
-    expect((await reindex()).text).toContain('nothing was changed');
+    expect((await reindex()).text).toContain('no index needs a rebuild');
   });
 
   it('rebuilds exactly the indexes of a changed collation, and refreshes the unused ones too', async () => {
@@ -69,11 +69,55 @@ describe('reindex', { timeout: 120_000 }, () => {
     const { text } = await reindex('--force');
     expect(text).toMatch(/REINDEX INDEX public.by_de; -- .*could not create unique index/);
     expect(text).not.toContain('Success');
-    expect(await outdated()).toEqual(['1.0 (reindex unfinished)', '1.0']);
+    expect(await outdated()).toEqual(['1.0 (reindex unfinished)']);
     expect(await inDatabase('SELECT indexrelid FROM pg_index WHERE NOT indisvalid')).toEqual([]);
     await inDatabase('DELETE FROM t WHERE id = 2');
     expect(await rebuiltBy('--force')).toEqual([false, true, false]);
     expect(await outdated()).toEqual([]);
+  });
+
+  it("rebuilds an index on a function with unqualified names, by its owner's search_path", async () => {
+    await inDatabase(`DO $$ BEGIN CREATE ROLE owner; CREATE SCHEMA "my tools" AUTHORIZATION owner;
+      CREATE EXTENSION unaccent SCHEMA "my tools"; ALTER ROLE owner SET search_path = "my tools", public;
+      SET LOCAL search_path = public, "my tools";
+      CREATE FUNCTION bare(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT unaccent(''unaccent'', $1)';
+      CREATE TABLE names AS SELECT 'é' COLLATE "de-x-icu" AS name; ALTER TABLE names OWNER TO owner;
+      ALTER TABLE names ADD CHECK (bare(name) > '0'); CREATE INDEX wrapped ON names (bare(name)); END $$`);
+    await inDatabase(OUTDATE);
+    expect(succeeded(await reindex('--force'))).toContain('CONCURRENTLY public.wrapped');
+    expect(await outdated()).toEqual([]);
+  });
+
+  // In German, ä comes before b, and equals a if accents are ignored. In Swedish, it is a letter after z.
+  it.each([
+    {
+      what: 'a range partition',
+      rest: `PARTITION BY RANGE (word COLLATE changing); CREATE TABLE low PARTITION OF words FOR VALUES FROM ('a') TO ('m');
+        CREATE TABLE high PARTITION OF words DEFAULT`,
+    },
+    {
+      what: 'a hash partition',
+      rest: `PARTITION BY HASH (word COLLATE changing); CREATE TABLE even PARTITION OF words FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+        CREATE TABLE odd PARTITION OF words FOR VALUES WITH (MODULUS 2, REMAINDER 1)`,
+    },
+    {
+      what: 'a check constraint',
+      rest: "; ALTER TABLE words ADD CHECK (word COLLATE changing < 'm')",
+    },
+  ])('records no new version while rows break $what', async ({ rest }) => {
+    await inDatabase(`DO $$ BEGIN DROP TABLE IF EXISTS words; DROP COLLATION IF EXISTS changing;
+      CREATE COLLATION changing (provider = icu, locale = 'de-u-ks-level1', deterministic = false);
+      CREATE TABLE words (word text) ${rest}; INSERT INTO words SELECT 'ä' || n FROM generate_series(1, 20) n;
+      UPDATE pg_collation SET collversion = '1.0', colliculocale = 'sv-u-ks-level1' WHERE collname = 'changing'; END $$`);
+    const { text } = await reindex('--force');
+    expect(await outdated()).toEqual(['1.0 (reindex unfinished)']);
+    const statements = text.match(/(UPDATE|SELECT \*) .* -- .*: \d+$/gm) ?? [];
+    for (const one of statements) await inDatabase(one.replace('SELECT *', 'DELETE'));
+    succeeded(await reindex('--force'));
+    expect(await outdated()).toEqual([]);
+    const findable = `SELECT count(*)::int FROM generate_series(1, 20) n
+      WHERE (SELECT true FROM words WHERE word = ('ä' || n) COLLATE changing)`;
+    expect(await inDatabase(findable)).toEqual([rest.includes('PARTITION') ? 20 : 0]);
   });
 
   it('finds the versions of a machine without data, as join needs them', async () => {

@@ -71,3 +71,15 @@ it('trusts no server that has started since the last read', () => {
     'unchecked',
   );
 });
+
+it('gives no standby reads while the primary refuses clients for its indexes', () => {
+  const primary = standby('2.36', NEW);
+  primary.hold = 'outdated';
+  for (const own of [OLD, NEW]) {
+    const order = standby('2.36', own);
+    order.observedCluster(ledBy(primary.published()), given.settings());
+    expect(order.verdict(STANDBY)).toBe('different');
+  }
+  primary.hold = null;
+  expect(primary.published()).toEqual(NEW);
+});

@@ -123,6 +123,10 @@ export const dynamicSchema = z.looseObject(
             description:
               "HAProxy gives new sessions on the replicas' port to each standby in turn, instead of choosing by the client's address. An encrypted cancel request may then miss its session. tenurectl init turns it on. Default: off.",
           }),
+          use_outdated_indexes: boolean().optional().meta({
+            description:
+              'A new primary serves clients at once, even with indexes that another collation version has built. They may miss rows and admit duplicates until you rebuild them. Default: off.',
+          }),
           reads_on_primary: boolean().optional().meta({
             description:
               "HAProxy sends new sessions on the replicas' port to the primary while no standby takes them. tenurectl init turns it on. Default: off.",

@@ -23,6 +23,12 @@ export interface Collations {
   readonly provided: CollationVersions;
 }
 
+/**
+ * Added to a recorded version, which no library then provides. `unfinished` follows the former version, and means that
+ * any index of the collation may be wrong. `pending` follows the new version, and means that all valid indexes suit it.
+ */
+export const VERSION_MARKS = { unfinished: ' (reindex unfinished)', pending: ' (reindex pending)' };
+
 /** An item of `tenure.missing`. In that list, a daemon of 0.5.0 also counts it against the member. */
 export const PRIMARY_COLLATIONS = "the primary's collation versions";
 

@@ -60,6 +60,8 @@ export interface Settings {
   readonly logConnections?: true;
   /** `tenure.spread_reads`. */
   readonly spreadReads?: true;
+  /** `tenure.use_outdated_indexes`. */
+  readonly usesOutdatedIndexes?: true;
   /** `tenure.reads_on_primary`. */
   readonly readsOnPrimary?: true;
   /** The open health checks leave out the roles of replication connections. */

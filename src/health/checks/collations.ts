@@ -1,15 +1,48 @@
 /** Whether all members sort text as the indexes were built. */
+import { VERSION_MARKS } from '../../core/model/collations.ts';
 import type { CollationFacts, NamedCollationFacts } from '../../protocol/diagnostics.ts';
-import { diagnosed, type Facts, leaderOf, need, type Results, type Step, step } from '../facts.ts';
+import {
+  diagnosed,
+  type Facts,
+  type Finding,
+  leaderOf,
+  need,
+  type Results,
+  type Step,
+  step,
+} from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { identifier, psql, tenurectl } from '../remedies.ts';
 
 export const COLLATION_FINDINGS: FindingKinds = {
   'collation.library-differs': {},
+  'collation.rebuilding': {},
   'collation.version-mismatch': {},
 };
 
 const IMPACT = 'If the sort order differs, indexes on text miss rows and admit duplicates.';
+
+function impactOf(recorded: string): string {
+  return recorded.endsWith(VERSION_MARKS.pending)
+    ? 'Queries do without the indexes that are not rebuilt yet, and may miss rows that are in the wrong partition. The primary rebuilds the indexes by itself, and logs what it cannot repair.'
+    : IMPACT;
+}
+
+function refusesClients(name: string): Finding {
+  return {
+    id: 'collation.rebuilding',
+    severity: 'error',
+    member: name,
+    problem: `${name} refuses clients until it has rebuilt the unique indexes that other collations or text functions have built.`,
+    impact: 'Applications cannot connect, and the standbys serve no reads.',
+    remedy: [
+      step(`Wait for the rebuild, which the log of ${name} shows.`),
+      step(
+        'Or, if you can accept missing rows and duplicates, run tenurectl edit-config -s tenure.use_outdated_indexes=true.',
+      ),
+    ],
+  };
+}
 
 /** For the machines of `init` and `join`. Elsewhere, the statements are printed. */
 function reindexStep(facts: Facts, leader: string): Step | null {
@@ -19,7 +52,9 @@ function reindexStep(facts: Facts, leader: string): Step | null {
 
 export function* checkCollations(facts: Facts): Results {
   let reference: (CollationFacts & { readonly name: string }) | undefined;
-  for (const { name, collations, namedCollations, sortsDifferently } of yield* diagnosed(facts)) {
+  for (const member of yield* diagnosed(facts)) {
+    const { name, collations, namedCollations, sortsDifferently } = member;
+    if (member.rebuildsIndexes) yield refusesClients(name);
     const own = yield* need(name, collations);
     if (own === null) continue;
     if (namedCollations !== undefined && name === leaderOf(facts))
@@ -81,7 +116,7 @@ export function* checkCollations(facts: Facts): Results {
         member: name,
         subject: database,
         problem: `Database ${database} records collation version ${recorded}, but ${name} provides ${actual}.`,
-        impact: IMPACT,
+        impact: impactOf(recorded),
         remedy: [
           name === leaderOf(facts)
             ? (reindexStep(facts, name) ??
@@ -108,7 +143,7 @@ function* checkNamed(facts: Facts, leader: string, mismatches: NamedCollationFac
       member: leader,
       subject: `${database}.${name}`,
       problem: `The collation ${name} in database ${database} records version ${recorded}, but ${leader} provides ${actual}.`,
-      impact: IMPACT,
+      impact: impactOf(recorded),
       remedy: [
         reindexStep(facts, leader) ??
           step(

@@ -1,7 +1,8 @@
-/** Settings that follow the member's state: a disk lacks room, the data are damaged, or it takes no reads. */
+/** Settings that follow the member's state: a disk lacks room, the data are damaged, indexes are outdated, or it takes no reads. */
 import type { Refusal } from '../../protocol/disk-reserve.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';
+import { WITHOUT_SORT_ORDER } from '../sql/collations.ts';
 import { withoutTemporary } from './conffile.ts';
 import { gateLines, quoteUser } from './hba.ts';
 import { hbaFiles } from './hba-files.ts';
@@ -14,6 +15,14 @@ const FULL_DISK = {
   wal_recycle: 'off',
 };
 
+type Switch =
+  | 'refuses'
+  | 'keepsWal'
+  | 'isDamaged'
+  | 'noloadbalance'
+  | 'sortsDifferently'
+  | 'checksIndexes';
+
 export class TemporarySettings {
   /** A standby has the same parameters, so that they apply from the moment of its promotion. */
   refuses: Refusal | null = null;
@@ -23,6 +32,10 @@ export class TemporarySettings {
   isDamaged = false;
   /** The member has that tag. */
   noloadbalance = false;
+  /** As a standby, the member sorts text differently than the indexes expect. */
+  sortsDifferently = false;
+  /** The member refuses clients until it knows that no outdated index is in use. */
+  checksIndexes = false;
   version = 0;
   /** The version that a running server is known to have. */
   applied = 0;
@@ -34,22 +47,22 @@ export class TemporarySettings {
     this.keepsWal = conf.includes('wal_keep_size', withoutTemporary(conf).length);
   }
 
-  set<K extends 'refuses' | 'keepsWal' | 'isDamaged' | 'noloadbalance'>(
-    key: K,
-    value: this[K],
-  ): void {
+  set<K extends Switch>(key: K, value: this[K]): void {
     if (this[key] !== value) this.version++;
     this[key] = value;
     if (key === 'keepsWal') this.#backlogChecked = true;
   }
 
   refusesClients(role: 'primary' | 'standby' | 'recovering'): boolean {
+    if (this.checksIndexes) return true;
     return role === 'primary' ? this.refuses === 'clients' : this.isDamaged;
   }
 
   parameters(role: 'primary' | 'standby'): Readonly<Record<string, string>> {
     return {
       ...(this.refuses !== null && FULL_DISK),
+      ...((this.checksIndexes || (this.sortsDifferently && role === 'standby')) &&
+        WITHOUT_SORT_ORDER),
       ...(this.keepsWal && role === 'standby' && { wal_keep_size: '2097151MB' }),
     };
   }

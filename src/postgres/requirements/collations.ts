@@ -16,7 +16,7 @@ const RECORDS_DEFAULT = 150_000;
 const EQUALS = 'OPERATOR(pg_catalog.=)';
 
 /** Swedish has rules of its own, so its version also changes with the locale data of ICU. */
-const LIBRARIES = `SELECT 'libc' AS library, pg_catalog.pg_collation_actual_version(pg_catalog.min(oid)) AS version
+export const LIBRARIES = `SELECT 'libc' AS library, pg_catalog.pg_collation_actual_version(pg_catalog.min(oid)) AS version
     FROM pg_catalog.pg_collation WHERE collprovider ${EQUALS} 'c' AND collversion IS NOT NULL
   UNION ALL SELECT 'ICU', pg_catalog.pg_collation_actual_version(pg_catalog.min(oid))
     FROM pg_catalog.pg_collation WHERE collname ${EQUALS} 'sv-x-icu'`;

@@ -39,7 +39,7 @@ export async function collationDifferences(
 }
 
 /** PostgreSQL takes the version of glibc for every one of its locales. */
-async function libcVersion({ clock }: Programs): Promise<string> {
+export async function libcVersion({ clock }: Pick<Programs, 'clock'>): Promise<string> {
   const request = { clock, timeoutMs: TIMEOUT_MS, cwd: '/' };
   const { stdout } = await runOrThrow({ ...request, file: 'getconf', args: ['GNU_LIBC_VERSION'] });
   return stdout.replace('glibc', '').trim();

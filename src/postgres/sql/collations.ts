@@ -1,4 +1,6 @@
 /** Finds the versioned collations that a database uses, and what depends on their sort order. */
+import { VERSION_MARKS } from '../../core/model/collations.ts';
+import { type DependentIndex, IS_MARKED, indexesWhere, textOf } from './index-marks.ts';
 
 export interface UsedCollation {
   /** Quoted and qualified. Null: the database's default. */
@@ -16,19 +18,29 @@ export interface UsedCollation {
   readonly indexes: readonly DependentIndex[];
   /** Descriptions of the partition bounds and constraints that compare with it. */
   readonly conditions: readonly string[];
+  /** Those of `conditions` that belong to a table, whose rows can be checked. */
+  readonly rules: readonly RowRule[];
 }
 
 /** From a filter that admits collations without a recorded version, as with musl or before PostgreSQL 15. */
 export type AnyCollation = Omit<UsedCollation, 'recorded'> & { readonly recorded: string | null };
 
-export interface DependentIndex {
-  /** Quoted and qualified. */
-  readonly name: string;
-  readonly tableOid: number;
-  readonly bytes: number;
-  readonly isUnique: boolean;
-  readonly isExclusion: boolean;
+export interface RowRule {
+  /** One of `conditions`. */
+  readonly description: string;
+  readonly table: number;
+  /** Null: the rule is the table's partition key. */
+  readonly constraint: number | null;
 }
+
+/** Settings that turn off whatever relies on the order of stored rows. Queries become slower, but find all rows. */
+export const WITHOUT_SORT_ORDER = {
+  enable_indexscan: 'off',
+  enable_indexonlyscan: 'off',
+  enable_bitmapscan: 'off',
+  enable_partition_pruning: 'off',
+  constraint_exclusion: 'off',
+};
 
 const DEFAULT_OID = 100;
 /** Objects below this OID have no rows in pg_depend. */
@@ -61,11 +73,14 @@ const INDEXES = `indexes (indexrelid, id) AS (
     UNION SELECT objid, ${DEFAULT_OID} FROM pg_depend
       WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_proc'::regclass AND refobjid >= ${FIRST_USER_OID})`;
 
-const CONDITIONS = `conditions (description, id) AS (
-    SELECT 'the partition bounds of ' || partrelid::regclass, unnest(partcollation::oid[])
-      FROM pg_partitioned_table WHERE partstrat = 'r'
-    UNION SELECT format('the constraint %I of %s', conname, CASE conrelid WHEN 0 THEN contypid::regtype::text ELSE conrelid::regclass::text END), id
-      FROM pg_constraint, regexp_matches(conbin::text, ':opno ([0-9]+) [^{]*:inputcollid ([0-9]+)', 'g') m,
+/** Lists and hashes need only equality, which a deterministic collation decides bytewise. */
+const CONDITIONS = `conditions (description, id, relid, constraint_id) AS (
+    SELECT 'the partition bounds of ' || partrelid::regclass, id, partrelid, NULL::oid FROM pg_partitioned_table,
+      LATERAL (SELECT oid FROM pg_collation WHERE oid = ANY (partcollation) AND (partstrat = 'r' OR NOT collisdeterministic)
+        UNION ${collationsIn('partexprs::text')}) found (id)
+    UNION SELECT format('the constraint %I of %s', conname, CASE conrelid WHEN 0 THEN contypid::regtype::text ELSE conrelid::regclass::text END),
+        id, conrelid, k.oid
+      FROM pg_constraint k, regexp_matches(conbin::text, ':opno ([0-9]+) [^{]*:inputcollid ([0-9]+)', 'g') m,
         LATERAL (SELECT m[2]::oid) found (id)
       WHERE conislocal AND (SELECT oprname FROM pg_operator WHERE oid = m[1]::oid) IN ('<', '<=', '>', '>='))`;
 
@@ -80,6 +95,8 @@ const candidates = (version: number, unversioned: boolean): string => `candidate
     FROM pg_collation c, to_jsonb(c) j WHERE ${unversioned ? `oid <> ${DEFAULT_OID}` : 'collversion IS NOT NULL'} AND (oid >= ${FIRST_USER_OID}
       OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)
       OR oid < ${FIRST_UNPINNED_OID}))`;
+
+const IS_PENDING = `recorded = actual || '${VERSION_MARKS.pending}'`;
 
 const FILTERS = {
   all: 'recorded IS NOT NULL',
@@ -97,20 +114,29 @@ export function collationsQuery(version: number, which: keyof typeof FILTERS): s
     SELECT k.*, name IS NOT NULL AND id < ${FIRST_USER_OID} AS "isPredefined",
       CASE WHEN recorded IS NOT NULL THEN coalesce('ALTER COLLATION ' || name || ' REFRESH VERSION',
         format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())) END AS refresh,
-      ARRAY(SELECT json_build_object('name', indexrelid::regclass, 'tableOid', indrelid::int8,
-          'bytes', relpages * current_setting('block_size')::int8, 'isUnique', indisunique, 'isExclusion', indisexclusion)
-        FROM indexes i JOIN pg_index USING (indexrelid) JOIN pg_class c ON c.oid = indexrelid
-        WHERE i.id = k.id AND c.oid >= ${FIRST_USER_OID} AND relkind = 'i' AND relpersistence <> 't' AND indisvalid
-        ORDER BY indisunique DESC, relname) AS indexes,
-      ARRAY(SELECT description FROM conditions c WHERE c.id = k.id ORDER BY 1) AS conditions
+      ${indexesWhere(`c.oid >= ${FIRST_USER_OID} AND c.oid IN (SELECT i.indexrelid FROM indexes i WHERE i.id = k.id)
+        AND (${IS_MARKED} OR indisvalid AND ${which === 'mismatched' ? `NOT ${IS_PENDING}` : 'true'})`)} AS indexes,
+      ARRAY(SELECT description FROM conditions c WHERE c.id = k.id ORDER BY 1) AS conditions,
+      ARRAY(SELECT json_build_object('description', description, 'table', relid::int8, 'constraint', constraint_id::int8)
+        FROM conditions c WHERE c.id = k.id AND relid <> 0 ORDER BY description) AS rules
     FROM candidates k WHERE ${FILTERS[which]})
   SELECT ARRAY(SELECT to_json(u) FROM used u WHERE name IS NULL OR id >= ${FIRST_UNPINNED_OID}
     OR cardinality(indexes) + cardinality(conditions) > 0 ORDER BY name NULLS FIRST) AS collations`;
 }
 
-/** An expression without quotes or line breaks, which would end a statement in single-user mode. */
-export const textOf = (value: string): string =>
-  `convert_from(decode('${Buffer.from(value).toString('hex')}', 'hex'), 'UTF8')`;
+/**
+ * A cheap condition that is false if no collation of the database has another version. One predefined collation of
+ * each library stands for the unused ones.
+ */
+export function mayMismatch(version: number): string {
+  const ofDatabase = `EXISTS (SELECT FROM pg_database
+    WHERE datname = current_database() AND datcollversion <> pg_database_collation_actual_version(oid))`;
+  return `${version < 15 ? 'false' : ofDatabase} OR EXISTS (SELECT FROM (SELECT oid, collversion FROM pg_collation
+    WHERE collversion IS NOT NULL AND (oid NOT BETWEEN ${FIRST_UNPINNED_OID} AND ${FIRST_USER_OID - 1} OR collname = 'sv-x-icu'
+      OR oid = (SELECT min(oid) FROM pg_collation WHERE collprovider = 'c' AND collversion IS NOT NULL)
+      OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)) OFFSET 0) c
+    WHERE collversion <> pg_collation_actual_version(oid))`;
+}
 
 /**
  * Statements for single-user mode that print the version of a locale. They use a row that is rolled back, because

@@ -12,7 +12,8 @@ import type { Destination, Row } from './session.ts';
  * Overrides the server, database and user defaults in every session. A standby refuses all queries in a serializable
  * transaction, and would seem to have no LSN. JIT compilation of a catalog query can take many seconds.
  */
-export const ANY_SESSION = '-c default_transaction_isolation=read\\ committed -c jit=off';
+export const ANY_SESSION =
+  '-c default_transaction_isolation=read\\ committed -c jit=off -c enable_indexscan=on';
 const SESSION_SETTINGS = `${ANY_SESSION} -c statement_timeout=2000 -c search_path=pg_catalog -c synchronous_commit=local`;
 
 export interface LocalTarget {

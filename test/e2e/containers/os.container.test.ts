@@ -41,7 +41,7 @@ const SCHEMA = String.raw`CREATE DATABASE shop TEMPLATE template0 LOCALE 'en_US.
   CREATE TABLE orders (id bigint PRIMARY KEY, reference text UNIQUE DEFAULT md5(random()::text));
   CREATE TABLE later_orders (LIKE orders INCLUDING ALL);
   CREATE EXTENSION amcheck;`;
-const BY_INDEX = `SET enable_seqscan = off; SELECT count(*) FROM customers WHERE lower(name) = lower(${NEW_LETTER})`;
+const BY_INDEX = `SET enable_seqscan = off; SET enable_indexscan = on; SELECT count(*) FROM customers WHERE lower(name) = lower(${NEW_LETTER})`;
 const AMCHECK = 'sudo -iu postgres /usr/lib/postgresql/15/bin/pg_amcheck --heapallindexed shop';
 
 const writers: SteadyWriter[] = [];

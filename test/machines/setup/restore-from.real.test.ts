@@ -187,6 +187,10 @@ describe('a hand-written cluster with another superuser and an extension that is
     await old.query(`CREATE TABLESPACE other LOCATION '${lab.path('tablespace')}'`);
     await old.query(`CREATE TABLE orders TABLESPACE other AS SELECT 1 AS id; CREATE EXTENSION hstore;
       UPDATE pg_extension SET extname = 'absent' WHERE extname = 'hstore'`);
+    // The index gets the German order, in which ä comes before z, and the collation then becomes Swedish.
+    await old.query(`CREATE COLLATION changing (provider = icu, locale = 'de');
+      CREATE TABLE words (word text COLLATE changing PRIMARY KEY); INSERT INTO words VALUES ('a'), ('ä'), ('z');
+      UPDATE pg_collation SET collversion = '1.0', colliculocale = 'sv' WHERE collname = 'changing'`);
     await old.query("ALTER SYSTEM SET ssl_cert_file = '/nonexistent/server.crt'");
     const label = /\d{8}-\d{6}F/.exec(
       succeeded(await db1.tenurectl(['-c', old.configFile, 'backup', 'create'])),
@@ -221,10 +225,13 @@ describe('a hand-written cluster with another superuser and an extension that is
   it('restores a backup without the record, as earlier releases made them', async () => {
     await dropRecord();
     expect((await db1.run(...restore, ...db1.identity)).text).toMatch(
-      /the extension absent.*The restored data are kept/,
+      /ICU sv is 1\.0 in the backup.*the extension absent.*The restored data are kept/s,
     );
     await db1.setUp(...restore, '--skip-extension-check');
     await expectRows(db1, [1], PORTS.primary);
+    const inOrder = `SELECT string_agg(word, '') FROM (SELECT word FROM words ORDER BY word LIMIT 3) w
+      UNION ALL SELECT collversion FROM pg_collation WHERE collname = 'changing' AND collversion <> pg_collation_actual_version(oid)`;
+    expect(await db1.values(inOrder)).toEqual(['azä']);
     expect((await configOf(db1)).postgresql.parameters.random_page_cost).toBe('1.25');
     expect(readFileSync(join(db1.layout.lib, 'init.json'), 'utf8')).not.toContain('passwords');
   });

@@ -188,7 +188,9 @@ function completion(facts: Facts, goal: Goal, state: State, upgrade: Upgrade): U
   ];
   if (goal === 'upgrade' && upgrade.reindexing?.left.length)
     return abandon(
-      ['the cluster is upgraded, but not every index was rebuilt.', ...sentences].join('\n'),
+      ['the cluster is upgraded, but not every index or row was repaired.', ...sentences].join(
+        '\n',
+      ),
     );
   return { kind: 'done', why: sentences.join('\n') };
 }
@@ -209,8 +211,7 @@ function* reindexingLines({ rollback, reindexing }: Upgrade): Generator<string> 
   }
   const { rebuilt, left, unverified, outdated } = reindexing;
   if (rebuilt > 0) yield `Indexes rebuilt for changed collations and functions: ${rebuilt}.`;
-  if (left.length > 0)
-    yield 'An index that was not rebuilt may miss rows. Unless you have done so, remove the cause and run:';
+  if (left.length > 0) yield 'Unless you have done so, remove the cause and run these statements:';
   for (const line of left) yield `  ${line}`;
   if (unverified.length > 0) yield `Check that the rows still meet ${unverified.join(', ')}.`;
   if (outdated === undefined)

@@ -275,7 +275,7 @@ function steps(
       ({ indexes }) => indexes.length > 0,
     )
       ? [
-          'Rebuild the indexes named below, concurrently. Until then, they may miss rows and admit duplicates.',
+          'Rebuild the indexes named below. Clients are refused until the unique ones are rebuilt, and queries do without the others, unless tenure.use_outdated_indexes is on.',
         ]
       : []),
     ...(primary.backups ? ['Upgrade the stanza, and take a full backup.'] : []),
@@ -313,8 +313,7 @@ function* outdatedLines({ outdated }: Server, version: number): Generator<string
 function* dependentLines(change: Omit<PlannedOutdated, 'values'>): Generator<string> {
   const { indexes, conditions } = change;
   if (indexes.length > 0) yield `  Indexes (${megabytes(change)} MB): ${indexes.join(', ')}`;
-  if (conditions.length > 0)
-    yield `  Check afterwards that the rows still meet ${conditions.join(', ')}`;
+  if (conditions.length > 0) yield `  The rows must still meet ${conditions.join(', ')}`;
 }
 
 const estimate = (seconds: number): string =>

@@ -113,6 +113,15 @@ describe(
       await expect.poll(report, { timeout: 60_000 }).toMatch(statements);
     });
 
+    it('keeps queries away from that index, and refuses a further upgrade, which would lose it', async () => {
+      const sql = 'SELECT indexrelid::regclass FROM pg_index WHERE NOT indisvalid';
+      expect(await values('plain', sql)).toEqual(['duplicated']);
+      if (NEWEST === NEW) return;
+      await succeeds(lab, node, 'upgrade', '--finish', '--force');
+      const next = ['upgrade', '--to', String(NEWEST), '--bin-dir', NEWEST_BIN_DIR, '--dry-run'];
+      expect((await tenurectl(lab, node, ...next)).output).toContain('plain await a rebuild');
+    });
+
     it('gives statistics to partitioned tables and inheritance parents', async () => {
       const sql = 'SELECT tablename FROM pg_stats WHERE inherited ORDER BY 1';
       expect(await values(ICU, sql)).toEqual(['parent', 'ranged']);
@@ -202,6 +211,7 @@ describe(
     let lab: Lab;
     let node: Node;
     let output: string;
+    const answers = new Set<number>();
     const before = new Map<string, string[]>();
     const run = (database: string, sql: string) =>
       query({ host: node.address, port: node.postgresPort, database }, sql);
@@ -220,6 +230,14 @@ describe(
         await run(name, TEXTS);
         before.set(name, await values(name, FILES));
       }
+      await run('builtin', 'CREATE ROLE app LOGIN; GRANT SELECT ON texts TO app');
+      const app = { host: node.address, port: node.postgresPort, database: 'builtin', user: 'app' };
+      const searching = setInterval(() => {
+        query(app, `SELECT id FROM texts WHERE ${SEARCHES.at(-1)}`).then(
+          (rows) => answers.add(rows.length),
+          () => undefined,
+        );
+      }, 200);
       output = await succeeds(
         lab,
         node,
@@ -229,9 +247,13 @@ describe(
         '--bin-dir',
         NEWEST_BIN_DIR,
         '--force',
-      );
+      ).finally(() => clearInterval(searching));
     }, 600_000);
     afterAll(() => lab?.close());
+
+    it('gives a client no wrong answer meanwhile', () => {
+      expect([...answers]).toEqual([1]);
+    });
 
     it.each(Object.keys(LOCALES))('leaves no index that misses rows with %s', async (database) => {
       for (const search of SEARCHES)

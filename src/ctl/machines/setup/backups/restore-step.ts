@@ -18,6 +18,7 @@ import { removeTree } from '../../../../base/remove-tree.ts';
 import type { Config } from '../../../../config/config.ts';
 import { loadTree } from '../../../../config/load.ts';
 import { overlay, type Tree } from '../../../../config/merge.ts';
+import type { Collations } from '../../../../core/model/collations.ts';
 import { dataDirOf, tenureConfig } from '../../../../machines/daemon/config.ts';
 import { PGBOUNCER_ROLE } from '../../../../machines/pgbouncer/config.ts';
 import { ensureRole, type Sql } from '../../../../machines/postgres/sql.ts';
@@ -25,7 +26,7 @@ import { type Machine, newPasswords, type Passwords } from '../../../../machines
 import { isEmpty } from '../../../../machines/system/folders.ts';
 import { findProgram } from '../../../../machines/system/programs.ts';
 import { requirementProblems } from '../../../../postgres/requirements/check.ts';
-import { readRequirements, requirementsSchema } from '../../../../postgres/requirements/read.ts';
+import { readWithCollations, requirementsSchema } from '../../../../postgres/requirements/read.ts';
 import { progressOn } from '../../../backup/progress.ts';
 import type { Host } from '../install.ts';
 import { type Journal, journalFile, type RestoreEntry, writeJournal } from './journal.ts';
@@ -125,6 +126,15 @@ function withFormerPooler(dynamic: Tree, show: (line: string) => void): Tree {
   return dynamic;
 }
 
+function collationLines({ used, provided }: Collations): string[] {
+  return used.flatMap(({ name, recorded }) => {
+    if (provided[name] === undefined || recorded === provided[name]) return [];
+    return recorded === null
+      ? `The backup records no version of ${name}. If its machine had another than ${provided[name]}, run tenurectl reindex --all.`
+      : `The collation version of ${name} is ${recorded} in the backup and ${provided[name]} here, so its indexes are rebuilt.`;
+  });
+}
+
 async function copyAndReplay(
   { host: { terminal, layout }, machine, source }: Restoration,
   passwords: Passwords,
@@ -155,7 +165,9 @@ async function copyAndReplay(
     inspect: async (connect, parameters) => {
       const sql = queryThrough(connect, 'postgres');
       hadPooler = await renewPoolerRole(sql, machine, passwords);
-      found.requirements = await readRequirements(sql, parameters);
+      const { requirements, collations } = await readWithCollations(sql, parameters);
+      found.requirements = requirements;
+      collationLines(collations).forEach(show);
       // The next steps log in to every database, which takes its locale.
       if (found.requirements.unknown.length === 0) return;
       const problems = await requirementProblems(found.requirements, {

@@ -1,6 +1,8 @@
 /** `tenurectl init --restore-from`. The restore is among the first steps, so that machine.yml never precedes the data. */
 import type { Machine } from '../../../../machines/settings.ts';
+import type { Step } from '../../../../procedures/step-list.ts';
 import type { InitOptions } from '../../arguments.ts';
+import { finishRebuild } from '../../reindex.ts';
 import { beginWithoutData } from '../first-machine.ts';
 import { type Host, startStep } from '../install.ts';
 import { awaitPostgresStep, connectStep, firstFilesStep, type Plan } from './steps.ts';
@@ -19,8 +21,17 @@ export async function fromBackup(
       ...steps,
       firstFilesStep(host, machine),
       startStep(host, machine),
-      awaitPostgresStep(host),
+      withRebuild(awaitPostgresStep(host), host, machine),
       connectStep(host, machine),
     ],
   };
+}
+
+/** The backup may be from a machine with other collation versions. */
+function withRebuild(step: Step, { terminal }: Host, machine: Machine): Step {
+  const run = async (): Promise<void> => {
+    await step.run();
+    await finishRebuild(terminal, machine);
+  };
+  return { ...step, run };
 }
