@@ -104,12 +104,7 @@ async function checkUpgrade(
   const problems = [
     ...(await directoryProblems(parts, dataDir, inventory, databases)),
     ...installed.missing,
-    ...databases
-      .filter(({ awaitsRebuild }) => awaitsRebuild && inventory.isPrimary)
-      .map(
-        ({ name }) =>
-          `indexes in the database ${name} await a rebuild; finish it first (docs/guide/operating-system.md)`,
-      ),
+    ...(inventory.isPrimary ? databases.flatMap(awaitedRebuild) : []),
     ...(await unknownColumnOptions(toolsIn(parts, newBinDir).find('postgres', version), databases)),
     ...(await rejectedSettings(parts, newBinDir, version, inventory)),
     // pg_upgrade does not read the member's pg_hba.conf, so the server would fail only after the commit.
@@ -157,6 +152,11 @@ async function checkUpgrade(
     poolers: context.hasPoolers(),
   };
   return { problems, kept: null, server };
+}
+
+function awaitedRebuild({ name, awaitsRebuild }: DatabaseInventory): string[] {
+  const problem = `indexes in the database ${name} await a rebuild; finish it first (docs/guide/operating-system.md)`;
+  return awaitsRebuild ? [problem] : [];
 }
 
 /** On the primary: the checks that need an empty cluster of the new version. */

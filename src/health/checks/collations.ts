@@ -50,6 +50,11 @@ function reindexStep(facts: Facts, leader: string): Step | null {
   return step(`On ${leader}, rebuild the affected indexes`, 'tenurectl reindex');
 }
 
+function installStep(facts: Facts, name: string, what: string): Step {
+  const restart = tenurectl(facts, 'restart', [name]);
+  return step(`Install ${what} on ${name}, then restart PostgreSQL`, restart);
+}
+
 export function* checkCollations(facts: Facts): Results {
   let reference: (CollationFacts & { readonly name: string }) | undefined;
   for (const member of yield* diagnosed(facts)) {
@@ -69,11 +74,7 @@ export function* checkCollations(facts: Facts): Results {
         };
       continue;
     }
-    const install = (what: string): Step =>
-      step(
-        `Install ${what} on ${name}, then restart PostgreSQL`,
-        tenurectl(facts, 'restart', [name]),
-      );
+    const install = (what: string): Step => installStep(facts, name, what);
     const primary = reference;
     const differing = (['libc', 'icu'] as const).filter((one) => own[one] !== primary[one]);
     for (const library of differing)

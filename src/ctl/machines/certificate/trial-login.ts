@@ -49,7 +49,8 @@ export async function tryLogin(
       file: join(binDir, 'psql'),
       args: ['-Xw', '-h', loopback, '-p', port, '-U', USER, '-d', 'postgres', '-c', ''],
       env,
-    }).finally(() => stopServer({ binDir, dataDir }));
+    });
+    await stopServer({ binDir, dataDir });
     if (exitCode !== 0) throw new Error(`libpq cannot log in with it: ${stderr.trim()}`);
   } finally {
     await rm(folder, { recursive: true, force: true });
