@@ -36,7 +36,6 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
     etcd.voter-down failover.member-down hba.session-excluded notifications.failing services.haproxy-rules
     services.outdated settings.not-shared`),
   'test/machines/etcd/etcd-replacement.real.test.ts': ids('etcd.members-differ etcd.voters'),
-  'test/machines/change-capture.real.test.ts': ids('slots.unprotected'),
   'test/health/one-cause.real.test.ts': ids(`
     settings.subscription-loses-rows settings.weak-commit`),
   'test/health/next-start.real.test.ts': ids(

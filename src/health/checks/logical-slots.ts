@@ -14,7 +14,7 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { askWhy, editConfig, identifier, literal, psql, tenurectl } from '../remedies.ts';
+import { askWhy, identifier, literal, psql, tenurectl } from '../remedies.ts';
 
 function slotsOf(facts: Facts, member: string | null): LogicalSlotFacts['slots'] {
   const found = diagnosticsOf(facts, member ?? '')?.logicalSlots;
@@ -126,7 +126,6 @@ function* checkConsumers(
   { slots, awaited }: LogicalSlotFacts,
 ): Results {
   for (const slot of slots) yield* checkPosition(facts, member, slot);
-  yield* checkProtection(facts, member, slots);
   const consumers = slots.filter(({ failover }) => failover).map(({ name }) => name);
   for (const { name, state } of awaited) {
     const owner = facts.members.find((one) => slotName(one.name) === name)?.name;
@@ -145,26 +144,6 @@ function* checkConsumers(
       ],
     };
   }
-}
-
-function* checkProtection(facts: Facts, member: string, slots: readonly Slot[]): Results {
-  if (!facts.members.some(({ name }) => name !== member && mayBePrimary(facts, name))) return;
-  for (const { name, usable, failover } of slots)
-    if (usable && !failover && isProtected(facts, member, name) === false)
-      yield {
-        id: 'slots.unprotected',
-        subject: name,
-        severity: 'warning',
-        member,
-        problem: `No standby keeps a copy of logical slot ${name}.`,
-        impact: 'A switchover or failover loses the slot, and its consumer needs a new snapshot.',
-        remedy: [
-          step(
-            'Protect every slot that a consumer creates. Each standby restarts once to copy it',
-            editConfig(facts, 'tenure.keep_logical_slots=true'),
-          ),
-        ],
-      };
 }
 
 function* checkCopies(facts: Facts, member: string, { slots }: LogicalSlotFacts): Results {

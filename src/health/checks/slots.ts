@@ -30,7 +30,6 @@ export const SLOTS_FINDINGS: FindingKinds = {
   'slots.near-limit': {},
   'slots.not-synchronized': { causedBy: 'server-away' },
   'slots.sync-login': {},
-  'slots.unprotected': {},
 };
 
 export function* checkSlots(facts: Facts): Results {

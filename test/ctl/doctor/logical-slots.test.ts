@@ -66,7 +66,7 @@ it.each([
 });
 
 it.each<[Slot, boolean, string[]]>([
-  [{}, false, ['slots.unprotected']],
+  [{}, false, []],
   [{}, true, ['slots.not-synchronized']],
   [{ usable: false }, false, []],
   [{ name: 'pg_16395_sync_16388_7301' }, true, []],
