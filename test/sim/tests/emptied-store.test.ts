@@ -29,7 +29,18 @@ it.each([0, 100, 1900])('%i ms later it stops its primary, and nothing is lost',
 });
 
 it('what a later leader wrote counts as lost where that one stands still, and nobody else knows of it', async () => {
-  const { lines, violations } = await simulate(generate('test-566732', [3, 7]), true);
+  // n1's daemon is stopped in a pause. n2 is elected only because it cannot reach n1, and etcd is replaced just after.
+  const drawn = generate('test-566732', [3, 7]);
+  const lateMs = 1500;
+  const delayed = drawn.faults.map((fault): Fault => {
+    if (fault.at > 66_000) return { ...fault, at: fault.at + lateMs };
+    const stopsDaemon = fault.kind === 'started by hand' && fault.who === 'leader';
+    return stopsDaemon ? { ...fault, forMs: fault.forMs + lateMs } : fault;
+  });
+  const cut: Fault = { ...ofLeader('isolate', 50_000, 69_000), who: 'n1', other: 'n2', amount: 0 };
+  const faults = [...delayed, cut].sort((a, b) => a.at - b.at);
+  const schedule = { ...drawn, faults, quietAt: drawn.quietAt + lateMs };
+  const { lines, violations } = await simulate(schedule, true);
   const texts = lines.map(({ text }) => text);
   expect(violations).toEqual([]);
   expect(texts[texts.lastIndexOf('leader key: n1') + 1]).toMatch(/acknowledged writes are lost/);
