@@ -107,12 +107,7 @@ async function checkUpgrade(
     ...(inventory.isPrimary ? databases.flatMap(awaitedRebuild) : []),
     ...(await unknownColumnOptions(toolsIn(parts, newBinDir).find('postgres', version), databases)),
     ...(await rejectedSettings(parts, newBinDir, version, inventory)),
-    // pg_upgrade does not read the member's pg_hba.conf, so the server would fail only after the commit.
-    ...(version >= 19 && inventory.usesRadius
-      ? [
-          `PostgreSQL ${version} does not start with the method radius in pg_hba.conf; remove those rules`,
-        ]
-      : []),
+    ...rejectedRules(version, inventory),
     ...(inventory.isPrimary && inventory.archives && inventory.archiverFails
       ? ['WAL archiving is failing']
       : []),
@@ -152,6 +147,12 @@ async function checkUpgrade(
     poolers: context.hasPoolers(),
   };
   return { problems, kept: null, server };
+}
+
+/** pg_upgrade does not read the member's pg_hba.conf, so the server would fail only after the commit. */
+function rejectedRules(version: number, { usesRadius }: ClusterInventory): string[] {
+  const problem = `PostgreSQL ${version} does not start with the method radius in pg_hba.conf; remove those rules`;
+  return version >= 19 && usesRadius ? [problem] : [];
 }
 
 function awaitedRebuild({ name, awaitsRebuild }: DatabaseInventory): string[] {

@@ -115,6 +115,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
   const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
   const busy = cycle.job?.outcome === null;
   const members = rememberMembers(before.members, cluster, now, cycle.ttlMs ?? 30_000);
+  const withUrls = { ...cycle, members: members.urls };
   return {
     startedAt: before.startedAt,
     promotedHere: before.promotedHere,
@@ -161,10 +162,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     failedAt: failedAt(before, cycle),
     promotionRefused: promotionRefused(before, cycle),
     answeredSince: answeredSince(before, cycle),
-    streaming: rememberStreaming(before.streaming, cycle.since ?? now, postgres, cycle.cluster, {
-      ...cycle,
-      members: members.urls,
-    }),
+    streaming: rememberStreaming(before.streaming, cycle.since ?? now, postgres, cluster, withUrls),
     store,
     lapsed: cycle.remoteServers === undefined && lapsed(before, cycle),
     revivals: cycle.lease.revivals,

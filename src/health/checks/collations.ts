@@ -55,6 +55,17 @@ function installStep(facts: Facts, name: string, what: string): Step {
   return step(`Install ${what} on ${name}, then restart PostgreSQL`, restart);
 }
 
+function rebuildStep(facts: Facts, name: string, database: string): Step {
+  const rebuild = [
+    `REINDEX DATABASE ${identifier(database)}`,
+    `ALTER DATABASE ${identifier(database)} REFRESH COLLATION VERSION`,
+  ];
+  return step(
+    'Rebuild the indexes, which blocks queries on each table in turn',
+    psql(facts, name, rebuild, database),
+  );
+}
+
 export function* checkCollations(facts: Facts): Results {
   let reference: (CollationFacts & { readonly name: string }) | undefined;
   for (const member of yield* diagnosed(facts)) {
@@ -107,10 +118,6 @@ export function* checkCollations(facts: Facts): Results {
         reference.mismatches?.some((one) => one.database === database && one.actual === actual)
       )
         continue;
-      const rebuild = [
-        `REINDEX DATABASE ${identifier(database)}`,
-        `ALTER DATABASE ${identifier(database)} REFRESH COLLATION VERSION`,
-      ];
       yield {
         id: 'collation.version-mismatch',
         severity: 'error',
@@ -120,11 +127,7 @@ export function* checkCollations(facts: Facts): Results {
         impact: impactOf(recorded),
         remedy: [
           name === leaderOf(facts)
-            ? (reindexStep(facts, name) ??
-              step(
-                'Rebuild the indexes, which blocks queries on each table in turn',
-                psql(facts, name, rebuild, database),
-              ))
+            ? (reindexStep(facts, name) ?? rebuildStep(facts, name, database))
             : install("the primary's collation library"),
         ],
       };
