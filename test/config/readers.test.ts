@@ -166,6 +166,7 @@ describe('the dynamic configuration', () => {
   /** Where the value that is allowed is the default: another one. */
   const OTHER: Readonly<Record<string, unknown>> = {
     'postgresql.use_slots': false,
+    'tenure.keep_logical_slots': false,
     'postgresql.create_replica_methods': ['copy', 'basebackup'],
     'standby_cluster.create_replica_methods': ['copy'],
     ignore_slots: [{ name: 'other' }],

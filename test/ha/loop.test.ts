@@ -87,6 +87,7 @@ async function play(
           if (failures <= broken) throw new Error('a bug');
           return postgres;
         },
+        askUpstream: () => Promise.reject(new Error('connect ECONNREFUSED')),
       },
       peers: { ask: async () => peers },
     },

@@ -184,6 +184,7 @@ it('a server with unknown state is probed when it is promoted, not when the job 
     configure: nothing,
     slots: nothing,
     follow: nothing,
+    askUpstream: () => Promise.reject(new Error('connect ECONNREFUSED')),
     promote: (...[, , , onWritable]: Parameters<Postgres['promote']>) => {
       writable = onWritable;
       return new Promise(() => undefined);
