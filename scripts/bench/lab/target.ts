@@ -11,6 +11,7 @@ import { LOOPBACK_FAULTS } from './loopback.ts';
 import { MACHINE_FAULTS } from './machines.ts';
 import { notification } from './notification.ts';
 import type { DaemonTurn } from './site.ts';
+import { throughput } from './throughput.ts';
 
 /** Patroni's rounds on machines take a minute each, so by default it has only these rows there. */
 const WITH_PATRONI = ['power-loss', 'machines-idle-cpu'];
@@ -21,7 +22,7 @@ const inGroup = (group: string, rows: readonly Row<DaemonTurn>[]): Row<DaemonTur
 export const target: Target<DaemonTurn> = {
   rows: [
     ...inGroup('loopback', [...LOOPBACK_FAULTS, notification, bootstrap, coldStart, health]),
-    ...inGroup('loopback', IDLE_ON_LOOPBACK),
+    ...inGroup('loopback', [throughput, ...IDLE_ON_LOOPBACK]),
     ...inGroup('machines', [...MACHINE_FAULTS, idleOnMachines]),
   ],
   async play(run, rows) {
