@@ -18,6 +18,7 @@ const WITHOUT_LIST = {
     'backup/recover.ts',
     'restore/copy-server.ts',
   ],
+  'finds the programs for a trial on a new, empty cluster': ['ctl/machines/certificate/command.ts'],
   'only asks for a setting or the version': [
     'ctl/machines/setup/container/inspect-volume.ts',
     'ctl/machines/setup/postgres-version.ts',
@@ -34,6 +35,7 @@ const WITHOUT_LIST = {
     'config/owner.ts',
     'ctl/machines/leave/command.ts',
     'ctl/machines/leave/former-data.ts',
+    'daemon/indexes/libraries.ts',
     'postgres/diagnostics/own-roles.ts',
     'postgres/probe/installed-binaries.ts',
     'postgres/process/promote.ts',
