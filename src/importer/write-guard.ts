@@ -65,13 +65,17 @@ async function guard(
 }
 
 /**
- * Ends the sessions that use a guarded table, because even a reader would hold up DROP TRIGGER. It also ends those that
- * the connection limit would refuse, so that they cannot write before the database is opened.
+ * Ends the sessions that would hold up DROP TRIGGER, as even a reader does, or that could write once it is gone. On a
+ * source, those are all. A target can be the database of the import's and the daemon's own sessions, so a superuser's
+ * session that uses no guarded table stays.
  */
 export async function removeGuard(connection: Connection, name: string): Promise<void> {
   if (!(await connection.exists('SELECT FROM pg_namespace WHERE nspname = $1', [name]))) return;
-  const ended = `pid IN (SELECT pid FROM pg_locks JOIN pg_trigger ON tgrelid = relation WHERE tgname = '${name}')
-    OR usesysid IN (SELECT oid FROM pg_roles WHERE NOT rolsuper)`;
+  const ended = {
+    source: "backend_type IN ('client backend', 'autovacuum worker')",
+    target: `pid IN (SELECT pid FROM pg_locks JOIN pg_trigger ON tgrelid = relation WHERE tgname = '${name}')
+      OR usesysid IN (SELECT oid FROM pg_roles WHERE NOT rolsuper)`,
+  }[connection.endpoint.side];
   await connection.query(`${endSessions(ended)}; DROP SCHEMA ${name} CASCADE`);
 }
 
