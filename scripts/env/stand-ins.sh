@@ -31,6 +31,8 @@ stand_in_debian() {
     tail -n 20 "$engine_work/debootstrap.log" >&2
     return 1
   }
+  # Only this suite has the PgBouncer of Debian 12 that init accepts.
+  [ "$2" != bookworm ] || echo 'deb http://deb.debian.org/debian-security bookworm-security main' >> "$root/etc/apt/sources.list"
   set -- "$1"
   if [ -n "${NODE_EXTRA_CA_CERTS:-}" ]; then
     cp "$NODE_EXTRA_CA_CERTS" "$root/etc/ssl/machine-ca.crt"
