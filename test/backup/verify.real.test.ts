@@ -190,7 +190,6 @@ it('shows the window from the oldest backup to the end of the archive', async ()
   const text = `Restore window: ${new Date(from).toISOString().replace('.000', '')} to `;
   expect(await ctl('backup', 'list')).toContain(text);
   await expect.poll(() => ctl('doctor'), POLL).toContain(text);
-  await untilSoundAgain();
   expect(await metrics()).toContain(
     `tenure_backup_window_start_timestamp_seconds{} ${from / 1000}`,
   );
