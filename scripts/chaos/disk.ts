@@ -1,39 +1,9 @@
-/** A small disk for a member's data, and filling it. */
+/** Fills a member's disk. */
 import { closeSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Lab, Place } from '../../test/support/lab/index.ts';
-import {
-  createDisk,
-  DISK_SIZE,
-  dropUnsynced,
-  removeDisk,
-} from '../../test/support/lab/own-disk.ts';
-import { killAllIn } from '../../test/support/lab/processes.ts';
-import { run } from '../../test/support/lab/run.ts';
-import { freeSharedMemory } from '../../test/support/lab/shared-memory.ts';
 
 const FILLER = 'filler';
 const PIECE = Buffer.alloc(1024 * 1024);
-
-/**
- * A disk for the data of this member, unmounted when the lab closes.
- * @param isOwn it is an ext4 that loses unsynced data at a power loss, and otherwise a tmpfs, which needs no root
- */
-export async function mountSmall(
-  lab: Lab,
-  member: string,
-  isOwn: boolean,
-): Promise<Pick<Place, 'disk' | 'dropUnsynced'>> {
-  const disk = lab.path(member, 'disk');
-  if (isOwn) await createDisk(disk);
-  else await run(['mount', '-t', 'tmpfs', '-o', `size=${DISK_SIZE},mode=0700`, 'tmpfs', disk]);
-  lab.onClose(async () => {
-    await killAllIn(lab.path(member)); // its daemon too, which would start PostgreSQL again
-    freeSharedMemory(disk);
-    await (isOwn ? removeDisk(disk) : run(['umount', '--lazy', disk]));
-  });
-  return { disk, ...(isOwn && { dropUnsynced: () => dropUnsynced(disk) }) };
-}
 
 /** Nothing more can be written; what is removed meanwhile makes room again. */
 export function fill(folder: string): void {

@@ -115,7 +115,7 @@ const FAULTS = {
     }
   }),
   'lossy link': cutting((network, { node, amount }) =>
-    network.lossy(node.name, 0.1 + 0.4 * amount),
+    network.drop(node.name, { share: 0.1 + 0.4 * amount }, { direction: 'received' }),
   ),
   'slow link': cutting((network, { node, amount }) =>
     network.slow(node.name, Math.round(64 + 400 * amount)),

@@ -13,7 +13,7 @@ import {
 } from '../../test/support/lab/index.ts';
 import type { Layout } from '../../test/support/lab/machines.ts';
 import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
-import { mountSmall } from './disk.ts';
+import { mountDisk } from '../../test/support/lab/own-disk.ts';
 import type { Acknowledgement, History, Thaw } from './history.ts';
 import { KeyWatch } from './key-watch.ts';
 import { type Cuttable, Links } from './links.ts';
@@ -257,7 +257,7 @@ async function faultyMembers(
     };
   const places = new Map<string, Place>();
   for (const name of ownDisks ? layout.flat() : NODES)
-    places.set(name, { ...network.place(name), ...(await mountSmall(lab, name, ownDisks)) });
+    places.set(name, { ...network.place(name), ...(await mountDisk(lab, name, ownDisks)) });
   return { ...common, place: (name) => places.get(name) ?? network.place(name) };
 }
 

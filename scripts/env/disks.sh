@@ -1,6 +1,7 @@
 #!/bin/sh
 # disks.sh CMD...: lets CMD, even after it has given up root, have disks that lose unsynced data at a power loss
-# (test/support/lab/own-disk.ts). They are mounted in a namespace of their own, and are gone with CMD.
+# (test/support/lab/own-disk.ts), and limit writes and processor time (limits.ts). The disks are mounted in a namespace
+# of their own, and are gone with CMD.
 # Without root or loop devices, CMD runs as it is.
 set -eu
 cd "$(dirname "$0")/../.."

@@ -53,7 +53,7 @@ fi
 # The native loader reads vitest.config.ts in place; the bundling one would write into the checkout.
 echo "== tests"
 disks=
-case ${TENURE_TEST_PART:-all}:$* in all:* | *power-loss*) disks='sh scripts/env/disks.sh' ;; esac
+[ "${TENURE_TEST_PART:-}" = quick ] || disks='sh scripts/env/disks.sh'
 set -- sh scripts/env/in-memory.sh $disks sh scripts/env/unprivileged.sh vitest run --configLoader native "$@"
 if [ "$status" = 0 ]; then exec "$@"; fi
 "$@" || true

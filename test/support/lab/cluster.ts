@@ -54,6 +54,7 @@ export type ClusterMember = z.infer<typeof Member>;
 const LEADER_ROLES = ['leader', 'standby_leader'];
 
 export class Cluster {
+  readonly lab: Lab;
   readonly scope: string;
   readonly etcd: Etcd;
   readonly nodes: readonly Node[];
@@ -61,11 +62,13 @@ export class Cluster {
   #pgbouncer: PgBouncer | undefined;
 
   private constructor(
+    lab: Lab,
     scope: string,
     etcd: Etcd,
     nodes: readonly Node[],
     haproxy: HAProxy | undefined,
   ) {
+    this.lab = lab;
     this.scope = scope;
     this.etcd = etcd;
     this.nodes = nodes;
@@ -86,7 +89,7 @@ export class Cluster {
       nodes.push(await Node.create(lab, { ...options, ...own }));
     }
     const haproxy = proxied ? await HAProxy.start(lab, nodes, options.haproxyOptions) : undefined;
-    const cluster = new Cluster(scope, etcd, nodes, haproxy);
+    const cluster = new Cluster(lab, scope, etcd, nodes, haproxy);
     if (options.pgbouncer === true) {
       const { poolerHost: host } = options;
       const listen = host ? { host, settings: { listen_addr: `127.0.0.1,${host}` } } : {};

@@ -185,9 +185,9 @@ export class Etcd {
       members.push(new EtcdMember(lab, name, ...ports, place(name), security));
     }
     const cluster = members.map((one) => `${one.name}=${one.peerUrl}`).join(',');
-    const extra = [...((await knowsUnsafeNoFsync()) ? ['--unsafe-no-fsync'] : []), ...more];
+    const noFsync = (await knowsUnsafeNoFsync()) ? ['--unsafe-no-fsync'] : [];
     for (const member of members) {
-      member.configure(cluster, extra);
+      member.configure(cluster, [...(member.place.disk === undefined ? noFsync : []), ...more]);
       await member.start();
     }
     const etcd = new Etcd(members, security);
@@ -336,7 +336,7 @@ function parseKeys(output: string): KeyValue[] {
 
 let unsafeNoFsync: Promise<boolean> | undefined;
 
-/** Whether this etcd can leave out fsync, which no test here is about. */
+/** Whether this etcd can leave out fsync, which matters only on a disk of its own. */
 function knowsUnsafeNoFsync(): Promise<boolean> {
   unsafeNoFsync ??= run(['etcd', '--help']).then((help) => help.includes('--unsafe-no-fsync'));
   return unsafeNoFsync;

@@ -5,8 +5,12 @@
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import type { EtcdMember } from './etcd.ts';
 import type { Lab } from './lab.ts';
+import { type EndLimit, limitCpu, slowDisk } from './limits.ts';
 import { Network } from './network.ts';
 import type { Node } from './node.ts';
+import { mountDisk } from './own-disk.ts';
+import type { Place } from './place.ts';
+import { processesIn } from './processes.ts';
 import { sampleSettings } from './sample.ts';
 
 /** The members on each machine: nodes n1, n2, … and the etcd members e1, e2 and e3. */
@@ -23,6 +27,8 @@ type Member = Node | EtcdMember;
 export interface MachinesOptions extends Omit<ClusterOptions, 'nodes' | 'etcd' | 'place'> {
   /** Default: {@link THREE_MACHINES}. */
   readonly layout?: Layout;
+  /** Each node and each etcd member gets a disk of own-disk.ts, which needs root. */
+  readonly ownDisks?: boolean;
 }
 
 export class Machines {
@@ -40,14 +46,16 @@ export class Machines {
    * the sample, every node lists the etcd members in the same order, e1 first.
    */
   static async create(lab: Lab, options: MachinesOptions = {}): Promise<Machines> {
-    const { layout = THREE_MACHINES, dcs, ...others } = options;
+    const { layout = THREE_MACHINES, ownDisks, dcs, ...others } = options;
     const network = await Network.create(layout);
     lab.onClose(() => network.close());
+    const disks = new Map<string, Partial<Place>>();
+    for (const name of ownDisks ? layout.flat() : []) disks.set(name, await mountDisk(lab, name));
     const cluster = await Cluster.create(lab, {
       ...others,
       nodes: layout.flat().filter((name) => name.startsWith('n')).length,
       etcd: 3,
-      place: (name) => network.place(name),
+      place: (name) => ({ ...network.place(name), ...disks.get(name) }),
       poolerHost: network.clientsAddress,
       dcs: sampleSettings(dcs),
     });
@@ -73,6 +81,25 @@ export class Machines {
     const { nodes, etcd } = this.#onMachinesOf(members);
     for (const { name } of members) await this.network.plugIn(name);
     for (const one of [...etcd, ...nodes]) await one.start();
+  }
+
+  /** Limits each disk on the machines of these members: that of PostgreSQL and the state directory, and etcd's. */
+  async slowDisks(writesPerSecond: number, ...members: readonly Member[]): Promise<EndLimit> {
+    const { nodes, etcd } = this.#onMachinesOf(members);
+    const ends = await Promise.all(
+      [...nodes, ...etcd].map(({ place }) => slowDisk(this.cluster.lab, place.disk, writesPerSecond)),
+    );
+    return async () => void (await Promise.all(ends.map((end) => end())));
+  }
+
+  /** The daemon, PostgreSQL and etcd on this member's machine share so many cores. */
+  starve(cores: number, member: Member): Promise<EndLimit> {
+    const { nodes, etcd } = this.#onMachinesOf([member]);
+    const processes = [
+      ...nodes.flatMap(({ folder }) => processesIn(folder)),
+      ...etcd.map((one) => one.process),
+    ];
+    return limitCpu(this.cluster.lab, processes, cores);
   }
 
   #onMachinesOf(members: readonly Member[]): { nodes: Node[]; etcd: EtcdMember[] } {

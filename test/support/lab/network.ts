@@ -2,19 +2,33 @@
  * Network namespaces joined by a bridge, with no route to anything else. The process must run under
  * scripts/chaos/enter.sh, which gives it a namespace of its own for the bridge.
  */
+import {
+  drop,
+  type Filtered,
+  type Flapping,
+  filter,
+  flap,
+  type Links,
+  type Packets,
+} from './packet-filter.ts';
 import type { Place } from './place.ts';
 import { run } from './run.ts';
 
-/** Names the writers and HAProxy in {@link Network.isolate}. */
+/** Names the writers and HAProxy among the peers of a member. */
 export const CLIENTS = 'clients';
 /** The members' programs keep none of the capabilities that the script has in its namespaces. */
 const WITHOUT_RIGHTS = ['setpriv', '--inh-caps=-all', '--ambient-caps=-all', '--'];
 
 export const hasNamespaces = (): boolean => process.env.TENURE_CHAOS_NETWORK === 'namespaces';
 
-interface Host {
+/** Which of a member's links a fault concerns. */
+export interface WhichLinks extends Pick<Links, 'direction'> {
+  /** Members, or {@link CLIENTS}. Default: all other machines, without the clients. */
+  readonly peers?: readonly string[];
+}
+
+interface Host extends Filtered {
   readonly members: readonly string[];
-  readonly address: string;
   /** The name of its first member. */
   readonly namespace: string;
   /** Unique in the script, because the kernel removes a closed network's interfaces later. */
@@ -26,20 +40,24 @@ let networksCreated = 0;
 export class Network {
   readonly #bridge: string;
   /** The script's own address: its writers and HAProxy are here. */
-  readonly #clients: string;
+  readonly #clients: Filtered;
   readonly #hosts: readonly Host[];
+  readonly #flappings: (() => Promise<void>)[] = [];
 
   private constructor(number: number, hosts: readonly (readonly string[])[], family: 4 | 6) {
     // 2001:db8::/32 is reserved for documentation (RFC 3849).
     const subnet = family === 4 ? `10.77.${number % 256}.` : `2001:db8:${1 + number}::`;
     this.#bridge = `lab${number}`;
-    this.#clients = `${subnet}1`;
-    this.#hosts = hosts.map((members, index) => ({
-      members,
-      address: `${subnet}${index + 11}`,
-      namespace: members[0] ?? '',
-      bridgePort: `lab${number}-${index + 1}`,
-    }));
+    this.#clients = filtered(`${subnet}1`, []);
+    this.#hosts = hosts.map((members, index) => {
+      const namespace = members[0] ?? '';
+      return {
+        ...filtered(`${subnet}${index + 11}`, entering({ namespace })),
+        members,
+        namespace,
+        bridgePort: `lab${number}-${index + 1}`,
+      };
+    });
   }
 
   /**
@@ -68,7 +86,7 @@ export class Network {
     await ip([
       `link add ${bridge} type bridge`,
       `link set ${bridge} up`,
-      `addr add ${onLink(this.#clients, bridge)}`,
+      `addr add ${onLink(this.#clients.address, bridge)}`,
       ...this.#hosts.flatMap(({ namespace, bridgePort }) => [
         `netns add ${namespace}`,
         `link add ${bridgePort} type veth peer name eth0 netns ${namespace}`,
@@ -85,6 +103,7 @@ export class Network {
 
   /** Frees the names for another network. The kernel removes everything when the script ends. */
   async close(): Promise<void> {
+    await this.#endFlappings();
     await ip([
       `link del ${this.#bridge}`,
       ...this.#hosts.map(({ namespace }) => `netns del ${namespace}`),
@@ -92,7 +111,7 @@ export class Network {
   }
 
   get clientsAddress(): string {
-    return this.#clients;
+    return this.#clients.address;
   }
 
   place(name: string): Place {
@@ -102,7 +121,7 @@ export class Network {
 
   /** What `from` sends does not arrive at `to`, silently. */
   async cut(from: string, to: string): Promise<void> {
-    await filter(this.#host(to), [`-A INPUT -s ${this.#host(from).address} -j DROP`]);
+    await this.drop(from, {}, { peers: [to], direction: 'sent' });
   }
 
   /** Neither hears the other. */
@@ -117,9 +136,7 @@ export class Network {
     others: readonly string[],
     openPorts: readonly number[] = [],
   ): Promise<void> {
-    const addresses = others.map((one) =>
-      one === CLIENTS ? this.#clients : this.#host(one).address,
-    );
+    const addresses = others.map((one) => this.#peer(one).address);
     const accepted = openPorts.flatMap((port) =>
       ['INPUT', 'OUTPUT'].flatMap((chain) =>
         ['--sport', '--dport'].map((end) => `-A ${chain} -p tcp ${end} ${port} -j ACCEPT`),
@@ -146,15 +163,14 @@ export class Network {
     await filter(this.#host(name), [':INPUT ACCEPT [0:0]', ':OUTPUT ACCEPT [0:0]']);
   }
 
-  /** Of what other members send to this one, the share `probability` is lost. */
-  async lossy(name: string, probability: number): Promise<void> {
-    const host = this.#host(name);
-    const chance = `-m statistic --mode random --probability ${probability.toFixed(3)}`;
-    const others = this.#hosts.filter((other) => other !== host);
-    await filter(
-      host,
-      others.map(({ address }) => `-A INPUT -s ${address} ${chance} -j DROP`),
-    );
+  /** Drops these packets on the links of this member's machine, silently. */
+  async drop(name: string, packets: Packets, which: WhichLinks = {}): Promise<void> {
+    await drop(this.#links(name, which), packets);
+  }
+
+  /** Takes the links of this member's machine down, and then up and down in turns until {@link mend}. */
+  async flap(name: string, times: Flapping, which: WhichLinks = {}): Promise<void> {
+    this.#flappings.push(await flap(this.#links(name, which), times));
   }
 
   /** What this one sends, to anybody, goes out at this rate, and what waits longer than 400 ms is lost. */
@@ -164,13 +180,31 @@ export class Network {
     await run([...entering(this.#host(name)), ...command]);
   }
 
-  /** Ends every cut, loss and rate limit. An unplugged member stays unplugged. */
+  /** Ends every cut, loss, flapping and rate limit. An unplugged member stays unplugged. */
   async mend(): Promise<void> {
+    await this.#endFlappings();
+    await filter(this.#clients, ['-F INPUT']);
     for (const host of this.#hosts) {
       await filter(host, ['-F']);
       // It fails where there is none to remove.
       await run([...entering(host), 'tc', 'qdisc', 'del', 'dev', 'eth0', 'root']).catch(() => '');
     }
+  }
+
+  async #endFlappings(): Promise<void> {
+    await Promise.all(this.#flappings.splice(0).map((end) => end()));
+  }
+
+  #links(name: string, { peers, direction }: WhichLinks): Links {
+    const machine = this.#host(name);
+    // Members that share a machine must not double its rules, which would lose more than the share.
+    const chosen = new Set<Filtered>(peers?.map((one) => this.#peer(one)) ?? this.#hosts);
+    chosen.delete(machine);
+    return { machine, peers: [...chosen], direction };
+  }
+
+  #peer(name: string): Filtered {
+    return name === CLIENTS ? this.#clients : this.#host(name);
   }
 
   #host(name: string): Host {
@@ -183,7 +217,7 @@ export class Network {
 const onLink = (address: string, device: string): string =>
   address.includes(':') ? `${address}/64 dev ${device} nodad` : `${address}/24 dev ${device}`;
 
-function entering({ namespace }: Host): readonly string[] {
+function entering({ namespace }: Pick<Host, 'namespace'>): readonly string[] {
   return ['nsenter', `--net=/run/netns/${namespace}`, '--'];
 }
 
@@ -193,9 +227,7 @@ async function ip(commands: readonly string[], host?: Host): Promise<void> {
   await run([...enter, 'ip', '-batch', '-'], { input: `${commands.join('\n')}\n` });
 }
 
-/** Applies all lines to the host's packet filter in one step. */
-async function filter(host: Host, lines: readonly string[]): Promise<void> {
-  const input = ['*filter', ...lines, 'COMMIT', ''].join('\n');
-  const program = host.address.includes(':') ? 'ip6tables-restore' : 'iptables-restore';
-  await run([...entering(host), program, '--wait', '--noflush'], { input });
+function filtered(address: string, enter: readonly string[]): Filtered {
+  const program = address.includes(':') ? 'ip6tables-restore' : 'iptables-restore';
+  return { address, restore: (input) => run([...enter, program, '--wait', '--noflush'], { input }) };
 }
