@@ -55,6 +55,7 @@ import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
 import { emptyUnused } from './provision/tablespaces.ts';
 import { terminateConflicts } from './replication/conflicts.ts';
 import { disconnectStandby } from './replication/disconnect.ts';
+import { FlushWatch } from './replication/flush-watch.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { restartpointOn } from './replication/restartpoint.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
@@ -145,12 +146,19 @@ export class LocalPostgres implements Postgres {
         log('warning', warning);
     });
     const configuration = new Configuration(options, places, listen, tools);
-    const session = localSession(
-      { options, places, listen, clock, configuration, postmaster },
-      () => hint('the session with PostgreSQL ended', 'session-end'),
+    const server = { options, places, listen, clock, configuration, postmaster };
+    const session = localSession(server, () =>
+      hint('the session with PostgreSQL ended', 'session-end'),
     );
     const markers = new Markers(places.stateDir);
-    this.#commits = new WaitingCommits({ clock, log, session, instance, postmaster });
+    this.#commits = new WaitingCommits({
+      clock,
+      log,
+      session,
+      instance,
+      postmaster,
+      flushes: new FlushWatch(server),
+    });
     this.#parts = {
       options,
       places,

@@ -18,38 +18,29 @@ import { parseLsn } from '../../core/model/lsn.ts';
 import { parseRequirement } from '../../core/sync/quorum.ts';
 import type { Parts } from '../parts.ts';
 import { isFrozen } from '../probe/liveness.ts';
-import { procFile } from '../process/activity.ts';
-import { ACTIVITY, SENDERS } from '../sql/lock-free-views.ts';
+import { ACTIVITY } from '../sql/lock-free-views.ts';
+import { type FlushWatch, SYNCHRONOUS_SENDERS, TICK_MS } from './flush-watch.ts';
 
-/** WAL is overdue when the standbys lack it for one interval, so the first commit is stopped after one or two. */
-const TICK_MS = 20;
 /** A timer can end a little early. */
 const OVERDUE_MS = TICK_MS - 2;
 /** The interval while commits are stopped. A slow commit takes up to this much longer. */
 const STOPPED_MS = 3;
 /** After this long without a confirmation, as in strict mode without a standby, the short interval only wastes CPU. */
 const OUTAGE_MS = 60_000;
-/** Between two queries of an idle server. */
-const IDLE_MS = 1000;
 /** Between two looks at the signals of the stopped backends. */
 const SIGNALS_MS = 250;
 const QUERY_MS = 5000;
 
 const WAITING = `(SELECT json_agg(pid) FROM ${ACTIVITY} a WHERE wait_event = 'SyncRep' AND backend_type = 'client backend')`;
 
-/**
- * It is the standby's write that counts, and not its flush, because a commit with `remote_write` waits for no more. The
- * daemon would otherwise delay such commits.
- */
 const sampleSql = (waiting: string): string =>
   `SELECT json_build_array(current_setting('synchronous_standby_names'), pg_current_wal_flush_lsn(),
-  (SELECT json_agg(json_build_array(pid, write_lsn) ORDER BY write_lsn DESC) FROM ${SENDERS}
-    WHERE sync_state IN ('sync', 'quorum') AND write_lsn IS NOT NULL), ${waiting})::text AS sample`;
+  (SELECT json_agg(write_lsn ORDER BY write_lsn DESC) FROM ${SYNCHRONOUS_SENDERS}), ${waiting})::text AS sample`;
 
 type Document = [
   names: string,
   flushed: string,
-  senders: [pid: number, written: string][] | null,
+  written: string[] | null,
   waiting: number[] | null,
 ];
 
@@ -57,20 +48,20 @@ interface Sample {
   readonly flushedLsn: number;
   /** Enough standbys have the WAL up to here. Infinite if commits wait for no standby. */
   readonly receivedLsn: number;
-  /** The walsender that is furthest ahead. */
-  readonly sender: number | undefined;
+  /** How many standbys must receive a commit. */
+  readonly standbys: number;
   /** The backends that wait for a standby, if they were asked for. */
   readonly waiting: readonly number[];
 }
 
 function parseSample(text: string): Sample {
-  const [names, flushed, senders, waiting] = JSON.parse(text) as Document;
-  const count = parseRequirement(names)?.count ?? 1;
-  const written = senders?.[count - 1]?.[1] ?? '0/0';
+  const [names, flushed, written, waiting] = JSON.parse(text) as Document;
+  const standbys = parseRequirement(names)?.count ?? 1;
   return {
     flushedLsn: parseLsn(flushed),
-    receivedLsn: count === 0 ? Number.POSITIVE_INFINITY : parseLsn(written),
-    sender: senders?.[0]?.[0],
+    receivedLsn:
+      standbys === 0 ? Number.POSITIVE_INFINITY : parseLsn(written?.[standbys - 1] ?? '0/0'),
+    standbys,
     waiting: waiting ?? [],
   };
 }
@@ -86,7 +77,9 @@ interface Commit {
   readonly lsn: number;
 }
 
-type Needed = Pick<Parts, 'clock' | 'log' | 'session' | 'instance' | 'postmaster'>;
+type Needed = Pick<Parts, 'clock' | 'log' | 'session' | 'instance' | 'postmaster'> & {
+  readonly flushes: FlushWatch;
+};
 
 export class WaitingCommits {
   readonly #parts: Needed;
@@ -120,6 +113,7 @@ export class WaitingCommits {
 
   close(): void {
     this.#closed.abort();
+    this.#parts.flushes.end();
     this.#giveUp();
   }
 
@@ -140,18 +134,17 @@ export class WaitingCommits {
     // A server that stops or does not answer is the HA loop's to report.
     await this.#watch(postmaster).catch(() => undefined);
     this.#giveUp();
+    this.#parts.flushes.end();
     this.#running = false;
   }
 
   async #watch(postmaster: ProcessIdentity): Promise<void> {
-    const { clock, session } = this.#parts;
+    const { clock, session, flushes } = this.#parts;
     const { signal } = this.#closed;
     /** The primary had flushed this LSN at that time, and the standbys were last seen without it. */
     let awaited = { lsn: 0, since: 0 };
-    let sender: number | undefined;
     let isOverdue = false;
     while (session.connected) {
-      const senderBefore = sender === undefined ? '' : procFile(`${sender}/status`);
       const startedAt = clock.now();
       const [row] = await session.query(sampleSql(isOverdue ? WAITING : 'NULL'), QUERY_MS);
       // The answer may have been on its way when the server was suspended.
@@ -166,23 +159,15 @@ export class WaitingCommits {
       const wasOverdue: boolean = isOverdue;
       if (sample.receivedLsn >= awaited.lsn) awaited = { lsn: sample.flushedLsn, since: now };
       isOverdue = now - awaited.since >= OVERDUE_MS;
-      const isIdle = sample.receivedLsn >= sample.flushedLsn && sample.sender === sender;
-      sender = sample.sender;
       if (isOverdue && !wasOverdue) continue;
       if (this.#commits.size > 0 && now - awaited.since < OUTAGE_MS)
         // Hundreds of slow commits must leave time for the lease renewal.
         await clock.wait(Math.min(TICK_MS, Math.max(STOPPED_MS, now - startedAt)), signal);
-      else if (isIdle && sender !== undefined) await this.#untilSenderWakes(sender, senderBefore);
-      else await clock.wait(TICK_MS, signal);
-    }
-  }
-
-  /** Each flush wakes the walsenders, which changes their counters in /proc. That is cheaper to poll than SQL. */
-  async #untilSenderWakes(sender: number, status: string): Promise<void> {
-    const { signal } = this.#closed;
-    for (let waitedMs = 0; waitedMs < IDLE_MS && !signal.aborted; waitedMs += TICK_MS) {
-      await this.#parts.clock.wait(TICK_MS, signal);
-      if (status === '' || procFile(`${sender}/status`) !== status) return;
+      else if (isOverdue) await clock.wait(TICK_MS, signal);
+      else {
+        const lsn = await flushes.wait(sample.flushedLsn, sample.standbys, signal);
+        awaited = { lsn, since: clock.now() - TICK_MS };
+      }
     }
   }
 

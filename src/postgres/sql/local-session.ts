@@ -16,13 +16,16 @@ import { FALLBACK_DATABASE, isLoginRejected, lacksDatabase, Session, sqlState } 
 /** The HA loop uses the persistent session, so its queries wait only this long for a login, ms. */
 const LOGIN_WAIT_MS = 1000;
 
-type Needed = Pick<Parts, 'options' | 'places' | 'listen' | 'clock' | 'configuration'> & {
+export type LocalSessionParts = Pick<
+  Parts,
+  'options' | 'places' | 'listen' | 'clock' | 'configuration'
+> & {
   readonly postmaster: Pick<Parts['postmaster'], 'port'> &
     Partial<Pick<Parts['postmaster'], 'current'>>;
 };
 
 /** Returns the local server's current address. */
-export async function presentTarget(parts: Omit<Needed, 'clock'>): Promise<LocalTarget> {
+export async function presentTarget(parts: Omit<LocalSessionParts, 'clock'>): Promise<LocalTarget> {
   const { options, places, listen, configuration, postmaster } = parts;
   const configured = configuration.settings.parameters.unix_socket_directories;
   const present = { ...listen, port: postmaster.port ?? listen.port };
@@ -65,7 +68,7 @@ function databaseChoice(options: LocalPostgresOptions) {
 
 /** A session in template1 makes CREATE DATABASE fail, so it ends once its own database is back. Never rejects. */
 async function leaveFallback(
-  { clock, options }: Needed,
+  { clock, options }: LocalSessionParts,
   session: Session,
   client: Client,
 ): Promise<void> {
@@ -85,7 +88,7 @@ async function leaveFallback(
  * @param settings libpq `options`; default: those of the persistent session
  */
 export function localSession(
-  parts: Needed,
+  parts: LocalSessionParts,
   onEnd: () => void,
   settings?: string,
   database?: string,
@@ -119,7 +122,7 @@ export function localSession(
 }
 
 /** Creates a session for replication commands that connects on first use. */
-export function localReplicationSession(parts: Needed): Session {
+export function localReplicationSession(parts: LocalSessionParts): Session {
   const { options, clock } = parts;
   const choice = databaseChoice(options);
   return new Session({
@@ -135,7 +138,7 @@ export function localReplicationSession(parts: Needed): Session {
 
 /** A session for one piece of work. Its queries wait for a login up to `tenure.stall_timeout`. */
 export async function withOwnSession<T>(
-  parts: Needed,
+  parts: LocalSessionParts,
   settings: string,
   work: (session: Session) => Promise<T>,
   database?: string,

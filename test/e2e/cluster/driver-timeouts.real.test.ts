@@ -63,7 +63,8 @@ describe('a cancelled commit that no standby receives', { timeout: DEADLINE_MS }
     const { outcome } = await cancelCommit();
     const reader = await primary.connect();
     const sleep = reader.query('SELECT pg_sleep(60)').catch(String);
-    const sleeps = "SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    const sleeps =
+      "SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND application_name <> 'Tenure'";
     await expect.poll(() => primary.query(sleeps), SOON).toHaveLength(1);
     await sendCancelRequest(reader);
     expect(await sleep).toContain('due to user request');

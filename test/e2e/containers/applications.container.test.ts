@@ -187,7 +187,8 @@ describe('Redmine, graphile-worker and pg_recvlogical', { timeout: STEP_MS }, ()
     const sessions = [1, 2, 3, 4].map(() => new pg.Client({ ...login, user: 'postgres' }));
     await Promise.all(sessions.map((one) => one.on('error', () => undefined).connect()));
     const results = sessions.map((one) => one.query('SELECT pg_sleep(100)').catch(String));
-    const sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    const sleeping =
+      "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND application_name <> 'Tenure'";
     const counts = () => Promise.all([2, 3].map((one) => psql(db(one), sleeping).then(Number)));
     await expect.poll(async () => (await counts()).reduce((a, b) => a + b), PATIENTLY).toBe(4);
     expect(await counts()).not.toContain(0);

@@ -94,7 +94,9 @@ it('runs transactions through a switchover under each library', async () => {
   start('insert');
   start('commit');
   await until('all transactions to stall', async () => {
-    const stalled = await old.query("SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'");
+    const stalled = await old.query(
+      "SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND application_name <> 'Tenure'",
+    );
     return stalled.length === 2 * LIBRARIES.length;
   });
   const body = { leader: old.name };

@@ -119,7 +119,8 @@ await runScript(async (lab) => {
   await step('a cancel request to a replica', async () => {
     const session = await db2.connect(PORTS.replicas);
     const outcome = session.query('SELECT pg_sleep(15)').catch(({ code }) => code);
-    const sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    const sleeping =
+      "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND application_name <> 'Tenure'";
     const sleepers = () => Promise.all([db1, db2, db3].map((one) => one.values(sleeping)));
     await eventually('the statement', async () => String(await sleepers()), /\d/);
     await sendCancelRequest(session);

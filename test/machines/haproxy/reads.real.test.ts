@@ -33,7 +33,8 @@ describe('the reads of four machines', { timeout: 400_000 }, () => {
   async function expectToCancel(session: pg.Client): Promise<void> {
     const server = await serverOf(session);
     const outcome = session.query('SELECT pg_sleep(60)').catch(({ code }) => code);
-    const sleeping = "SELECT count(*)::int FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    const sleeping =
+      "SELECT count(*)::int FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND application_name <> 'Tenure'";
     await expect.poll(() => server?.values(sleeping), SOON).toEqual([1]);
     await sendCancelRequest(session);
     expect(await outcome).toBe(QUERY_CANCELED);
