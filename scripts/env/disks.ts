@@ -109,7 +109,11 @@ await once(server.listen({ path: socket, writableAll: true }), 'listening');
 await chmod(work, 0o711);
 
 const [file = '', ...args] = process.argv.slice(2);
-const env = { ...process.env, TENURE_LAB_DISKS: socket, ...(cgroups && { TENURE_LAB_LIMITS: '1' }) };
+const env = {
+  ...process.env,
+  TENURE_LAB_DISKS: socket,
+  ...(cgroups && { TENURE_LAB_LIMITS: '1' }),
+};
 const command = spawn(file, args, { stdio: 'inherit', env });
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => command.kill(signal));

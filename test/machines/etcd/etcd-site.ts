@@ -1,10 +1,11 @@
 /** Reads and damages the etcd of test machines. */
-import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-import { promisify } from 'node:util';
 import { expect } from 'vitest';
 import { parse } from 'yaml';
-import { PORTS, type TestMachine } from '../site.ts';
+import type { TestMachine } from '../site.ts';
+import { etcdctl } from './etcdctl.ts';
+
+export { etcdctl };
 
 export const PATIENTLY = { timeout: 120_000, interval: 500 };
 
@@ -16,15 +17,6 @@ export const dataDirOf = (machine: TestMachine): string =>
 
 export const setAsideOn = ({ layout }: TestMachine): string[] =>
   readdirSync(layout.etcdData).filter((name) => name.includes('.aside-'));
-
-export async function etcdctl(
-  { address, layout }: TestMachine,
-  ...args: string[]
-): Promise<string> {
-  const tls = ['--cacert', layout.caCert, '--cert', layout.cert, '--key', layout.key];
-  const all = [`--endpoints=https://${address}:${PORTS.etcdClient}`, ...tls, ...args];
-  return (await promisify(execFile)('etcdctl', all)).stdout.trim();
-}
 
 /** What this machine's own member holds. */
 export const valueOn = (machine: TestMachine, key: string): Promise<string> =>

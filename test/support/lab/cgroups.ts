@@ -44,5 +44,8 @@ export function limitWrites(cgroup: string, device: string, perSecond: number | 
 
 /** @param cores the processor time of all its processes together; null: no limit */
 export function limitCores(cgroup: string, cores: number | null): void {
-  writeFileSync(join(cgroup, CPU_LIMIT), String(cores === null ? -1 : Math.round(cores * PERIOD_US)));
+  writeFileSync(
+    join(cgroup, CPU_LIMIT),
+    String(cores === null ? -1 : Math.round(cores * PERIOD_US)),
+  );
 }

@@ -10,17 +10,21 @@ export const LIMITS_NEED = 'root, loop devices, mkfs.ext4 and cgroups of version
 export type EndLimit = () => Promise<void>;
 
 /**
- * Limits the writes that reach a disk of own-disk.ts, until the limit is ended or the lab closes. A flush of the WAL is
+ * Limits the writes that reach each of these disks of own-disk.ts, until the limit is ended or the lab closes. A flush of the WAL is
  * one write, and waits in one queue with all others. Reads, and writes that only reach the page cache, stay fast.
  */
-export async function slowDisk(
+export async function slowDisks(
   lab: Lab,
-  folder: string | undefined,
+  folders: readonly (string | undefined)[],
   writesPerSecond: number,
 ): Promise<EndLimit> {
-  if (folder === undefined) throw new Error('only a member with a disk of its own can be slowed');
-  await askRoot('/limit-writes', { folder, perSecond: writesPerSecond });
-  return atMostOnce(lab, () => askRoot('/limit-writes', { folder, perSecond: null }));
+  if (folders.includes(undefined))
+    throw new Error('only a member with a disk of its own can be slowed');
+  const limit = async (perSecond: number | null): Promise<void> => {
+    await Promise.all(folders.map((folder) => askRoot('/limit-writes', { folder, perSecond })));
+  };
+  await limit(writesPerSecond);
+  return atMostOnce(lab, () => limit(null));
 }
 
 let cpuLimits = 0;

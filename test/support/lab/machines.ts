@@ -5,7 +5,7 @@
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import type { EtcdMember } from './etcd.ts';
 import type { Lab } from './lab.ts';
-import { type EndLimit, limitCpu, slowDisk } from './limits.ts';
+import { type EndLimit, limitCpu, slowDisks } from './limits.ts';
 import { Network } from './network.ts';
 import type { Node } from './node.ts';
 import { mountDisk } from './own-disk.ts';
@@ -84,12 +84,10 @@ export class Machines {
   }
 
   /** Limits each disk on the machines of these members: that of PostgreSQL and the state directory, and etcd's. */
-  async slowDisks(writesPerSecond: number, ...members: readonly Member[]): Promise<EndLimit> {
+  slowDisks(writesPerSecond: number, ...members: readonly Member[]): Promise<EndLimit> {
     const { nodes, etcd } = this.#onMachinesOf(members);
-    const ends = await Promise.all(
-      [...nodes, ...etcd].map(({ place }) => slowDisk(this.cluster.lab, place.disk, writesPerSecond)),
-    );
-    return async () => void (await Promise.all(ends.map((end) => end())));
+    const folders = [...nodes, ...etcd].map(({ place }) => place.disk);
+    return slowDisks(this.cluster.lab, folders, writesPerSecond);
   }
 
   /** The daemon, PostgreSQL and etcd on this member's machine share so many cores. */

@@ -229,5 +229,8 @@ async function ip(commands: readonly string[], host?: Host): Promise<void> {
 
 function filtered(address: string, enter: readonly string[]): Filtered {
   const program = address.includes(':') ? 'ip6tables-restore' : 'iptables-restore';
-  return { address, restore: (input) => run([...enter, program, '--wait', '--noflush'], { input }) };
+  return {
+    address,
+    restore: (input) => run([...enter, program, '--wait', '--noflush'], { input }),
+  };
 }

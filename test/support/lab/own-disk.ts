@@ -23,13 +23,15 @@ export const removeDisk = (folder: string): Promise<void> => askRoot('/remove', 
 /**
  * A disk for the data of this node or etcd member, unmounted when the lab closes.
  * @param isOwn false: it is a tmpfs, which needs only a user namespace, and can do nothing but fill up
+ * @param folder where it is mounted, below the member's folder
  */
 export async function mountDisk(
   lab: Lab,
   member: string,
   isOwn = true,
+  folder = 'disk',
 ): Promise<Pick<Place, 'disk' | 'dropUnsynced'>> {
-  const disk = lab.path(member, 'disk');
+  const disk = lab.path(member, folder);
   if (isOwn) await createDisk(disk);
   else await run(['mount', '-t', 'tmpfs', '-o', `size=${DISK_SIZE},mode=0700`, 'tmpfs', disk]);
   lab.onClose(async () => {

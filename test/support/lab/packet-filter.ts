@@ -93,7 +93,9 @@ function conditionsOf({ share, largerThan, port }: Packets): readonly string[] {
     throw new RangeError(`the share of lost packets must be between 0 and 1, and is ${share}`);
   const common = [
     ...(largerThan === undefined ? [] : [`-m length --length ${largerThan + 1}:65535`]),
-    ...(share === undefined ? [] : [`-m statistic --mode random --probability ${share.toFixed(4)}`]),
+    ...(share === undefined
+      ? []
+      : [`-m statistic --mode random --probability ${share.toFixed(4)}`]),
   ].join(' ');
   if (port === undefined) return [common];
   return ['--sport', '--dport'].map((end) => `-p tcp ${end} ${port} ${common}`);
@@ -102,6 +104,8 @@ function conditionsOf({ share, largerThan, port }: Packets): readonly string[] {
 function receiversOf({ machine, peers, direction = 'both' }: Links) {
   return [
     ...(direction === 'sent' ? [] : [{ receiver: machine, senders: peers }]),
-    ...(direction === 'received' ? [] : peers.map((receiver) => ({ receiver, senders: [machine] }))),
+    ...(direction === 'received'
+      ? []
+      : peers.map((receiver) => ({ receiver, senders: [machine] }))),
   ];
 }

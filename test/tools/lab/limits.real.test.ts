@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { cgroupOf } from '../../support/lab/cgroups.ts';
 import { waitFor, withLab } from '../../support/lab/index.ts';
-import { HAS_LIMITS, LIMITS_NEED, limitCpu, slowDisk } from '../../support/lab/limits.ts';
+import { HAS_LIMITS, LIMITS_NEED, limitCpu, slowDisks } from '../../support/lab/limits.ts';
 import { dropUnsynced, mountDisk } from '../../support/lab/own-disk.ts';
 import { needs } from '../../support/needs.ts';
 
@@ -24,7 +24,7 @@ describe('the limits of a lab', needs(HAS_LIMITS, LIMITS_NEED), () => {
   it('slow the flushes of a disk, also after a power loss, until they end', () =>
     withLab(async (lab) => {
       const { disk = '' } = await mountDisk(lab, 'n1');
-      const end = await slowDisk(lab, disk, 10);
+      const end = await slowDisks(lab, [disk], 10);
       expect(await flushesMs(disk, 10)).toBeGreaterThan(600);
       await dropUnsynced(disk);
       expect(await flushesMs(disk, 10)).toBeGreaterThan(600);
@@ -49,6 +49,8 @@ describe('the limits of a lab', needs(HAS_LIMITS, LIMITS_NEED), () => {
 
   it("apply only to the run's own disks", () =>
     withLab(async (lab) => {
-      await expect(slowDisk(lab, lab.path('plain'), 5)).rejects.toThrow("none of this run's disks");
+      await expect(slowDisks(lab, [lab.path('plain')], 5)).rejects.toThrow(
+        "none of this run's disks",
+      );
     }));
 });

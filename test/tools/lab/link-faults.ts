@@ -50,7 +50,10 @@ await runScript(async (lab) => {
   const seen = {
     otherLink: await under(network.drop('n1', {}), answers),
     sent: await under(network.drop('n1', {}, { peers, direction: 'sent' }), answers),
-    half: await under(network.drop('n1', { share: 0.5 }, { peers, direction: 'received' }), answers),
+    half: await under(
+      network.drop('n1', { share: 0.5 }, { peers, direction: 'received' }),
+      answers,
+    ),
     // The headers of IP and UDP have 28 bytes.
     sizes: await under(network.drop('n1', { largerThan: 1300 }, { peers }), async () => [
       await answers(1272),
