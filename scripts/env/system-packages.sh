@@ -22,6 +22,9 @@ missing() {
   for package in $also; do
     case $package in
       iproute2) program=ip ;;
+      iputils-ping) program=ping ;;
+      vde-switch) program=vde_switch ;;
+      vde-wirefilter) program=wirefilter ;;
       default-jdk-headless) program=javac ;;
       libpostgresql-jdbc-java) [ -e /usr/share/java/postgresql.jar ] || echo "$package"; continue ;;
       pg_cron)
@@ -51,6 +54,8 @@ why() {
     keepalived) echo "keepalived, which moves a virtual IP address in the routing benchmark" ;;
     iproute2) echo "ip, which creates the network namespaces of the lab's machines" ;;
     iptables) echo "iptables, which drops packets inside those namespaces" ;;
+    vde-switch | vde-wirefilter) echo "which give the links between those namespaces a delay" ;;
+    iputils-ping) echo "ping, which measures that delay" ;;
     curl) echo "curl, with which tenure-vip checks the daemon" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;

@@ -16,6 +16,7 @@ else
   sh scripts/env/system-packages.sh python3-sqlalchemy libpostgresql-jdbc-java default-jdk-headless
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2
+  sh scripts/env/system-packages.sh --optional iputils-ping vde-switch vde-wirefilter || echo "test: wirefilter is not available; the test with a delay is skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
   export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/conda-postgres.sh 17)}"
   export TENURE_LAB_NEWEST_BIN_DIR="${TENURE_LAB_NEWEST_BIN_DIR:-$(sh scripts/env/conda-postgres.sh 18)}"

@@ -1,4 +1,5 @@
 /** The five ways to reach the primary, each with its file from deploy/ and the lab's addresses. */
+
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import {
   type Lab,
   type Node,
 } from '../../../test/support/lab/index.ts';
+import { withRights } from '../../../test/support/lab/network.ts';
 import { PgBouncer } from '../../../test/support/lab/pgbouncer.ts';
 
 /** In the subnet of test/support/lab/network.ts. */
@@ -149,7 +151,7 @@ async function startKeepalived(lab: Lab, node: Node): Promise<void> {
     .replace('/run/tenure-vip', roleFile)
     .replace('10.0.0.10', VIRTUAL_ADDRESS);
   writeFileSync(file, config);
-  const enter = ['nsenter', `--net=/run/netns/${node.name}`, '--'];
+  const enter = withRights(node.place.enter);
   const script = join(CHECKOUT, 'deploy', 'keepalived', 'tenure-vip');
   await lab.spawn([...enter, script, roleFile, `http://${node.address}:${node.restPort}`], {
     name: 'tenure-vip',

@@ -9,7 +9,7 @@ import { basename } from 'node:path';
 import { messageOf } from '../../../src/base/errors.ts';
 import { sendCancelRequest } from '../../support/lab/cancel.ts';
 import { connect, type Lab, SteadyWriter, waitFor } from '../../support/lab/index.ts';
-import { Network } from '../../support/lab/network.ts';
+import { Network, withRights } from '../../support/lab/network.ts';
 import { run } from '../../support/lab/run.ts';
 import { runScript } from '../../support/lab/script.ts';
 import { INIT, PORTS, succeeded, TestMachine, tokenIn } from '../site.ts';
@@ -30,8 +30,7 @@ class Machine extends TestMachine {
   }
 
   inside(script: string): Promise<string> {
-    // Without setpriv, which drops the right to configure the network.
-    return run([...this.enter.slice(0, this.enter.indexOf('setpriv')), 'sh', '-ec', script]);
+    return run([...withRights(this.enter), 'sh', '-ec', script]);
   }
 }
 

@@ -2,6 +2,8 @@
  * Network namespaces joined by a bridge, with no route to anything else. The process must run under
  * scripts/chaos/enter.sh, which gives it a namespace of its own for the bridge.
  */
+import { type Delay, startWire } from './delay.ts';
+import type { Lab } from './lab.ts';
 import {
   drop,
   type Filtered,
@@ -19,6 +21,10 @@ export const CLIENTS = 'clients';
 /** The members' programs keep none of the capabilities that the script has in its namespaces. */
 const WITHOUT_RIGHTS = ['setpriv', '--inh-caps=-all', '--ambient-caps=-all', '--'];
 
+/** The `enter` of a place, for a command that configures the network there or opens a raw socket. */
+export const withRights = (enter: readonly string[]): readonly string[] =>
+  enter.slice(0, -WITHOUT_RIGHTS.length);
+
 export const hasNamespaces = (): boolean => process.env.TENURE_CHAOS_NETWORK === 'namespaces';
 
 /** Which of a member's links a fault concerns. */
@@ -29,10 +35,11 @@ export interface WhichLinks extends Pick<Links, 'direction'> {
 
 interface Host extends Filtered {
   readonly members: readonly string[];
-  /** The name of its first member. */
+  /**
+   * Also the name of its port on the bridge. It is unique in the script, because several networks may exist at once, and
+   * the kernel removes a closed network's interfaces later.
+   */
   readonly namespace: string;
-  /** Unique in the script, because the kernel removes a closed network's interfaces later. */
-  readonly bridgePort: string;
 }
 
 let networksCreated = 0;
@@ -50,12 +57,11 @@ export class Network {
     this.#bridge = `lab${number}`;
     this.#clients = filtered(`${subnet}1`, []);
     this.#hosts = hosts.map((members, index) => {
-      const namespace = members[0] ?? '';
+      const namespace = `lab${number}-${index + 1}`;
       return {
         ...filtered(`${subnet}${index + 11}`, entering({ namespace })),
         members,
         namespace,
-        bridgePort: `lab${number}-${index + 1}`,
       };
     });
   }
@@ -84,13 +90,14 @@ export class Network {
   async #build(): Promise<void> {
     const bridge = this.#bridge;
     await ip([
-      `link add ${bridge} type bridge`,
+      // Without an address of its own, a bridge takes that of a port, and changes it when the ports change.
+      `link add ${bridge} address 02:00:00:00:00:77 type bridge`,
       `link set ${bridge} up`,
       `addr add ${onLink(this.#clients.address, bridge)}`,
-      ...this.#hosts.flatMap(({ namespace, bridgePort }) => [
+      ...this.#hosts.flatMap(({ namespace }) => [
         `netns add ${namespace}`,
-        `link add ${bridgePort} type veth peer name eth0 netns ${namespace}`,
-        `link set ${bridgePort} master ${bridge} up`,
+        `link add ${namespace} type veth peer name eth0 netns ${namespace}`,
+        `link set ${namespace} master ${bridge} up`,
       ]),
     ]);
     for (const host of this.#hosts) {
@@ -178,6 +185,20 @@ export class Network {
     const rate = ['rate', `${kilobits}kbit`, 'burst', '4kb', 'latency', '400ms'];
     const command = ['tc', 'qdisc', 'replace', 'dev', 'eth0', 'root', 'tbf', ...rate];
     await run([...entering(this.#host(name)), ...command]);
+  }
+
+  /** From now on, every packet to a machine has this delay. A round trip between two machines has it twice. */
+  async delay(lab: Lab, delay: Delay): Promise<void> {
+    for (const { namespace: port } of this.#hosts) {
+      const [machine, network, ownBridge] = [`${port}a`, `${port}b`, `${port}c`];
+      await startWire(lab, { machine, network }, delay);
+      await ip([
+        `link add ${ownBridge} up type bridge`,
+        `link set ${machine} master ${ownBridge}`,
+        `link set ${network} master ${this.#bridge}`,
+        `link set ${port} master ${ownBridge}`,
+      ]);
+    }
   }
 
   /** Ends every cut, loss, flapping and rate limit. An unplugged member stays unplugged. */
