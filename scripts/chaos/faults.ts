@@ -15,8 +15,17 @@ import { DAMAGES } from './damage.ts';
 import { empty, fill } from './disk.ts';
 import type { Cuttable } from './links.ts';
 import {
+  FLAPPING,
+  LARGE_PACKETS,
+  LARGE_RECORD,
+  LOSSY,
+  STARVED_CORES,
+  WRITES_PER_SECOND,
+} from './sickness.ts';
+import {
   type Fault,
   losePower,
+  machinesOf,
   networkOf,
   pick,
   type Site,
@@ -120,6 +129,17 @@ const FAULTS = {
   'slow link': cutting((network, { node, amount }) =>
     network.slow(node.name, Math.round(64 + 400 * amount)),
   ),
+  'heavy packet loss': cutting((network, { node }) => network.drop(node.name, LOSSY)),
+  'large packets dropped': cutting(async (network, { node, site }) => {
+    const primary = await site.cluster.waitForPrimary();
+    await network.drop(node.name, LARGE_PACKETS);
+    await primary.query(LARGE_RECORD);
+  }),
+  'flapping link': cutting((network, { node }) => network.flap(node.name, FLAPPING)),
+  'slow disk': ({ site, node }) => machinesOf(site).slowDisks(WRITES_PER_SECOND, node),
+  'slow disks on the other machines': ({ site, node }) =>
+    machinesOf(site).slowDisks(WRITES_PER_SECOND, ...site.cluster.others(node.name)),
+  'starved machine': ({ site, node }) => machinesOf(site).starve(STARVED_CORES, node),
   'machine loses power': ({ site, node }) => losePower(site, node),
   'all machines lose power': ({ site }) => losePower(site, 'all'),
   ...DAMAGES,

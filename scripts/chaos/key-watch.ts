@@ -21,15 +21,21 @@ export class KeyWatch {
 
   /** Watches begin now, and again whenever one ends, until the lab closes. */
   static start(lab: Lab, { etcd, scope }: Cluster, name: string): KeyWatch {
+    const members = etcd.urls.map((url) => [`--endpoints=${url}`]);
+    return KeyWatch.on(lab, members, `/service/${scope}/${name}`);
+  }
+
+  /** @param members the options with which etcdctl reaches each member */
+  static on(lab: Lab, members: readonly (readonly string[])[], key: string): KeyWatch {
     const watch = new KeyWatch();
-    for (const url of etcd.urls) watch.#begin(url, `/service/${scope}/${name}`);
+    for (const member of members) watch.#begin(member, key);
     lab.onClose(async () => watch.#end());
     return watch;
   }
 
-  #begin(url: string, key: string): void {
+  #begin(member: readonly string[], key: string): void {
     if (!this.#running) return;
-    const child = spawn('etcdctl', [`--endpoints=${url}`, '-w', 'json', 'watch', key], {
+    const child = spawn('etcdctl', [...member, '-w', 'json', 'watch', key], {
       stdio: ['ignore', 'pipe', 'ignore'],
       env: { PATH: process.env.PATH, ETCDCTL_API: '3' },
     });
@@ -43,7 +49,7 @@ export class KeyWatch {
     child.on('error', () => {});
     child.once('close', () => {
       this.#children.delete(child);
-      setTimeout(() => this.#begin(url, key), RESTART_MS).unref();
+      setTimeout(() => this.#begin(member, key), RESTART_MS).unref();
     });
   }
 

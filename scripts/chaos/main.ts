@@ -1,5 +1,5 @@
 /**
- * The driver of `npm run chaos`, `drill`, `takeovers`, `overload` and `false-alarms`: it starts a preset's cluster with clients that write
+ * The driver of `npm run chaos`, `drill`, `takeovers`, `sick`, `overload` and `false-alarms`: it starts a preset's cluster with clients that write
  * all the time, and plays the preset's faults. Exit code 1 when a guarantee was broken, and 75 when the cluster only
  * recovered late or without the expected takeover.
  */
@@ -17,13 +17,14 @@ import { chaos } from './presets/chaos.ts';
 import { drill } from './presets/drill.ts';
 import { falseAlarms } from './presets/false-alarms.ts';
 import { overload } from './presets/overload.ts';
+import { sick } from './presets/sick.ts';
 import { takeovers } from './presets/takeovers.ts';
 import { roundLine, totals } from './report.ts';
 import { play, type Round } from './round.ts';
 import { Scene } from './scene.ts';
 import { exitCode } from './verdict.ts';
 
-const PRESETS = { chaos, drill, takeovers, overload, 'false-alarms': falseAlarms };
+const PRESETS = { chaos, drill, takeovers, sick, overload, 'false-alarms': falseAlarms };
 const NAMES = Object.keys(PRESETS) as (keyof typeof PRESETS)[];
 
 const args = process.argv.slice(2);

@@ -4,6 +4,7 @@ import { messageOf } from '../../src/base/errors.ts';
 import { isAlive, type Node, pause, waitFor } from '../../test/support/lab/index.ts';
 import { longestGap } from '../../test/support/lab/writer.ts';
 import { waitForVoters } from '../lib/takeover.ts';
+import { watchCopies } from './copies.ts';
 import { type Disturbances, disturbances, findChange } from './disturbances.ts';
 import { type FaultName, inject } from './faults.ts';
 import type { History } from './history.ts';
@@ -101,6 +102,8 @@ export async function play(scene: Scene, one: Case, number: number): Promise<Rou
   const witnesses = await Witnesses.open(scene.cluster, old, one.expects);
   const postmaster = old.postmaster();
   const before = countsOf(scene, writer);
+  const others = scene.cluster.others(node.name).map((other) => () => other.connect());
+  const copies = one.expects.includes('a copy elsewhere') && watchCopies(node.name, others);
 
   const from = performance.now();
   const undo = await inject(one.kind, scene, node, amount);
@@ -125,6 +128,7 @@ export async function play(scene: Scene, one: Case, number: number): Promise<Rou
     failed: { statements: after.failed - before.failed, lastError: after.lastError },
     received: await receiving,
     endedSessions: await witnesses.close(),
+    soleCopies: copies ? await copies(scene.history().acknowledged) : 0,
   };
   return {
     number,
@@ -153,7 +157,7 @@ interface Course extends Pick<Recovery, 'error'> {
 
 type Observed = Pick<
   Evidence,
-  'healedMs' | 'stayed' | 'postmasterLives' | 'failed' | 'received' | 'endedSessions'
+  'healedMs' | 'stayed' | 'postmasterLives' | 'failed' | 'received' | 'endedSessions' | 'soleCopies'
 >;
 
 /** Judges everything that has happened since the previous round. */
@@ -164,6 +168,7 @@ async function assess(scene: Scene, one: Case, course: Course, observed: Observe
   const history = scene.history();
   const change = findChange(history.holdings, old.name, from);
   const changes = history.holdings.filter(({ at }) => at > judgedUntil);
+  const times = history.acknowledged.filter((write) => write.writer === writer).map(({ at }) => at);
   const evidence: Evidence = {
     ...observed,
     mode,
@@ -172,6 +177,7 @@ async function assess(scene: Scene, one: Case, course: Course, observed: Observe
     history,
     load: loadPerProcessor(),
     tookOver: Boolean(change?.holder),
+    outageMs: Math.round(longestGap(times, from, until).ms),
     disturbances: disturbances(scene.newLogs(), changes, old.name),
     present: error ? () => true : await rowsOf(scene, history),
     others: error ? [error] : await checkContents(scene, one, history),
@@ -180,10 +186,9 @@ async function assess(scene: Scene, one: Case, course: Course, observed: Observe
   const lost = new Set(loss.writes);
   scene.keepOnly((write) => write.at >= until - BEFORE_MS && !lost.has(write));
   scene.judgedUntil = until;
-  const times = history.acknowledged.filter((write) => write.writer === writer).map(({ at }) => at);
   return {
     takeoverMs: change?.holder ? Math.round(change.at - from) : null,
-    outageMs: Math.round(longestGap(times, from, until).ms),
+    outageMs: evidence.outageMs,
     load: Math.round(evidence.load * 10) / 10,
     acknowledged: history.acknowledged.filter(({ at }) => at > judgedUntil).length,
     lost: loss.writes.length,

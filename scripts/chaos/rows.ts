@@ -33,6 +33,7 @@ export function writeRows(
   target: Target,
   nodeOf: (server: string) => string,
   record: (write: Acknowledgement) => void,
+  failed: (error: unknown) => void = () => {},
 ): RowWriter {
   return new Writer({
     ...loopOptions(target),
@@ -51,6 +52,9 @@ export function writeRows(
           lsn: row.lsn,
           executedAt: performance.now() - (Date.now() - row.wall),
         };
+      }).catch((error: unknown) => {
+        failed(error);
+        throw error;
       }),
   });
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# npm run chaos and npm run takeovers: see scripts/chaos/main.ts.
+# npm run chaos, takeovers and sick: see scripts/chaos/main.ts.
 set -eu
 cd "$(dirname "$0")/../.."
 case " $* " in

@@ -1,6 +1,19 @@
 /** Which fault comes when: decided by the seed alone, so that a run can be repeated and gone on with. */
 import { Random } from '../../test/sim/random.ts';
 import type { FaultName } from './faults.ts';
+import { LONGEST_OUTAGE_MS } from './sickness.ts';
+
+/** These need the kernel's limits (test/support/lab/limits.ts). */
+const OF_LIMITS = ['slow disk', 'starved machine'] as const;
+/** These leave a machine slow or half-broken. */
+export const SICK_KINDS = [
+  'heavy packet loss',
+  'large packets dropped',
+  'flapping link',
+  ...OF_LIMITS,
+] as const;
+
+export const isSick = (kind: FaultName): boolean => SICK_KINDS.some((one) => one === kind);
 
 /** The faults that a seed draws from. Changing this list changes what every seed draws. */
 export const KINDS = [
@@ -30,6 +43,7 @@ export const KINDS = [
   'all cut',
   'lossy link',
   'slow link',
+  ...SICK_KINDS,
   'machine loses power',
   'all machines lose power',
   'page damaged',
@@ -69,8 +83,12 @@ export interface Fault {
   readonly durationMs: number;
 }
 
-export function kindsFor(network: 'namespaces' | 'loopback'): readonly Kind[] {
-  return network === 'namespaces' ? KINDS : KINDS.filter((kind) => !OF_NAMESPACES.includes(kind));
+export function kindsFor(network: 'namespaces' | 'loopback', hasLimits = true): readonly Kind[] {
+  const impossible: readonly Kind[] = [
+    ...(network === 'loopback' ? OF_NAMESPACES : []),
+    ...(hasLimits ? [] : OF_LIMITS),
+  ];
+  return KINDS.filter((kind) => !impossible.includes(kind));
 }
 
 /** Every kind comes once before any comes again. */
@@ -85,11 +103,15 @@ export function plan(seed: number, number: number, kinds: readonly Kind[]): Faul
     kind,
     who: random.chance(0.75) ? 'primary' : 'standby',
     amount: random.next(),
-    // Half of them end while the lease may still be renewed, the others last until well after its end.
-    durationMs: Math.round(
-      random.chance(0.5) ? random.between(300, 4000) : random.between(5500, 9000),
-    ),
+    durationMs: Math.round(durationOf(kind, random)),
   };
+}
+
+function durationOf(kind: Kind, random: Random): number {
+  // Only a fault that outlasts the longest allowed outage can show a longer one.
+  if (isSick(kind)) return LONGEST_OUTAGE_MS + random.between(5000, 10_000);
+  // Half of the others end while the lease may still be renewed, and half last until well after its end.
+  return random.chance(0.5) ? random.between(300, 4000) : random.between(5500, 9000);
 }
 
 export function shuffled<T>(list: readonly T[], random: Random): readonly T[] {

@@ -35,6 +35,8 @@ export function networkOf({ network }: Site): Network {
   return network;
 }
 
+export const machinesOf = (site: Site): Machines => new Machines(site.cluster, networkOf(site));
+
 export function standStill({ site, node }: Target): () => void {
   const thaw = node.freeze();
   return () => {
@@ -47,7 +49,7 @@ export function standStill({ site, node }: Target): () => void {
 /** Switches off the machine of one node, or every machine. */
 export async function losePower(site: Site, which: Node | 'all'): Promise<Undo> {
   const { cluster } = site;
-  const machines = new Machines(cluster, networkOf(site));
+  const machines = machinesOf(site);
   const members = which === 'all' ? [...cluster.nodes, ...cluster.etcd.members] : [which];
   await machines.cutPower(...members);
   return () => machines.restorePower(...members);

@@ -10,33 +10,40 @@ const REFUSED_MS = 50;
 /** A write, or a serializable or read-write transaction, on a standby, a serialization failure, and a cancelled statement. */
 const REFUSALS: readonly unknown[] = ['25006', '0A000', '40001', '57014'];
 
-export interface Target {
-  readonly name: string;
+/** A server that takes the lab's account. */
+interface Address {
   readonly host: string;
   readonly port: number;
-  /** Time between the starts of two transactions, ms. */
-  readonly everyMs: number;
   /** A statement without an answer after this time is abandoned; what became of it is unknown. */
   readonly statementMs: number;
+}
+
+export type Target = Client & (Address | { open(): Promise<pg.Client> });
+
+interface Client {
+  readonly name: string;
+  /** Time between the starts of two transactions, ms. */
+  readonly everyMs: number;
   /** The port is PgBouncer's: wait out its pauses, and prepare no named statement. */
   readonly pooled?: boolean;
-  /** Logs in, if the lab's account does not apply. */
-  readonly open?: () => Promise<pg.Client>;
   /** The pause after any failure, ms. */
   readonly retryMs?: number;
 }
 
 export function loopOptions(target: Target): LoopOptions<pg.Client> {
-  const { host, port, everyMs, statementMs, open, retryMs = 0 } = target;
-  const connectMs = target.pooled ? statementMs : CONNECT_MS;
-  const login = { host, port, connectMs, statementMs, applicationName: 'chaos' };
+  const { everyMs, retryMs = 0 } = target;
   return {
-    open: open ?? (() => connect(login)),
+    open: () => ('open' in target ? target.open() : logIn(target)),
     close: disconnect,
     everyMs,
     retryMs: Math.max(RETRY_MS, retryMs),
     refusals: { codes: REFUSALS, retryMs: Math.max(REFUSED_MS, retryMs) },
   };
+}
+
+function logIn({ host, port, statementMs, pooled }: Client & Address): Promise<pg.Client> {
+  const connectMs = pooled ? statementMs : CONNECT_MS;
+  return connect({ host, port, connectMs, statementMs, applicationName: 'chaos' });
 }
 
 /** Runs `work`, which can ask whether the server has warned meanwhile that a commit is not on a standby. */

@@ -7,6 +7,7 @@ import type { FaultName } from './faults.ts';
 import type { History } from './history.ts';
 import { isSynchronous, MAXIMUM_LAG, type Mode } from './modes.ts';
 import { keyOf } from './rows.ts';
+import { longOutage, soleCopies } from './sickness.ts';
 
 /** A cluster is whole this long after the end of a fault, ms. */
 const HEALS_IN_MS = 2 * SHORT_TTL * 1000 + 10_000;
@@ -49,6 +50,10 @@ export interface Evidence {
   /** The node that was primary before the fault is primary after it. */
   readonly stayed: boolean;
   readonly tookOver: boolean;
+  /** The longest time between two acknowledgements. */
+  readonly outageMs: number;
+  /** The acknowledged commits that, at some moment, only the fault's machine had. */
+  readonly soleCopies: number;
   readonly disturbances: Disturbances;
   /** The old primary's. */
   readonly postmasterLives: boolean;
@@ -65,7 +70,7 @@ export interface Verdict {
   /** Writes that a second node acknowledged right after a pause. */
   readonly afterThaw: number;
   readonly violations: readonly string[];
-  /** The only violation is that the cluster recovered late, or without the expected takeover. */
+  /** The only violation is that the cluster recovered or committed late, or without the expected takeover. */
   readonly onlyLate: boolean;
 }
 
@@ -83,6 +88,8 @@ const EXPECTATIONS = {
     );
   },
   takeover: ({ tookOver }) => !tookOver && 'the fault caused no takeover',
+  'short outage': ({ outageMs }) => longOutage(outageMs),
+  'a copy elsewhere': (judged) => soleCopies(judged.soleCopies),
   'no loss': mustLoseNone,
   // Lost rows are excused only by knowing that no running standby had them.
   'no loss of received rows': ({ lost, lostThoughReceived, received: { unknown } }) =>
@@ -104,8 +111,10 @@ const EXPECTATIONS = {
 
 export type Expectation = keyof typeof EXPECTATIONS;
 
+export const OF_SICK_MACHINE: readonly Expectation[] = ['short outage', 'a copy elsewhere'];
+
 /** Missing one of these breaks no guarantee. */
-const OF_SPEED: readonly Expectation[] = ['timely recovery', 'takeover'];
+const OF_SPEED: readonly Expectation[] = ['timely recovery', 'takeover', 'short outage'];
 
 export function judge(evidence: Evidence): Verdict {
   const { mode, expects, history, present, healedMs, received, others } = evidence;

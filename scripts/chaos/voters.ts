@@ -8,11 +8,15 @@ const RETURN_MS = 60_000;
 
 const Sync = z.object({ leader: z.string().nullish(), sync_standby: z.string().nullish() });
 
+/** @param value of /sync; null: the key does not exist */
+export const standbysIn = (value: string | null): readonly string[] =>
+  Sync.parse(JSON.parse(value ?? '{}')).sync_standby?.match(/[^,]+/g) ?? [];
+
 /** The leader and the voters in a value of /sync. */
-function named(value: string): readonly string[] {
-  const { leader, sync_standby: standbys } = Sync.parse(JSON.parse(value));
-  return [leader ?? '', ...(standbys ?? '').split(',')];
-}
+const named = (value: string): readonly string[] => [
+  Sync.parse(JSON.parse(value)).leader ?? '',
+  ...standbysIn(value),
+];
 
 /** @param values of /sync, which named all `members` before the first */
 export function countDrops(values: readonly string[], members: readonly string[]): number {

@@ -116,6 +116,7 @@ export const JOBS: readonly Job[] = [
     simulator(name, `--schedules 2000 --seed 60 --out .ci/logs/simulator-${name} ${options}`),
   ),
   chaos('takeovers', 'takeovers -- --count 6'),
+  chaos('chaos-sick', 'sick'),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
     chaos(`chaos-${mode}`, `chaos -- --mode ${mode} --seed 20 --minutes 0.5`),
   ),

@@ -1,6 +1,7 @@
 /** The applications: they write to each server and through the proxies, and verify the certificates. */
 import pg from 'pg';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
+import type { Acknowledgement } from '../history.ts';
 import { Lists } from '../lists.ts';
 import { type RowWriter, TABLE, writeRows } from '../rows.ts';
 import { Ledger } from './ledger.ts';
@@ -16,6 +17,7 @@ export class Clients {
   /** The machine that has acknowledged the latest row. */
   primary = 'db1';
   readonly lists = new Lists((server) => this.#nodeOf(server));
+  onWrite: ((write: Acknowledgement) => void) | undefined;
   #writers: RowWriter[] = [];
   #machines: readonly Machine[] = [];
 
@@ -33,7 +35,7 @@ export class Clients {
           host,
           port,
           ...pace,
-          open: () => this.#open(host, port),
+          open: () => this.open(host, port),
         };
         if (port === 5432) this.lists.start(target, 'read');
         this.lists.start({ ...target, everyMs: 500 }, 'append with timeout');
@@ -43,6 +45,7 @@ export class Clients {
           (write) => {
             this.primary = write.node;
             this.ledger.add(write);
+            this.onWrite?.(write);
           },
         );
       }),
@@ -57,7 +60,7 @@ export class Clients {
     return this.#machines.find(({ address }) => server.startsWith(`${address}:`))?.name ?? server;
   }
 
-  async #open(host: string, port: number): Promise<pg.Client> {
+  async open(host: string, port: number): Promise<pg.Client> {
     const client = new pg.Client({
       ...APP,
       host,
@@ -84,7 +87,7 @@ export class Clients {
     port: number,
     text: string,
   ): Promise<Row[]> {
-    const client = await this.#open(address, port);
+    const client = await this.open(address, port);
     try {
       return (await client.query<Row>(text)).rows;
     } finally {

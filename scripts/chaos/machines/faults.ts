@@ -2,9 +2,12 @@
 import { asRoot } from '../../../test/e2e/containers/cluster-checks.ts';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
 import { pause, waitFor } from '../../../test/support/lab/index.ts';
+import { drop, flap } from '../../../test/support/lab/packet-filter.ts';
+import { FLAPPING, LARGE_PACKETS, LARGE_RECORD, LOSSY, WRITES_PER_SECOND } from '../sickness.ts';
 import { COMMAND_PID } from './operator.ts';
 import type { Scene } from './scene.ts';
 import type { Fault, FaultKind } from './schedule.ts';
+import { limitWrites, linksOf, mend } from './sickness.ts';
 
 /** Longer than `ttl`. */
 const LASTING_MS = 35_000;
@@ -47,6 +50,10 @@ const neighbours =
         ]),
     );
 
+const mendLinks: Action = (machine, scene) => mend(linksOf(machine, scene));
+/** Only one fault lasts at a time. */
+let endFlapping: (() => Promise<void>) | undefined;
+
 const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
   'power-loss': { ...POWER, notice: unavailable },
   'total-power-loss': { ...POWER, everywhere: true },
@@ -69,6 +76,35 @@ const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
     begin: script('fsfreeze --freeze /var/lib'),
     end: script('fsfreeze --unfreeze /var/lib'),
     notice: unavailable,
+  },
+  'lossy-link': {
+    threatens: 'any',
+    begin: (machine, scene) => drop(linksOf(machine, scene), LOSSY),
+    end: mendLinks,
+  },
+  'large-packets': {
+    threatens: 'any',
+    async begin(machine, scene) {
+      await drop(linksOf(machine, scene), LARGE_PACKETS);
+      // An operation may have stopped the primary.
+      await scene.sql(LARGE_RECORD).catch(() => '');
+    },
+    end: mendLinks,
+  },
+  'flapping-link': {
+    threatens: 'any',
+    async begin(machine, scene) {
+      endFlapping = await flap(linksOf(machine, scene), FLAPPING);
+    },
+    async end(machine, scene) {
+      await endFlapping?.();
+      await mendLinks(machine, scene);
+    },
+  },
+  'slow-disk': {
+    threatens: 'any',
+    begin: (machine) => limitWrites(machine, WRITES_PER_SECOND),
+    end: (machine) => limitWrites(machine, null),
   },
   'lost-etcd': {
     threatens: 'any',

@@ -22,6 +22,8 @@ export const PLANTS = [
   'plant-skipped-changes',
   'plant-no-notifications',
 ] as const;
+/** These leave a machine slow or half-broken. */
+export const SICKNESSES = ['lossy-link', 'large-packets', 'flapping-link', 'slow-disk'] as const;
 export const FAULTS = [
   'power-loss',
   'total-power-loss',
@@ -31,6 +33,7 @@ export const FAULTS = [
   'lost-etcd',
   'absent-repository',
   'killed-command',
+  ...SICKNESSES,
 ] as const;
 const ROLES = ['primary', 'standby'] as const;
 

@@ -6,7 +6,8 @@ import { PERFORM, prepare } from './operations.ts';
 import type { Operator } from './operator.ts';
 import { PLANT } from './plants.ts';
 import type { Scene } from './scene.ts';
-import type { Fault, Step } from './schedule.ts';
+import { type Fault, SICKNESSES, type Step } from './schedule.ts';
+import { checkSickness } from './sickness.ts';
 
 const AWAIT_CLONE = asRoot(
   'while ((SECONDS < 4)); do pgrep -x pg_basebackup && exit; sleep 0.2; done; false',
@@ -30,7 +31,10 @@ export async function takeStep(
   }
   // Also if the operation ended before its fault was due.
   if (fault && !scene.fault) {
-    await inflict(scene, fault);
+    // During an operation, or with a machine away, the sick machine would not be the only cause of an outage.
+    if (scene.away.size === 0 && SICKNESSES.some((kind) => kind === fault.kind))
+      await checkSickness(scene, scene.member(fault.on), () => inflict(scene, fault));
+    else await inflict(scene, fault);
     await checkCluster(scene, operator);
   }
   scene.fault = undefined;

@@ -1,11 +1,13 @@
 /** npm run chaos: random faults of processes, network, power, disks and clocks, with each member in a network of its own. */
 import { join } from 'node:path';
+import { HAS_LIMITS } from '../../../test/support/lab/limits.ts';
 import { HAS_OWN_DISKS } from '../../../test/support/lab/own-disk.ts';
 import { flag, number, oneOf, parseOptions, text, wholeNumber } from '../../lib/options.ts';
 import { SHORT_TTL, settingsOf } from '../../lib/settings.ts';
 import { MODES } from '../modes.ts';
 import { DRIVER_OPTIONS, type Preset } from '../preset.ts';
-import { kindsFor, plan } from '../schedule.ts';
+import { isSick, kindsFor, plan } from '../schedule.ts';
+import { OF_SICK_MACHINE } from '../verdict.ts';
 
 export function chaos(args: readonly string[]): Preset {
   if (args.includes('--summary')) {
@@ -38,12 +40,15 @@ export function chaos(args: readonly string[]): Preset {
       deadlineMs: 90_000,
     },
     *cases({ network }) {
-      const possible = kindsFor(network === null ? 'loopback' : 'namespaces');
+      const possible = kindsFor(network === null ? 'loopback' : 'namespaces', HAS_LIMITS);
       const kinds = possible.filter((kind) => kind.match(options.only ?? ''));
       const end = performance.now() + minutes * 60_000;
       for (let index = 0; index < faults && performance.now() < end; index += 1) {
         const { kind, who, amount, durationMs } = plan(seed, index, kinds);
-        yield { title: kind, kind, who, amount, lasts: durationMs, expects: ['timely recovery'] };
+        // The other modes lack settings of `init` on which these expectations depend.
+        const more = mode === 'quorum' && isSick(kind) ? OF_SICK_MACHINE : [];
+        const expects = ['timely recovery', ...more] as const;
+        yield { title: kind, kind, who, amount, lasts: durationMs, expects };
       }
     },
   };

@@ -1,6 +1,6 @@
 /**
- * npm run overload: pgbench on a machine with twice as much to do as it has processors. Nobody may lose the lease for
- * that, and with --takeover a standby that leaves /sync must return.
+ * npm run overload: pgbench on a machine with twice as much to do as it has processors. The primary must keep its role,
+ * and a standby that leaves /sync must return.
  */
 import { cpus } from 'node:os';
 import { INITIAL_SETTINGS } from '../../../src/machines/daemon/config.ts';
@@ -15,7 +15,6 @@ import { sum } from '../report.ts';
 import { watchVoters } from '../voters.ts';
 
 const MINUTE_MS = 60_000;
-const TTL = 10;
 
 export function overload(args: readonly string[]): Preset {
   const options = parseOptions('npm run overload --', args, {
@@ -23,13 +22,13 @@ export function overload(args: readonly string[]): Preset {
     seed: wholeNumber('seed of the load (default 1)'),
     burners: wholeNumber('the same as --busy (default: two for each processor)'),
     loaded: flag('start no busy processes: the machine is already loaded'),
-    takeover: flag('use the settings of tenurectl init: quorum mode with takeover'),
+    asynchronous: flag('replicate asynchronously, so that only the lease decides'),
+    takeover: flag('use the settings of tenurectl init, which is the default'),
     rate: number('pgbench transactions per second (default: unlimited)'),
-    ...clusterOptions(`${TTL}; with --takeover, ${INITIAL_SETTINGS.ttl}`),
+    ...clusterOptions(INITIAL_SETTINGS.ttl),
     ...DRIVER_OPTIONS,
   });
-  const { minutes = 5, seed = 1, takeover, rate, daemon } = options;
-  const { ttl = takeover ? INITIAL_SETTINGS.ttl : TTL } = options;
+  const { minutes = 5, seed = 1, asynchronous, rate, daemon, ttl = INITIAL_SETTINGS.ttl } = options;
   const busy = options.loaded ? 0 : (options.burners ?? options.busy ?? 2 * cpus().length);
   const load = `-c 8 -j 2 -T 86400 -n --random-seed=${seed}${rate ? ` -R ${rate}` : ''}`;
   return {
@@ -37,9 +36,9 @@ export function overload(args: readonly string[]): Preset {
     label: 'overload',
     options: { ...options, busy },
     setup: {
-      mode: takeover ? 'quorum' : 'asynchronous',
+      mode: asynchronous ? 'asynchronous' : 'quorum',
       cluster: {
-        dcs: settingsOf({ ...options, ttl }, UNLIMITED_TAKEOVERS),
+        dcs: settingsOf(options, UNLIMITED_TAKEOVERS),
         ...(daemon && { daemon: daemon.split(' ') }),
       },
       deadlineMs: 180_000,
@@ -49,7 +48,7 @@ export function overload(args: readonly string[]): Preset {
       await run(pgbench(address, postgresPort, '-i -q -s 5'), { env, deadlineMs: 120_000 });
     },
     async *cases({ lab, cluster }) {
-      const checkVoters = takeover && watchVoters(lab, cluster);
+      const checkVoters = !asynchronous && watchVoters(lab, cluster);
       let running: LabProcess | undefined;
       const prepare = async (primary: Node): Promise<void> => {
         if (running?.isAlive()) return;

@@ -8,6 +8,7 @@ import {
   exitCode,
   healsWithinMs,
   judge,
+  OF_SICK_MACHINE,
 } from '../../../scripts/chaos/verdict.ts';
 import { history, write } from './histories.ts';
 
@@ -23,6 +24,8 @@ const evidence = (mode: Mode, changes: Partial<Evidence> = {}): Evidence => ({
   expects: ['timely recovery'],
   stayed: true,
   tookOver: false,
+  outageMs: 1000,
+  soleCopies: 0,
   disturbances: UNDISTURBED,
   postmasterLives: true,
   failed: { statements: 0, lastError: 'none' },
@@ -42,6 +45,9 @@ const losing = (bytes: number): Pick<Evidence, 'history' | 'present'> => {
 describe('a round has failed', () => {
   const cases: readonly (readonly [string, readonly Mode[], Partial<Evidence>, number])[] = [
     ['nothing happened', MODES, {}, 0],
+    ['a sick machine costs 15 s', MODES, { expects: OF_SICK_MACHINE, outageMs: 15_000 }, 0],
+    ['a sick machine costs more', MODES, { expects: OF_SICK_MACHINE, outageMs: 15_001 }, 1],
+    ['a sick machine has the only copy', MODES, { expects: OF_SICK_MACHINE, soleCopies: 1 }, 1],
     ['a write is lost', ['synchronous', 'quorum'], losing(10), 1],
     ['a write is lost', ['asynchronous', 'failsafe'], losing(10), 0],
     ['more is lost than a leader may be behind', MODES, losing(3 * 1024 * 1024), 1],

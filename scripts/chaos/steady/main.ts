@@ -1,0 +1,110 @@
+/**
+ * npm run real-network and npm run bulk-load: the tutorial's cluster under conditions that are hard, but are no fault.
+ * Exit code 1 if the primary changes, /sync is emptied, a machine turns a client away, or a row is lost.
+ */
+import { messageOf } from '../../../src/base/errors.ts';
+import { etcdctlOptions } from '../../../test/machines/etcd/etcdctl.ts';
+import { NetworkedSite } from '../../../test/machines/networked-site.ts';
+import { PORTS, type TestMachine } from '../../../test/machines/site.ts';
+import { type Lab, pause, waitFor } from '../../../test/support/lab/index.ts';
+import { runScript } from '../../../test/support/lab/script.ts';
+import { summary } from '../../bench/statistics.ts';
+import { saveLogs } from '../../lib/logs.ts';
+import { oneOf } from '../../lib/options.ts';
+import { readOrExit } from '../../lib/usage.ts';
+import { KeyWatch } from '../key-watch.ts';
+import { CREATE_TABLE, keyOf, TABLE } from '../rows.ts';
+import { countDrops } from '../voters.ts';
+import { loadBulk } from './bulk-load.ts';
+import { Clients } from './clients.ts';
+import { STEADY_RUNS } from './options.ts';
+import { measureRoundTrips } from './round-trips.ts';
+import { violationsOf } from './verdict.ts';
+
+const WAIT_MS = 90_000;
+const NAMES = Object.keys(STEADY_RUNS) as (keyof typeof STEADY_RUNS)[];
+
+const [given = '', ...args] = process.argv.slice(2);
+const name = readOrExit(
+  () => oneOf('NAME', NAMES, '').read(given),
+  'usage: main.ts NAME [OPTIONS]',
+);
+const { title, minutes, logs, delay, bulkMegabytes } = STEADY_RUNS[name](args);
+
+async function start(lab: Lab): Promise<NetworkedSite> {
+  const site = await NetworkedSite.create(lab);
+  await site.found();
+  await site.machines[0].values(CREATE_TABLE);
+  for (const machine of site.machines)
+    for (const port of [PORTS.primary, PORTS.pgbouncer])
+      await waitFor(`port ${port} of ${machine.name}`, WAIT_MS, () =>
+        machine.values(`TABLE ${TABLE}`, port),
+      );
+  if (delay) await site.network.delay(lab, delay);
+  return site;
+}
+
+/** @returns the violations */
+async function observe({ lab, machines }: NetworkedSite): Promise<string[]> {
+  const [db1, db2] = machines;
+  const watch = (key: string): KeyWatch =>
+    KeyWatch.on(lab, machines.map(etcdctlOptions), `/service/shop/${key}`);
+  const [leader, sync] = [watch('leader'), watch('sync')];
+  const roundTrips = delay && (await measureRoundTrips(lab, db1, db2));
+  const clients = new Clients(machines);
+  lab.onClose(() => clients.stop());
+  const began = performance.now();
+  const loadErrors: string[] = [];
+  if (bulkMegabytes === undefined) await pause(minutes * 60_000);
+  else
+    await loadBulk(db1, bulkMegabytes, began + minutes * 60_000).catch((error: unknown) =>
+      loadErrors.push(`the bulk load failed: ${messageOf(error)}`),
+    );
+  await clients.stop();
+
+  const { acknowledged, failures } = clients;
+  const names = machines.map((one) => one.name);
+  const syncValues = sync.holdings().flatMap(({ holder }) => holder ?? []);
+  if (roundTrips) console.log(await roundTrips());
+  console.log(commitTimes(clients));
+  console.log(`removals of a standby from /sync: ${countDrops(syncValues, names)}`);
+  const present = await rowsOf(db1);
+  const violations = violationsOf({
+    began,
+    primary: db1.name,
+    leader: leader.holdings(),
+    sync: sync.holdings(),
+    primaries: new Set(acknowledged.map((one) => `${one.node} on timeline ${one.timeline}`)),
+    failures,
+    lostRows: acknowledged.filter((write) => !present.has(keyOf(write))).length,
+  });
+  return [...violations, ...loadErrors];
+}
+
+function commitTimes({ acknowledged, logins }: Clients): string {
+  const times = acknowledged.map(({ at, executedAt }) => at - executedAt);
+  const found = summary(times);
+  if (found === undefined) throw new Error('no commit was acknowledged');
+  const slow = times.filter((ms) => ms > 1000).length;
+  return `${found.count} commits and ${logins} logins; median commit ${found.median.toFixed(0)} ms, slowest commit ${found.max.toFixed(0)} ms, ${slow} took more than 1 s`;
+}
+
+async function rowsOf(machine: TestMachine): Promise<ReadonlySet<unknown>> {
+  const read = () => machine.values(`SELECT writer || ' ' || id FROM ${TABLE}`, PORTS.primary);
+  return new Set(await waitFor('the rows', WAIT_MS, read));
+}
+
+await runScript(async (lab, stopped) => {
+  console.log(`${title}: starting the cluster …`);
+  const violations = await start(lab)
+    .then((site) => {
+      console.log(`up after ${process.uptime().toFixed(0)} s; it now runs for ${minutes} min`);
+      return observe(site);
+    })
+    .catch((error: unknown) => [messageOf(error)]);
+  if (stopped.aborted) return 1;
+  for (const violation of violations) console.log(`VIOLATION: ${violation}`);
+  if (violations.length > 0 || logs !== undefined) console.log(saveLogs(lab, logs, name));
+  console.log(`${title}: ${violations.length} violations`);
+  return violations.length > 0 ? 1 : 0;
+});
