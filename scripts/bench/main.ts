@@ -29,7 +29,7 @@ async function main(args: string[]): Promise<number> {
     if (options.json !== undefined) mustBeWritable('--json', options.json);
     const run = new Run(options);
     const code = await Promise.race([target.play(run, rows).then(() => 0, failure), stopped()]);
-    const verdict = report(run);
+    const verdict = report(run, target.table);
     await run.cleanUp();
     return code || verdict;
   } catch (error) {
@@ -53,9 +53,9 @@ function stopped(): Promise<number> {
 }
 
 /** @returns the exit code */
-function report(run: Run): number {
+function report(run: Run, table = markdown): number {
   const phases = run.options.phases ? phaseTables(run) : [];
-  console.log([conditions(run), '', ...markdown(run), ...phases].join('\n'));
+  console.log([conditions(run), '', ...table(run), ...phases].join('\n'));
   for (const line of misses(run)) console.error(line);
   const failed = run.rounds.filter(({ failure }) => failure !== undefined);
   for (const { subject, row, failure } of failed)

@@ -24,6 +24,7 @@ const OPTIONS = {
   tables: text('N', 'also measure with this many small tables'),
   method: text('NAME', 'only dump, logical or sqlite'),
   idle: text('N', 'seconds that an idle round lasts'),
+  seconds: text('N', 'how long each fault lasts'),
   load: text('N', 'seconds of pgbench before a fault, at least 10'),
   logins: text('N', 'logins a second; lower it if they overload the host'),
   ratio: flag('a table without ratios is an error (exit code 3)'),
@@ -34,6 +35,7 @@ const OPTIONS = {
   help: flag('show this text'),
 };
 type Name = keyof typeof OPTIONS;
+type Numeric = 'rounds' | 'databases' | 'tables' | 'idle' | 'seconds' | 'load' | 'logins';
 type Defaults = Readonly<Partial<Record<Name, string>>>;
 
 const COMMON: readonly Name[] = ['json', 'check', 'help'];
@@ -56,8 +58,7 @@ export type Options = Readonly<ReturnType<typeof parseOptions>>;
 export function parseOptions(syntax: Syntax, args: readonly string[]) {
   const given = read(syntax, args);
   const defaults = { ...DEFAULTS, ...syntax.defaults };
-  const number = (name: 'rounds' | 'databases' | 'tables' | 'idle' | 'load' | 'logins'): number =>
-    numberIn(name, given[name] ?? defaults[name], 0);
+  const number = (name: Numeric): number => numberIn(name, given[name] ?? defaults[name], 0);
   const sizes = (given.mb ?? defaults.mb)?.split(',') ?? [];
   if (syntax.oneSize && sizes.length > 1) throw refusal('mb', sizes.join(), 'one size');
   if (number('load') < 10) throw refusal('load', number('load'), 'at least 10');
@@ -70,6 +71,7 @@ export function parseOptions(syntax: Syntax, args: readonly string[]) {
     databases: number('databases'),
     tables: number('tables'),
     idle: number('idle'),
+    seconds: number('seconds'),
     load: number('load'),
     logins: number('logins'),
   };

@@ -37,6 +37,11 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
     defaults: { mb: '450', idle: '300' },
     oneSize: true,
   },
+  sick: {
+    load: () => import('./sick/target.ts'),
+    takes: ['rows', 'rounds', 'seconds', 'daemon', 'logs'],
+    defaults: { rounds: '1', seconds: '60' },
+  },
   setup: { load: () => import('./containers/setup.ts'), takes: ['rounds'] },
   adoption: {
     load: () => import('./containers/adoption.ts'),

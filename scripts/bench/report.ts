@@ -30,7 +30,11 @@ const DIGITS: Readonly<Partial<Record<Unit, number>>> = { s: 2, '%': 2, '1/min':
 const linesOf = ({ rows }: Results): Line[] =>
   rows.flatMap((row) => Object.entries(row.figures).map(([id, one]) => ({ ...one, id, row })));
 
-function cellOf({ rounds }: Results, { id, row }: Line, subject: Subject) {
+export function cellOf(
+  { rounds }: Results,
+  { id, row }: Pick<Line, 'id' | 'row'>,
+  subject: Subject,
+) {
   const own = rounds.filter((round) => round.row === row && round.subject === subject);
   const samples = own.flatMap(({ outcome: { values, lost, details } }) => {
     const value = values[id];
@@ -40,7 +44,7 @@ function cellOf({ rounds }: Results, { id, row }: Line, subject: Subject) {
   return { samples, failures, summary: summary(samples.map(({ value }) => value)) };
 }
 
-const tableOf = (head: readonly string[], lines: readonly string[][]): string[] =>
+export const tableOf = (head: readonly string[], lines: readonly string[][]): string[] =>
   [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`);
 
 export function loadAverage(): string {

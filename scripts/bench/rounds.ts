@@ -14,6 +14,11 @@ export interface LabTurn<S extends Subject = Subject> extends Turn<S> {
   readonly lab: Lab;
 }
 
+export interface SideBySide<S extends Subject = Subject> extends LabTurn<S> {
+  /** Waits until the round of every other subject has also called this, or has failed. */
+  untilAllAreReady(): Promise<unknown>;
+}
+
 export class Run implements Results {
   readonly options: Options;
   readonly loadBefore = loadAverage();
@@ -46,14 +51,36 @@ export class Run implements Results {
     const failed: S[] = [];
     for (const turn of this.#turns(row, subjects)) {
       if (failed.filter((one) => one === turn.subject).length >= FAILURES) continue;
-      await withLab(async (lab) => {
-        const { failure } = await this.#play(row, turn, () => row.measure({ ...turn, lab }));
-        if (failure !== undefined) failed.push(turn.subject);
-        else if (this.options.logs === undefined) return;
-        const name = `${nameOf(row)}-${turn.subject.label}-${turn.round}`;
-        console.error(saveLogs(lab, this.options.logs, name.replaceAll(' ', '-')));
-      });
+      const { failure } = await this.#playInLab(row, turn, (lab) => row.measure({ ...turn, lab }));
+      if (failure !== undefined) failed.push(turn.subject);
     }
+  }
+
+  /** As {@link repeatInLabs}, but the subjects play each round at the same time. */
+  async repeatSideBySide<S extends Subject>(row: Row<SideBySide<S>>, subjects: readonly S[]) {
+    for (const turns of Map.groupBy(this.#turns(row, subjects), ({ round }) => round).values()) {
+      const all = turns.map((turn) => ({ turn, ready: Promise.withResolvers<void>() }));
+      const allReady = Promise.all(all.map(({ ready }) => ready.promise));
+      const rounds = all.map(({ turn, ready }) => {
+        const untilAllAreReady = (): Promise<unknown> => {
+          ready.resolve();
+          return allReady;
+        };
+        const measure = (lab: Lab) => row.measure({ ...turn, lab, untilAllAreReady });
+        return this.#playInLab(row, turn, measure).finally(ready.resolve);
+      });
+      await Promise.all(rounds);
+    }
+  }
+
+  #playInLab(row: Row, turn: Turn, measure: (lab: Lab) => Promise<Outcome>): Promise<Round> {
+    return withLab(async (lab) => {
+      const round = await this.#play(row, turn, () => measure(lab));
+      const name = `${nameOf(row)}-${turn.subject.label}-${turn.round}`.replaceAll(' ', '-');
+      if (round.failure !== undefined || this.options.logs !== undefined)
+        console.error(saveLogs(lab, this.options.logs, name));
+      return round;
+    });
   }
 
   /** Runs `cleanUp` once: after `work`, or when a signal stops the run. */

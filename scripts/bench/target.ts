@@ -1,3 +1,4 @@
+import type { Results } from './report.ts';
 import type { Run } from './rounds.ts';
 import type { Row } from './rows.ts';
 
@@ -6,4 +7,6 @@ export interface Target<Input = never> {
   readonly rows: readonly Row<Input>[];
   /** Sets up what the selected rows need, and passes each to `run.repeat`. */
   play(run: Run, rows: readonly Row<Input>[]): Promise<void>;
+  /** The lines of a Markdown table, in place of the usual one with a line for each figure. */
+  table?(results: Results): string[];
 }

@@ -61,7 +61,8 @@ export async function startOnLoopback(turn: DaemonTurn, options?: LoopbackOption
   });
 }
 
-export interface MachineOptions extends Pick<MachinesOptions, 'layout' | 'dcs' | 'env'> {
+export interface MachineOptions
+  extends Pick<MachinesOptions, 'layout' | 'dcs' | 'env' | 'ownDisks'> {
   /** Default: e3, which no fault stops. */
   readonly etcdLeader?: string;
   /** Additions to the configuration files, by node. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { findProgram } from '../../../src/machines/system/programs.ts';
 import { fixture } from './failures.ts';
 import { CHECKOUT, type Lab, type LabProcess } from './lab.ts';
-import { LOOPBACK } from './place.ts';
+import { LOOPBACK, type Place } from './place.ts';
 import { run } from './run.ts';
 import { waitFor } from './wait.ts';
 
@@ -46,6 +46,8 @@ export interface HAProxyOptions {
   readonly serverOptions?: string;
   /** A second address for the primary's port, for clients in other network namespaces. */
   readonly alsoOn?: string;
+  /** The machine on which it runs. The primary's port is then on that machine's address, and `up` does not work. */
+  readonly place?: Place;
   readonly adminSocket?: string;
   readonly program?: string;
 }
@@ -111,12 +113,14 @@ export class HAProxy {
       httpchk = false,
       dropCancels = false,
       serverOptions = '',
-      alsoOn,
+      place,
+      alsoOn = place?.address,
       adminSocket,
       program = INSTALLED,
     }: HAProxyOptions = {},
   ): Promise<HAProxy> {
-    const folder = lab.path(`haproxy${httpchk ? '-httpchk' : ''}${dropCancels ? '-cancels' : ''}`);
+    const variant = [httpchk && 'httpchk', dropCancels && 'cancels', place?.address];
+    const folder = lab.path(['haproxy', ...variant].filter(Boolean).join('-'));
     const ports = {
       primary: await lab.port(),
       replicas: await lab.port(),
@@ -140,13 +144,14 @@ export class HAProxy {
         .replace(/^global\n/m, `$&${admin}`),
     );
     await validate(file, program);
-    const running = await lab.spawn([program, '-db', '-f', file], {
+    const running = await lab.spawn([...(place?.enter ?? []), program, '-db', '-f', file], {
       name: 'haproxy',
       cwd: folder,
     });
     const listens = waitFor('HAProxy to listen', 5000, (seen) => {
       if (!running.isAlive()) seen(`it ended: ${running.tail()}`);
-      return (adminSocket === undefined || existsSync(adminSocket)) && accepts(ports.stats);
+      if (adminSocket !== undefined && !existsSync(adminSocket)) return false;
+      return place ? accepts(ports.primary, place.address) : accepts(ports.stats);
     });
     await fixture(listens);
     return new HAProxy(ports, running);
@@ -173,9 +178,9 @@ export class HAProxy {
   }
 }
 
-function accepts(port: number): Promise<boolean> {
+function accepts(port: number, host = LOOPBACK.address): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ port, host: '127.0.0.1' });
+    const socket = connect({ port, host });
     const done = (result: boolean) => {
       socket.destroy();
       resolve(result);

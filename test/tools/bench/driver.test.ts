@@ -4,8 +4,9 @@ import { parseOptions } from '../../../scripts/bench/options.ts';
 import { timeOutage } from '../../../scripts/bench/outage.ts';
 import { PRESETS, type Preset } from '../../../scripts/bench/presets.ts';
 import { json, markdown, misses } from '../../../scripts/bench/report.ts';
-import { Run } from '../../../scripts/bench/rounds.ts';
+import { Run, type SideBySide } from '../../../scripts/bench/rounds.ts';
 import { type Figure, figure, type Row, type Turn } from '../../../scripts/bench/rows.ts';
+import { faultTable } from '../../../scripts/bench/sick/table.ts';
 import { summary } from '../../../scripts/bench/statistics.ts';
 import { pause, Writer } from '../../support/lab/index.ts';
 import { sampleSettings } from '../../support/lab/sample.ts';
@@ -60,6 +61,27 @@ describe('the rounds', () => {
     const two = await play(logins, { ours: [0], theirs: [4] });
     expect(markdown(two.run)[2]).toBe('| logins | ≤ 0 | 0 (0–0) | 4 (4–4) | – |');
     expect(markdown((await play(logins, { ours: [0] })).run)[2]).toBe('| logins | ≤ 0 | 0 (0–0) |');
+  });
+
+  it('side by side wait for each other, and go on after one has failed', async () => {
+    const run = new Run(parseOptions(PRESETS.sick as Preset, []));
+    const ready: string[] = [];
+    const row = (id: string, failing = ''): Row<SideBySide> => ({
+      figures: { [id]: figure(id), commits: OUTAGE, copies: OUTAGE },
+      async measure({ subject: { label }, untilAllAreReady }) {
+        if (label === 'theirs') await pause(20);
+        if (label === failing) throw new Error('it did not start');
+        ready.push(label);
+        await untilAllAreReady();
+        return { values: { [id]: ready.length, commits: 50 } };
+      },
+    });
+    const subjects = [{ label: 'ours' }, { label: 'theirs' }];
+    for (const one of [row('a', 'theirs'), row('b')]) await run.repeatSideBySide(one, subjects);
+    expect(faultTable(run).slice(2)).toEqual([
+      '| a | 1.0 | failed | 50 | failed | – | failed |',
+      '| b | 3.0 | 3.0 | 50 | 50 | – | – |',
+    ]);
   });
 
   it('end at a lost row, whose round still counts', async () => {
