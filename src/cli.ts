@@ -127,6 +127,7 @@ async function open(
       import('./ctl/api-store.ts'),
     ]);
   const { withoutSecrets } = await import('./config/withheld-secrets.ts');
+  const { storedRestLogin } = await import('./protocol/identity.ts');
   const path = configFile(globals);
   await leaveRoot(path, inputs);
   const variables = globals.otherSite
@@ -148,7 +149,6 @@ async function open(
     unansweredFile = outcome === 'answered' || storeUrl !== undefined ? undefined : path;
   };
   const etcd = new EtcdKeyValueStore({ ...config.store, onCall, shortLived: true }, clock);
-  const members = new HttpMemberApi(config);
   return scopes.map((scope) => {
     if (scope === null) throw new NoClusterName();
     // With -d, a cluster of the same name may be a different one.
@@ -159,6 +159,10 @@ async function open(
       (await import('./store/etcd/inspect.ts')).inspectEtcd(config.store, options);
     const warn = (text: string): void => terminal.warn(`Warning: ${text}`);
     const store = new ClusterStore(etcd, { ...options, configHistory: { withoutSecrets, warn } });
+    // Without etcd, the requests that need no login still work.
+    const members = new HttpMemberApi(config, async () =>
+      storedRestLogin((await store.restPassword.read().catch(() => null))?.value),
+    );
     return {
       clock,
       scope,

@@ -26,8 +26,8 @@ import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
 import type { ScanService } from '../protocol/scan.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
 import type { Snapshot } from '../status/status.ts';
+import type { LoginKey } from '../store/login-key.ts';
 import type { Store } from '../store/store.ts';
-import type { TokensKey } from '../store/tokens-key.ts';
 import type { StoredToken } from './http/tokens.ts';
 
 type Without<T> = T extends unknown ? Omit<T, 'id'> : never;
@@ -88,7 +88,7 @@ export interface Operator {
   readonly pools?: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
   readonly clock: Clock;
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
-  readonly tokensKey?: Pick<TokensKey, 'read' | 'replace'>;
+  readonly tokensKey?: Pick<LoginKey, 'read' | 'replace'>;
   readonly writeProcedure?: (write: ProcedureWrite) => Promise<number | null>;
   readonly drains?: {
     write(name: string, drain: Drain | null): Promise<void>;

@@ -24,9 +24,12 @@ export function securityWarnings(config: Config): string[] {
   const { certfile, verify_client: verifyClient } = config.restapi;
   const { allowlist = [], allowlist_include_members: includeMembers } = config.restapi;
   const warnings: string[] = [];
-  if (credentials === null && (certfile === undefined || verifyClient === 'none')) {
-    const others = allowlist.length > 0 || includeMembers ? 'in its allowlist' : 'who can reach it';
-    const who = hasDefaultLogin ? "on a member's machine" : others;
+  if (
+    credentials === null &&
+    !hasDefaultLogin &&
+    (certfile === undefined || verifyClient === 'none')
+  ) {
+    const who = allowlist.length > 0 || includeMembers ? 'in its allowlist' : 'who can reach it';
     warnings.push(
       `the REST API has no login, so anyone ${who} can change the cluster and run commands as this user; set restapi.authentication`,
     );

@@ -5,15 +5,15 @@ import { type Clock, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { repoOf, repositoriesOf } from '../config/backup.ts';
-import { type Config, readTls } from '../config/index.ts';
+import type { Config } from '../config/index.ts';
 import { HttpMemberApi } from '../peers/member-api.ts';
+import type { PeerAccess } from '../peers/peers.ts';
 import type { PlanRequest, ReplicaPlan } from '../postgres/provision/repository.ts';
 import type { BackupStatus } from '../protocol/backup-status.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import type { StatusSource } from '../status/status.ts';
 import { keysOf } from '../store/codec/keys.ts';
 import type { KeyValueStore } from '../store/keyvalue.ts';
-import { accessOf } from './member-access.ts';
 import type { Policy } from './policy.ts';
 
 const FIRST_WRITE_MS = 5000;
@@ -27,6 +27,7 @@ export interface BackupsOptions {
   readonly etcd: KeyValueStore;
   readonly status: StatusSource;
   readonly log: Log;
+  readonly access: () => PeerAccess;
 }
 
 interface Repository {
@@ -110,7 +111,7 @@ export class Backups {
       log,
       () => status.snapshot().cluster,
       () => this.#policy.seenConfig,
-      () => new HttpMemberApi(accessOf(config(), readTls(config())).peers),
+      () => new HttpMemberApi(this.#options.access()),
     );
     const key = new StateKey(etcd, keysOf(namespace, scope), repo);
     const common = { clock, log, key, snapshot: () => status.snapshot() };

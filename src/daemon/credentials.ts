@@ -15,7 +15,7 @@ import {
 } from '../config/index.ts';
 import { watchCertificateExpiry } from './cert-expiry.ts';
 import { EtcdUrls } from './etcd-urls.ts';
-import { type Access, accessOf, memberFiles } from './member-access.ts';
+import { type Access, accessOf, lacksPassword, memberFiles } from './member-access.ts';
 import { RenewedFiles } from './renewed-files.ts';
 
 /** Timeout for the request to this daemon's own REST API. */
@@ -44,6 +44,7 @@ export class Credentials {
   readonly #storeUrls: EtcdUrls;
   #tls: TlsInForce;
   #access: Access;
+  #storedPassword: string | undefined;
 
   /** @throws ConfigError a certificate or key cannot be used */
   constructor(options: CredentialsOptions) {
@@ -81,6 +82,16 @@ export class Credentials {
 
   get access(): Access {
     return this.#access;
+  }
+
+  get needsStoredPassword(): boolean {
+    return lacksPassword(this.#options.local());
+  }
+
+  useStoredPassword(password: string): void {
+    if (password === this.#storedPassword) return;
+    this.#storedPassword = password;
+    this.#access = accessOf(this.#options.local(), this.#tls, password);
   }
 
   /** Checks in the background for renewed files, after a request to etcd has failed. */
@@ -149,7 +160,7 @@ export class Credentials {
       this.#options.log('info', 'reloaded the certificates of the REST API');
     }
     this.#tls = { ...this.#tls, peers, rest };
-    this.#access = accessOf(this.#options.local(), this.#tls);
+    this.#access = accessOf(this.#options.local(), this.#tls, this.#storedPassword);
     void this.checkOwnTls();
   }
 

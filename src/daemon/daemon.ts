@@ -89,6 +89,7 @@ import { newReplacements, type Replacements } from './replacements.ts';
 import type { ListenerOptions } from './rest-listener.ts';
 import { RestListener } from './rest-listener.ts';
 import { newScanner } from './scans.ts';
+import { followStoredLogin } from './stored-login.ts';
 import { Tokens } from './tokens.ts';
 
 /** Timeout for writing the cached copy of `/config`. */
@@ -328,6 +329,7 @@ export class Daemon {
       clock: this.#agreedClock,
       etcd: this.#etcd,
       log: this.#log,
+      access: () => this.#credentials.access.peers,
     };
     const backups = new Backups({ ...options, status: this.#runtime.status }, this.#policy);
     this.#postgres.planReplica = (request) => backups.planReplica(request);
@@ -402,6 +404,7 @@ export class Daemon {
   #newTokens(): Tokens {
     const tokens = new Tokens(this.#config.tenure.state_dir, named('api', this.#log));
     this.#store.tokens.onValue = (value) => void tokens.update(value);
+    followStoredLogin(this.#store.restPassword, this.#credentials);
     return tokens;
   }
 

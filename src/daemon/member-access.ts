@@ -7,6 +7,7 @@ import {
   type TlsInForce,
 } from '../config/index.ts';
 import type { PeerAccess } from '../peers/peers.ts';
+import { storedRestLogin } from '../protocol/identity.ts';
 
 /** The settings for incoming and outgoing REST requests. A reload replaces the whole object. */
 export interface Access {
@@ -15,12 +16,19 @@ export interface Access {
   readonly peers: PeerAccess;
 }
 
-export function accessOf(config: Config, tls: TlsInForce): Access {
+export function lacksPassword(config: Config): boolean {
+  const { hasDefaultLogin, credentials } = restAccess(config);
+  return hasDefaultLogin && credentials === null;
+}
+
+/** @param storedPassword the one in etcd, if that is known */
+export function accessOf(config: Config, tls: TlsInForce, storedPassword?: string): Access {
+  const stored = lacksPassword(config) && { credentials: storedRestLogin(storedPassword) };
   const clientCertificates = tls.rest !== null && tls.rest.verifyClient !== 'none';
   return {
-    rest: { ...restAccess(config), clientCertificates },
+    rest: { ...restAccess(config), ...stored, clientCertificates },
     headers: restHeaders(config, tls.rest !== null),
-    peers: { credentials: peerCredentials(config), tls: tls.peers },
+    peers: { credentials: peerCredentials(config), ...stored, tls: tls.peers },
   };
 }
 

@@ -16,9 +16,13 @@ export interface Access {
 
 export class HttpMemberApi implements MemberApi {
   readonly #access: Access;
+  readonly #readLogin: (() => Promise<Credentials>) | undefined;
+  #login: Promise<Credentials> | undefined;
 
-  constructor(access: Access) {
+  /** @param readLogin called once, if `access` has no login */
+  constructor(access: Access, readLogin?: () => Promise<Credentials>) {
     this.#access = access;
+    this.#readLogin = readLogin;
   }
 
   async send(...[member, method, path, timeoutMs, body]: Parameters<MemberApi['send']>) {
@@ -26,10 +30,10 @@ export class HttpMemberApi implements MemberApi {
     if (apiUrl === null || !URL.canParse(apiUrl))
       throw new Error(`${name} has no valid api_url in etcd`);
     const content = body === undefined ? '' : JSON.stringify(body);
-    const { credentials, token } = this.#access;
+    const { token } = this.#access;
     const login =
       token === undefined
-        ? { credentials }
+        ? { credentials: await this.#credentials() }
         : { credentials: null, headers: { authorization: `Bearer ${token}` } };
     const headers = { ...login.headers, [CTL_USER_HEADER]: encodeURIComponent(INVOKING_USER) };
     const sent = { method, body: content, ...login, headers };
@@ -41,6 +45,12 @@ export class HttpMemberApi implements MemberApi {
       const more = typeof why === 'string' && !text.includes(why) ? why : '';
       return { status: response.statusCode ?? 0, text, why: more };
     });
+  }
+
+  async #credentials(): Promise<Credentials> {
+    if (this.#access.credentials !== null) return this.#access.credentials;
+    this.#login ??= this.#readLogin?.();
+    return (await this.#login) ?? null;
   }
 
   #tls(): PeerTls {

@@ -19,3 +19,12 @@ export const identitySchema = () =>
   });
 
 export type Identity = z.infer<ReturnType<typeof identitySchema>>;
+
+export const STORED_USER = 'tenure-member';
+
+/** The login of a cluster whose members' files have no password. The members keep a random one in etcd. */
+export function storedRestLogin(
+  password: string | undefined,
+): { readonly username: string; readonly password: string } | null {
+  return password ? { username: STORED_USER, password } : null;
+}

@@ -31,6 +31,7 @@ import { Hints } from './hints.ts';
 import type { KeyValueStore } from './keyvalue.ts';
 import { leadershipCompares, refresh, renew } from './lease-renewal.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
+import { LoginKey } from './login-key.ts';
 import * as operators from './operators.ts';
 import { writeProcedure } from './procedure.ts';
 import { writeRecord } from './record-write.ts';
@@ -50,7 +51,6 @@ import type {
 } from './store.ts';
 import { writeSync } from './sync.ts';
 import { deleteTakeover, deleteVote, writeVote } from './takeover.ts';
-import { TokensKey } from './tokens-key.ts';
 import { UpgradeKey } from './upgrade-key.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
@@ -77,7 +77,8 @@ const KEPT_GRANTS = 8;
 
 export class ClusterStore implements Store {
   readonly failovers: FailoversKey;
-  readonly tokens: TokensKey;
+  readonly tokens: LoginKey;
+  readonly restPassword: LoginKey;
   readonly upgrade: UpgradeKey;
   readonly restore: RestoreKey;
   readonly #store: KeyValueStore;
@@ -109,7 +110,8 @@ export class ClusterStore implements Store {
       this.#reservations.replaced();
       this.#configHistory.forget();
     });
-    this.tokens = new TokensKey(this.#calls);
+    this.tokens = new LoginKey(this.#calls, keys.tokens);
+    this.restPassword = new LoginKey(this.#calls, keys.restPassword);
     this.upgrade = new UpgradeKey(this.#calls);
     this.restore = new RestoreKey(this.#calls);
   }
@@ -138,9 +140,11 @@ export class ClusterStore implements Store {
   async read(): Promise<ClusterView> {
     const onRead = this.failovers.beginRead();
     const onTokens = this.tokens.beginRead();
+    const onPassword = this.restPassword.beginRead();
     const { kvs, revision } = await this.#calls.range(this.#calls.budget());
     onRead(kvs);
     onTokens(kvs);
+    onPassword(kvs);
     this.#configHistory.onRead(kvs);
     this.#written.verify(kvs, revision);
     const found = this.#lastElection.among(kvs);

@@ -74,10 +74,12 @@ it('writes a sample that it takes itself, and writes over nothing', () => {
 });
 
 it('warns about an API without a login, and still ends with 0', () => {
-  const sampled = file(MINIMAL.replace('rep-secret', 'change-me-2'));
+  const sampled = file(
+    MINIMAL.replace('rep-secret', 'change-me-2').replace('restapi:', '$&\n  protect_writes: false'),
+  );
   const { code, error } = tenure('--validate-config', '-i', sampled);
   expect(code).toBe(0);
-  expect(error).toContain("warning: the REST API has no login, so anyone on a member's machine");
+  expect(error).toContain('warning: the REST API has no login, so anyone who can reach it');
   expect(error).toContain('warning: the sample passwords are public');
 });
 

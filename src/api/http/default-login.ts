@@ -4,8 +4,6 @@ import type { Access } from '../operator.ts';
 import { addressesOfUrl, type Caller, isAmong } from './access.ts';
 import type { Role } from './login.ts';
 
-const LOOPBACK = ['127.0.0.1', '::1'];
-
 /** The rules for this caller's request, which needs `role`. Tokens still apply to an exempt caller. */
 export function accessFor(
   access: Access,
@@ -15,8 +13,11 @@ export function accessFor(
 ): Access {
   const { hasDefaultLogin, protectNames } = access;
   if (!hasDefaultLogin && !protectNames) return access;
-  const isAdmitted =
-    awaitsUpdate(access, caller, view) || (hasDefaultLogin && isExempt(access, caller, view, role));
+  // An operator who has set only `verify_client` has chosen certificates as the credential.
+  const isExempt =
+    (access.clientCertificates && caller.certified) ||
+    (role === 'member' && mayBePatroni(access, caller, view));
+  const isAdmitted = awaitsUpdate(access, caller, view) || (hasDefaultLogin && isExempt);
   if (!isAdmitted) return access;
   return { ...access, protectNames: false, ...(hasDefaultLogin && { waivesPassword: true }) };
 }
@@ -32,22 +33,21 @@ function awaitsUpdate(access: Access, caller: Caller, view: ClusterView | null):
 }
 
 /**
- * An operator who has set only `verify_client` has chosen certificates as the credential. Otherwise the members' own
- * addresses count in two cases. If the files have no password, the members have no other way to reach each other. And
- * Patroni sends `POST /failsafe` without a login, where a refusal stops the primary. That request is therefore also
- * admitted while the members' addresses are unknown (rule S4).
+ * Patroni sends `POST /failsafe` without a login, and a refusal would stop the primary. That request is therefore admitted
+ * from each member that may run Patroni, and from everywhere while such a member's address is unknown (rule S4).
  */
-function isExempt(access: Access, caller: Caller, view: ClusterView | null, role: Role): boolean {
-  if (access.clientCertificates && caller.certified) return true;
-  const isFailsafe = role === 'member';
-  if (access.credentials !== null && !isFailsafe) return false;
+function mayBePatroni(access: Access, caller: Caller, view: ClusterView | null): boolean {
+  if (view === null) return true;
   // The key of a leader that is cut off from etcd expires, but `/failsafe` still lists that leader.
-  const urls = [
-    ...(view?.members.map(({ apiUrl }) => apiUrl) ?? []),
-    ...Object.values(view?.failsafe ?? {}),
-  ];
-  const addresses = urls.map((url) => addressesOfUrl(url, access.addressesOf));
-  const isUnknown = view === null || addresses.some((ofOne) => ofOne.length === 0);
-  if (isFailsafe && isUnknown) return true;
-  return isAmong([...addresses.flat(), ...LOOPBACK], caller.address);
+  const withoutKey = Object.entries(view.failsafe ?? {}).filter(
+    ([name]) => !view.members.some((member) => member.name === name),
+  );
+  const addresses = [
+    ...view.members.filter(({ tenure }) => tenure === null).map(({ apiUrl }) => apiUrl),
+    ...withoutKey.map(([, url]) => url),
+  ].map((url) => addressesOfUrl(url, access.addressesOf));
+  if (addresses.some((ofOne) => ofOne.length === 0)) return true;
+  // A request to 127.0.1.1 comes from 127.0.0.1.
+  const networks = addresses.flat().map((one) => (one.startsWith('127.') ? '127.0.0.0/8' : one));
+  return isAmong(networks, caller.address);
 }

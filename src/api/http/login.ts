@@ -1,6 +1,7 @@
 /** Identifies a caller by password or token, and checks the caller's role. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Credentials } from '../../base/net/http.ts';
+import { STORED_USER } from '../../protocol/identity.ts';
 import { TOKEN_ROLES, type TokenRole } from '../../protocol/tokens.ts';
 import type { Access, Reply } from '../operator.ts';
 import { findToken } from './tokens.ts';
@@ -73,10 +74,10 @@ function whyUnauthenticated(access: Access, authorization?: string): string {
   const { credentials, hasDefaultLogin, tokens } = access;
   if (tokens !== undefined && bearerOf(authorization) !== undefined)
     return 'the token is unknown or has been revoked';
-  if (hasDefaultLogin && credentials !== null)
+  if (hasDefaultLogin && (credentials?.username ?? STORED_USER) !== STORED_USER)
     return "restapi.authentication is not set, so log in with the PostgreSQL superuser's password from this member's file, or with a token";
-  if (hasDefaultLogin && tokens === undefined)
-    return "this member's file has no password, so it accepts this request only from the members' addresses; set restapi.authentication";
+  if (hasDefaultLogin)
+    return "this member's file has no password, so log in with a token of tenurectl token create, or set restapi.authentication";
   if (credentials === null)
     return 'this cluster uses API tokens; send one, or set restapi.authentication on this member';
   return authorization === undefined ? 'no auth header received' : 'not authenticated';

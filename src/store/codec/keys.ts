@@ -36,6 +36,8 @@ export interface Keys {
   readonly backup: string;
   /** The hashes of the API tokens. No HA rule reads it. */
   readonly tokens: string;
+  /** The password of the REST API, if the members' files have none. No HA rule reads it. */
+  readonly restPassword: string;
   /** The maintenance procedure of `tenurectl`. No HA rule reads it. */
   readonly procedure: string;
   /** Exists while a command runs that procedure. */
@@ -78,6 +80,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     poolers: `${base}/tenure/poolers/`,
     backup: `${base}/tenure/backup`,
     tokens: `${base}/tenure/tokens`,
+    restPassword: `${base}/tenure/rest-password`,
     procedure: `${base}/tenure/procedure`,
     heartbeat: `${base}/tenure/procedure-heartbeat`,
     upgrade: `${base}/tenure/upgrade`,

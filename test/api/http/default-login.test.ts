@@ -48,7 +48,9 @@ function statusOf(text: string, request: Request): number {
   return denied(accessFor(access, caller, cluster, role), caller, cluster, role)?.status ?? 200;
 }
 
-const UNRESOLVED = view({ members: [member('n2', { apiUrl: 'http://node2:8008/patroni' })] });
+const UNRESOLVED = view({
+  members: [member('n2', { apiUrl: 'http://node2:8008/patroni', tenure: null })],
+});
 const OWN_LOGIN = restapi(SUPERUSER, 'authentication: {username: admin, password: own}');
 
 test.each<[string, string, Request, number]>([
@@ -73,13 +75,15 @@ test.each<[string, string, Request, number]>([
   ['anyone, with protect_writes off', restapi(SUPERUSER, 'protect_writes: off'), {}, 200],
   ['anyone, without any password', NO_PASSWORD, {}, 401],
   ['anyone, without any password or etcd', NO_PASSWORD, { cluster: null }, 401],
-  ['a member, without any password', NO_PASSWORD, { from: '::ffff:10.0.0.2' }, 200],
+  ["a member's machine, without any password", NO_PASSWORD, { from: '10.0.0.2' }, 401],
   ['failsafe from elsewhere', SUPERUSER, { role: 'member' }, 401],
-  ['failsafe from a member', SUPERUSER, { role: 'member', from: '10.0.0.2' }, 200],
+  ["failsafe from a member's machine", SUPERUSER, { role: 'member', from: '10.0.0.2' }, 401],
+  ['failsafe from this machine', SUPERUSER, { role: 'member', from: '127.0.0.1' }, 401],
+  ['failsafe from Patroni', SUPERUSER, { role: 'member', from: '::ffff:10.0.0.4' }, 200],
   ['failsafe from a leader without a key', SUPERUSER, { role: 'member', from: '10.0.0.1' }, 200],
   ['failsafe before etcd was read', SUPERUSER, { role: 'member', cluster: null }, 200],
   ['failsafe while DNS is down', SUPERUSER, { role: 'member', cluster: UNRESOLVED }, 200],
-  ['failsafe from a member, beside a login', OWN_LOGIN, { role: 'member', from: '10.0.0.2' }, 401],
+  ['failsafe from Patroni, beside a login', OWN_LOGIN, { role: 'member', from: '10.0.0.4' }, 401],
 ])('%s', (_name, text, request, status) => {
   expect(statusOf(text, request)).toBe(status);
 });

@@ -144,6 +144,34 @@ it("creates no cluster with the sample's passwords", async () => {
   expect(node.postmaster()).toBeUndefined();
 });
 
+it('asks for a login even if the files have no password, and tenurectl has one', async () => {
+  const cluster = await clusterOf(`
+scope: demo
+bootstrap: {dcs: {}}
+postgresql:
+  use_unix_socket: true
+  pg_hba: [local all all peer, host replication replicator 127.0.0.1/32 trust]
+  authentication: {replication: {username: replicator}}
+`);
+  const [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
+  const ctl = (...args: string[]): Promise<string> =>
+    run([join(CHECKOUT, 'bin/tenurectl'), '-c', n1.configFile, ...args]);
+  await Promise.all([n1.start(), n2.start()]);
+  await expect.poll(() => ctl('list').catch(String), SOON).toContain('Quorum Standby');
+  for (const node of [n1, n2]) {
+    expect((await node.rest('/config')).status).toBe(401);
+    expect((await node.rest('/config', { method: 'PATCH', body: '{"ttl":41}' })).status).toBe(401);
+    expect((await node.rest('/failsafe', { method: 'POST', body: '{}' })).status).toBe(401);
+  }
+  expect(await ctl('reload', 'demo', 'n2', '--force')).toContain('Reload request received');
+  const token = (await ctl('token', 'create', 'ci', '--role', 'viewer')).trim();
+  // Only a member that has logged in to the other one knows that server's statistics.
+  const headers = { authorization: `Bearer ${token}` };
+  await expect
+    .poll(async () => (await n2.rest('/api/db/connections', { headers })).json, SOON)
+    .toMatchObject({ nodes: [{ maximum: 100 }, { maximum: 100 }] });
+});
+
 it('lets the members, tenurectl and the client library work with a minimal file', async () => {
   const rules = ['host all all 127.0.0.1/32', 'hostssl replication all all'];
   const cluster = await clusterOf(MINIMAL);

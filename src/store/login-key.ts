@@ -1,20 +1,22 @@
 /**
- * `tenure/tokens`, the hashes of the API tokens. Its value comes from the HA loop's own reads and
- * stays out of the ClusterView, so it costs no request and cannot influence a decision.
+ * A key with logins of the REST API: `tenure/tokens` or `tenure/rest-password`. Its value comes from the HA loop's own
+ * reads and stays out of the ClusterView, so it costs no request and cannot influence a decision.
  */
 import type { Calls } from './calls.ts';
 import type { KeyValue } from './keyvalue.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 
-export class TokensKey {
+export class LoginKey {
   /** Receives the value from each read of the cluster, or null if the key is absent. Must not throw. */
   onValue: (value: string | null) => void = () => undefined;
   readonly #calls: Calls;
+  readonly #key: string;
   #begun = 0;
   #reported = 0;
 
-  constructor(calls: Calls) {
+  constructor(calls: Calls, key: string) {
     this.#calls = calls;
+    this.#key = key;
   }
 
   /** Returns a callback for the result of a read. A slow read must not bring a revoked token back. */
@@ -23,18 +25,18 @@ export class TokensKey {
     return (kvs) => {
       if (turn < this.#reported) return;
       this.#reported = turn;
-      this.onValue(kvs.find(({ key }) => key === this.#calls.keys.tokens)?.value ?? null);
+      this.onValue(kvs.find(({ key }) => key === this.#key)?.value ?? null);
     };
   }
 
   async read(): Promise<KeyValue | null> {
-    const { reads } = await this.#calls.get([this.#calls.keys.tokens], this.#calls.budget());
+    const { reads } = await this.#calls.get([this.#key], this.#calls.budget());
     return reads[0] ?? null;
   }
 
   /** Writes the key if it still has `modRevision` (0 for an absent key). */
   async replace(value: string, modRevision: number): Promise<boolean> {
-    const key = this.#calls.keys.tokens;
+    const key = this.#key;
     const budget = this.#calls.budget();
     const written = await repeatIfOutcomeUnknown(budget, async (repeated) => {
       const [compare, put] = [
