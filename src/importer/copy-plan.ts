@@ -28,6 +28,8 @@ export interface CopyPlan {
   refreshViews(copy: Connection): Promise<void>;
   /** Checks again what the operator can still correct before the cut-over. */
   remind?(): Promise<void>;
+  /** Copies the changes to the source's roles and settings. */
+  updateGlobals?(): Promise<void>;
   /** The source must be in a transaction with TEXT_FORMATS. */
   recopy(copy: Connection, tables: readonly Table[]): Promise<void>;
   copySequences(copy: Connection): Promise<void>;

@@ -6,7 +6,7 @@ import { contentsOf } from './contents.ts';
 import type { CopyContext, CopyPlan } from './copy-plan.ts';
 import { listSequences } from './data-only.ts';
 import { copyData, withSchema } from './dump.ts';
-import { copyGlobals, localeOptions } from './globals.ts';
+import { copyGlobals, type Globals, localeOptions, updateGlobals } from './globals.ts';
 import { handOver } from './handover.ts';
 import { copySequences } from './logical/unreplicated.ts';
 import { type LoginProblem, loginProblems, loginWarnings } from './logins.ts';
@@ -14,7 +14,7 @@ import { listMaterializedViews, refreshMaterializedViews } from './materialized-
 import { reportOmissions } from './omissions.ts';
 import { CRON_JOBS, copyFacts, recopyDisabled, reportOutbound } from './outbound.ts';
 import { rehearse, SUPERUSER_ONLY } from './rehearsal.ts';
-import { checkRoles } from './role-checks.ts';
+import { checkRoles, recheckRoles } from './role-checks.ts';
 import { type RolePlan, readRoles } from './roles.ts';
 import { searchPathProblems } from './search-path.ts';
 import { checkServerSettings } from './settings.ts';
@@ -51,6 +51,7 @@ export async function prepareWhole(context: CopyContext): Promise<CopyPlan> {
 
   const transfer = { job, tools, source: source.endpoint, excluded };
   const jobs = tables.filter(({ name, ofExtension }) => ofExtension && name === CRON_JOBS);
+  let copied: Globals = { roles, database: [], settings: [] };
   return {
     rehearse: () =>
       rehearse(transfer, {
@@ -63,7 +64,7 @@ export async function prepareWhole(context: CopyContext): Promise<CopyPlan> {
     async begin(replicates) {
       await target.begin(createOptions, await contentsOf(source), replicates);
       await admin.query('BEGIN');
-      await copyGlobals(job, source, admin, target.database, roles);
+      copied = await copyGlobals(job, source, admin, target.database, roles);
       await admin.query('COMMIT');
     },
     async copy(copy, snapshot) {
@@ -82,6 +83,10 @@ export async function prepareWhole(context: CopyContext): Promise<CopyPlan> {
     },
     refreshViews: (copy) => refreshMaterializedViews(job, copy, views),
     remind: () => recheckLogins(context, roles, reported),
+    async updateGlobals() {
+      const now = await recheckRoles(job, source, target, request.excludeRole, copied.roles);
+      copied = await updateGlobals(job, source, target, copied, now);
+    },
     recopy: (copy, unreplicated) => recopyDisabled(source, copy, unreplicated, facts),
     async copySequences(copy: Connection) {
       const names = await listSequences(source, excluded.relations);

@@ -1,10 +1,13 @@
 /** What a dump of one database lacks: roles, and the database's own locale, owner, privileges and settings. */
+import { isDeepStrictEqual } from 'node:util';
 import { escapeLiteral, escapeIdentifier as quote } from 'pg';
 import type { Connection } from './connection.ts';
 import type { Job } from './job.ts';
+import { changeStatements } from './logical/role-changes.ts';
+import { notCarried } from './logical/unreplicated.ts';
 import { type RolePlan, roleStatements } from './roles.ts';
-import { settingStatements } from './settings.ts';
-import { MAINTENANCE_DATABASE } from './target.ts';
+import { type SettingStatement, settingStatements } from './settings.ts';
+import { MAINTENANCE_DATABASE, type Target } from './target.ts';
 
 /** Options for CREATE DATABASE. Columns that only some versions have are read through JSON. */
 export function localeOptions(connection: Connection, database: string): Promise<string> {
@@ -21,6 +24,14 @@ export function localeOptions(connection: Connection, database: string): Promise
   );
 }
 
+/** What the cluster has got from the source. */
+export interface Globals {
+  readonly roles: RolePlan;
+  /** The statements for the database's owner, comment and privileges. */
+  readonly database: readonly string[];
+  readonly settings: readonly SettingStatement[];
+}
+
 /** Runs in the caller's transaction on `admin`, which the dry run rolls back. */
 export async function copyGlobals(
   job: Job,
@@ -28,11 +39,44 @@ export async function copyGlobals(
   admin: Connection,
   database: string,
   plan: RolePlan,
-): Promise<void> {
+): Promise<Globals> {
   await admin.query(roleStatements(plan).join(';'));
-  if (database !== MAINTENANCE_DATABASE)
-    await admin.query((await databaseStatements(source, database, plan)).join(';'));
-  for (const { what, sql } of await settingStatements(job, source, database, plan)) {
+  const own = await databaseStatements(source, database, plan);
+  await admin.query(own.join(';'));
+  const { statements, skipped } = await settingStatements(source, database, plan);
+  job.warnOf('these settings are not copied', skipped);
+  await applySettings(job, admin, statements);
+  return { roles: plan, database: own, settings: statements };
+}
+
+/** Applies what has changed in the source since `before` was copied. */
+export async function updateGlobals(
+  job: Job,
+  source: Connection,
+  { admin, database }: Target,
+  before: Globals,
+  roles: RolePlan,
+): Promise<Globals> {
+  if (!isDeepStrictEqual(await databaseStatements(source, database, roles), before.database))
+    throw notCarried(source, ["the database's owner, comment or privileges"]);
+  const changes = changeStatements(before.roles, roles);
+  const { statements: settings } = await settingStatements(source, database, roles);
+  const hasOtherSettings = !isDeepStrictEqual(settings, before.settings);
+  if (changes.length === 0 && !hasOtherSettings) return before;
+  const removed = before.settings.filter(({ what }) => !settings.some((one) => one.what === what));
+  await admin.query(['BEGIN', ...removed.map(({ reset }) => reset), ...changes].join(';'));
+  if (hasOtherSettings) await applySettings(job, admin, settings);
+  await admin.query('COMMIT');
+  job.say('Copied the changes to the roles and settings of the source.');
+  return { ...before, roles, settings };
+}
+
+async function applySettings(
+  job: Job,
+  admin: Connection,
+  statements: readonly SettingStatement[],
+): Promise<void> {
+  for (const { what, sql } of statements) {
     const rejection = await admin.rejection(`SAVEPOINT setting; ${sql}; RELEASE setting`);
     if (rejection === null) continue;
     await admin.query('ROLLBACK TO setting');
@@ -45,6 +89,7 @@ async function databaseStatements(
   database: string,
   { standIns }: RolePlan,
 ): Promise<string[]> {
+  if (database === MAINTENANCE_DATABASE) return [];
   const role = (name: string | null | undefined): string =>
     name ? quote(standIns.get(name) ?? name) : 'PUBLIC';
   const here = 'WHERE datname = current_database()';

@@ -2,6 +2,7 @@
 import type { Connection } from './connection.ts';
 import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';
+import { additions, apartFrom } from './logical/role-changes.ts';
 import { matching } from './patterns.ts';
 import { grantStatement, planRoles, powersOf, type RolePlan, readRoles } from './roles.ts';
 import type { Target } from './target.ts';
@@ -48,6 +49,31 @@ export async function checkRoles(
     );
   }
   report(job, plan);
+  return plan;
+}
+
+/**
+ * Plans the roles again from the present ones of both sides, and reports what is new. The functions and views are the same,
+ * or the cut-over is refused, so the same roles need a stand-in.
+ */
+export async function recheckRoles(
+  job: Job,
+  source: Connection,
+  target: Target,
+  patterns: readonly string[] | undefined,
+  before: RolePlan,
+): Promise<RolePlan> {
+  const roles = await readRoles(source);
+  // Each pattern matches itself, so that it is no error if its roles have been dropped.
+  const names = [...roles.roles.map(({ name }) => name), ...(patterns ?? [])];
+  const plan = planRoles(
+    roles,
+    apartFrom(await readRoles(target.admin), before),
+    matching('--exclude-role', patterns, names, (name) => [name]),
+    [...before.standIns.keys()],
+  );
+  const added = additions(before, plan);
+  if (added.created.length + added.granted.length + added.withheld.length > 0) report(job, added);
   return plan;
 }
 

@@ -177,23 +177,23 @@ export function grantStatement({ role, member, options }: Membership): string {
   return `GRANT ${quote(role)} TO ${quote(member)} ${options}`.trim();
 }
 
-export function roleStatements({ created, granted, placeholders }: RolePlan): string[] {
-  const create = (role: Role): string[] => {
-    const { name, connectionLimit, validUntil, password, comment } = role;
-    const options = [
-      ...ATTRIBUTES.map((word) => (role[word] ? word : `no${word}`)),
-      `CONNECTION LIMIT ${connectionLimit}`,
-      ...(validUntil === null ? [] : [`VALID UNTIL ${escapeLiteral(validUntil)}`]),
-      ...(password === null ? [] : [`PASSWORD ${escapeLiteral(password)}`]),
-    ];
-    return [
-      createOrReuse(name),
-      `ALTER ROLE ${quote(name)} ${options.join(' ')}`,
-      `COMMENT ON ROLE ${quote(name)} IS ${comment === null ? 'NULL' : escapeLiteral(comment)}`,
-    ];
-  };
+export function attributeStatements(role: Role): string[] {
+  const { name, connectionLimit, validUntil, password, comment } = role;
+  const options = [
+    ...ATTRIBUTES.map((word) => (role[word] ? word : `no${word}`)),
+    `CONNECTION LIMIT ${connectionLimit}`,
+    ...(validUntil === null ? [] : [`VALID UNTIL ${escapeLiteral(validUntil)}`]),
+    ...(password === null ? [] : [`PASSWORD ${escapeLiteral(password)}`]),
+  ];
   return [
-    ...created.flatMap(create),
+    `ALTER ROLE ${quote(name)} ${options.join(' ')}`,
+    `COMMENT ON ROLE ${quote(name)} IS ${comment === null ? 'NULL' : escapeLiteral(comment)}`,
+  ];
+}
+
+export function roleStatements({ created, granted, placeholders }: RolePlan): string[] {
+  return [
+    ...created.flatMap((role) => [createOrReuse(role.name), ...attributeStatements(role)]),
     ...placeholders.flatMap((name) => [
       createOrReuse(name),
       `COMMENT ON ROLE ${quote(name)} IS '${PLACEHOLDER}'`,

@@ -20,15 +20,15 @@ type Setting = Record<'local' | 'name' | 'value', string> & { readonly role: str
 export interface SettingStatement {
   readonly what: string;
   readonly sql: string;
+  readonly reset: string;
 }
 
 /** What the source sets for all its databases is set for this one only, unless the role is new. */
 export async function settingStatements(
-  job: Job,
   source: Connection,
   database: string,
   plan: RolePlan,
-): Promise<SettingStatement[]> {
+): Promise<{ readonly statements: SettingStatement[]; readonly skipped: string[] }> {
   const statements: SettingStatement[] = [];
   const skipped: string[] = [];
   const inDatabase = `DATABASE ${quote(database)}`;
@@ -54,10 +54,10 @@ export async function settingStatements(
       what: `setting ${name} of ${subject}`,
       sql: `${load.map((library) => `LOAD ${escapeLiteral(library)};`).join('')}
         ALTER ${subject} SET ${quote(name)} = ${values.map(escapeLiteral).join()}`,
+      reset: `ALTER ${subject} RESET ${quote(name)}`,
     });
   }
-  job.warnOf('these settings are not copied', skipped);
-  return statements;
+  return { statements, skipped };
 }
 
 function listElements(list: string): string[] {

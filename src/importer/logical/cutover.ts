@@ -43,6 +43,7 @@ export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
   await approval(job, replication);
   await job.step('Preparing the cut-over', async () => {
     await requireUnchanged(source, baseline);
+    await plan.updateGlobals?.();
     await plan.refreshViews(copy);
     await reverse?.catchUp();
   });
@@ -53,6 +54,7 @@ export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
   const phases: Phases = {
     'disconnecting the clients of the source': () => closeDatabase(job, source, beside),
     'checking the schema and large objects': () => requireUnchanged(source, baseline),
+    'copying changed roles and settings': async () => plan.updateGlobals?.(),
     'applying the last changes': () => replication.catchUp(),
     'copying unreplicated tables': async () => {
       await source.query(`BEGIN; ${TEXT_FORMATS}`);

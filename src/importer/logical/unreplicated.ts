@@ -49,10 +49,13 @@ export async function requireUnchanged(
 ): Promise<void> {
   const state = await unreplicatedState(source);
   const changed = [...state.keys()].filter((kind) => state.get(kind) !== baseline.get(kind));
-  if (changed.length > 0)
-    throw new Error(
-      `the ${source.endpoint.side} changed in ways that logical replication does not carry: ${changed.join(', ')}`,
-    );
+  if (changed.length > 0) throw notCarried(source, changed);
+}
+
+export function notCarried(source: Connection, kinds: readonly string[]): Error {
+  return new Error(
+    `the ${source.endpoint.side} changed in ways that logical replication does not carry: ${kinds.join(', ')}`,
+  );
 }
 
 export async function copySequences(

@@ -395,6 +395,34 @@ describe('by logical replication', () => {
     expect(await onTarget('hosted', 'SELECT min(v) FROM t')).toEqual([{ min: 'a' }]);
   });
 
+  it('carries over the roles and settings that change while it replicates', async () => {
+    await smallSource('staff');
+    await onSource(
+      'staff',
+      `CREATE ROLE teller LOGIN PASSWORD 'leaked'; CREATE ROLE leaver LOGIN; CREATE ROLE payroll ROLE teller;
+       ALTER ROLE leaver SET work_mem = '5MB'; ALTER DATABASE staff SET work_mem = '6MB'`,
+    );
+    const running = await replicating('staff');
+    await onSource(
+      'staff',
+      `ALTER ROLE teller PASSWORD 'fresh'; DROP ROLE leaver; REVOKE payroll FROM teller; CREATE ROLE joiner IN ROLE payroll;
+       ALTER DATABASE staff RESET work_mem; ALTER ROLE teller SET timezone = 'Asia/Tokyo'`,
+    );
+    running.child.stdin.write('cutover\n');
+    await running.exits(0);
+    const asTeller = (password: string) =>
+      onTarget(
+        'staff',
+        `SELECT to_regrole('leaver') AS leaver, current_setting('work_mem') AS memory, current_setting('timezone') AS zone,
+           ARRAY(SELECT member::regrole::text FROM pg_auth_members WHERE roleid = 'payroll'::regrole) AS members`,
+        { user: 'teller', password },
+      );
+    await expect(asTeller('leaked')).rejects.toThrow('password authentication failed');
+    expect(await asTeller('fresh')).toEqual([
+      { leaver: null, memory: '4MB', zone: 'Asia/Tokyo', members: ['joiner'] },
+    ]);
+  });
+
   it('reports a row whose content differs', async () => {
     await smallSource('altered');
     const running = await replicating('altered');
@@ -409,6 +437,7 @@ describe('by logical replication', () => {
       'CREATE TABLE later (n int); SELECT lo_create(0)',
       'does not carry: large objects, tables',
     ],
+    ['closed', 'REVOKE CONNECT ON DATABASE closed FROM PUBLIC', 'comment or privileges'],
     ['prepared', "BEGIN; DELETE FROM t; PREPARE TRANSACTION 'pending'", 'would lose: pending'],
   ])(
     'leaves the source open if the cut-over would lose a change: %s',
