@@ -48,7 +48,7 @@ const MOVED: Readonly<Record<string, string>> = {
 /** Files that run on other versions besides. */
 const REPEATED: Readonly<Record<string, string>> = {
   'postgres-13': `${FORMATS} e2e/cluster/crash`,
-  'postgres-14': `${FORMATS} e2e/cluster/crash importer/logical/rollback`,
+  'postgres-14': `${FORMATS} e2e/cluster/crash e2e/cluster/former-glibc importer/logical/rollback`,
   'postgres-16': `${FORMATS} e2e/cluster/crash`,
   'postgres-14-16': 'machines/reversible-import',
   'unstable-17-19': `${FORMATS} ${SET_UP} postgres/rewind/rejoin`,

@@ -29,7 +29,8 @@ export function installation(parts: Parts): Promise<Known<string>> {
       toolFor(parts, 'postgres').then((path) => stat(path)),
       stat(join(parts.places.dataDir, 'PG_VERSION')),
     ]);
-    return [libc, program.size, program.mtimeMs, data.ino, data.mtimeMs].join(' ');
+    // The daemon itself changes the modification time of PG_VERSION.
+    return [libc, program.size, program.mtimeMs, data.ino, data.birthtimeMs].join(' ');
   };
   return attempt(parts.clock, READ_MS, 'the installation', read());
 }

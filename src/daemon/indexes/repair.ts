@@ -5,7 +5,7 @@ import { LIBRARIES } from '../../postgres/requirements/collations.ts';
 import { mayMismatch } from '../../postgres/sql/collations.ts';
 import { HAS_MARKS } from '../../postgres/sql/index-marks.ts';
 import { withOwnSession } from '../../postgres/sql/local-session.ts';
-import { REBUILD_LOCK } from '../../postgres/sql/maintenance.ts';
+import { type Maintenance, REBUILD_LOCK } from '../../postgres/sql/maintenance.ts';
 import { localMaintenance, MAINTENANCE_SETTINGS } from '../../postgres/sql/maintenance-session.ts';
 import {
   distinctIndexes,
@@ -23,6 +23,9 @@ const SERVER = `SELECT current_setting('server_version_num')::int / 10000 AS ver
   (SELECT version FROM (${LIBRARIES}) l WHERE library = 'libc') AS libc,
   ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1) AS databases`;
 
+const RECORDED_LIBC = `SELECT (SELECT split_part(collversion, ' ', 1) FROM pg_collation
+  WHERE collprovider = 'c' AND collversion IS NOT NULL ORDER BY oid LIMIT 1) AS libc`;
+
 /** A backend goes on with its statement after its daemon has gone. */
 const END_EARLIER_REBUILD = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
   WHERE application_name = 'Tenure' AND usename = current_user AND starts_with(query, 'REINDEX')`;
@@ -38,8 +41,10 @@ export interface Repair {
   readonly signal: AbortSignal;
   /** Undefined: all. */
   readonly databases: readonly string[] | undefined;
-  /** The version of glibc with which the indexes were last written, if that is known. */
+  /** The version of glibc with which the indexes were last written, if this machine has seen that. */
   readonly formerLibc: string | undefined;
+  /** Clients were already using these indexes with this server's sort order. */
+  readonly isServed: boolean;
   /** Whether clients must not use an outdated index. */
   readonly avoids: () => boolean;
   /** Whether a major upgrade rebuilds the invalid indexes, after the statistics. */
@@ -100,8 +105,7 @@ async function readIfOutdated(
   name: string,
 ): Promise<Outdated | null> {
   const database = localMaintenance(repair, name);
-  const hasOtherLibc = version < 15 && libc !== null && (repair.formerLibc ?? libc) !== libc;
-  if (hasOtherLibc) {
+  if (version < 15 && libc !== null && ((await formerLibc(repair, database)) ?? libc) !== libc) {
     const { collations, marked } = await readOutdated(database, version, 'from a library');
     const changed = collations.filter((one) => one.name === null || one.recorded !== one.actual);
     return { collations: changed, marked };
@@ -110,6 +114,16 @@ async function readIfOutdated(
     `SELECT ${HAS_MARKS} OR ${mayMismatch(version)} AS "isDue"`,
   );
   return isDue ? await readOutdated(database, version) : null;
+}
+
+/**
+ * PostgreSQL 13 and 14 record no version for a database's default collation. They do for the predefined collations, and
+ * each primary brings those up to date, so they tell which glibc wrote a backup. They may be years old in a cluster that
+ * Tenure has not led yet, and so do not count against indexes that are in use.
+ */
+async function formerLibc(repair: Repair, database: Maintenance): Promise<string | null> {
+  if (repair.formerLibc !== undefined || repair.isServed) return repair.formerLibc ?? null;
+  return (await database.select<{ libc: string | null }>(RECORDED_LIBC)).libc;
 }
 
 async function withdraw(

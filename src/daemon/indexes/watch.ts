@@ -46,6 +46,7 @@ export class IndexWatch implements Admission {
   #record: LibraryRecord = {};
   /** Of the running server. Null: it could not be read. */
   #installation: string | null | undefined;
+  #reading: Promise<void> | undefined;
   /**
    * Clients have been using these indexes with this sort order, on this server or on its primary. An old mismatch is then
    * only marked and reported, because an update of Tenure or an adoption must not stop a running cluster.
@@ -78,8 +79,10 @@ export class IndexWatch implements Admission {
     this.close();
     this.#isServed = false;
     this.#set('sortsDifferently', false);
-    const reading = this.#readInstallation();
-    if (as === 'primary') await reading;
+    this.#reading = this.#readInstallation();
+    if (as === 'primary') await this.#reading;
+    // The data may be those of a backup, about which only their catalogs can tell.
+    if (as === 'primary' && this.#isNewInstallation()) this.#note({ libc: undefined });
     const isDue = this.#record.holdsClients === true || this.#isNewInstallation();
     this.#hold(as === 'primary' && isDue ? 'unchecked' : null);
     await start();
@@ -88,6 +91,7 @@ export class IndexWatch implements Admission {
 
   async promoting<T>(promote: () => Promise<T>): Promise<T> {
     const { sortOrder } = this.#status.snapshot();
+    if (sortOrder === 'unchecked') await this.#reading;
     if (sortOrder === 'different') await this.#refuseClients('outdated');
     else if (sortOrder === 'unchecked' && this.#isNewInstallation())
       await this.#refuseClients('unchecked');
@@ -221,6 +225,7 @@ export class IndexWatch implements Admission {
           signal,
           databases,
           formerLibc,
+          isServed: this.#isServed,
           avoids: () => this.#avoids(),
           isLeftToUpgrade: () => {
             const upgrade = this.#status.snapshot().cluster?.upgrade;

@@ -128,10 +128,8 @@ function withFormerPooler(dynamic: Tree, show: (line: string) => void): Tree {
 
 function collationLines({ used, provided }: Collations): string[] {
   return used.flatMap(({ name, recorded }) => {
-    if (provided[name] === undefined || recorded === provided[name]) return [];
-    return recorded === null
-      ? `The backup records no version of ${name}. If its machine had another than ${provided[name]}, run tenurectl reindex --all.`
-      : `The collation version of ${name} is ${recorded} in the backup and ${provided[name]} here, so its indexes are rebuilt.`;
+    if (provided[name] === undefined || recorded === null || recorded === provided[name]) return [];
+    return `The collation version of ${name} is ${recorded} in the backup and ${provided[name]} here, so its indexes are rebuilt.`;
   });
 }
 
