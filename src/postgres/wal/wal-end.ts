@@ -22,9 +22,6 @@ import {
   shutdownCheckpointEnd,
 } from './wal-math.ts';
 
-/** The size of a WAL switch record plus the longest page header. Such a record extends to the end of its segment. */
-const SWITCH_BYTES = 64;
-
 export interface WalSearch {
   readonly places: Places;
   readonly control: ControlData;
@@ -66,10 +63,7 @@ export async function findEndOfWalFiles(search: WalSearch): Promise<number> {
   const size = search.control.walSegmentSize;
   if ((await endOfSegments(search, reached, start)) === start) return start;
   if (!(await isWritten(search, reached, start - (start % size), 'any'))) return start;
-  const { lsn } = await endOn(search, reached, start);
-  const range = { from: Math.max(start, lsn - SWITCH_BYTES), until: Math.ceil(lsn / size) * size };
-  const last = await dump(search, reached, range, [`--end=${formatLsn(range.until)}`]);
-  return /rmgr: XLOG .* desc: SWITCH/.test(last.stdout) ? range.until : lsn;
+  return (await endOn(search, reached, start)).lsn;
 }
 
 function startOf(control: ControlData): WalPoint {
@@ -131,7 +125,11 @@ async function endOn(search: WalSearch, timeline: number, start: number): Promis
       `cannot find the end of the WAL: ${failureOf(shown, search.timeoutMs)}`,
     );
   }
-  return { timeline, lsn: recordEnd(record.lsn, record.length, search.control.walSegmentSize) };
+  const size = search.control.walSegmentSize;
+  const lsn = recordEnd(record.lsn, record.length, size);
+  // A switch record extends to the end of its segment, which is also where the standbys report their WAL to end.
+  const isSwitch = /rmgr: XLOG .* desc: SWITCH\s*$/.test(shown.stdout);
+  return { timeline, lsn: isSwitch ? Math.ceil(lsn / size) * size : lsn };
 }
 
 /** The end of the consecutive local segments from `start`. */

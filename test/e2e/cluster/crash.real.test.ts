@@ -104,6 +104,23 @@ describe('a cluster of three', () => {
     await nothingIsLost(writer);
   });
 
+  it('restarts in place if its WAL ends with a segment switch, as after archive_timeout', async () => {
+    const primary = await cluster.healthy(DEADLINE_MS);
+    const before = await timelineOf(primary);
+    await primary.query('SELECT pg_switch_wal()');
+    const behind = 'SELECT FROM pg_stat_replication WHERE replay_lsn < pg_current_wal_lsn()';
+    await expect.poll(() => primary.query(behind), { timeout: DEADLINE_MS }).toEqual([]);
+    const killed = primary.killPostmaster();
+    await waitFor(
+      'a new postmaster',
+      DEADLINE_MS,
+      () => (primary.postmaster() ?? killed).pid !== killed.pid,
+    );
+    expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
+    await primary.query('CHECKPOINT');
+    expect(await timelineOf(primary)).toBe(before);
+  });
+
   it('hands over at SIGTERM without losing a row, and the old leader follows without a rewind', async () => {
     const old = await cluster.healthy(DEADLINE_MS);
     const writer = await write('planned');

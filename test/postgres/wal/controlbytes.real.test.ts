@@ -23,7 +23,7 @@ async function byProgram({ dataDir }: Node): Promise<ControlData> {
   return parseControlData(stdout);
 }
 
-test('matches for stopped and crashed servers, and falls back to pg_controldata for a torn or unknown file', async () => {
+test('matches for stopped and crashed servers, and trusts no file with a wrong checksum', async () => {
   const a = await primary(lab, 'a');
   const b = await standby(lab, 'b', a);
   await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 1000) x');
@@ -50,8 +50,8 @@ test('matches for stopped and crashed servers, and falls back to pg_controldata 
   // pg_controldata warns of a wrong checksum and still prints the values.
   writeFileSync(fileOf(a), changed(280));
   expect((await a.postgres.observe({ searchWalEnd: false })).control).toMatchObject({
-    known: true,
-    value: { state: 'in production' },
+    known: false,
+    why: expect.stringContaining('wrong checksum'),
   });
 });
 
