@@ -73,6 +73,17 @@ describe('a cancelled commit that no standby receives', { timeout: DEADLINE_MS }
     await expect.poll(outcome, SOON).toBe('acknowledged');
   });
 
+  it('is noticed by a loop in the server, and by the daemon if that loop is ended', async () => {
+    const loops = `FROM pg_stat_activity WHERE application_name = 'Tenure' AND wait_event = 'PgSleep'`;
+    await expect
+      .poll(() => primary.query(`SELECT pg_terminate_backend(pid) ${loops}`), SOON)
+      .toHaveLength(1);
+    const { outcome } = await cancelCommit();
+    process.kill(receiver, 'SIGCONT');
+    await expect.poll(outcome, SOON).toBe('acknowledged');
+    await expect.poll(() => primary.query(`SELECT ${loops}`), SOON).toHaveLength(1);
+  });
+
   it('ends without an acknowledgement by pg_terminate_backend', async () => {
     const { pid, outcome } = await cancelCommit();
     await primary.query('SELECT pg_terminate_backend($1)', [pid]);
