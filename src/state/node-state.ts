@@ -204,8 +204,8 @@ export class NodeStateFile implements NodeState {
     await this.#change((node) => ({ ...node, ...elected }));
   }
 
-  async recordFailsafePromise(promise: PromiseRecord): Promise<void> {
-    await this.#change((node) => ({ ...node, promise }));
+  async recordFailsafePromise(promise: PromiseRecord | null): Promise<void> {
+    await this.#changes.make((node) => ({ ...node, promise }));
   }
 
   /**

@@ -51,10 +51,10 @@ export interface NodeState {
    */
   recordSuccessor(by: Memory['succeeded']): Promise<void>;
   /**
-   * Records a failsafe promise durably, before the leader gets the reply.
+   * Records a failsafe promise durably, or removes it. It waits for the disk without a time limit.
    * @throws if it cannot be written
    */
-  recordFailsafePromise(promise: PromiseRecord): Promise<void>;
+  recordFailsafePromise(promise: PromiseRecord | null): Promise<void>;
 }
 
 export interface DecisionEntry {

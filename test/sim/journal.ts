@@ -108,7 +108,7 @@ export class SimNodeState implements NodeState {
     );
   }
 
-  recordFailsafePromise(promise: NonNullable<Recorded['promise']>): Promise<void> {
+  recordFailsafePromise(promise: Recorded['promise']): Promise<void> {
     return this.#change((node) => ({ ...node, promise }));
   }
 

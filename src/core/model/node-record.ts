@@ -17,9 +17,9 @@ export interface NodeRecord extends Optional<TimelineMemory> {
 /** A failsafe promise as it is stored on disk. */
 export interface PromiseRecord {
   readonly leader: string;
-  /** When the promise ends, in ms since the machine booted. */
+  /** When the promise ends, in ms since the machine booted. It is far ahead while the promise may still be extended. */
   readonly until: number;
-  /** The full duration of the promise, which applies again after a reboot. */
+  /** The full duration of the promise. The next run keeps the promise for this long at most, and after a reboot for exactly this long. */
   readonly forMs: number;
   /** The id of the boot that `until` counts from. */
   readonly boot: string;

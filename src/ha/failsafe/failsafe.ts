@@ -151,6 +151,7 @@ export class Failsafe {
   }
 
   async end(): Promise<void> {
+    this.#promises?.stop();
     await this.#rounds.end();
   }
 }

@@ -11,6 +11,9 @@ import { leaderRenewalMs } from '../../core/model/timing.ts';
 import type { FailsafeAnswer, Peers } from '../../peers/peers.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
 
+/** A failed round is repeated after this time at most, because the primary's deadline is approaching. */
+const RETRY_MS = 1000;
+
 export interface RoundsOptions {
   readonly clock: Clock;
   readonly peers: Pick<Peers, 'failsafe'>;
@@ -95,7 +98,8 @@ export class FailsafeRounds {
       if (signal.aborted) return;
       this.#agreed = refusal === null;
       this.#logOutcome(refusal);
-      await clock.wait(Math.max(0, startedAt + leaderRenewalMs(ttlMs) - clock.now()), signal);
+      const everyMs = Math.min(leaderRenewalMs(ttlMs), refusal === null ? Infinity : RETRY_MS);
+      await clock.wait(Math.max(0, startedAt + everyMs - clock.now()), signal);
     }
   }
 

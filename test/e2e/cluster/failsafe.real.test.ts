@@ -1,5 +1,6 @@
 /** Failsafe mode on a real cluster of three whose etcd goes away (field D16, D22). */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { hangStateDirectory } from '../../support/lab/hung-disk.ts';
 import {
   Cluster,
   guarantee,
@@ -45,15 +46,19 @@ async function listed(primary: Node): Promise<void> {
 }
 
 describe('without etcd', () => {
-  it('the primary goes on while all others agree, and leads again when etcd is back', async () => {
+  it('the primary goes on while all others agree, even once their disks hang, and leads again when etcd is back', async () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     await listed(primary);
     const port = cluster.haproxy.ports.primary;
     const writer = await SteadyWriter.start({ port, table: 'agreed' });
     const postmaster = primary.postmaster();
     const [member] = cluster.etcd.members;
+    const standbys = cluster.others(primary.name);
+    const hangs: (() => Promise<void>)[] = [];
     member?.pause();
     try {
+      await waitFor('the first round', DEADLINE_MS, () => failsafeActive(primary));
+      for (const standby of standbys) hangs.push(await hangStateDirectory(lab, standby));
       // Nothing but the members' word carries it beyond the end of the lease.
       const until = performance.now() + 2.5 * TTL_MS;
       await waitFor('writes long after the lease is over', DEADLINE_MS, () =>
@@ -64,6 +69,7 @@ describe('without etcd', () => {
       expect(active).toEqual([true, true, true]);
       expect((await primary.rest('/primary')).status).toBe(200);
     } finally {
+      for (const end of hangs) await end();
       member?.resume();
     }
     const again = await cluster.healthy(DEADLINE_MS);

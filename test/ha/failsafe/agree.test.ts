@@ -60,7 +60,11 @@ function member({ promised, leader, readAgo }: Given, deadline?: number): Failsa
       ? null
       : { leader: promised, until: NOW + TTL / 2, forMs: TTL, boot: 'this' };
   const failsafe = new Failsafe({
-    clock: { now: () => NOW, wait: () => new Promise(() => undefined) } as unknown as Clock,
+    clock: {
+      now: () => NOW,
+      wait: () => new Promise(() => undefined),
+      after: () => () => undefined,
+    } as unknown as Clock,
     nodeState: {
       boot: 'this',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise },

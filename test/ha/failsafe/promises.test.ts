@@ -1,4 +1,5 @@
 /** A failsafe promise binds for as long as the leader may rely on it, also across restarts. */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { PromiseRecord } from '../../../src/core/model/node-record.ts';
 import { FailsafePromises } from '../../../src/ha/failsafe/promises.ts';
@@ -8,25 +9,30 @@ const BOOT = 'this start';
 const request = { leader: 'n1', ttlMs: 5000, slots: { n2: 100 } };
 
 function member(clock: ManualClock, kept: PromiseRecord | null = null) {
-  const saved: PromiseRecord[] = [];
+  const saved: (PromiseRecord | null)[] = [];
   const hints: string[] = [];
   let broken = false;
+  let delayMs = 0;
   const promises = new FailsafePromises(
     {
       clock,
       boot: BOOT,
       save: async (promise) => {
         if (broken) throw new Error('disk full');
+        if (delayMs > 0) await clock.wait(delayMs);
         saved.push(promise);
       },
       onChange: (why) => hints.push(why),
     },
     kept,
   );
-  const breakDisk = (): void => {
-    broken = true;
+  const breakDisk = (breaks = true): void => {
+    broken = breaks;
   };
-  return { promises, saved, hints, breakDisk };
+  const slowDisk = (ms: number): void => {
+    delayMs = ms;
+  };
+  return { promises, saved, hints, breakDisk, slowDisk };
 }
 
 describe('a promise', () => {
@@ -68,20 +74,68 @@ describe('a promise', () => {
     expect(promises.standing?.leader).toBe('n1');
     await expect(given).rejects.toThrow('disk full');
     expect(saved).toEqual([]);
+    breakDisk(false);
+    await promises.give(request, 3000);
+    expect(saved).toHaveLength(1);
   });
 
-  it('binds the next run of the daemon, and after a reboot for its full duration', async () => {
+  it('is extended without the disk, unless it gets longer or goes to another leader', async () => {
     const clock = new ManualClock();
-    const before = member(clock);
-    await before.promises.give(request, 3000);
-    clock.advance(2000);
-    const [kept] = before.saved;
-    if (kept === undefined) throw new Error('nothing was saved');
-    expect(member(clock, kept).promises.standing?.until).toBe(clock.now() + 3000);
-    const elsewhere = { ...kept, boot: 'another start', until: 1 };
-    expect(member(clock, elsewhere).promises.standing?.until).toBe(clock.now() + 5000);
+    const { promises, saved } = member(clock);
+    for (let round = 0; round < 10; round++) {
+      await promises.give(request, 3000);
+      clock.advance(4000);
+    }
+    expect(saved).toHaveLength(1);
+    await promises.give(request, 9000);
+    await promises.give({ ...request, leader: 'n3' }, 3000);
+    expect(saved.slice(1)).toMatchObject([
+      { leader: 'n1', forMs: 9000 },
+      { leader: 'n3', forMs: 5000 },
+    ]);
+  });
+
+  it('is given to no request until the first write has ended, however long that takes', async () => {
+    const clock = new ManualClock();
+    const { promises, saved, slowDisk } = member(clock);
+    slowDisk(12_000);
+    const first = promises.give(request, 30_000);
     clock.advance(10_000);
-    expect(member(clock, kept).promises.standing).toBeNull();
+    await expect(first).rejects.toThrow('node.record');
+    const second = promises.give(request, 30_000).then(() => saved.length);
+    await setImmediate();
+    clock.advance(2000);
+    expect(await second).toBe(1);
+  });
+
+  it.each([BOOT, 'another start'])(
+    'binds the next run for its full duration, and no longer after a further restart: %s',
+    async (boot) => {
+      const clock = new ManualClock();
+      const before = member(clock);
+      for (let round = 0; round < 10; round++) {
+        await before.promises.give(request, 3000);
+        clock.advance(2000);
+      }
+      const [kept] = before.saved;
+      if (!kept) throw new Error('nothing was saved');
+      const next = member(clock, { ...kept, boot });
+      const until = clock.now() + 5000;
+      expect(next.promises.standing?.until).toBe(until);
+      clock.advance(2000);
+      expect(member(clock, next.saved.at(-1)).promises.standing?.until).toBe(until);
+    },
+  );
+
+  it('leaves the disk when it has run out, and is then saved anew', async () => {
+    const clock = new ManualClock();
+    const { promises, saved } = member(clock);
+    await promises.give(request, 3000);
+    clock.advance(4999);
+    expect(saved).toHaveLength(1);
+    clock.advance(1);
+    await promises.give(request, 3000);
+    expect(saved.slice(1)).toMatchObject([null, { leader: 'n1' }]);
   });
 
   it('wakes the HA loop once, not in every round', async () => {

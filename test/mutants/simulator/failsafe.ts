@@ -18,6 +18,32 @@ export const failsafeVariants: readonly Variant[] = [
     ],
   },
   {
+    name: 'promise-not-open',
+    what: 'the saved promise ends one ttl after the first answer, although later answers have extended it',
+    within: 100,
+    kinds: ['promisers restart', 'watch break'],
+    modes,
+    edits: [
+      {
+        find: 'until: OPEN, forMs, boot',
+        replace: 'until: Math.min(OPEN, this.#options.clock.now() + forMs), forMs, boot',
+      },
+    ],
+  },
+  {
+    name: 'promise-removed-early',
+    what: 'the saved promise is removed while the leader still relies on it',
+    within: 100,
+    kinds: ['promisers restart', 'watch break'],
+    modes,
+    edits: [
+      {
+        find: 'this.#saveInBackground({ ...kept, until: this.#standing.until, boot: options.boot });',
+        replace: 'this.#saveInBackground(null);',
+      },
+    ],
+  },
+  {
     name: 'promise-broken',
     what: 'the race does not look at the promise to a leader without the store',
     within: 1500,

@@ -4,7 +4,7 @@
  * answered from memory. Unlike on a real disk, the blocked processes can be killed, and the kernel ends
  * the hang after fs.lease-break-time, 45 s by default.
  */
-import { closeSync, ftruncateSync, openSync } from 'node:fs';
+import { closeSync, ftruncateSync, globSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './lab.ts';
 import type { Node } from './node.ts';
@@ -50,6 +50,13 @@ export async function hangDisk(lab: Lab, primary: Node): Promise<EndHang> {
 /** On a standby only the daemon's probes wait, because a stalled primary sends no WAL. */
 export function hangStandbyDisk(lab: Lab, standby: Node): Promise<EndHang> {
   return holdLeases(lab, [join(standby.dataDir, 'PG_VERSION')]);
+}
+
+/** Blocks every write of the member's node.record. */
+export function hangStateDirectory(lab: Lab, { folder }: Node): Promise<EndHang> {
+  const records = globSync(join(folder, '**/node.record'));
+  if (records.length === 0) throw new Error(`${folder} has no node.record`);
+  return holdLeases(lab, records);
 }
 
 let holders = 0;
