@@ -6,7 +6,7 @@ export interface Activity
     Pick<PostgresFacts, 'diskPendingSince'> {
   readonly walSenders: readonly Pick<
     WalSenderFacts,
-    'pid' | 'state' | 'syncState' | 'flushLsn' | 'replayLsn' | 'repliedAt'
+    'pid' | 'state' | 'syncState' | 'flushLsn' | 'flushLagMs' | 'replayLsn' | 'repliedAt'
   >[];
   readonly slots: readonly Pick<
     SlotFacts,

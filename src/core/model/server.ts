@@ -72,6 +72,8 @@ export interface WalSenderFacts {
   readonly syncState: string;
   readonly syncPriority: number;
   readonly flushLsn: number | null;
+  /** How long after the primary the client last flushed WAL. Absent: it has been idle for a while. */
+  readonly flushLagMs?: number;
   /** Absent: the client reports none. */
   readonly replayLsn?: number;
   /** Physical slot that it streams from; null: none. */

@@ -5,6 +5,7 @@ import type { Known } from '../model/known.ts';
 import { nameKey } from '../model/names.ts';
 import type { PostgresFacts, SqlFacts } from '../model/server.ts';
 import type { Settings } from '../model/settings.ts';
+import { type FlushLag, withSample } from './slow-standbys.ts';
 import { NO_WAITS, rememberWaits, type WaitMemory } from './unconfirmed-commits.ts';
 
 export interface StandbyProgress {
@@ -25,6 +26,8 @@ export interface StandbyProgress {
   readonly repliedAfter?: number;
   /** It has not yet replayed up to `lsn`, which another standby had replayed `at`. */
   readonly replayBehind?: { readonly lsn: number; readonly at: number };
+  /** Absent: it has had no WAL to flush yet. */
+  readonly flushLag?: FlushLag;
 }
 
 export interface NamesInForce {
@@ -257,8 +260,11 @@ function progressOf(
       state === 'streaming' && members?.includes(nameKey(applicationName)) !== false,
   );
   const bestReplayLsn = Math.max(0, ...senders.map(({ replayLsn }) => replayLsn ?? 0));
+  const lags = senders.map(({ applicationName }) => before.standbys[nameKey(applicationName)]);
+  const bestMs = Math.min(...lags.map((last) => last?.flushLag?.meanMs ?? Infinity));
+  const sinceMs = now - (before.lookedAt ?? now);
   const found: Record<string, StandbyProgress> = {};
-  for (const { applicationName, flushLsn, replayLsn, repliedAt } of senders) {
+  for (const { applicationName, flushLsn, flushLagMs = 0, replayLsn, repliedAt } of senders) {
     if (flushLsn === null) continue;
     const name = nameKey(applicationName);
     const last = before.standbys[name];
@@ -268,8 +274,15 @@ function progressOf(
     const stalled = isStalled({ ...before, standbys: { [name]: flushing } }, name, now);
     const replied = repliedAt !== last?.repliedAt || flushLsn !== last?.flushLsn;
     const repliedAfter = replied ? before.lookedAt : last?.repliedAfter;
+    // PostgreSQL keeps showing the lag of the last flush, both while a standby is idle and while it is stuck.
+    const lagMs = Math.max(flushLagMs, now - flushing.movedAt);
+    const isIdle = last === undefined || (caughtUp && flushLsn === last.flushLsn);
+    const flushLag = isIdle
+      ? last?.flushLag
+      : withSample(last.flushLag, { lagMs, sinceMs, bestMs });
     found[name] = {
       ...flushing,
+      ...(flushLag && { flushLag }),
       ...(stalled && { streamingAt: Math.min(last?.streamingAt ?? now, flushing.movedAt) }),
       ...((stalled || (!moved && last.heldUpCommits)) && { heldUpCommits: true }),
       ...(caughtUp && { caughtUp }),

@@ -42,6 +42,7 @@ import {
   upholdsGuarantee,
   without,
 } from './quorum.ts';
+import { type FlushLag, isSlow, isVerySlow } from './slow-standbys.ts';
 import { mayConfirm, remoteStandbys, senderOf, streamsWithoutOwnSlot } from './standbys.ts';
 import { lookedAt, replaysLate } from './streaming.ts';
 import {
@@ -92,6 +93,10 @@ function reserveRank(situation: Situation, sql: SqlFacts, member: Member): numbe
   return isHeldBack(tenure?.replay) ? 1 : 0;
 }
 
+function lagOf({ observation }: Situation, { name }: Pick<Member, 'name'>): FlushLag | undefined {
+  return observation.memory.streaming.standbys[nameKey(name)]?.flushLag;
+}
+
 /** Standbys that can confirm now, best first. */
 function rankedStandbys(situation: Situation, sql: SqlFacts): readonly Member[] {
   const { observation, cluster } = situation;
@@ -120,10 +125,12 @@ function rankedStandbys(situation: Situation, sql: SqlFacts): readonly Member[] 
   return [...current, ...needed].toSorted(
     (a, b) =>
       rank(heldUp(a)) - rank(heldUp(b)) ||
+      rank(isVerySlow(lagOf(situation, a))) - rank(isVerySlow(lagOf(situation, b))) ||
       reserveRank(situation, sql, a) - reserveRank(situation, sql, b) ||
       // Its WAL is as good as any, but a failover should find a sound member in /sync.
       rank(isDamaged(a)) - rank(isDamaged(b)) ||
       b.tags.syncPriority - a.tags.syncPriority ||
+      rank(isSlow(lagOf(situation, a))) - rank(isSlow(lagOf(situation, b))) ||
       // It stays eligible, because a switchover needs a synchronous standby.
       rank(sortsDifferently(a)) - rank(sortsDifferently(b)) ||
       rank(late(a)) - rank(late(b)) ||
@@ -189,7 +196,10 @@ function guarantee(promised: SyncGuarantee, situation: Situation, sql: SqlFacts)
   const removed = without(before, promised.voters).map((name) => {
     const member = situation.cluster.members.find((one) => one.name === name);
     const isLost = member && mayConfirm(situation, member) && !canConfirm(situation, sql, member);
-    return isLost ? describeAbsent(situation, sql, [member]) : name;
+    if (isLost) return describeAbsent(situation, sql, [member]);
+    return isSlow(lagOf(situation, { name }))
+      ? `${name} (flushes WAL much later than another standby)`
+      : name;
   });
   const describe = (verb: string, list: readonly string[]): readonly string[] =>
     list.length === 0 ? [] : [`${list.join(', ')} ${verb}`];

@@ -2,20 +2,29 @@
 import type { Activity } from '../../core/model/activity.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
 import { SENDERS, SLOTS } from '../sql/lock-free-views.ts';
-import { SENDER_STATE, TIME, WAITING_COMMITS } from './facts.ts';
+import { FLUSH_LAG_MS, SENDER_STATE, TIME, WAITING_COMMITS } from './facts.ts';
 
 /** Fails on a standby. */
 export const ACTIVITY_SQL =
   `SELECT json_build_array(pg_conf_load_time(), pg_current_wal_flush_lsn(),
   current_setting('synchronous_standby_names'), ${WAITING_COMMITS},
-  (SELECT json_agg(json_build_array(pid, ${SENDER_STATE}, sync_state, flush_lsn, replay_lsn, to_char(reply_time, ${TIME})))
+  (SELECT json_agg(json_build_array(pid, ${SENDER_STATE}, sync_state, flush_lsn, replay_lsn, to_char(reply_time, ${TIME}),
+    ${FLUSH_LAG_MS}))
     FROM ${SENDERS} r),
   (SELECT json_agg(json_build_array(slot_name, active, restart_lsn, confirmed_flush_lsn, wal_status))
     FROM ${SLOTS})
 )::text AS activity`.replace(/\s+/g, ' ');
 
 type Text = string | null;
-type Sender = [pid: number, state: Text, sync: Text, flush: Text, replay: Text, replied: Text];
+type Sender = [
+  pid: number,
+  state: Text,
+  sync: Text,
+  flush: Text,
+  replay: Text,
+  replied: Text,
+  lag: number | null,
+];
 type Slot = [name: string, active: boolean, restart: Text, confirmed: Text, walStatus: Text];
 type Document = [
   loadedAt: string,
@@ -33,11 +42,12 @@ export function parseActivity(text: string): { loadedAt: string; activity: Activ
     currentLsn: parseLsn(current),
     synchronousStandbyNames: names,
     waitingCommits: waiting,
-    walSenders: (senders ?? []).map(([pid, state, sync, flush, replay, replied]) => ({
+    walSenders: (senders ?? []).map(([pid, state, sync, flush, replay, replied, lag]) => ({
       pid,
       state: state ?? '',
       syncState: sync ?? '',
       flushLsn: flush === null ? null : parseLsn(flush),
+      ...(typeof lag === 'number' && { flushLagMs: lag }),
       ...(replay && { replayLsn: parseLsn(replay) }),
       ...(replied && { repliedAt: replied }),
     })),

@@ -14,6 +14,7 @@ import { ACTIVITY, SENDERS, SLOT_DEFINITION, SLOTS, slotFlag } from '../sql/lock
 import type { RequiredSettings } from '../wal/controlfile.ts';
 
 export const TIME = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`;
+export const FLUSH_LAG_MS = "round(1000 * date_part('epoch', flush_lag))";
 
 /** A JSON array that identifies the commits that wait for synchronous standbys. */
 export const WAITING_COMMITS = `CASE WHEN pg_is_in_recovery() OR current_setting('synchronous_standby_names') = ''
@@ -64,7 +65,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'senders', (SELECT coalesce(json_agg(json_build_object('pid', r.pid, 'name', a.application_name,
       'user', pg_get_userbyid(a.usesysid), 'address', host(a.client_addr), 'state', ${SENDER_STATE},
       'sync', sync_state, 'priority', sync_priority, 'flush', flush_lsn::text, 'slot', s.slot_name,
-      'replay', replay_lsn::text, 'replied', to_char(r.reply_time, ${TIME}),
+      'lag', ${FLUSH_LAG_MS}, 'replay', replay_lsn::text, 'replied', to_char(r.reply_time, ${TIME}),
       'started', to_char(a.backend_start, ${TIME})) ORDER BY r.pid), '[]')
       FROM ${SENDERS} r JOIN ${ACTIVITY} a ON a.pid = r.pid LEFT JOIN ${SLOTS} s ON s.active_pid = r.pid
       WHERE NOT (r.state = 'startup' AND a.application_name = 'Tenure')),
@@ -128,6 +129,7 @@ interface Document {
     readonly sync: string | null;
     readonly priority: number | null;
     readonly flush: string | null;
+    readonly lag?: number | null;
     readonly replay?: string | null;
     readonly slot: string | null;
     readonly started: string | null;
@@ -222,6 +224,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
         syncState: sender.sync ?? '',
         syncPriority: sender.priority ?? 0,
         flushLsn: position(sender.flush),
+        ...(typeof sender.lag === 'number' && { flushLagMs: sender.lag }),
         ...(sender.replay && { replayLsn: parseLsn(sender.replay) }),
         slotName: sender.slot,
         startedAt: sender.started ?? '',
