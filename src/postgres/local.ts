@@ -197,7 +197,10 @@ export class LocalPostgres implements Postgres {
     this.archive = new ArchiveKeeper(this.#parts);
     this.diagnostics = new DiagnosticsReader(this.#parts, this.archive);
     this.discarded = new DiscardedWal(this.#parts);
-    this.statistics = new StatisticsReader(this.#parts, () => this.#restoreProbe.problems);
+    this.statistics = new StatisticsReader(this.#parts, () => [
+      ...this.archive.problems,
+      ...this.#restoreProbe.problems,
+    ]);
   }
 
   /** For a major upgrade and a restore in place, which work on the data directory outside the HA loop. */

@@ -13,6 +13,7 @@ import {
   need,
   problemsOf,
   type Results,
+  type Step,
   statusOf,
   step,
 } from '../facts.ts';
@@ -53,6 +54,18 @@ export function* checkArchive(facts: Facts): Results {
   yield* checkGaps(facts, all);
 }
 
+/** The step for a problem that names a hung process. */
+function inspectProcess(member: string, problem: string): Step[] {
+  const pid = / hangs on \S+ in process (\d+)/.exec(problem)?.[1];
+  if (pid === undefined) return [];
+  return [
+    step(
+      `On ${member}, see what process ${pid} and its children wait for. The daemon ends a command that makes no progress, and it is then repeated`,
+      shell('ps', '-o', 'pid,stat,wchan:24,etime,args', '-p', pid, '--ppid', pid),
+    ),
+  ];
+}
+
 function failing(facts: Facts, member: string, problem: string): Finding {
   return {
     id: 'archive.failing',
@@ -61,6 +74,7 @@ function failing(facts: Facts, member: string, problem: string): Finding {
     problem,
     impact: `${IMPACT} The waiting files fill the disk.`,
     remedy: [
+      ...inspectProcess(member, problem),
       step(
         `Find the command's error in the logs of PostgreSQL and the daemon on ${member}. Repair the archive, or correct archive_command`,
         editConfig(facts),
@@ -78,6 +92,7 @@ function recoveryCommand(facts: Facts, member: string, problem: string): Finding
     impact:
       'Streaming and promotions continue without the command. A standby, rewind or restore that needs the archive may fail.',
     remedy: [
+      ...inspectProcess(member, problem),
       step(
         `Find the command's error in PostgreSQL's log on ${member}, or run it there. Repair the archive, or correct the command`,
         editConfig(facts),
@@ -88,10 +103,14 @@ function recoveryCommand(facts: Facts, member: string, problem: string): Finding
 
 function* checkArchivers(facts: Facts): Results {
   for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
-    for (const problem of problemsOf(facts, name, ARCHIVE_COMMAND))
-      yield recoveryCommand(facts, name, problem);
+    const problems = problemsOf(facts, name, ARCHIVE_COMMAND);
+    const hang = problems.find((problem) => problem.startsWith('archive_command '));
+    for (const problem of problems)
+      if (problem !== hang) yield recoveryCommand(facts, name, problem);
     const archive = server?.archive;
     if (!archive) yield { member: name, reason: stale ?? 'it does not report its archiver' };
+    else if (hang !== undefined)
+      yield failing(facts, name, `${hang}; files waiting: ${archive.pendingFiles}.`);
     else if (archive.state === 'failing')
       yield failing(
         facts,

@@ -11,9 +11,34 @@ import { exists } from '../../base/files.ts';
 import { failureOf, run } from '../exec/run.ts';
 import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
+import { transferOf } from '../process/activity.ts';
 import { isStub } from '../wal/history.ts';
 import { sameUntilSwitch } from '../wal/switched-segment.ts';
 import { isHistory, isSegment } from './wal-files.ts';
+
+const MOST_DOUBLINGS = 6;
+
+/**
+ * How long a command may show no progress. The limit doubles with each attempt that it has ended, because another
+ * process may be doing the work unseen, and a slow transfer must finish in the end.
+ */
+export function patienceMs(parts: Parts, stalls: number): number {
+  return timeoutsOf(parts).stallMs * 2 ** Math.min(stalls, MOST_DOUBLINGS);
+}
+
+/** `doctor` reads the setting and the process from this sentence. */
+export function commandHangs(setting: string, file: string, pid: number): string {
+  return `${setting} hangs on ${file} in process ${pid}`;
+}
+
+/** A command was ended for lack of progress. */
+export class CommandStalled extends PostgresError {}
+
+export interface CommandOptions {
+  /** How many earlier attempts have stalled. */
+  readonly stalls?: number;
+  readonly onStart?: (pid: number) => void;
+}
 
 export interface ArchiveSettings {
   readonly mode: string;
@@ -60,9 +85,10 @@ export async function runArchiveCommand(
   parts: Parts,
   { command }: ArchiveSettings,
   path: string,
+  options?: CommandOptions,
 ): Promise<void> {
   if (command === '') throw new PostgresError('archive_command is not set');
-  await runCommand(parts, 'archive_command', command, path);
+  await runCommand(parts, 'archive_command', command, path, options);
 }
 
 /** What the archive holds under a file's name. `unknown` includes a file that was not found. */
@@ -136,19 +162,24 @@ export async function runCommand(
   setting: string,
   command: string,
   path: string,
+  { stalls = 0, ...others }: CommandOptions = {},
 ): Promise<void> {
   const { places, clock } = parts;
   await runInDataDirectory(
-    { places, clock, stallMs: timeoutsOf(parts).stallMs },
+    { places, clock, stallMs: patienceMs(parts, stalls), ...others },
     setting,
     command,
     path,
   );
 }
 
+interface CommandRun extends Pick<Parts, 'places' | 'clock'>, Pick<CommandOptions, 'onStart'> {
+  readonly stallMs: number;
+}
+
 /** @throws PostgresError */
 export async function runInDataDirectory(
-  { places, clock, stallMs }: Pick<Parts, 'places' | 'clock'> & { readonly stallMs: number },
+  { places, clock, stallMs, onStart }: CommandRun,
   setting: string,
   command: string,
   path: string,
@@ -172,13 +203,16 @@ export async function runInDataDirectory(
       cwd,
       clock,
       stallMs,
+      measure: transferOf,
+      ...(onStart && { onStart }),
       own: true,
       // pgBackRest has one asynchronous worker for a stanza, and PostgreSQL's archiver needs it.
       env: command.includes('--spool-path') ? {} : { PGBACKREST_ARCHIVE_ASYNC: 'n' },
       locale: 'inherited',
     });
-    if (result.exitCode !== 0 || result.timedOut)
-      throw new PostgresError(failureOf({ ...result, what: setting }).replace(` (${setting})`, ''));
+    if (result.exitCode === 0 && !result.timedOut) return;
+    const failure = failureOf({ ...result, what: setting }).replace(` (${setting})`, '');
+    throw result.timedOut ? new CommandStalled(failure) : new PostgresError(failure);
   } finally {
     await folder.close();
   }

@@ -28,6 +28,7 @@ import {
   unblockArchiver,
 } from './collect.ts';
 import { archiveSettings } from './commands.ts';
+import { ArchiveCommandWatch } from './hung-archive.ts';
 import { ArchiveKnowledge } from './knowledge.ts';
 import { SpoolSender } from './sender.ts';
 import { Spool } from './spool.ts';
@@ -60,6 +61,7 @@ export class ArchiveKeeper {
   /** The latest timeline that began with a takeover, which may have left the old primary running. */
   takeoverTimeline: number | null = null;
   readonly #parts: Parts;
+  readonly #command: ArchiveCommandWatch;
   readonly #closed = new AbortController();
   #state: State | null = null;
   #systemIdentifier: string | null = null;
@@ -87,6 +89,12 @@ export class ArchiveKeeper {
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.#command = new ArchiveCommandWatch(parts);
+  }
+
+  /** One sentence if the archiver's command hangs. */
+  get problems(): string[] {
+    return this.#command.problems;
   }
 
   /** Reads the other members' archive reports from their member keys. */
@@ -226,7 +234,8 @@ export class ArchiveKeeper {
     const collected = server !== null && this.#state?.knowledge.collectedOn === server.timeline;
     if (!collected || this.#pending.length + this.#unsaved > 0) return await this.#check();
     const folder = join(this.#parts.places.wal, 'archive_status');
-    const marks = server.primary ? (await filesIn(folder)).join() : '';
+    const marks =
+      server.primary || this.#mode?.value === 'always' ? (await filesIn(folder)).join() : '';
     if (last?.server !== server || last.marks !== marks || marks.includes('.ready'))
       await this.#check();
     this.#checked = { server, marks };
@@ -242,6 +251,9 @@ export class ArchiveKeeper {
     const server = this.#running();
     const mode = server === null ? null : await this.#archiveMode(server).catch(() => null);
     if (!this.#isActive()) return;
+    const archives = mode === 'always' || server?.primary === true;
+    const [oldest] = archives ? await marked(this.#parts.places.wal, 'ready') : [];
+    this.#command.check(server?.postmaster ?? null, oldest);
     this.#mergeReports();
     try {
       if (server === null) await this.#checkStopped(state);

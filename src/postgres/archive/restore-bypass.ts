@@ -30,6 +30,8 @@ const QUERY_MS = 1000;
 const ERRORS_MS = 5000;
 /** A standby first interrupts a command that has delivered nothing for this long, ms. */
 const HUNG_MS = 5000;
+/** A standby that reads only the archive never streams, so the doubling of that limit has to end, ms. */
+const LONGEST_HUNG_MS = 600_000;
 const HUNG_POLL_MS = 2000;
 
 export interface PromotionNeeds {
@@ -88,7 +90,7 @@ export class RestoreBypass {
     const since = mark !== null && mark === this.#waiting.mark ? this.#waiting.since : at;
     this.#waiting = { mark, since, at };
     if (at - since < this.#hungMs) return;
-    this.#hungMs *= 2;
+    this.#hungMs = Math.min(2 * this.#hungMs, LONGEST_HUNG_MS);
     this.#untilStreaming();
   }
 

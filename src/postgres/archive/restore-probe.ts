@@ -9,7 +9,7 @@ import { readIfThere } from '../../base/files.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { historyName } from '../wal/history.ts';
-import { runCommand } from './commands.ts';
+import { commandHangs, runCommand } from './commands.ts';
 import {
   HOOK_COMMANDS,
   hookStatusFile,
@@ -31,7 +31,7 @@ export class RestoreProbe {
   #searched = { timeline: 0, command: '', at: Number.NEGATIVE_INFINITY };
   #dueAt = Number.NEGATIVE_INFINITY;
   #running = false;
-  #fetching: { readonly name: string; readonly since: number } | null = null;
+  #fetching: { readonly name: string; readonly since: number; readonly pid: number } | null = null;
   #failure: { readonly why: string; readonly count: number } | null = null;
   #hookProblems: readonly string[] = [];
   #histories = new Map<number, string>();
@@ -49,7 +49,7 @@ export class RestoreProbe {
   get problems(): string[] {
     const [fetching, failure] = [this.#fetching, this.#failure];
     if (fetching !== null && this.#parts.clock.now() - fetching.since >= SLOW_MS)
-      return [`restore_command hangs on ${fetching.name}`, ...this.#hookProblems];
+      return [commandHangs('restore_command', fetching.name, fetching.pid), ...this.#hookProblems];
     return [...(failure !== null && failure.count > 1 ? [failure.why] : []), ...this.#hookProblems];
   }
 
@@ -115,10 +115,12 @@ export class RestoreProbe {
     const scratch = join(this.#parts.places.stateDir, 'next-timeline');
     const files = restoreFiles(scratch);
     await mkdir(scratch, { recursive: true });
-    this.#fetching = { name, since: this.#parts.clock.now() };
+    const onStart = (pid: number): void => {
+      this.#fetching = { name, since: this.#parts.clock.now(), pid };
+    };
     try {
       const wrapped = `${wrapRestoreCommand(command, files, this.#parts.configuration.settings)}; exit 0`;
-      await runCommand(this.#parts, 'restore_command', wrapped, join(scratch, name));
+      await runCommand(this.#parts, 'restore_command', wrapped, join(scratch, name), { onStart });
       const failure = await readIfThere(files.failure);
       if (failure !== null)
         throw new PostgresError(`restore_command fails on ${failure.trim().replace(' ', ': ')}`);

@@ -8,6 +8,7 @@ import type { ArchiveState } from './collect.ts';
 import {
   type ArchiveSettings,
   archiveSettings,
+  CommandStalled,
   compareWithArchive,
   runArchiveCommand,
 } from './commands.ts';
@@ -32,6 +33,8 @@ export class SpoolSender {
   readonly #options: SenderOptions;
   #retryMs = RETRY_MS.first;
   #retryAt = 0;
+  /** The commands that have stalled since the spool was last empty. */
+  #stalls = 0;
   #loggedAt = Number.NEGATIVE_INFINITY;
 
   constructor(state: ArchiveState, options: SenderOptions) {
@@ -80,6 +83,7 @@ export class SpoolSender {
   async #due(): Promise<string[]> {
     const { parts, spool, inherited, knowledge, segmentSize } = this.#state;
     const names = new Set(await spool.names());
+    if (names.size === 0) this.#stalls = 0;
     for (const name of this.failures.keys()) if (!names.has(name)) this.failures.delete(name);
     for (const name of names) {
       if (!inherited.has(name) || !knowledge.isArchived(rangeOf(name, segmentSize))) continue;
@@ -158,7 +162,10 @@ export class SpoolSender {
     const mark = markPath(spool.folder, name, 'ready');
     await writeFile(mark, '').catch(() => undefined);
     try {
-      await runArchiveCommand(parts, settings, spool.path(name));
+      await runArchiveCommand(parts, settings, spool.path(name), { stalls: this.#stalls });
+    } catch (error) {
+      if (error instanceof CommandStalled) this.#stalls += 1;
+      throw error;
     } finally {
       await rm(mark, { force: true });
     }

@@ -1,5 +1,5 @@
 /** Signs of progress of local processes (rule S11). Reads only /proc, never a disk. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { orElse } from '../../base/errors.ts';
 import type { ProgressMark } from '../../base/progress.ts';
 
@@ -9,6 +9,8 @@ type Processes = readonly { readonly pid: number }[];
 const CPU_STEP = 25;
 /** More than the error messages of a retry loop add up to in minutes, bytes. */
 const OUTPUT_STEP = 64 * 1024;
+/** The same for the position in a file, which may be a log, and for the queue of a connection. */
+const FILE_STEP = 16 * 1024;
 
 /** Like {@link ioOf}, and also changes when one of the processes computes. */
 export function activityOf(processes: Processes): ProgressMark {
@@ -26,6 +28,45 @@ export function ioOf(processes: Processes): ProgressMark {
 export function outputOf(processes: Processes): number {
   const bytes = processes.reduce((sum, { pid }) => sum + field(`${pid}/io`, 'wchar'), 0);
   return Math.floor(bytes / OUTPUT_STEP);
+}
+
+/**
+ * Changes while a command transfers a file: it writes in bulk, reads on in a file, has data on their way through a TCP
+ * connection, or waits for a working disk. A command that only polls or sends keepalives does not change it.
+ */
+export function transferOf(processes: Processes): ProgressMark {
+  if (processes.length === 0) return null;
+  const files = processes.flatMap(({ pid }) => openFiles(pid));
+  const position = files.reduce((sum, file) => sum + file.position, 0);
+  const steps = [position, unacknowledgedBytes(files)].map((bytes) =>
+    Math.floor(bytes / FILE_STEP),
+  );
+  return `${outputOf(processes)} ${steps} ${processes.map(({ pid }) => diskWaitOf(pid)).join('')}`;
+}
+
+export interface OpenFile {
+  /** A path, or a name such as `socket:[123]`. */
+  readonly name: string;
+  readonly position: number;
+  readonly isWritable: boolean;
+}
+
+export function openFiles(pid: number): readonly OpenFile[] {
+  return orElse(() => readdirSync(`/proc/${pid}/fdinfo`), []).map((fd) => ({
+    name: orElse(() => readlinkSync(`/proc/${pid}/fd/${fd}`), ''),
+    position: field(`${pid}/fdinfo/${fd}`, 'pos'),
+    // The flags are in octal, and the last digit is the access mode.
+    isWritable: field(`${pid}/fdinfo/${fd}`, 'flags') % 10 !== 0,
+  }));
+}
+
+/** A program may hand a whole segment to the kernel in one call, which no counter of the process shows. */
+function unacknowledgedBytes(files: readonly OpenFile[]): number {
+  const sockets = new Set(files.flatMap(({ name }) => /^socket:\[(\d+)\]$/.exec(name)?.[1] ?? []));
+  if (sockets.size === 0) return 0;
+  return [...table('net/tcp'), ...table('net/tcp6')]
+    .filter((columns) => sockets.has(columns[9] ?? ''))
+    .reduce((sum, columns) => sum + Number.parseInt(columns[4] ?? '0', 16), 0);
 }
 
 /** How often the process has gone to sleep. It also rises in an idle polling loop. */
