@@ -32,6 +32,11 @@ const GSSENC_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 const LOCAL_ERRORS = ['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'EADDRNOTAVAIL'];
 /** A proxy for a published port closes a connection within this time if nothing listens behind it. */
 const PROXY_MS = 50;
+/**
+ * A daemon that leaves a new connection unanswered gets the next one after this time. It may lack processor time, and
+ * several TLS handshakes a second from each member would keep its listen queue full.
+ */
+const SPARE_DAEMON_MS = 4000;
 /** No server listens here, so whatever accepts a connection to it intercepts all ports, as a service mesh does. */
 export const UNUSED_PORT = 65_535;
 
@@ -45,6 +50,9 @@ export class SocketProbe implements LeaderProbe {
   #idle: Socket | null = null;
   /** The latest connection that answered twice. A proxy may close each connection after one answer. */
   #established: Socket | null = null;
+  #sparesDaemonUntil = 0;
+  /** Whether PostgreSQL's port has accepted the latest probe so far, and the one before. */
+  #postgresAccepts = { latest: false, before: false };
 
   /** @param onClosed the daemon's connection has ended, as it does when the daemon dies */
   constructor(target: ProbeTarget, tls: () => PeerTls, onClosed: () => void) {
@@ -57,12 +65,19 @@ export class SocketProbe implements LeaderProbe {
   async daemon(timeoutMs: number, onAccepted?: () => void): Promise<Reach> {
     const kept = this.#idle;
     this.#idle = null;
+    // Only while PostgreSQL's port shows whether the machine runs.
+    const isSpared = this.#postgresAccepts.before && performance.now() < this.#sparesDaemonUntil;
+    if (kept === null && isSpared) return 'silent';
     const socket = kept ?? this.#open(() => this.#connectToDaemon());
     if (socket === null) return 'unknown';
     const { standby } = this.#target;
     const query = standby === undefined ? '' : `?standby=${standby}`;
     const request = `OPTIONS /health${query} HTTP/1.1\r\nhost: ${this.#url.host}\r\n\r\n`;
-    const reach = await ask(socket, request, timeoutMs, onAccepted);
+    const reach = await ask(socket, request, timeoutMs, () => {
+      this.#sparesDaemonUntil = performance.now() + SPARE_DAEMON_MS;
+      onAccepted?.();
+    });
+    if (reach !== 'silent') this.#sparesDaemonUntil = 0;
     if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
       if (this.#established === socket) this.#established = null;
       socket.destroy();
@@ -74,7 +89,13 @@ export class SocketProbe implements LeaderProbe {
     const { host, port } = this.#target;
     const socket = this.#open(() => createConnection({ host, port, lookup }));
     if (socket === null) return 'unknown';
-    const reach = await ask(socket, GSSENC_REQUEST, timeoutMs, onAccepted);
+    const accepts = { latest: false, before: this.#postgresAccepts.latest };
+    this.#postgresAccepts = accepts;
+    const reach = await ask(socket, GSSENC_REQUEST, timeoutMs, () => {
+      accepts.latest = true;
+      onAccepted?.();
+    });
+    accepts.latest ||= reach === 'answered';
     socket.destroy();
     return reach;
   }

@@ -55,6 +55,17 @@ it.each(['http', 'https'])('finds the machine of a frozen process running (%s)',
   expect(await acceptances(probe)).toBe(2);
 });
 
+it('opens no further connections to a starved daemon while the port of PostgreSQL accepts them', async () => {
+  const { probe, sockets, kill } = await probed(createServer());
+  const round = (ms: number) => Promise.all([probe.postgres(ms), probe.daemon(ms)]);
+  await round(1500);
+  await round(1000);
+  expect(sockets).toHaveLength(3);
+  kill();
+  await round(PATIENT_MS);
+  expect(await round(PATIENT_MS)).toEqual(['refused', 'refused']);
+});
+
 it('is not misled by the proxy of a published port, which accepts and closes', async () => {
   const { probe } = await probed(createServer((socket) => socket.destroy()));
   expect(await acceptances(probe)).toBe(0);

@@ -5,6 +5,7 @@
 -- of a replaced one. The action "wait_for_primary" holds each new connection until there is a primary.
 -- The action "route_read" spreads the reads, or sends them to the primary, if the cluster's settings say so.
 -- The action "log_connection" names a client and the address that PostgreSQL sees, if they say so.
+-- Another task thins out the checks of a daemon that has too little processor time to answer them.
 -- The script never changes a server's administrative state, so "drain" and "maint" stay.
 
 -- HAProxy 2.6 cannot call Lua when a check ends, so the task and the held connections poll.
@@ -27,6 +28,11 @@ local REPLICAS_MS = 100
 local FIRST_CHECKS_MS = 3000
 -- How long a client waits for the servers to take its cancel request. It must be shorter than inspect-delay.
 local CANCEL_MS = 3000
+-- How often the checks are searched for a starved daemon, and how often while there is one.
+local STARVED_SEARCH_MS = 2000
+local STARVED_POLL_MS = 600
+-- A starved daemon is checked during one of so many polls, which is time enough for one check to begin.
+local STARVED_POLLS = 12
 -- Bytes. From protocol 3.2 on, a key has up to 256.
 local LONGEST_CANCEL = 268
 -- Further copies of cancel requests are dropped while this many are on their way.
@@ -150,6 +156,49 @@ core.register_task(function()
     end)
     if not ok then core.Alert(problem) end
     core.msleep(ok and TASK_POLL_MS or SLOW_POLL_MS)
+  end
+end)
+
+-- Sparing a starved daemon
+--
+-- HAProxy gives up a TLS handshake after a second, and begins the next at once. A starved daemon accepts fewer
+-- connections than all proxies open in this way, so its listen queue fills, and no member or check gets an answer.
+-- Its checks are therefore paused most of the time. That happens only where the server is already down. The checks
+-- for the primary are never paused on the present primary, nor while a new one is needed.
+
+local spared = {} -- For each starved daemon, the servers whose checks are paused
+local starved_polls = 0
+
+-- The machine has accepted the connection, but the daemon has not finished the handshake.
+local function is_starved(stats)
+  return stats.status == "DOWN" and (stats.check_status or ""):find("L6TOUT") ~= nil
+end
+
+local function spare_starved_daemons()
+  -- HAProxy shows the last result only of a check that is enabled.
+  for _, servers in pairs(spared) do
+    for _, server in ipairs(servers) do server:check_enable() end
+  end
+  spared, starved_polls = {}, starved_polls + 1
+  for name, server in pairs(leader and leader.servers or {}) do
+    if is_starved(server:get_stats()) then spared[name] = {} end
+  end
+  if next(spared) == nil or starved_polls % STARVED_POLLS == 0 then return end
+
+  local primary_is_well = usable and daemon(primary):get_stats().status == "UP"
+  for name, servers in pairs(spared) do
+    local replica = core.backends.replicas and core.backends.replicas.servers[name]
+    if replica and is_starved(replica:get_stats()) then table.insert(servers, replica) end
+    if primary_is_well then table.insert(servers, daemon(name)) end
+    for _, server in ipairs(servers) do server:check_disable() end
+  end
+end
+
+core.register_task(function()
+  while true do
+    local ok, problem = pcall(spare_starved_daemons)
+    if not ok then core.Alert(problem) end
+    core.msleep(next(spared) and STARVED_POLL_MS or STARVED_SEARCH_MS)
   end
 end)
 
