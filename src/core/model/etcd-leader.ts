@@ -1,5 +1,8 @@
 /** Chooses the voter that is to lead etcd, for tenure-machine and for a drain. */
 
+/** An etcd member whose fsync takes this long has a slow disk. */
+export const SLOW_FSYNC_MS = 100;
+
 export interface VoterMachine {
   readonly hasPrimary?: boolean;
   readonly drained?: boolean;

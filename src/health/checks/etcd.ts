@@ -3,6 +3,7 @@
 import { dirname, join } from 'node:path';
 import { isImage } from '../../base/container.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
+import { SLOW_FSYNC_MS } from '../../core/model/etcd-leader.ts';
 import { renewalTimeoutMs } from '../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
 import {
@@ -41,8 +42,6 @@ export const ETCD_FINDINGS: FindingKinds = {
 };
 
 const SLOW_READ_MS = 250;
-/** etcd's default heartbeat interval. */
-const SLOW_FSYNC_MS = 100;
 const QUOTA_SHARE = { warning: 0.8, error: 0.95 } as const;
 const REPLACE = step('If etcd is lost for good, see docs/incidents/etcd-down.md.');
 const LEASE_IMPACT =
@@ -213,7 +212,7 @@ function* checkStorage(facts: Facts, { url, status, metrics }: EtcdEndpointFacts
       subject: url,
       severity: 'warning',
       member: null,
-      problem: `An fsync of ${url} has taken ${meanFsyncMs} ms on average since its start.`,
+      problem: `An fsync of ${url} takes ${meanFsyncMs} ms.`,
       impact: 'etcd misses heartbeats and changes its leader, which delays renewals and failovers.',
       remedy: [step("Move etcd's data directory to a fast disk that PostgreSQL does not use.")],
     };

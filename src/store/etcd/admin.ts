@@ -9,6 +9,7 @@ import type { EtcdOptions } from './endpoints.ts';
 import { keyValueOf, rangeEnd } from './etcd.ts';
 import { failureOf } from './failures.ts';
 import { type WatchListener, watchMember } from './member-watch.ts';
+import { trialWrite } from './trial-write.ts';
 
 const LIMIT_MS = 2500;
 const PATIENCE = 2;
@@ -176,6 +177,11 @@ export class EtcdAdmin {
       client.kv.range({ key: Buffer.from('/'), count_only: true }, deadline),
     );
     return Number(header.revision);
+  }
+
+  /** See {@link trialWrite}. */
+  tryWrite(url: string, prefix: string): Promise<void> {
+    return this.#send(url, (client, deadline) => trialWrite(client, deadline, prefix));
   }
 
   digests(url: string, wanted: Parameters<typeof readDigests>[2]): Promise<Record<string, string>> {

@@ -7,16 +7,20 @@ import { messageOf } from '../../base/errors.ts';
 import { peerDates } from '../../base/net/certificates.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
 import { staggered } from '../../base/staggered.ts';
+import { SLOW_FSYNC_MS } from '../../core/model/etcd-leader.ts';
 import type { EtcdEndpointFacts, ValueOf } from '../../protocol/diagnostics.ts';
 import { keysOf } from '../codec/keys.ts';
 import { Endpoint, NO_NAMES, type Tls } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
 import { failureOf } from './failures.ts';
+import { type FsyncSource, type FsyncTotals, recentFsyncMs } from './recent-fsync.ts';
 import { resolveEtcd } from './srv.ts';
+import { trialWrite } from './trial-write.ts';
 
 const LIMIT_MS = 4000;
 /** The measurements of all endpoints begin within this time. */
 const SPREAD_MS = 1200;
+const TRIAL_WRITE_MS = 2000;
 const READS = 5;
 /** No further read begins after this time. */
 const SAMPLING_MS = 1000;
@@ -25,13 +29,16 @@ const PATIENCE = 4;
 
 type Part<K extends 'status' | 'metrics'> = ValueOf<EtcdEndpointFacts[K]>;
 
+/** By URL, from the last inspection that found a fast disk. They spare a daemon's later inspections their writes. */
+const fastDisks = new Map<string, FsyncTotals>();
+
 /** Never rejects. */
 export async function inspectEtcd(
   { urls: configured, srv, username, password = '', tls = {} }: EtcdOptions,
   { namespace, scope, clock }: { namespace: string; scope: string; clock: Clock },
 ): Promise<EtcdEndpointFacts[]> {
   // The user may be restricted to this cluster's keys.
-  const key = keysOf(namespace, scope).leader;
+  const { leader: key, prefix } = keysOf(namespace, scope);
   const login = username ? { username, password } : null;
   let urls = configured;
   if (srv !== undefined) {
@@ -49,6 +56,8 @@ export async function inspectEtcd(
       inTurn(async () => {
         const endpoint = new Endpoint(url, tls, login, clock, PATIENCE);
         const client = connect(endpoint, key);
+        const write = async (): Promise<void> =>
+          trialWrite(await client, deadline(TRIAL_WRITE_MS), prefix);
         const [readMs, status, metrics] = await Promise.all([
           attempt(
             clock,
@@ -57,7 +66,7 @@ export async function inspectEtcd(
             client.then((one) => medianReadMs(one, key, clock)),
           ),
           attempt(clock, LIMIT_MS, 'status', client.then(readStatus)),
-          attempt(clock, LIMIT_MS, '/metrics', readMetrics(endpoint.url, tls)),
+          attempt(clock, LIMIT_MS, '/metrics', inspectStorage(endpoint.url, tls, { clock, write })),
         ]);
         endpoint.close();
         return { url: endpoint.url, readMs, status, metrics };
@@ -66,7 +75,7 @@ export async function inspectEtcd(
   );
 }
 
-const deadline = (): { deadline: Date } => ({ deadline: new Date(Date.now() + LIMIT_MS) });
+const deadline = (ms = LIMIT_MS): { deadline: Date } => ({ deadline: new Date(Date.now() + ms) });
 
 /** The first read opens the connection, which is not to count as latency. */
 async function connect(endpoint: Endpoint, key: string): Promise<Etcd3> {
@@ -105,8 +114,23 @@ async function readStatus(client: Etcd3): Promise<Part<'status'>> {
   };
 }
 
+async function inspectStorage(
+  url: string,
+  tls: Tls,
+  trials: Omit<FsyncSource, 'readTotals'>,
+): Promise<Part<'metrics'>> {
+  const { fsyncs, ...others } = await readMetrics(url, tls);
+  const readTotals = async (): Promise<FsyncTotals> => (await readMetrics(url, tls)).fsyncs;
+  const meanFsyncMs = await recentFsyncMs({ ...trials, readTotals }, fsyncs, fastDisks.get(url));
+  if ((meanFsyncMs ?? 0) < SLOW_FSYNC_MS) fastDisks.set(url, fsyncs);
+  else fastDisks.delete(url);
+  return { ...others, meanFsyncMs };
+}
+
+type Metrics = Omit<Part<'metrics'>, 'meanFsyncMs'> & { readonly fsyncs: FsyncTotals };
+
 /** Before etcd 3.6, only the metrics have the quota. */
-async function readMetrics(url: string, tls: Tls): Promise<Part<'metrics'>> {
+async function readMetrics(url: string, tls: Tls): Promise<Metrics> {
   const question = {
     url: new URL(`${url}/metrics`),
     tls: { names: NO_NAMES, ...tls, insecure: false },
@@ -119,13 +143,10 @@ async function readMetrics(url: string, tls: Tls): Promise<Part<'metrics'>> {
     const quotaBytes = metric('server_quota_backend_bytes');
     if (!Number.isFinite(quotaBytes))
       throw new Error(`/metrics does not report the quota (status ${response.statusCode})`);
-    const seconds =
-      metric('disk_wal_fsync_duration_seconds_sum') /
-      metric('disk_wal_fsync_duration_seconds_count');
-    return {
-      quotaBytes,
-      meanFsyncMs: Number.isFinite(seconds) ? Math.round(1000 * seconds) : null,
-      certificate,
+    const fsyncs = {
+      seconds: metric('disk_wal_fsync_duration_seconds_sum'),
+      count: metric('disk_wal_fsync_duration_seconds_count'),
     };
+    return { quotaBytes, fsyncs, certificate };
   });
 }
