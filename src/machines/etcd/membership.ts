@@ -40,6 +40,8 @@ export interface EtcdState {
   readonly primary: string | null;
   /** The addresses of drained machines, which may be switched off at any time. */
   readonly drained?: readonly string[];
+  /** The addresses of members through which writes have lately been slow. */
+  readonly slow?: readonly string[];
 }
 
 export interface EtcdChange {
@@ -77,7 +79,7 @@ export function hasFinalMembers(
 
 /** The one change that is due. Null: etcd is at rest, or nothing can be done. */
 export function nextEtcdChange(state: EtcdState): EtcdChange | null {
-  const { members, machines, removed, drained = [] } = state;
+  const { members, machines, removed, drained = [], slow = [] } = state;
   const leader = members.find(({ id }) => id === state.leaderId);
   if (leader === undefined) return null;
   const voters = members.filter(({ learner }) => !learner);
@@ -101,7 +103,11 @@ export function nextEtcdChange(state: EtcdState): EtcdChange | null {
   // A drained machine is about to be switched off. A voter that is merely down stays, because it may return.
   if (voters.length >= VOTERS) {
     const misplaced = leader.address === state.primary || drained.includes(leader.address);
-    const fit = preferredEtcdLeader(followers, (one) => ({
+    // A slow leader is still better than one that is switched off.
+    const candidates = drained.includes(leader.address)
+      ? followers
+      : followers.filter(({ address }) => !slow.includes(address));
+    const fit = preferredEtcdLeader(candidates, (one) => ({
       hasPrimary: one.address === state.primary,
       drained: drained.includes(one.address),
       witness: machineOf(one)?.witness,

@@ -61,10 +61,18 @@ export class PositionRecorder {
   }
 }
 
-async function memberFiles(layout: Layout): Promise<{ hasMember: boolean; files: string[] }> {
+export interface MemberFiles {
+  readonly hasMember: boolean;
+  /** The WAL's directory and its newest segment. */
+  readonly wal: readonly string[];
+  /** All that the member writes to. Without a member, that is etcd.yml, which changes when it gets one. */
+  readonly files: readonly string[];
+}
+
+export async function memberFiles(layout: Layout): Promise<MemberFiles> {
   const { hasMember, dataDir, walDir } = await readEtcdFile(layout);
-  if (!hasMember) return { hasMember, files: [layout.etcd] };
+  if (!hasMember) return { hasMember, wal: [], files: [layout.etcd] };
   const segments = (await readdir(walDir)).filter((name) => name.endsWith('.wal')).sort();
-  const newest = join(walDir, segments.at(-1) ?? '');
-  return { hasMember, files: [walDir, newest, join(dataDir, 'member/snap/db')] };
+  const wal = [walDir, join(walDir, segments.at(-1) ?? '')];
+  return { hasMember, wal, files: [...wal, join(dataDir, 'member/snap/db')] };
 }

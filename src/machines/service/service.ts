@@ -22,6 +22,7 @@ import { hasFinalMembers } from '../etcd/membership.ts';
 import { EtcdMonitor } from '../etcd/monitor.ts';
 import { PositionRecorder } from '../etcd/position.ts';
 import { repairEtcdFile } from '../etcd/repair.ts';
+import { ownMember, StuckLeaderWatch } from '../etcd/stuck-leader.ts';
 import { ReadRoutes } from '../haproxy/read-routes.ts';
 import { updateHaproxy } from '../haproxy/servers.ts';
 import type { Overview } from '../health/overview.ts';
@@ -218,7 +219,9 @@ class MachineService implements Backend, Rounds {
     this.log(`listening on port ${this.#machine.ports.machine}`);
     const { layout, cluster } = this.#machine;
     const watching = this.recovery.run(() => this.#finished);
-    const monitoring = cluster.own_etcd ? this.#monitorEtcd() : null;
+    const monitoring = cluster.own_etcd
+      ? Promise.all([this.#monitorEtcd(), this.#watchEtcdLeader()])
+      : null;
     void followClocks(layout, () => this.#finished);
     const files = this.#monitorFiles();
     const logins = this.#logins?.run();
@@ -295,6 +298,14 @@ class MachineService implements Backend, Rounds {
       await this.#attempt("record etcd's position", () => position.record(this.cluster));
       await (position.isSettled ? nextTick() : clock.wait(POSITION_MS));
     }
+  }
+
+  /** A loop of its own, because commits may be waiting for it. */
+  async #watchEtcdLeader(): Promise<void> {
+    const member = ownMember({ cluster: () => this.cluster, log: this.log });
+    const watch = new StuckLeaderWatch(clock, member);
+    for (; !this.#finished; await nextTick())
+      await watch.check().catch((error: unknown) => this.log(messageOf(error)));
   }
 
   async #read(): Promise<Snapshot> {
