@@ -134,6 +134,7 @@ function tenureFields(snapshot: Snapshot): Fields {
     ...(snapshot.walEnd && { wal_end: snapshot.walEnd }),
     ...(isDiskStalled(snapshot) && { disk_stalled: true }),
     ...loginField(snapshot),
+    ...paceFields(snapshot),
     ...claimedField(snapshot),
     ...newStoreField(snapshot),
     ...syncField(snapshot),
@@ -185,6 +186,16 @@ function isDiskStalled({ postgres, settings, now }: Snapshot): boolean {
 function loginField({ postgres, now }: Snapshot): Fields {
   const workedAt = postgres?.loginWorkedAt;
   return workedAt === undefined ? {} : { login_worked_ms: Math.max(0, Math.ceil(now - workedAt)) };
+}
+
+/** A slow leader gives way only to a member that reports better values. */
+function paceFields({ postgres }: Snapshot): Fields {
+  const { flushMs, cpuWaitMs } = postgres?.pace ?? {};
+  const rounded = (ms: number): number => Math.round(ms * 100) / 100;
+  return {
+    ...(flushMs !== undefined && { flush_ms: rounded(flushMs) }),
+    ...(cpuWaitMs !== undefined && { cpu_wait_ms: rounded(cpuWaitMs) }),
+  };
 }
 
 function jobFields(job: JobState, now: number): Fields {

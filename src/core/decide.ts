@@ -6,6 +6,7 @@
 import { repairStandby, withoutDamagedSource } from './damage/repair.ts';
 import { leaveDamagedPrimary } from './damage/switchover.ts';
 import { leaderRaceRules } from './election/race.ts';
+import { leaveAilingPrimary } from './leader/ailing-primary.ts';
 import { crashLoopRules, leavesAfterCrashes } from './leader/crashes.ts';
 import { leaderRules } from './leader/leading.ts';
 import { pendingPromotionRules } from './leader/pending-promotion.ts';
@@ -68,6 +69,7 @@ const rules: readonly Rule[] = [
   ...only(inStandbyCluster, clusterDemotionRules),
   ...switchoverRules,
   leaveDamagedPrimary,
+  leaveAilingPrimary,
   repairStandby,
   ...only(inStandbyCluster, standbyLeaderRules),
   unknownConfig,

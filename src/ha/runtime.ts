@@ -145,6 +145,7 @@ export class Runtime {
       settings: () => policy.settings,
       snapshot: () => this.status.snapshot(),
       healthy: () => this.#healthy(),
+      suspectsLeader: () => this.#watches.suspectsLeader,
       hint: (why) => this.hint(why),
       log,
     });
@@ -285,9 +286,9 @@ export class Runtime {
     return this.#freshProbe.take();
   }
 
-  /** A standby, given by its slot name, still reaches this daemon. */
-  probedBy(standby: string): void {
-    this.#watches.probedBy(standby);
+  /** A standby, given by its slot name, still reaches this daemon. Returns whether it is to try its links. */
+  probedBy(standby: string): boolean {
+    return this.#watches.probedBy(standby);
   }
 
   #jobEnded(job: JobState): void {

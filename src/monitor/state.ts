@@ -1,5 +1,6 @@
 /** The cluster's state and the list of its problems. Pure. */
 
+import { AILMENT_TEXTS } from '../core/model/ailment.ts';
 import { HAS_DAMAGED_DATA, isDamaged } from '../core/model/damage.ts';
 import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
@@ -54,6 +55,7 @@ export function assess(
   const problems = [
     ...clusterProblems(collected, status),
     ...standbyClusterProblems(collected),
+    ...ailmentProblems(collected),
     ...status.members.flatMap((member) =>
       [...memberProblems(collected, member)].map(
         ([kind, text]): Problem => [kind, text, member.name],
@@ -109,6 +111,30 @@ function* standbyClusterProblems(collected: Collected): Generator<Problem> {
     ];
   else if (remoteServers.length > 0 && !report.server.streaming && !key?.tags.nostream)
     yield ['failover.no-remote-stream', `${name}: ${NO_REMOTE_STREAM}`, name];
+}
+
+/** A leader that still has its ailment has found no better member, or has not moved yet. */
+function* ailmentProblems({ snapshot: { cluster } }: Collected): Generator<Problem> {
+  for (const { name, tenure } of cluster?.members ?? []) {
+    const { ailment, followsRole, flapping } = tenure ?? {};
+    if (flapping?.length)
+      yield [
+        'failover.flapping-link',
+        `${name} keeps losing and regaining its link to ${flapping.join(' and ')}`,
+        name,
+      ];
+    if (ailment === undefined || name !== cluster?.leader?.name) continue;
+    const text = `the leader ${name} ${AILMENT_TEXTS[ailment]}`;
+    const earlier = cluster.members.filter((one) => one.tenure?.gaveWay === ailment);
+    const names = earlier.map((one) => one.name).join(' and ');
+    yield followsRole
+      ? [
+          'failover.fault-follows-role',
+          `${text}; the fault follows the role, because ${names} had it as the primary too`,
+          name,
+        ]
+      : ['failover.ailing-primary', text, name];
+  }
 }
 
 function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Problem> {

@@ -4,9 +4,13 @@ import { connect as connectTls } from 'node:tls';
 import { addressOf, handshake, isReachable } from '../base/net/accepts.ts';
 import { lookup } from '../base/net/dns.ts';
 import type { PeerTls } from '../base/net/http.ts';
+import { COMMITS_HELD_HEADER } from '../protocol/probes.ts';
 
-/** `unknown`: the probe failed for a local reason, such as a lack of file descriptors. */
-export type Reach = 'answered' | 'refused' | 'silent' | 'unknown';
+/**
+ * `commits-held`: the leader's daemon answered that commits are held up. `unknown`: the probe failed for a local reason,
+ * such as a lack of file descriptors.
+ */
+export type Reach = 'answered' | 'commits-held' | 'refused' | 'silent' | 'unknown';
 
 export interface ProbeTarget {
   readonly apiUrl: string;
@@ -53,6 +57,7 @@ export class SocketProbe implements LeaderProbe {
   #sparesDaemonUntil = 0;
   /** Whether PostgreSQL's port has accepted the latest probe so far, and the one before. */
   #postgresAccepts = { latest: false, before: false };
+  #lastAnswer: Reach = 'answered';
 
   /** @param onClosed the daemon's connection has ended, as it does when the daemon dies */
   constructor(target: ProbeTarget, tls: () => PeerTls, onClosed: () => void) {
@@ -73,12 +78,15 @@ export class SocketProbe implements LeaderProbe {
     const { standby } = this.#target;
     const query = standby === undefined ? '' : `?standby=${standby}`;
     const request = `OPTIONS /health${query} HTTP/1.1\r\nhost: ${this.#url.host}\r\n\r\n`;
-    const reach = await ask(socket, request, timeoutMs, () => {
+    const accepted = (): void => {
       this.#sparesDaemonUntil = performance.now() + SPARE_DAEMON_MS;
       onAccepted?.();
-    });
+    };
+    const reach = await ask(socket, request, timeoutMs, accepted, () => this.#lastAnswer);
     if (reach !== 'silent') this.#sparesDaemonUntil = 0;
-    if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
+    const answered = reach === 'answered' || reach === 'commits-held';
+    if (answered) this.#lastAnswer = reach;
+    if (!answered || this.#idle !== null || socket.destroyed) {
       if (this.#established === socket) this.#established = null;
       socket.destroy();
     } else [this.#idle, this.#established] = [socket, kept];
@@ -145,11 +153,13 @@ export function acceptsConnections(target: ProbeTarget, timeoutMs: number): Prom
   );
 }
 
+/** @param afterHandshake the result if a TLS handshake is the only sign of life, which says nothing new about the commits */
 function ask(
   socket: Socket,
   request: string | Buffer,
   timeoutMs: number,
   onAccepted?: () => void,
+  afterHandshake: () => Reach = () => 'answered',
 ): Promise<Reach> {
   return new Promise((resolve) => {
     let reach: Reach = 'silent';
@@ -176,10 +186,10 @@ function ask(
       resolve(reach);
     };
     const onHandshake = (): void => {
-      reach = 'answered';
+      reach = afterHandshake();
     };
-    const onData = (): void => {
-      reach = 'answered';
+    const onData = (chunk: Buffer): void => {
+      reach = chunk.includes(COMMITS_HELD_HEADER) ? 'commits-held' : 'answered';
       end();
     };
     const onError = (error: Error): void => {
@@ -196,7 +206,7 @@ function ask(
   });
 }
 
-function reachOf(error: Error): Reach {
+export function reachOf(error: Error): Reach {
   const errors: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [error];
   const codes = errors.map(({ code }) => code ?? '').filter((code) => !LOCAL_ERRORS.includes(code));
   if (codes.length === 0) return 'unknown';

@@ -24,12 +24,14 @@ import {
   type ReplayObstacle,
 } from '../core/model/replay-obstacle.ts';
 import { parseTags } from '../core/model/tags.ts';
+import type { LinkTrial } from '../core/model/takeover.ts';
 import {
   acceptsConnections,
   type LeaderProbe,
   type ProbeTarget,
   SocketProbe,
 } from './leader-probe.ts';
+import { tryLink } from './link-trial.ts';
 
 export type { PeerTls } from '../base/net/http.ts';
 
@@ -57,6 +59,8 @@ export interface Peers {
   probe(target: ProbeTarget, onClosed: () => void): LeaderProbe;
   /** Whether the member's machine accepts a TCP connection for its daemon or PostgreSQL. True if unknown. Never rejects. */
   accepts(target: ProbeTarget, timeoutMs: number): Promise<boolean>;
+  /** Tries the link to the member with many and large packets. Takes up to 2 s, and never rejects. */
+  tryLink(target: ProbeTarget): Promise<LinkTrial>;
 }
 
 export interface FailsafeAnswer {
@@ -117,6 +121,10 @@ export class HttpPeers implements Peers {
 
   accepts(target: ProbeTarget, timeoutMs: number): Promise<boolean> {
     return acceptsConnections(target, timeoutMs);
+  }
+
+  tryLink(target: ProbeTarget): Promise<LinkTrial> {
+    return tryLink(target, this.#access().tls);
   }
 
   async liveness(apiUrl: string, timeoutMs: number): Promise<boolean> {
@@ -219,6 +227,8 @@ const StatusBody = z.object({
       receiving: z.boolean().optional(),
       disk_stalled: z.boolean().optional(),
       login_worked_ms: z.number().nonnegative().optional().catch(undefined),
+      flush_ms: z.number().nonnegative().optional().catch(undefined),
+      cpu_wait_ms: z.number().nonnegative().optional().catch(undefined),
       replay: z.enum(REPLAY_OBSTACLES).optional().catch(undefined),
     })
     .optional(),
@@ -320,6 +330,8 @@ function answerOf(name: string, json: unknown): Answer {
       watchdogFailed: watchdog_failed === true,
       ...(tenure?.disk_stalled && { diskStalled: true }),
       ...(tenure?.login_worked_ms !== undefined && { loginWorkedMs: tenure.login_worked_ms }),
+      flushMs: tenure?.flush_ms,
+      cpuWaitMs: tenure?.cpu_wait_ms,
       receiving: tenure?.receiving ?? replication_state === 'streaming',
       ...(replay && { replay }),
     },

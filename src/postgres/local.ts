@@ -254,6 +254,10 @@ export class LocalPostgres implements Postgres {
     return activity;
   }
 
+  commitsWereHeld(): boolean {
+    return this.#commits.wereHeld;
+  }
+
   /**
    * Returns one message for each program that is missing or does not match the data directory's version. The daemon
    * checks this at startup, before a failover needs the programs.

@@ -179,6 +179,9 @@ export interface Postgres {
    */
   activity(): Promise<Activity | null>;
 
+  /** Whether this primary's commits have waited unusually long for its standbys in the last seconds. Causes no I/O. */
+  commitsWereHeld?(): boolean;
+
   /**
    * Queries another server with IDENTIFY_SYSTEM and TIMELINE_HISTORY.
    * @throws PostgresError

@@ -8,6 +8,7 @@ import type { Measures } from '../base/measures.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import { type EtcdResetMemory, NO_ETCD_RESET } from '../core/dcs-reset/detection.ts';
 import { promotionObstacle } from '../core/election/own-obstacle.ts';
+import { ailmentReport } from '../core/leader/ailments.ts';
 import { hadCrashLoop } from '../core/leader/crashes.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
 import {
@@ -583,6 +584,7 @@ export class Status implements StatusSource {
       ...(unusable && { unusable }),
       ...(this.#awaited && { awaited: this.#awaited }),
       ...(binaries && isOutdated(binaries) && { outdated: binaries }),
+      ...(postgres && memory && ailmentReport({ ...now, postgres, memory }, now.cluster)),
       ...this.damageReport,
       incarnation: now.postgres?.incarnation ?? null,
       ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),

@@ -50,7 +50,7 @@ import type {
   Store,
 } from './store.ts';
 import { writeSync } from './sync.ts';
-import { deleteTakeover, deleteVote, writeVote } from './takeover.ts';
+import { deleteTakeover, deleteVote, sendLargeRequest, writeVote } from './takeover.ts';
 import { UpgradeKey } from './upgrade-key.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
@@ -229,6 +229,10 @@ export class ClusterStore implements Store {
 
   deleteTakeover(timeline: number, modRevision: number): Promise<void> {
     return deleteTakeover(this.#calls, timeline, modRevision);
+  }
+
+  sendLargeRequest(timeoutMs: number): Promise<void> {
+    return sendLargeRequest(this.#calls, timeoutMs);
   }
 
   deleteVote(name: string): Promise<void> {

@@ -108,6 +108,8 @@ export interface Store {
   deleteVote(name: string): Promise<void>;
   /** Deletes the record of a takeover, if it still has this mod_revision. */
   deleteTakeover(timeline: number, modRevision: number): Promise<void>;
+  /** Sends a request of several packets that changes nothing, but must reach a majority of etcd's members. */
+  sendLargeRequest(timeoutMs: number): Promise<void>;
   /** Releases the newest reservation, for which no promotion was requested. False if it or the leader key changed. */
   releaseTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean>;
   /** Reserves a timeline while this member leads. False if the leader key or the reservations have changed. */

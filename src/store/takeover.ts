@@ -8,6 +8,9 @@ import type { Compare, Operation } from './keyvalue.ts';
 import { grantLease } from './leases.ts';
 import type { NewVote } from './store.ts';
 
+/** More than a jumbo frame. */
+const LARGE_REQUEST_BYTES = 10_000;
+
 export interface Terms {
   readonly compare: readonly Compare[];
   readonly effects: readonly Operation[];
@@ -39,6 +42,13 @@ export async function deleteTakeover(
 ): Promise<void> {
   const key = takeoverKey(calls.keys, timeline);
   await calls.transact([{ key, modRevision }], [{ delete: key }], [], calls.budget());
+}
+
+/** A transaction that may write goes through Raft as a whole, even if its comparison fails. */
+export async function sendLargeRequest(calls: Calls, timeoutMs: number): Promise<void> {
+  const key = voteKey(calls.keys, '');
+  const never = { key, value: ' '.repeat(LARGE_REQUEST_BYTES) };
+  await calls.transact([never], [{ delete: key }], [], calls.budget(timeoutMs));
 }
 
 export async function takeoverTerms(

@@ -8,6 +8,7 @@ import { RULES } from '../../src/core/model/rules.ts';
 import { primaryCases, repairCases, sourceCases } from './damage/cases.ts';
 import { cases as fastForwardCases } from './election/fast-forward-cases.ts';
 import { unpromotableCases } from './election/unpromotable-cases.ts';
+import { ailingCases } from './leader/ailing-cases.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';
@@ -80,9 +81,13 @@ function* situations(): Generator<Observation> {
       leaderlessSince: given.NOW,
     }),
   });
-  yield* [...standbyCases, ...takeoverCases, ...fastForwardCases, ...unpromotableCases].map(
-    ({ observation }) => observation,
-  );
+  yield* [
+    ...standbyCases,
+    ...takeoverCases,
+    ...fastForwardCases,
+    ...unpromotableCases,
+    ...ailingCases,
+  ].map(({ observation }) => observation);
 }
 
 /** Not decided by the ordered rules in decide.ts, and tested elsewhere. */

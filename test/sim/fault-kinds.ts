@@ -1,8 +1,28 @@
 /** What can happen in a schedule, how often, and for how long. */
 import type { SlotFaultKind } from './slots/consumers.ts';
 
+/** Slow or half broken. Only where they are asked for, so that each seed keeps its schedule. */
+export const SICKNESS_KINDS = [
+  'lossy machine',
+  'large packets dropped',
+  'port blocked',
+  'crawling disk',
+  'starved machine',
+  'lossy network',
+  'crawling disks',
+  'busy primary',
+  'fault follows the role',
+  'flapping link',
+] as const;
+export type SicknessKind = (typeof SICKNESS_KINDS)[number];
+
+export function isSickness(kind: FaultKind): boolean {
+  return SICKNESS_KINDS.some((one) => one === kind);
+}
+
 export type FaultKind =
   | SlotFaultKind
+  | SicknessKind
   | 'kill postmaster'
   | 'stop postmaster'
   | 'stop hangs'
@@ -259,6 +279,7 @@ export const ALL: readonly Weighted[] = [
   LEFT_RUNNING,
   ...LOGINS,
   ...DAMAGES,
+  ...SICKNESS_KINDS.map((kind): Weighted => ({ kind, weight: 5, lasts: [2, 5] })),
 ];
 
 export const FAULT_KINDS: readonly FaultKind[] = ALL.map(({ kind }) => kind);

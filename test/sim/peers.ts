@@ -6,8 +6,11 @@ import { patroniBody } from '../../src/api/patroni.ts';
 import { agree } from '../../src/api/write/failsafe.ts';
 import { type Clock, within } from '../../src/base/clock.ts';
 import type { PeerFacts } from '../../src/core/model/model.ts';
+import type { LinkTrial } from '../../src/core/model/takeover.ts';
+import { TRIAL_BYTES, TRIAL_HANDSHAKES } from '../../src/core/takeover/links.ts';
 import type { Runtime } from '../../src/ha/runtime.ts';
 import type { LeaderProbe, ProbeTarget, Reach } from '../../src/peers/leader-probe.ts';
+import { HANDSHAKE_MS, TRANSFER_MS } from '../../src/peers/link-trial.ts';
 import {
   type FailsafeAnswer,
   type PeerAddress,
@@ -113,12 +116,13 @@ export class SimPeers implements Peers {
           if (api === null) reply('refused');
           else
             api.process.deliver(() => {
-              if ('runtime' in api) api.runtime.probedBy?.(standby);
-              reply('answered');
+              const held = 'runtime' in api && api.runtime.probedBy?.(standby) && standby !== '';
+              reply(held ? 'commits-held' : 'answered');
             });
         }),
       postgres: (timeoutMs, onAccepted) =>
         this.#reach(host, timeoutMs, onAccepted, ({ server }, reply) => {
+          if (this.#world.network.sickness(this.#node, host).blocksPostgres) return;
           if (!server.alive) reply('refused');
           else if (!server.deaf) reply('answered');
         }),
@@ -131,6 +135,27 @@ export class SimPeers implements Peers {
       reply(server.alive || this.#api(host) !== null ? 'answered' : 'refused'),
     );
     return reach === 'answered';
+  }
+
+  async tryLink({ host }: ProbeTarget): Promise<LinkTrial> {
+    const { network, machine, random } = this.#world;
+    const other = machine(host);
+    const isThere = other?.up === true && !other.frozen && network.connected(this.#node, host);
+    const [out, back] = [network.sickness(this.#node, host), network.sickness(host, this.#node)];
+    const passes = isThere ? (1 - (out.loss ?? 0)) * (1 - (back.loss ?? 0)) : 0;
+    const chance = random(`trials ${this.#node}`);
+    const handshakes = Array.from({ length: TRIAL_HANDSHAKES }, () => chance.chance(passes));
+    const lostHandshakes = handshakes.filter((passed) => !passed).length;
+    const api = this.#api(host);
+    const arrives = isThere && api?.process.runs === true && !back.dropsLarge;
+    const transfer = arrives ? { bytes: TRIAL_BYTES, ms: 20 } : { bytes: 0, ms: TRANSFER_MS };
+    const trial = {
+      lostHandshakes,
+      postgresAccepts: isThere && other.server.alive && !out.blocksPostgres,
+      transfer: api === null || 'answer' in api ? null : transfer,
+    };
+    await this.#clock.wait(isThere && !arrives ? TRANSFER_MS : HANDSHAKE_MS);
+    return trial;
   }
 
   #reach(

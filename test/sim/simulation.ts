@@ -6,6 +6,7 @@ import { Checks, type Line, type Violation } from './checks/checks.ts';
 import { Outages } from './checks/outages.ts';
 import { Wellness } from './checks/recovery.ts';
 import { watchResets } from './checks/resets.ts';
+import { Sicknesses } from './checks/sickness.ts';
 import { Survivors } from './checks/survivors.ts';
 import { Clients } from './clients.ts';
 import { configOf } from './config.ts';
@@ -70,6 +71,7 @@ export class Simulation {
   readonly #consumers: Consumers | undefined;
   readonly #hangs: Hangs;
   readonly #wellness: Wellness;
+  readonly #sicknesses: Sicknesses;
   readonly #backups = new Backups();
   /** Faults that last, other than hangs; and when one last began or ended. */
   #lasting = 0;
@@ -129,6 +131,7 @@ export class Simulation {
     }
     this.#clients = new Clients(scheduler, nodes, random('clients'));
     this.#wellness = new Wellness({ world, nodes, truth: this.#truth }, this.#consumers?.checks);
+    this.#sicknesses = new Sicknesses({ world, nodes, truth: this.#truth, violate }, schedule);
     this.#hangs = new Hangs({
       world,
       nodes,
@@ -291,6 +294,7 @@ export class Simulation {
       world: this.#world,
       nodes: this.#nodes,
       hangs: this.#hangs,
+      sicknesses: this.#sicknesses,
       consumers: this.#consumers,
       damages: this.#checks.lostWal,
       synchronous: this.#checks.promises.on,

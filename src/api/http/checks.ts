@@ -5,6 +5,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
+import { TRIAL_BYTES } from '../../core/takeover/links.ts';
+import { COMMITS_HELD_HEADER, PADDING_PATH } from '../../protocol/probes.ts';
 import type { StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { comesBack, maySoonLead, servingPostgres, withLastHeard } from '../facts.ts';
@@ -40,6 +42,12 @@ const REFUSAL: SerializedAnswer = { status: 503, type: null, text: undefined };
 
 /** A standby's probe of its leader (peers/leader-probe.ts). It asks only whether the daemon answers. */
 const STANDBY_PROBE = '/health?standby=';
+/** For another member's trial of its link to this one (peers/link-trial.ts). */
+const PADDING: SerializedAnswer = {
+  status: 200,
+  type: 'text/plain',
+  text: ' '.repeat(TRIAL_BYTES),
+};
 
 /**
  * The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. The settings
@@ -72,7 +80,7 @@ export interface ChecksOptions {
   readonly clock: Clock;
   /** Subscribes to changes of the status, and returns a function that unsubscribes. Undefined: no check is held. */
   readonly onChange: ((listener: () => void) => () => void) | undefined;
-  readonly onProbe?: ((standby: string) => void) | undefined;
+  readonly onProbe?: ((standby: string) => boolean) | undefined;
   readonly loginHold?: LoginHold | undefined;
   /** Added to every answer. */
   readonly headers: () => Readonly<Record<string, string>>;
@@ -123,9 +131,11 @@ export class HealthChecks {
 
   #unlessHeld(method: string, url: string, path: string, socket: Socket): SerializedAnswer | null {
     if (method === 'OPTIONS' && url.startsWith(STANDBY_PROBE)) {
-      this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
-      return { status: 200, type: null, text: undefined };
+      const held = this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
+      const headers = held ? { [COMMITS_HELD_HEADER]: 'true' } : undefined;
+      return { status: 200, type: null, text: undefined, headers };
     }
+    if (method === 'GET' && url === PADDING_PATH) return PADDING;
     const answer = this.#answers.to(method, url);
     const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
     const held = mayWait && this.#isForLater(url, path, socket);

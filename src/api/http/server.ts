@@ -62,8 +62,8 @@ export interface ApiOptions {
    * the latest snapshot is used.
    */
   readonly freshen?: () => Promise<void>;
-  /** A standby, given by its slot name, has probed this daemon. */
-  readonly onProbe?: (standby: string) => void;
+  /** A standby, given by its slot name, has probed this daemon. Returns whether commits are held up. */
+  readonly onProbe?: (standby: string) => boolean;
   /** Absent: write requests get 501. */
   readonly operator?: Operator;
   readonly loginHold?: LoginHold;

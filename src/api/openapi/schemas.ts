@@ -57,6 +57,11 @@ export const nodeStatus = (): z.ZodType =>
         .number()
         .optional()
         .describe("The time since the daemon's latest new login to PostgreSQL, if that worked."),
+      flush_ms: z.number().optional().describe("The slowest of the daemon's latest disk flushes."),
+      cpu_wait_ms: z
+        .number()
+        .optional()
+        .describe('How long the daemon waits for a processor each time that it wants one.'),
       unarchived_files: z
         .number()
         .optional()

@@ -17,7 +17,7 @@ const STICKY = 0o1000;
 /** Opens without reading, so a device or a FIFO does not notice. Node.js has no constant for it. */
 const O_PATH = 0o10_000_000;
 /** Creates a file without a name, which needs the permission to write to the directory. */
-const O_TMPFILE = 0o20_000_000 | constants.O_DIRECTORY;
+export const O_TMPFILE = 0o20_000_000 | constants.O_DIRECTORY;
 
 export interface Control {
   /** The users other than root who can change the file, or a directory or link on the way to it. */

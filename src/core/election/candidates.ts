@@ -39,6 +39,7 @@ import {
 } from './candidacy.ts';
 import { isExcludedByFailsafe, whyExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
+import { isSuspect } from './last-choice.ts';
 import { livePrimary } from './live-primary.ts';
 import { missingOn } from './missing-software.ts';
 import { awaitBetterCandidate, betterCandidate, furthestPeer } from './preferred.ts';
@@ -392,6 +393,7 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     const preferred =
       tags.failoverPriority > settings.tags.failoverPriority &&
       missingOn(peer.name, cluster) <= missingOn(name, cluster) &&
+      isSuspect(peer.name, cluster) <= isSuspect(name, cluster) &&
       !isHeldBack(answer.replay?.obstacle);
     if (equal && name !== first && preferred && situation.leaderlessMs <= 2 * settings.ttlMs) {
       return wait(

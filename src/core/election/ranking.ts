@@ -26,6 +26,8 @@ export interface Contender {
   readonly slotCopies: number;
   /** How many of the extensions, libraries, locales and files that the data need its machine lacks, as `missingOn` counts them. */
   readonly missing: number;
+  /** It has just lost the leader key, or has an ailment. */
+  readonly suspect?: boolean;
 }
 
 /** Whether the candidate's promotion would have to wait for replay. */
@@ -51,6 +53,7 @@ export function compareContenders(one: Contender, other: Contender): number {
   return (
     Number(held(one)) - Number(held(other)) ||
     one.missing - other.missing ||
+    suspicion(one) - suspicion(other) ||
     other.priority - one.priority ||
     replayLsn(other) - replayLsn(one) ||
     other.lsn - one.lsn
@@ -97,6 +100,7 @@ function isAlmostAsGood(one: Contender, other: Contender): boolean {
   if (compareContenders(one, other) <= 0) return true;
   return (
     one.missing <= other.missing &&
+    suspicion(one) <= suspicion(other) &&
     one.priority >= other.priority &&
     (one.replay?.obstacle ?? other.replay?.obstacle) === other.replay?.obstacle &&
     replayLsn(other) - replayLsn(one) <= SMALL_BACKLOG
@@ -113,12 +117,17 @@ function advantage(best: Contender, own: Contender): string {
   if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
   if (best.missing < own.missing) return `${own.name} lacks software that the data need`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';
+  if (own.suspect && !best.suspect) return `${own.name} is slow, or was deposed a moment ago`;
   if (best.priority > own.priority) return `it has the higher failover_priority ${best.priority}`;
   if (best.slotCopies > own.slotCopies) return 'it has usable copies of more logical slots';
   if (own.replay?.obstacle === 'blocked') return `a query blocks replay on ${own.name}`;
   const behind = replayLsn(best) - replayLsn(own);
   if (behind > 0) return `it has replayed ${behind} bytes more`;
   return best.lsn > own.lsn ? 'it has received more WAL' : 'it is first by name';
+}
+
+function suspicion({ suspect = false }: Contender): number {
+  return Number(suspect);
 }
 
 function held({ replay }: Contender): boolean {

@@ -9,6 +9,7 @@ import { staysOutOfRace } from '../model/tags.ts';
 import { memberNamed } from '../situation.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 import { mayLead } from './candidacy.ts';
+import { isSuspect } from './last-choice.ts';
 import { missingOn } from './missing-software.ts';
 import { slotCopiesOf } from './slot-copies.ts';
 
@@ -30,6 +31,7 @@ export function rankedFailoverCandidates(
         Number(sortsDifferently(a)) - Number(sortsDifferently(b)) ||
         Number(isHeldBack(a.tenure?.replay)) - Number(isHeldBack(b.tenure?.replay)) ||
         missingOn(a.name, cluster) - missingOn(b.name, cluster) ||
+        Number(isSuspect(a.name, cluster)) - Number(isSuspect(b.name, cluster)) ||
         b.tags.failoverPriority - a.tags.failoverPriority ||
         Number(a.tenure?.replay === 'blocked') - Number(b.tenure?.replay === 'blocked') ||
         slotCopiesOf(b.name, cluster) - slotCopiesOf(a.name, cluster) ||

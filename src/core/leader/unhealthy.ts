@@ -7,6 +7,7 @@ import { whyPromotionHangs } from '../election/own-obstacle.ts';
 import { failoverPossible } from '../election/successors.ts';
 import { failedElectionsFactor } from '../memory/slow-cluster.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
+import { AILMENT_TEXTS } from '../model/ailment.ts';
 import { LOGIN_PROBE_MS } from '../model/broken-logins.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
@@ -20,6 +21,7 @@ import {
   runsAsStandby,
   type Situation,
 } from '../situation.ts';
+import { activeSync, isOwnSync } from '../sync/eligibility.ts';
 import { anotherCanBePromoted } from './failed-promotion.ts';
 import { killAndResign, mayStillPromote } from './pending-promotion.ts';
 import { awaitsDisk } from './stalled-disks.ts';
@@ -43,6 +45,7 @@ export const failedDiskRules: readonly Rule[] = [diskHangs, unreadable];
 export const unhealthyLeaderRules: readonly Rule[] = [
   hung,
   admitsNobody,
+  tooSlowToSwitchOver,
   promotionHangs,
   stuck,
   watchdogFailed,
@@ -109,6 +112,23 @@ function admitsNobody(situation: Situation): Decision | null {
   return broken.part === 'shared-memory' && !awaitsCandidate
     ? restartInPlace(situation, why)
     : null;
+}
+
+/**
+ * The shutdown of an ailing primary can take minutes, in which clients are refused. Its synchronous standbys have every
+ * acknowledged commit, so it need not finish. In asynchronous mode it must, because only the shutdown checkpoint shows that.
+ */
+function tooSlowToSwitchOver(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
+  const { job, settings, memory, name, now } = observation;
+  if (!ours || settings.paused || job?.ailment === undefined) return null;
+  if (job.outcome !== null && (job.outcome.notBegun || memory.answeredSince)) return null;
+  const sync = activeSync({ settings, cluster });
+  if (sync === null || !isOwnSync(sync, name) || !failoverPossible(cluster, name, settings))
+    return null;
+  if (job.outcome === null && now - job.startedAt < hungAfterMs(settings) / 2) return null;
+  const why = `this member ${AILMENT_TEXTS[job.ailment]}, and its switchover has not finished in ${Math.round((now - job.startedAt) / 1000)} s`;
+  return killAndRelease(situation, 'lead.ailing', why);
 }
 
 function failOver(situation: Situation, why: string): Decision | null {

@@ -23,6 +23,7 @@ import type { CycleObservation } from './cycle.ts';
 import { rememberDetached } from './detached.ts';
 import { rememberElection } from './election.ts';
 import { NO_MEMBERS, rememberMembers } from './former-members.ts';
+import { rememberGivingWay } from './gave-way.ts';
 import {
   answeredSince,
   failedAt,
@@ -35,6 +36,7 @@ import {
 import { rememberLeader } from './last-leader.ts';
 import { rememberLastPrimary, rememberPrimaryAnswer } from './last-primary.ts';
 import { rememberLeaderAnswers } from './leader-answers.ts';
+import { rememberLostLinks } from './lost-links.ts';
 import { rememberReceived } from './received.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './replay.ts';
 import { primaryDownSince, serverFailures } from './server-failures.ts';
@@ -136,7 +138,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     unmetFloor: rememberUnmetShutdownLsn(before.unmetFloor, cycle),
     leaderlessSince,
     ...rememberElection(before, cycle),
-    winner: rememberWinner(before.winner, cycle),
+    ...rememberMoves(before, cycle),
     held,
     ...rememberOwnKey(before, cycle),
     owner: rememberOwner(before.owner, before.claim, cycle),
@@ -169,6 +171,17 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     memberSlots: rememberSlots(before.memberSlots, now, cycle.cluster),
     silence: rememberUnresponsiveness(before.silence, now, postgres, busy, cycle.since),
     diskSilence: rememberDisk(before.diskSilence, now, postgres, cycle.since),
+  };
+}
+
+function rememberMoves(
+  before: Memory,
+  cycle: CycleObservation,
+): Pick<Memory, 'winner' | 'gaveWay' | 'lostLinks'> {
+  return {
+    winner: rememberWinner(before.winner, cycle),
+    gaveWay: rememberGivingWay(before, cycle),
+    lostLinks: before.lostLinks,
   };
 }
 
@@ -227,6 +240,7 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
     lastPrimary: rememberPrimaryAnswer(earlier.lastPrimary, observation),
     streamAttempts,
     workingLogins,
+    lostLinks: rememberLostLinks(observation),
   };
 }
 

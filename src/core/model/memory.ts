@@ -6,6 +6,7 @@ import type { Received } from '../memory/received.ts';
 import type { Replay } from '../memory/replay.ts';
 import type { DiskUnresponsiveness, ServerUnresponsiveness } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
+import type { ReasonToGiveWay } from './ailment.ts';
 import type { WorkingLogins } from './broken-logins.ts';
 import type {
   FormerMembers,
@@ -69,6 +70,17 @@ interface ElectionMemory {
   readonly winner?: Winner | undefined;
   /** The latest attempt in the present election. */
   readonly fastForward?: FastForwardAttempt | undefined;
+  /** Why and when this member last lost the leader key while its daemon ran. Absent: not in the last minutes. */
+  readonly gaveWay?: { readonly reason: ReasonToGiveWay; readonly at: number } | undefined;
+  /** The times in the last minutes at which the probes lost another member. */
+  readonly lostLinks?: readonly LostLink[] | undefined;
+}
+
+export interface LostLink {
+  readonly name: string;
+  /** That member's lease at the time. */
+  readonly leaseId: string;
+  readonly at: number;
 }
 
 interface Winner {

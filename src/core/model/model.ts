@@ -17,6 +17,7 @@
  * (`…Lsn`, `position`) are bytes. Names of keys and PostgreSQL settings keep their own spelling.
  */
 
+import type { AilmentCause } from './ailment.ts';
 import type { Backup } from './backup.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { PeerReport } from './dcs-records.ts';
@@ -53,6 +54,9 @@ export interface PeerFacts {
     readonly diskStalled?: true;
     /** How long ago the peer's latest new login began. Absent: it failed, or the peer's version does not report it. */
     readonly loginWorkedMs?: number;
+    /** As in `Pace`. Absent: not measured yet, or the peer's version does not report them. */
+    readonly flushMs?: number | undefined;
+    readonly cpuWaitMs?: number | undefined;
     /** The peer has or may restart a walreceiver, so it could still acknowledge commits to a former leader. */
     readonly receiving: boolean;
     /** Absent if the peer has replayed all its WAL and nothing holds replay back. */
@@ -122,6 +126,8 @@ export interface JobState {
   readonly cause?: StopCause;
   /** For a switchover: the mod_revision of the request in the failover key. */
   readonly request?: number;
+  /** For a switchover: the ailment that it is made for. */
+  readonly ailment?: AilmentCause;
   /** When the job began to stop PostgreSQL, which refuses clients from then on. */
   readonly stoppingSince?: number;
 }
@@ -334,6 +340,8 @@ export type Job =
       readonly thenStandby: boolean;
       /** The mod_revision of the request in the failover key; null if there was no request. */
       readonly request: number | null;
+      /** The leader gives way for this ailment. */
+      readonly ailment?: AilmentCause;
     }
   /** A checkpoint while clients are still served, a fast stop, and a start in the same role. */
   | {

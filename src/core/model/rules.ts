@@ -72,7 +72,7 @@ export const RULES_BY_SUBJECT = {
   Takeover: {
     'takeover.vote': {
       level: 'warning',
-      text: 'A synchronous standby that cannot reach the leader disconnects from it and publishes its LSN as a vote. The other standbys do so once enough have voted.',
+      text: 'A synchronous standby that cannot reach the leader, or finds its network at fault, disconnects from it and publishes its LSN as a vote. The other standbys do so once enough have voted.',
     },
     'takeover.fast-forward': {
       level: 'warning',
@@ -93,7 +93,7 @@ export const RULES_BY_SUBJECT = {
     },
     'takeover.unavailable': {
       level: 'warning',
-      text: 'The leader is unreachable, but a condition of a takeover does not hold, so failover waits for the lease.',
+      text: 'The leader is unreachable, but a condition of a takeover does not hold, so failover waits for the lease. A member that was just deposed also delays its vote.',
     },
     'takeover.suspended': {
       level: 'warning',
@@ -212,6 +212,10 @@ export const RULES_BY_SUBJECT = {
     'lead.hung': {
       level: 'error',
       text: 'A PostgreSQL that is unresponsive, or too damaged to admit any login, is killed. The leader key is released if another member can take over.',
+    },
+    'lead.ailing': {
+      level: 'error',
+      text: 'In a synchronous mode, PostgreSQL is killed and the leader key released because the switchover of a slow primary takes too long.',
     },
     'lead.stuck': {
       level: 'error',
@@ -491,6 +495,10 @@ export const RULES_BY_SUBJECT = {
     'hand-over.damaged': {
       level: 'warning',
       text: 'A leader with damaged data switches over to a member on which the same places are sound.',
+    },
+    'hand-over.ailing': {
+      level: 'warning',
+      text: 'A leader that has a slow disk, is starved of processor time, or lacks the resources for a new login switches over to a standby without that fault.',
     },
     'hand-over.refused': {
       level: 'warning',

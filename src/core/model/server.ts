@@ -1,4 +1,5 @@
 /** Observed facts about a PostgreSQL server, the local one or the leader's. See model.ts for terms and units. */
+import type { BadPeriod, Pace } from './ailment.ts';
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
 import type { BrokenLogins } from './broken-logins.ts';
@@ -186,6 +187,10 @@ export interface PostgresFacts {
   readonly brokenLogins?: BrokenLogins;
   /** When the latest new login began. Absent: it failed for any reason, or none has been tried. */
   readonly loginWorkedAt?: number;
+  /** New logins have failed for lack of processes, files or memory. `error` is the latest message. */
+  readonly shortage?: BadPeriod & { readonly error: string };
+  /** Absent: nothing has been measured since PostgreSQL started. */
+  readonly pace?: Pace;
   /** Since when a read or write of the data disk has been pending. Absent if none is. */
   readonly diskPendingSince?: number;
   readonly sql: Known<SqlFacts>;

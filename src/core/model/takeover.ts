@@ -43,14 +43,32 @@ export interface Takeover {
 }
 
 /** When an unreachable member last answered a probe, and when it was found to be unreachable. */
-export type UnreachableTimes = Pick<Unreachable, 'heardAt' | 'detectedAt'>;
+export type UnreachableTimes = Pick<Unreachable, 'heardAt' | 'detectedAt'> &
+  Partial<Pick<Unreachable, 'how'>>;
 
-/** This standby reaches neither the leader's daemon nor its PostgreSQL. */
+/** The ways in which a link passes small probes, but not the WAL. */
+const LINK_FAULTS = ['lossy', 'large-packets', 'slow-link', 'port-blocked'] as const;
+export type LinkFault = (typeof LINK_FAULTS)[number];
+
+export function isLinkFault(how: Unreachable['how']): how is LinkFault {
+  return LINK_FAULTS.some((fault) => fault === how);
+}
+
+/** The result of one trial of the link to another member. */
+export interface LinkTrial {
+  /** How many TCP handshakes with its REST port lost a packet. */
+  readonly lostHandshakes: number;
+  readonly postgresAccepts: boolean;
+  /** How much of a large answer of its daemon arrived, and in what time. Null: unknown. */
+  readonly transfer: { readonly bytes: number; readonly ms: number } | null;
+}
+
+/** This standby reaches neither the leader's daemon nor its PostgreSQL, or only over a link that cannot carry the WAL. */
 export interface Unreachable {
   readonly leaderRevision: number;
   /** `hung`: its machine accepts connections, but nothing has answered for `hang_timeout`. */
-  readonly how: 'refused' | 'silent' | 'hung';
-  /** The leader's last answer, or the start of the probes. */
+  readonly how: 'refused' | 'silent' | 'hung' | LinkFault;
+  /** The leader's last answer, or the start of the probes. For a link fault, the start of the trials. */
   readonly heardAt: number;
   readonly detectedAt: number;
 }

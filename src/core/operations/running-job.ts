@@ -14,8 +14,8 @@ import {
 } from '../situation.ts';
 import { inProgress } from './job-progress.ts';
 
-/** A promotion that hangs triggers no event, so it is polled. */
-const PROMOTION_CHECK_MS = 1000;
+/** A promotion that hangs triggers no event, so it is polled. So is the switchover of an ailing primary. */
+const CHECK_MS = 1000;
 
 export const runningJobRules: readonly Rule[] = [
   lostLeadership,
@@ -25,7 +25,8 @@ export const runningJobRules: readonly Rule[] = [
   ({ observation }) => {
     const job = runningJob(observation);
     if (job === null) return null;
-    const wakeInMs = job.kind === 'promote' ? PROMOTION_CHECK_MS : observation.settings.loopWaitMs;
+    const wakeInMs =
+      job.kind === 'promote' || job.ailment ? CHECK_MS : observation.settings.loopWaitMs;
     return decision(observation, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
   },
 ];

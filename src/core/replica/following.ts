@@ -20,6 +20,7 @@ import {
 } from '../situation.ts';
 import { wantedSlots } from '../slots/slots.ts';
 import { withdraw } from '../sync/leave-sync.ts';
+import { whyVoteIsHeldBack } from '../takeover/damping.ts';
 import { whyNoVote } from '../takeover/rules.ts';
 import { cloneJob, cloneSource, pauseAfterFailure, sourceText } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
@@ -365,7 +366,9 @@ function awaitLease(situation: Situation): Decision | null {
   const why = whyNoVote(situation);
   if (why === null) return null;
   const decided = steady(situation);
-  return decided && { ...decided, rule: 'takeover.unavailable', why };
+  // No event marks the end of the wait of a vote that is held back.
+  const soon = whyVoteIsHeldBack(situation) !== null && { wakeInMs: SOON_MS };
+  return decided && { ...decided, rule: 'takeover.unavailable', why, ...soon };
 }
 
 function diskFull(situation: Situation): Decision | null {

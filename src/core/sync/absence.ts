@@ -6,6 +6,7 @@ import { nameKey } from '../model/names.ts';
 import { describeStreamObstacle } from '../model/stream-obstacle.ts';
 import type { UnreachableTimes } from '../model/takeover.ts';
 import type { Situation } from '../situation.ts';
+import { hasQuorumOfVotes } from '../takeover/votes.ts';
 import { includesName } from './quorum.ts';
 import { mayConfirm, senderOf, sendersOf } from './standbys.ts';
 import { isStalled, lookedAt, type StandbyProgress } from './streaming.ts';
@@ -74,24 +75,46 @@ function takeoverMs({ cluster, postgres: { sql }, settings }: Observation): numb
 
 /**
  * A standby that stalled while it was connected, on a machine that the leader's probes reach, is slow rather than lost.
- * It gets as much time as a slow primary does, because dropping it leaves the commits with one copy.
+ * It gets as much time as a slow primary does, because dropping it leaves the commits with one copy. So do standbys that
+ * may be about to replace this leader, because the fault is its own.
  */
 export function getsHangTimeout(observation: Observation, member: Named): boolean {
-  const { settings } = observation;
+  const { settings, cluster } = observation;
   // Without takeovers, the leader does not probe its standbys.
   if (settings.takeover === undefined || settings.standbyTimeoutMs === undefined) return false;
+  const isSlow = mayBeWell(observation, member) && unreachable(observation, member) === null;
+  const isVoting = cluster.known && hasQuorumOfVotes(cluster.value);
+  return (isSlow || isVoting) && hungAfterMs(settings) > settings.standbyTimeoutMs;
+}
+
+function mayBeWell(observation: Observation, member: Named): boolean {
   const stalled = progressOf(observation, member)?.heldUpCommits === true;
-  const isSlow = stalled && unreachable(observation, member) === null;
-  return isSlow && hungAfterMs(settings) > settings.standbyTimeoutMs;
+  return stalled || wasLostWithOthers(observation, member);
+}
+
+/** Several standbys that run have lost their connections to this primary, so it is the likely cause. */
+function wasLostWithOthers(observation: Observation, member: Named): boolean {
+  const members = observation.cluster.known ? observation.cluster.value.members : [];
+  const lost = members.filter(
+    (one) =>
+      one.state === 'running' &&
+      progressOf(observation, one)?.gone &&
+      absentMs(observation, one) < hungAfterMs(observation.settings),
+  );
+  return lost.length > 1 && lost.some(({ name }) => name === member.name);
 }
 
 /** How much longer commits may wait for the member. */
 export function waitLeftMs(observation: Observation, member: Named): number {
   const { settings } = observation;
-  const timeoutMs = getsHangTimeout(observation, member)
-    ? hungAfterMs(settings)
-    : (settings.standbyTimeoutMs ?? settings.ttlMs / 2);
-  return timeoutMs - absentMs(observation, member);
+  const timeoutMs = settings.standbyTimeoutMs ?? settings.ttlMs / 2;
+  const sinceMs = absentMs(observation, member);
+  if (getsHangTimeout(observation, member)) return hungAfterMs(settings) - sinceMs;
+  const silent = unreachable(observation, member);
+  if (silent === null || !mayBeWell(observation, member)) return timeoutMs - sinceMs;
+  // On a lossy link the probes fail now and then. Only a silence of the whole timeout ends the longer wait.
+  const silentMs = lookedAt(observation) - silent.heardAt;
+  return Math.min(timeoutMs - silentMs, Math.max(timeoutMs, hungAfterMs(settings)) - sinceMs);
 }
 
 /** Whether commits should wait for a member that cannot confirm them now. */

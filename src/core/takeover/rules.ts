@@ -8,7 +8,7 @@ import { whyOutOfRace } from '../model/drain.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
 import { describePromotionObstacle } from '../model/promotion-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
-import type { Unreachable, Vote } from '../model/takeover.ts';
+import { isLinkFault, type Unreachable, type Vote } from '../model/takeover.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { isOurs } from '../replica/identity.ts';
 import {
@@ -26,6 +26,7 @@ import { commitsComeFirst } from '../sync/streaming.ts';
 import { confirmedLsn } from '../sync/unconfirmed-commits.ts';
 import { nextTimeline, recordedTimeline } from '../timeline/reservations.ts';
 import { takeoverObstacle } from './conditions.ts';
+import { whyVoteIsHeldBack } from './damping.ts';
 import {
   type CastVote,
   furthestVoter,
@@ -65,12 +66,19 @@ const HOW_UNREACHABLE: Readonly<Record<Unreachable['how'], string>> = {
   refused: 'refuse connections',
   silent: 'do not answer',
   hung: 'do not answer within hang_timeout, although the machine accepts connections',
+  lossy: 'loses many packets',
+  'large-packets': 'drops large packets',
+  'slow-link': 'is very slow',
+  'port-blocked': "blocks PostgreSQL's port",
 };
 
 /** @param unreachable absent: this member is outside `/sync` and goes by the votes of the others */
 export function describeUnreachable(leader: string, unreachable: Unreachable | undefined): string {
   if (unreachable === undefined) return `the synchronous standbys cannot reach ${leader}`;
-  return `PostgreSQL and the daemon of ${leader} ${HOW_UNREACHABLE[unreachable.how]}`;
+  const how = HOW_UNREACHABLE[unreachable.how];
+  return isLinkFault(unreachable.how)
+    ? `commits are held up because the network of ${leader} ${how}, while this standby's other links are sound`
+    : `PostgreSQL and the daemon of ${leader} ${how}`;
 }
 
 /** A string says why this member does not vote. */
@@ -84,6 +92,8 @@ function voterOf(situation: Situation): Voter | string {
   const listed = isSynchronous(observation.name, cluster);
   if (listed && unreachable?.leaderRevision !== leaderRevision)
     return 'the leader is no longer known to be unreachable';
+  const heldBack = listed ? whyVoteIsHeldBack(situation) : null;
+  if (heldBack !== null) return heldBack;
   // A vote from outside /sync does not count, but it offers this standby's WAL and its candidacy.
   if (!listed && !hasQuorumOfVotes(cluster)) return 'too few synchronous standbys have voted';
   if (sql === null || !runsAsStandby(situation) || !isOurs(observation.postgres, cluster))
@@ -112,7 +122,10 @@ export function whyNoVote(situation: Situation): string | null {
   if (!isSynchronous(observation.name, cluster)) return null;
   const why = voterOf(situation);
   if (!observation.unreachable || otherLeader === null || typeof why !== 'string') return null;
-  return `${describeUnreachable(otherLeader.name, observation.unreachable)}; failover waits for its lease because ${why}`;
+  const waitsForLease =
+    !isLinkFault(observation.unreachable.how) && why !== whyVoteIsHeldBack(situation);
+  const outcome = waitsForLease ? 'failover waits for its lease' : 'not voting for a takeover';
+  return `${describeUnreachable(otherLeader.name, observation.unreachable)}; ${outcome} because ${why}`;
 }
 
 function ownVote({ cluster, observation }: Situation): Vote | undefined {

@@ -1,5 +1,6 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
+import { isSuspect } from '../election/last-choice.ts';
 import { missingOn } from '../election/missing-software.ts';
 import {
   bestContenders,
@@ -126,6 +127,7 @@ function contender({ name, lsn, replay, priority }: CastVote, cluster: ClusterVi
     fastForwards,
     slotCopies,
     missing: missingOn(name, cluster),
+    suspect: isSuspect(name, cluster),
   };
 }
 

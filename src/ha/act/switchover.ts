@@ -48,6 +48,8 @@ export interface SwitchoverOptions {
   readonly named: string | null;
   /** The stop is requested but not urgent, so it is refused if it would cause a long outage. */
   readonly canWait: boolean;
+  /** The whole switchover has a time limit, which a checkpoint before the shutdown would use up. */
+  readonly hurries?: boolean;
   /** How long to wait for a candidate that receives nothing, ms. */
   readonly patienceMs: number;
   /** Longest time without progress of the checkpoint, ms. */
@@ -115,7 +117,7 @@ async function prepare(
   // `before_stop` may block clients, so in a switchover that can be refused it runs after the checks.
   if (!canWait) await options.beforeStop();
   const busy = canWait && (await isBusy(options));
-  await Promise.all([connect(options, asking), checkpoint(options)]);
+  await Promise.all([connect(options, asking), options.hurries || checkpoint(options)]);
   if (busy) await flushCandidates(options);
   refuseIfCancelled(options);
   const stopArchiver = (await options.keepsArchiver?.()) === false;
@@ -145,7 +147,7 @@ async function flushCandidates(options: SwitchoverOptions): Promise<void> {
 /** Writes what became dirty during the preparation. If that takes longer, the shutdown waits for the rest. */
 async function shortenShutdown(options: SwitchoverOptions): Promise<void> {
   const { clock, postgres, stallMs = DEFAULT_STALL_MS } = options;
-  if (!(await isBusy(options))) return;
+  if (options.hurries || !(await isBusy(options))) return;
   const done = postgres.checkpoint(stallMs);
   await within(clock, LAST_CHECKPOINT_MS, 'CHECKPOINT', done).catch(() => undefined);
 }

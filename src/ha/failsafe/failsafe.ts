@@ -23,6 +23,8 @@ export interface FailsafeOptions {
   readonly snapshot: () => Snapshot;
   /** False: this node is not healthy enough to lead (rule F2). */
   readonly healthy: () => boolean;
+  /** This standby has found the leader's network at fault. */
+  readonly suspectsLeader?: () => boolean;
   readonly hint: (why: string) => void;
   readonly log: Log;
 }
@@ -146,6 +148,9 @@ export class Failsafe {
     const primary = postgres?.sql.known === true && !postgres.sql.value.inRecovery;
     if (primary || lease.facts().holdsLeaderKey || lease.campaigning)
       return { status: 500, text: 'Running as a leader' };
+    // The promise would rule out the takeover that this fault calls for.
+    if (this.#options.suspectsLeader?.())
+      return { status: 500, text: `the network of ${request.leader} cannot carry the WAL` };
     await this.#promises.give(request, settings().ttlMs);
     return null;
   }

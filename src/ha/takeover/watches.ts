@@ -14,16 +14,18 @@ import type { ProbeTarget } from '../../peers/leader-probe.ts';
 import type { Peers } from '../../peers/peers.ts';
 import type { Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
+import { EtcdTrial } from './etcd-trial.ts';
 import { IsolationWatch } from './isolation-watch.ts';
 import { LeaderWatch } from './leader-watch.ts';
+import { LinkWatch } from './link-watch.ts';
 import { StandbyWatches, type WatchedStandby } from './standby-watches.ts';
 
 export interface WatchesOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly peers: Peers;
-  readonly store: Pick<Store, 'read'>;
-  readonly postgres: Pick<Postgres, 'observe' | 'suspension'>;
+  readonly store: Pick<Store, 'read' | 'sendLargeRequest'>;
+  readonly postgres: Pick<Postgres, 'observe' | 'suspension' | 'commitsWereHeld'>;
   /** False as soon as this member has released the key, even before the HA loop reads etcd again. */
   readonly holdsLeaderKey: () => boolean;
   /** PostgreSQL may accept writes, and its standbys have not agreed to failsafe mode, which rules a takeover out. */
@@ -43,18 +45,26 @@ interface Wanted {
 export class TakeoverWatches {
   readonly standbys: StandbyWatches;
   readonly #options: WatchesOptions;
+  readonly #etcdTrial: EtcdTrial;
   #wanted = '';
   #lastRead: { readonly cluster: ClusterView; readonly at: number } | null = null;
   #leader: LeaderWatch | null = null;
+  #link: LinkWatch | null = null;
   #isolation: IsolationWatch | null = null;
 
   constructor(options: WatchesOptions) {
     this.#options = options;
     this.standbys = new StandbyWatches(options);
+    this.#etcdTrial = new EtcdTrial(options.clock, options.store);
   }
 
   get unreachable(): Unreachable | undefined {
-    return this.#leader?.unreachable ?? undefined;
+    return this.#leader?.unreachable ?? this.#link?.unreachable ?? undefined;
+  }
+
+  /** This standby has found the leader's network at fault, and may be about to vote. */
+  get suspectsLeader(): boolean {
+    return this.#link?.suspectsLeader === true;
   }
 
   /** This leader has to assume that it has been replaced. */
@@ -93,18 +103,37 @@ export class TakeoverWatches {
         onChange: (isolated) => this.#reportIsolation(isolated),
         onCutOff: () => this.#suspend(),
       });
-    else
+    else {
+      this.#link = new LinkWatch({
+        ...common,
+        peers,
+        leader: target,
+        others: () => this.#otherStandbys().flatMap((member) => targetOf(member) ?? []),
+        reachesEtcdWell: () => this.#etcdTrial.passes(),
+        onChange,
+      });
       this.#leader = new LeaderWatch({
         ...common,
         connect: (onClosed) => peers.probe(target, onClosed),
         streamedLsn: () => this.#streamedLsn(),
         onChange,
+        onAnswer: (commitsHeld) => this.#link?.heard(commitsHeld),
       });
+    }
   }
 
-  probedBy(standby: string): void {
+  /** Returns whether the standby is to try its links, because this leader's commits are held up. */
+  probedBy(standby: string): boolean {
     this.#isolation?.probedBy(standby);
     this.standbys.probedBy(standby);
+    if (this.#isolation === null || !this.#options.postgres.commitsWereHeld?.()) return false;
+    return this.#otherStandbys().length > 1 || this.#etcdTrial.hasFailed();
+  }
+
+  /** The members besides the leader and this one. */
+  #otherStandbys(): readonly Member[] {
+    const { members = [], leader } = this.#lastRead?.cluster ?? {};
+    return members.filter(({ name }) => name !== this.#options.name && name !== leader?.name);
   }
 
   stop(): void {
@@ -114,8 +143,10 @@ export class TakeoverWatches {
 
   #stopOwn(): void {
     this.#leader?.stop();
+    this.#link?.stop();
     this.#isolation?.stop();
     this.#leader = null;
+    this.#link = null;
     this.#isolation = null;
   }
 

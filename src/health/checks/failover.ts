@@ -26,10 +26,13 @@ import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
 export const FAILOVER_FINDINGS: FindingKinds = {
+  'failover.ailing-primary': { needs: 'primary', endangersFailover: false },
   'failover.check-refused': { causedBy: 'server-away' },
   'failover.cluster-unreadable': { cluster: true },
   'failover.commits-wait': { needs: 'primary' },
   'failover.drained': { causedBy: 'machine-away' },
+  'failover.fault-follows-role': { needs: 'primary', endangersFailover: false },
+  'failover.flapping-link': {},
   'failover.lagging': { passes: 'always', causedBy: 'server-away', needs: 'primary' },
   'failover.logins-fail': { isRequest: true, passesWhileSlow: true },
   'failover.member-down': { causedBy: 'server-away' },

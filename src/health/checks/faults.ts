@@ -56,6 +56,24 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     impact: NO_CANDIDATE,
     coveredBy: 'failover.logins-fail',
   },
+  'failover.ailing-primary': {
+    severity: 'error',
+    impact:
+      'Clients are served slowly or not at all. The role moves only to a candidate that is known to be free of this fault.',
+    advice:
+      'Check the storage, the other programs and the limits of that machine, and whether the standbys have the same fault.',
+  },
+  'failover.fault-follows-role': {
+    severity: 'error',
+    impact: 'Clients are served slowly or not at all. The role stays, because a move did not help.',
+    advice:
+      'Look for a load or a job that comes with the primary, and for limits that are too low on every machine.',
+  },
+  'failover.flapping-link': {
+    severity: 'warning',
+    impact: 'Commits can wait at each loss, and have fewer copies until the link returns.',
+    advice: 'Check the cables, switches and firewalls between these machines.',
+  },
   'failover.not-streaming': {
     severity: 'warning',
     impact: 'It falls behind.',

@@ -1,11 +1,10 @@
 /**
  * Checks that a running server's disk still accepts writes. On a hung disk PostgreSQL answers queries from memory, and
- * only commits wait (field D67). The probe sets and syncs the timestamps of two existing paths, so it leaves no files
- * behind and also covers a pg_wal on another disk.
+ * only commits wait (field D67). The probe sets and syncs the timestamps of PG_VERSION, and then writes to the WAL's disk,
+ * which may be another one (wal-flush.ts). It leaves no files behind.
  */
 import { open } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
-import type { Places } from '../options.ts';
 
 /** Pause between probes, ms. Each one writes to the file system's journal. */
 const INTERVAL_MS = 5000;
@@ -43,20 +42,14 @@ export class DiskProbe {
   }
 }
 
-/** Sets the times of the data directory's PG_VERSION and of pg_wal, durably. */
-export async function touchDisk(
-  { dataDir, wal }: Pick<Places, 'dataDir' | 'wal'>,
-  advanced?: () => void,
-): Promise<void> {
-  for (const path of [`${dataDir}/PG_VERSION`, wal]) {
-    const handle = await open(path, 'r');
-    try {
-      const now = new Date();
-      await handle.utimes(now, now);
-      await handle.sync();
-      advanced?.();
-    } finally {
-      await handle.close();
-    }
+/** Sets the times of a path, durably. */
+export async function touch(path: string): Promise<void> {
+  const handle = await open(path, 'r');
+  try {
+    const now = new Date();
+    await handle.utimes(now, now);
+    await handle.sync();
+  } finally {
+    await handle.close();
   }
 }

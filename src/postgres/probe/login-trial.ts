@@ -2,10 +2,11 @@
 import type { BrokenPart } from '../../core/model/broken-logins.ts';
 import type { Parts } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
-import { localSession } from '../sql/local-session.ts';
-import { brokenPart, failedLogin } from '../sql/server-errors.ts';
+import { localSession, presentTarget } from '../sql/local-session.ts';
+import { brokenPart, failedLogin, isShortage } from '../sql/server-errors.ts';
 import type { Session } from '../sql/session.ts';
 import type { LoginTrial } from './login-watch.ts';
+import { ping } from './ping.ts';
 
 const ANSWER_MS = 30_000;
 const QUERY_MS = 2000;
@@ -33,6 +34,9 @@ export class LocalLoginTrial implements LoginTrial {
     const failed = failedLogin(this.#parts.options.superuser.username, error);
     if (failed === null) return null;
     if (error instanceof LoginPending) return { ...failed, error: `no answer in ${ANSWER_MS} ms` };
+    if (isShortage(error)) return { ...failed, shortage: true };
+    if (failed.sqlState === null && (await this.#cannotFork()))
+      return { ...failed, error: 'PostgreSQL cannot fork a new process', shortage: true };
     const broken = await this.#brokenForEveryone(error);
     return { ...failed, ...(broken && { broken }) };
   }
@@ -40,6 +44,12 @@ export class LocalLoginTrial implements LoginTrial {
   cancel(): void {
     this.#session?.close();
     this.#session = null;
+  }
+
+  /** The postmaster reports this in a form that the driver cannot read. */
+  async #cannotFork(): Promise<boolean> {
+    const target = await presentTarget(this.#parts).catch(() => null);
+    return target !== null && (await ping(target, this.#parts.clock, QUERY_MS)) === 'cannot-fork';
   }
 
   /** Applications are not affected by a setting of the daemon's role, or by damage to the daemon's database alone. */

@@ -6,8 +6,11 @@ import type { LocalTarget } from '../sql/connect.ts';
 /** A GSSENCRequest: length 8, code 80877104. It is answered before authentication, and is not logged. */
 const ENCRYPTION_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 
+/** The postmaster sends this first byte of an error if it cannot start a process for the connection. */
+const ERROR = 'E'.charCodeAt(0);
+
 /** `unknown`: not asked, or failed for a reason that says nothing about the server. */
-export type PingResult = 'answered' | 'silent' | 'unknown';
+export type PingResult = 'answered' | 'cannot-fork' | 'silent' | 'unknown';
 
 /** Between two calls of `accepted`, ms. */
 const CHECK_MS = 100;
@@ -41,7 +44,7 @@ export function ping(
       else cancel = clock.after(CHECK_MS, check);
     };
     let cancel = clock.after(Math.min(CHECK_MS, timeoutMs), check);
-    socket.on('data', () => end('answered'));
+    socket.on('data', (reply: Buffer) => end(reply[0] === ERROR ? 'cannot-fork' : 'answered'));
     socket.on('error', (error: NodeJS.ErrnoException) =>
       end(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'),
     );

@@ -29,17 +29,20 @@ import { localTimelines } from '../wal/history.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
 import { ACTIVITY_SQL, parseActivity } from './activity.ts';
 import { findDamagedFiles } from './damaged-files.ts';
-import { DiskProbe, touchDisk } from './disk-probe.ts';
+import { DiskProbe, touch } from './disk-probe.ts';
 import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { HangWatch } from './hang-watch.ts';
 import { InstalledBinaries } from './installed-binaries.ts';
+import { kernelCounters } from './kernel-counters.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
 import { LocalLoginTrial } from './login-trial.ts';
 import { LoginWatch } from './login-watch.ts';
+import { PaceMeter } from './pace-meter.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
 import { settingsBlockingReplay } from './required-settings.ts';
 import { StandbyDiskWatch } from './standby-disk-watch.ts';
+import { WalFlush } from './wal-flush.ts';
 import { WalSpace } from './wal-space.ts';
 
 /** Timeouts for the disk, the server and pg_controldata, ms. The disk and the server are queried concurrently. */
@@ -94,6 +97,8 @@ export class ServerProbe {
   #disk: Promise<DiskFacts> | null = null;
   #diskSince: number | null = null;
   readonly #diskProbe: DiskProbe;
+  readonly #walFlush: WalFlush;
+  readonly #pace: PaceMeter;
   readonly #hangWatch: HangWatch;
   readonly #logins: LoginWatch;
   readonly #standbyWatch: StandbyDiskWatch;
@@ -124,7 +129,13 @@ export class ServerProbe {
     this.#parts = parts;
     this.#logins = new LoginWatch(parts, new LocalLoginTrial(parts), wake);
     this.#receivedWal = new ReceivedWal(parts);
-    this.#diskProbe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
+    this.#walFlush = new WalFlush(parts);
+    this.#pace = new PaceMeter(parts.clock, kernelCounters(parts), wake);
+    this.#diskProbe = new DiskProbe(parts.clock, async (advanced) => {
+      await touch(`${parts.places.dataDir}/PG_VERSION`);
+      advanced();
+      this.#pace.flushed(await this.#walFlush.measure(advanced));
+    });
     this.#hangWatch = new HangWatch(parts, this.#diskProbe, wake);
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
     this.#walSpace = new WalSpace(parts.places, wake);
@@ -142,6 +153,7 @@ export class ServerProbe {
 
   close(): void {
     this.#logins.close();
+    this.#walFlush.close();
     this.#hangWatch.stop();
     this.#standbyWatch.set(false);
     this.#sessions.close();
@@ -186,6 +198,7 @@ export class ServerProbe {
       ...(silent === null ? {} : { silent }),
       ...(postmaster.kind === 'alive' && this.#logins.facts),
       ...pending,
+      ...this.#paceOf(postmaster),
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
       ...(gateClosed && { doorShut: true }),
       ...(needs && { replayNeeds: needs }),
@@ -274,6 +287,14 @@ export class ServerProbe {
       return closed;
     });
     return await within(clock, DISK_MS, 'checking the client gate', check).catch(() => true);
+  }
+
+  #paceOf(postmaster: PostmasterProcess): Pick<PostgresFacts, 'pace'> {
+    if (postmaster.kind === 'none') {
+      this.#pace.reset();
+      this.#walFlush.close();
+    }
+    return this.#pace.facts(this.#diskProbe.pendingSince);
   }
 
   /** Returns the start of the oldest pending disk request. */
@@ -393,6 +414,7 @@ export class ServerProbe {
     const accepted = running === null ? undefined : watchForks(running);
     const result = target === null ? 'unknown' : await ping(target, clock, PING_MS, accepted);
     if (result === 'silent') this.#pingedAt = Number.NEGATIVE_INFINITY;
+    if (result === 'cannot-fork') this.#logins.tryNow();
     return result;
   }
 

@@ -125,7 +125,7 @@ export function cpuSteps(pid: number): number {
 }
 
 /** The fields of /proc/<pid>/stat from the state on. The command name before them may contain spaces. */
-function statFields(pid: number): readonly string[] {
+export function statFields(pid: number): readonly string[] {
   const stat = procFile(`${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
@@ -134,7 +134,7 @@ function field(path: string, name: string): number {
   return Number(table(path).find(([key]) => key === `${name}:`)?.[1] ?? 0);
 }
 
-function table(path: string): readonly (readonly string[])[] {
+export function table(path: string): readonly (readonly string[])[] {
   return procFile(path)
     .split('\n')
     .map((line) => line.trim().split(/\s+/));

@@ -20,6 +20,7 @@ import type { Parts } from '../parts.ts';
 import { isFrozen } from '../probe/liveness.ts';
 import { ACTIVITY } from '../sql/lock-free-views.ts';
 import { type FlushWatch, SYNCHRONOUS_SENDERS, TICK_MS } from './flush-watch.ts';
+import { HeldCommits } from './held-commits.ts';
 
 /** A timer can end a little early. */
 const OVERDUE_MS = TICK_MS - 2;
@@ -86,6 +87,7 @@ export class WaitingCommits {
   readonly #closed = new AbortController();
   /** The commits that were stopped, by pid. One that is being terminated stays here, so that it is not stopped again. */
   readonly #commits = new Map<number, Commit>();
+  readonly #held = new HeldCommits();
   #running = false;
   /** The postmaster whose children were searched for the commits that an earlier daemon has stopped. */
   #adoptedFrom: number | null = null;
@@ -105,6 +107,10 @@ export class WaitingCommits {
     if (this.#running || this.#closed.signal.aborted || postmaster === null) return;
     this.#adopt(postmaster);
     if (waitsForStandbys || this.#commits.size > 0) void this.#run(postmaster);
+  }
+
+  get wereHeld(): boolean {
+    return this.#held.wereHeld(this.#parts.clock.now());
   }
 
   holds(pid: number): boolean {
@@ -135,6 +141,7 @@ export class WaitingCommits {
     await this.#watch(postmaster).catch(() => undefined);
     this.#giveUp();
     this.#parts.flushes.end();
+    this.#held.reset();
     this.#running = false;
   }
 
@@ -159,6 +166,7 @@ export class WaitingCommits {
       const wasOverdue: boolean = isOverdue;
       if (sample.receivedLsn >= awaited.lsn) awaited = { lsn: sample.flushedLsn, since: now };
       isOverdue = now - awaited.since >= OVERDUE_MS;
+      this.#held.note(now, isOverdue ? sample.receivedLsn : null);
       if (isOverdue && !wasOverdue) continue;
       if (this.#commits.size > 0 && now - awaited.since < OUTAGE_MS)
         // Hundreds of slow commits must leave time for the lease renewal.

@@ -35,6 +35,13 @@ export function brokenPart(thrown: unknown): BrokenPart | null {
   return SHARED_MEMORY_CODE.test(error.file ?? '') ? 'shared-memory' : 'files';
 }
 
+/** The server lacks processes, files or memory. "Too many clients" and a full disk have other SQLSTATEs. */
+export function isShortage(thrown: unknown): boolean {
+  const error = serverError(thrown);
+  if (error === null || error.where !== undefined) return false;
+  return ['53000', '53200'].includes(error.code) || SHORTAGE.test(error.message);
+}
+
 function isDamage({ code, message, detail = '', file = '', routine }: ServerError): boolean {
   if (/^(XX|58)/.test(code) || routine === 'ValidatePgVersion') return true;
   // The same SQLSTATEs stand for a missing privilege and for a database that was dropped.

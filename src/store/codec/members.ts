@@ -2,6 +2,7 @@
 
 import { orElse } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
+import { AILMENTS, type AilmentReport, REASONS_TO_GIVE_WAY } from '../../core/model/ailment.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
 import { binariesOf } from '../../core/model/binaries.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
@@ -73,6 +74,10 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     unusable: tenure.unusable,
     awaited: tenure.awaited,
     outdated: tenure.outdated,
+    ailment: tenure.ailment,
+    follows_role: tenure.followsRole,
+    gave_way: tenure.gaveWay,
+    flapping: tenure.flapping,
     ...encodeDamage(tenure),
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
@@ -180,7 +185,20 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(typeof value.unusable === 'string' && { unusable: value.unusable }),
     ...(awaited && { awaited }),
     ...(outdated && { outdated }),
+    ...decodeAilments(value),
     ...decodeDamage(value),
+  };
+}
+
+function decodeAilments(value: Fields): AilmentReport {
+  const ailment = AILMENTS.find((one) => one === value.ailment);
+  const gaveWay = REASONS_TO_GIVE_WAY.find((one) => one === value.gave_way);
+  const flapping = names(value.flapping);
+  return {
+    ...(ailment && { ailment }),
+    ...(value.follows_role === true && { followsRole: true }),
+    ...(gaveWay && { gaveWay }),
+    ...(flapping && { flapping }),
   };
 }
 

@@ -85,6 +85,7 @@ function member({ promised, leader, readAgo }: Given, deadline?: number): Failsa
     peers: {
       accepts: () => expect.unreachable(),
       probe: () => expect.unreachable(),
+      tryLink: () => expect.unreachable(),
       ask: async () => [],
       liveness: async () => true,
       failsafe: async () => [],

@@ -10,6 +10,7 @@ import { hangVariants } from './hangs.ts';
 import { loginVariants } from './logins.ts';
 import { lostWalVariants } from './lost-wal.ts';
 import { rareVariants } from './rare.ts';
+import { sicknessVariants } from './sickness.ts';
 import { slotVariants } from './slots.ts';
 import { synchronousVariants } from './synchronous.ts';
 import { tagVariants } from './tags.ts';
@@ -27,6 +28,7 @@ export const catalogue: readonly Variant[] = [
   ...loginVariants,
   ...lostWalVariants,
   ...damagedDataVariants,
+  ...sicknessVariants,
   ...slotVariants,
   ...tagVariants,
   ...rareVariants,

@@ -105,7 +105,7 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        find: 'return timeoutMs - absentMs(observation, member);',
+        find: 'return timeoutMs - sinceMs;',
         replace: 'return -timeoutMs;',
       },
     ],

@@ -322,7 +322,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'hand-over: waits for the checkpoint that it asked for itself',
     test: 'test/ha/act/switchover.test.ts',
     name: 'D68',
-    find: '  await Promise.all([connect(options, asking), checkpoint(options)]);\n',
+    find: '  await Promise.all([connect(options, asking), options.hurries || checkpoint(options)]);\n',
     replace: '  await connect(options, asking);\n  void checkpoint(options);\n',
   },
   {

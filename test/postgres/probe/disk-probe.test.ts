@@ -1,9 +1,11 @@
 /** Only one probe of the data disk runs at a time, whatever its outcome (field D67). */
-import { mkdirSync, mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { DiskProbe, touchDisk } from '../../../src/postgres/probe/disk-probe.ts';
+import type { Parts } from '../../../src/postgres/parts.ts';
+import { DiskProbe, touch } from '../../../src/postgres/probe/disk-probe.ts';
+import { WalFlush } from '../../../src/postgres/probe/wal-flush.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
 const settle = async (): Promise<void> => {
@@ -48,16 +50,21 @@ it.each([
   expect(begun).toBe(2);
 });
 
-it('writes only the timestamps of two existing paths', async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'tenure-disk.'));
-  const wal = join(dataDir, 'pg_wal');
-  const version = join(dataDir, 'PG_VERSION');
-  mkdirSync(wal);
-  writeFileSync(version, '15\n');
-  for (const path of [version, wal]) utimesSync(path, 1, 1);
-  await touchDisk({ dataDir, wal });
-  for (const path of [version, wal]) expect(statSync(path).mtimeMs).toBeGreaterThan(1000);
-  rmSync(version);
-  await expect(touchDisk({ dataDir, wal })).rejects.toThrow('ENOENT');
-  rmSync(dataDir, { recursive: true });
+it('sets the timestamps of a path that exists', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'tenure-disk.'));
+  utimesSync(folder, 1, 1);
+  await touch(folder);
+  expect(statSync(folder).mtimeMs).toBeGreaterThan(1000);
+  rmSync(folder, { recursive: true });
+  await expect(touch(folder)).rejects.toThrow('ENOENT');
+});
+
+it('times a flush to the disk of pg_wal, and leaves no file there', async () => {
+  const wal = mkdtempSync(join(tmpdir(), 'tenure-disk.'));
+  const parts = { places: { wal }, postmaster: { current: () => null } };
+  const flush = await new WalFlush(parts as unknown as Parts).measure(() => undefined);
+  expect(flush.device).toBe(statSync(wal).dev);
+  expect(flush.ms).toBeGreaterThan(0);
+  expect(readdirSync(wal)).toEqual([]);
+  rmSync(wal, { recursive: true });
 });

@@ -31,6 +31,7 @@ export function memberState(node: Node, { world, nodes }: Watched): 'well' | 'go
   // A stop that hangs has its own time limit.
   const works =
     !server.stopped && !server.deaf && server.stopping === null && server.slowness === 1;
+  if (nodes.some((other) => world.network.isSick(name, other.name))) return 'changes';
   if (server.logins.troubled || disk.controlDamaged) return 'changes';
   const writes = disk.hangs === null && !disk.full;
   const hears = nodes.every(

@@ -63,6 +63,7 @@ export class Takeovers {
       daemon.process.resumedAt,
       network.changedAt(name, winner.name),
     );
+    if (network.isSick(name, winner.name)) return false;
     return network.connected(name, winner.name) && decidedAt - changedAt > UNDISTURBED_MS;
   }
 }

@@ -33,6 +33,7 @@ import {
 import { blockReplay, delayReplay, pauseReplay, raiseSetting, slowReplay } from './replay.ts';
 import { replace, restore } from './restores.ts';
 import { revokeLeases } from './revoked.ts';
+import { SICKNESSES } from './sickness.ts';
 import { compactUnderWatch, staleReads } from './store-lags.ts';
 import { ask, both, cut, type FaultTarget, type Undo } from './target.ts';
 import { deleteAtElection, fallInTurn, pauseAt, restartPromisers, starve } from './traps.ts';
@@ -62,6 +63,7 @@ type Apply = (target: FaultTarget, node: Node, fault: Fault) => Undo | undefined
 
 const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   ...SLOT_FAULTS,
+  ...SICKNESSES,
   'kill postmaster': (_target, node, { amount }) => {
     node.server.killPostmaster(amount < 0.4 ? 1 + Math.floor(amount * 10) : 0);
     return undefined;

@@ -1,6 +1,7 @@
 /** What faults have to do with: requests to a daemon, and links that are cut. */
 import type { NewLocalRequest } from '../../../src/ha/requests.ts';
 import type { LostWal } from '../checks/lost-wal.ts';
+import type { Sicknesses } from '../checks/sickness.ts';
 import type { Node } from '../node.ts';
 import type { Consumers } from '../slots/consumers.ts';
 import type { TrapEvent, World } from '../world.ts';
@@ -32,6 +33,8 @@ export interface FaultTarget {
   readonly consumers?: Consumers | undefined;
   /** Absent in a standby cluster. */
   readonly damages?: Pick<LostWal, 'mayBegin' | 'losesWal'>;
+  /** Absent in a standby cluster. */
+  readonly sicknesses?: Sicknesses;
   /** A data directory was destroyed on purpose. */
   diskLost(node: Node): void;
 }

@@ -4,6 +4,7 @@
  * happens in between.
  */
 import { parseRequirement } from '../../../src/core/sync/quorum.ts';
+import { HeldCommits } from '../../../src/postgres/replication/held-commits.ts';
 import type { Machine, World } from '../world.ts';
 import type { Replication } from './replication.ts';
 import type { WalRecord } from './wal.ts';
@@ -28,6 +29,7 @@ export class Commits {
   names = '';
   /** When a client was last told of success, virtual ms. */
   acknowledgedAt = Number.NEGATIVE_INFINITY;
+  readonly held = new HeldCommits();
   #waiting: WalRecord[] = [];
   #pauseMs = FIRST_MS;
   /** Null: no look is due. */
@@ -75,6 +77,7 @@ export class Commits {
   /** The clients of waiting commits lose their connections. */
   cancel(): void {
     this.#waiting = [];
+    this.held.reset();
     // With its machine a look that was due is gone: the next life needs one of its own.
     this.#cancelLook?.();
     this.#cancelLook = null;
@@ -93,6 +96,8 @@ export class Commits {
   #look(): void {
     if (!this.wait || !this.#options.acknowledges()) return;
     const confirmed = this.#confirmed();
+    const isOverdue = (this.#waiting[0]?.end ?? 0) > confirmed;
+    this.held.note(this.#options.world.scheduler.now, isOverdue ? confirmed : null);
     while (this.#waiting[0] !== undefined && this.#waiting[0].end <= confirmed)
       this.#acknowledge(this.#waiting.shift() as WalRecord);
   }

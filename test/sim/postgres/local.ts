@@ -24,6 +24,7 @@ import type { Machine, World } from '../world.ts';
 import { abandoned } from './disk.ts';
 import { senderOf } from './facts.ts';
 import { watchLogins } from './logins.ts';
+import { watchPace } from './pace.ts';
 import { ASK_MS, SimLooker } from './probe.ts';
 import { promote } from './promotion.ts';
 import { changeSlots } from './recycling.ts';
@@ -42,6 +43,7 @@ export class SimPostgres implements Postgres {
   /** The server that this daemon has suspended or adopted. */
   readonly #suspended = { generation: -1 };
   readonly #looker: SimLooker;
+  readonly #withPace: ReturnType<typeof watchPace>;
   readonly #withLogins: ReturnType<typeof watchLogins>;
   readonly #listeners: HintListener[] = [];
   readonly #queue: SerialQueue;
@@ -66,9 +68,11 @@ export class SimPostgres implements Postgres {
     this.#queue = new SerialQueue(clock);
     this.#chance = world.random(`hands ${machine.name}`);
     this.#looker = new SimLooker(machine, clock, this.#chance);
-    this.#withLogins = watchLogins(machine, clock, (why) => {
+    const wake = (why: string): void => {
       for (const listener of this.#listeners) listener(why);
-    });
+    };
+    this.#withLogins = watchLogins(machine, clock, wake);
+    this.#withPace = watchPace(machine, clock, wake);
     machine.server.onEnd = (why) => {
       world.scheduler.after(this.#chance.between(1, 5), () =>
         process.deliver(() => {
@@ -103,7 +107,12 @@ export class SimPostgres implements Postgres {
 
   async observe({ searchWalEnd }: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     this.#tidy();
-    return this.#withLogins(await this.#looker.look({ searchWalEnd, working: this.#working }));
+    const facts = await this.#looker.look({ searchWalEnd, working: this.#working });
+    return this.#withPace(this.#withLogins(facts));
+  }
+
+  commitsWereHeld(): boolean {
+    return this.#machine.server.commits.held.wereHeld(this.#world.scheduler.now);
   }
 
   async activity(): Promise<Activity | null> {

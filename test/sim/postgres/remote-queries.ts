@@ -48,6 +48,7 @@ export function askServer(
       const other = machine(upstream.host);
       // A machine that is away, or a postmaster that hears nothing, gives no answer at all.
       if (other === null || !other.up || other.frozen || other.server.deaf) return;
+      if (!network.carriesWal(upstream.host, name)) return;
       if (!other.server.accepts) {
         answer(() => reject(new PostgresError(`${upstream.name}: connection refused`)));
         return;

@@ -12,6 +12,8 @@ import { newestTimeline, timelineAt, type WalRecord } from './wal.ts';
 const RETRY_MS = 500;
 /** Between checks whether replay has reached the end of the local WAL. */
 const REPLAY_LOOK_MS = 100;
+/** From one batch of WAL to the next on a sick link, if no packet is lost. */
+const ROUND_MS = 20;
 
 export class Replication {
   readonly #world: World;
@@ -27,6 +29,8 @@ export class Replication {
   /** primary_conninfo has changed, but replay has not reached the point where the walreceiver is restarted. */
   #outdated = false;
   #advancing = false;
+  /** On a sick link, the WAL that is on its way. */
+  #flight: { passed: number; sentAt: number; arrivesAt: number } | null = null;
   #cancelTry: () => void = () => undefined;
 
   constructor(world: World, machine: () => Machine, own: Server) {
@@ -131,7 +135,7 @@ export class Replication {
     this.#advancing = false;
     const { wal, histories } = this.#machine().disk;
     const theirs = from.disk.wal.records;
-    const until = scheduler.now - this.lagMs;
+    const until = Math.min(scheduler.now - this.lagMs, this.#sentInTime(from.name));
     // A standby sends what it has received since its start, and otherwise what it has replayed.
     const restarted = source.inRecovery && source.replication.received === null;
     const sent = restarted ? source.replay.position.end : from.disk.wal.end;
@@ -149,6 +153,25 @@ export class Replication {
       this.target = wal.timeline;
     }
     this.received = wal.end;
+  }
+
+  /** What was sent until then has passed the link, virtual ms. */
+  #sentInTime(from: string): number {
+    const { network, scheduler } = this.#world;
+    if (!network.isSick(from, this.name)) {
+      this.#flight = null;
+      return scheduler.now;
+    }
+    const since = network.changedAt(from, this.name);
+    const flight = this.#flight ?? { passed: since, sentAt: since, arrivesAt: since };
+    this.#flight = flight;
+    while (network.carriesWal(from, this.name) && flight.arrivesAt <= scheduler.now) {
+      flight.passed = flight.sentAt;
+      flight.sentAt = flight.arrivesAt;
+      flight.arrivesAt +=
+        ROUND_MS + network.repeatsMs(from, this.name) + network.repeatsMs(this.name, from);
+    }
+    return flight.passed;
   }
 
   /** Called when a link was cut: what has arrived by now is kept, the rest is lost. */
@@ -202,7 +225,8 @@ export class Replication {
     // PostgreSQL reports the LSN at which it requests WAL, whether or not streaming succeeds.
     this.received ??= disk.wal.end;
     if (from === own || !from.server.accepts) return false;
-    if (!network.connected(own.name, from.name)) return false;
+    if (!network.connected(own.name, from.name) || !network.carriesWal(from.name, own.name))
+      return false;
     if (from.disk.systemIdentifier !== disk.systemIdentifier) return false;
     if (from.server.inRecovery) from.server.replication.advance();
     if (!this.#agree(from)) {

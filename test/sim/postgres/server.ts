@@ -7,6 +7,7 @@ import type { Machine, World } from '../world.ts';
 import { Backlog } from './backlog.ts';
 import { Commits } from './commits.ts';
 import { Logins } from './logins.ts';
+import { SimPace } from './pace.ts';
 import { Replay } from './replay.ts';
 import { Replication } from './replication.ts';
 import { END_OF_RECOVERY_RECORD, historyAtEnd, newestTimeline, SHUTDOWN_RECORD } from './wal.ts';
@@ -30,6 +31,7 @@ export class Server {
   readonly replay: Replay;
   readonly commits: Commits;
   readonly logins: Logins;
+  readonly pace = new SimPace();
   state: ServerState = 'down';
   /** Another for every postmaster. */
   generation = 0;

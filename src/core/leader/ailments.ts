@@ -1,0 +1,62 @@
+/** Finds this member's ailment, and whether it is the machine's own or has come with the role (rule S11). */
+import { flappingLinks } from '../memory/lost-links.ts';
+import { hungAfterMs } from '../memory/unresponsive.ts';
+import type { AilmentCause, AilmentReport, BadPeriod } from '../model/ailment.ts';
+import type { ClusterView, Observation } from '../model/model.ts';
+
+export interface Ailment extends BadPeriod {
+  readonly cause: AilmentCause;
+}
+
+type Local = Pick<Observation, 'name' | 'postgres' | 'settings' | 'memory' | 'now'>;
+
+/** An ailment that begins so soon after a promotion may have come with the clients. */
+const WITH_THE_ROLE_MS = 60_000;
+/** After this many members have given way for one cause, a further move is not expected to help. */
+const MOST_MOVES = 2;
+
+/** Half of `hang_timeout` leaves the other half for the switchover. Null: nothing has lasted that long. */
+export function ailmentOf({
+  postgres: { pace, shortage },
+  settings,
+}: Pick<Local, 'postgres' | 'settings'>): Ailment | null {
+  const periods = [
+    ['shortage', shortage],
+    ['starved', pace?.starved],
+    ['slow-disk', pace?.slowDisk],
+  ] as const;
+  for (const [cause, period] of periods)
+    if (period !== undefined && period.forMs >= hungAfterMs(settings) / 2)
+      return { cause, since: period.since, forMs: period.forMs };
+  return null;
+}
+
+/**
+ * Whether the leader's ailment is the one that an earlier leader gave way for, and lost with the role. A former leader
+ * that still has it had a fault of its own.
+ */
+export function followsRole(
+  { cause, since }: Ailment,
+  { memory }: Pick<Local, 'memory'>,
+  { members }: ClusterView,
+): boolean {
+  const recovered = members.filter(
+    ({ tenure }) => tenure?.gaveWay === cause && tenure.ailment !== cause,
+  );
+  const cameWithRole = since - (memory.streaming.primarySince ?? since) < WITH_THE_ROLE_MS;
+  return recovered.length >= (cameWithRole ? 1 : MOST_MOVES);
+}
+
+/** This member's part of its member key. */
+export function ailmentReport(local: Local, cluster: ClusterView | null): AilmentReport {
+  const { name, memory, now } = local;
+  const ailment = ailmentOf(local);
+  const stays = ailment && cluster?.leader?.name === name && followsRole(ailment, local, cluster);
+  const flapping = flappingLinks(memory, now);
+  return {
+    ...(ailment && { ailment: ailment.cause }),
+    ...(stays && { followsRole: true }),
+    ...(memory.gaveWay && { gaveWay: memory.gaveWay.reason }),
+    ...(flapping.length > 0 && { flapping }),
+  };
+}

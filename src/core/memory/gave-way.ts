@@ -1,0 +1,28 @@
+/** Remembers why this member lost the leader key while its daemon ran, so that the role does not return at once. */
+import type { ReasonToGiveWay } from '../model/ailment.ts';
+import type { Memory } from '../model/memory.ts';
+import { memberNamed } from '../situation.ts';
+import { wasDeposed } from '../takeover/deposed.ts';
+import type { CycleObservation } from './cycle.ts';
+
+const REMEMBERED_MS = 600_000;
+
+export function rememberGivingWay(before: Memory, cycle: CycleObservation): Memory['gaveWay'] {
+  const reason = presentReason(before, cycle);
+  if (reason !== undefined) return { reason, at: cycle.now };
+  return before.gaveWay && cycle.now - before.gaveWay.at < REMEMBERED_MS
+    ? before.gaveWay
+    : undefined;
+}
+
+function presentReason(
+  { lastLeader, gaveWay }: Memory,
+  { name, cluster, job, lease }: CycleObservation,
+): ReasonToGiveWay | undefined {
+  if (job?.ailment !== undefined && !lease.holdsLeaderKey) return job.ailment;
+  if (!cluster.known) return undefined;
+  if (lastLeader?.name === name && wasDeposed(name, cluster.value)) return 'takeover';
+  // The leader stays only while the record lasts, so it lasts as long as the fault that has followed the role.
+  const leader = memberNamed(cluster.value, cluster.value.leader?.name ?? '')?.tenure;
+  return leader?.followsRole && leader.ailment === gaveWay?.reason ? leader.ailment : undefined;
+}

@@ -1,0 +1,46 @@
+/** An ailment is a fault of one machine with which PostgreSQL still runs, but serves its clients badly. */
+
+/** `starved`: of processor time. `shortage`: of the processes, files or memory that a new login needs. */
+export const AILMENTS = ['slow-disk', 'starved', 'shortage'] as const;
+export type AilmentCause = (typeof AILMENTS)[number];
+
+/** Why a member lost the leader key while its daemon was running. */
+export const REASONS_TO_GIVE_WAY = [...AILMENTS, 'takeover'] as const;
+export type ReasonToGiveWay = (typeof REASONS_TO_GIVE_WAY)[number];
+
+/** Each text follows a member's name. */
+export const AILMENT_TEXTS: Readonly<Record<AilmentCause, string>> = {
+  'slow-disk': 'has a disk that flushes slowly although it is not busy',
+  starved: 'gets too little processor time, and not because of its PostgreSQL',
+  shortage: 'lacks the processes, files or memory for a new login',
+};
+
+/** Consecutive measurements that were all bad. */
+export interface BadPeriod {
+  readonly since: number;
+  /** From `since` to the latest of them. */
+  readonly forMs: number;
+}
+
+/** How fast this machine has been in the last seconds. */
+export interface Pace {
+  /** The slowest of the latest flushes to the WAL's disk. */
+  readonly flushMs: number;
+  /** How long the daemon waits for a processor each time that it wants one. Absent: the kernel does not tell. */
+  readonly cpuWaitMs?: number;
+  /** Every flush has been slow, although the device had little to do. `flushMs` is their mean. */
+  readonly slowDisk?: BadPeriod & { readonly flushMs: number };
+  /** The daemon has mostly waited for a processor, although PostgreSQL used little. `cpuWaitMs` is the mean wait. */
+  readonly starved?: BadPeriod & { readonly cpuWaitMs: number };
+}
+
+/** What a member publishes about faults that leave it running. An earlier release publishes none of it. */
+export interface AilmentReport {
+  readonly ailment?: AilmentCause;
+  /** On the leader: its ailment came with the role, so it stays. */
+  readonly followsRole?: true;
+  /** The member has lost the leader key for this reason in the last minutes. */
+  readonly gaveWay?: ReasonToGiveWay;
+  /** The members that it has lost and reached again several times in the last minutes. */
+  readonly flapping?: readonly string[];
+}

@@ -1,0 +1,142 @@
+/**
+ * Measures how fast this machine flushes and gets a processor, and tells a sick machine from a busy one.
+ *
+ * Overload makes both slow too, and would follow the role to the next machine (rule S11). The difference is the work that
+ * gets done meanwhile. A busy disk completes many requests, and a busy PostgreSQL uses much processor time. A slow
+ * measurement therefore counts only while that work is small.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Pace } from '../../core/model/ailment.ts';
+import type { Flush } from './wal-flush.ts';
+
+const SLOW_FLUSH_MS = 100;
+/** A slow flush takes this many times as long as a request that needs no disk, or else the daemon itself is slow. */
+const TIMES_WITHOUT_DISK = 10;
+/** Per second. Even a single spinning disk completes more of either when it is saturated. */
+const BUSY_DISK = { requests: 60, bytes: 8 * 1024 * 1024 };
+/** A standby reports the worst of so many measurements, so that a lucky one does not make it seem better. */
+const KEPT = 3;
+
+/** The share of its time that a starved daemon spends waiting for a processor. */
+const STARVED_SHARE = 0.4;
+const BUSY_CORES = 0.25;
+const CPU_SAMPLE_MS = 900;
+
+/** Counters that only grow. */
+export interface Counters {
+  /** What the device has completed. */
+  disk(device: number): { readonly requests: number; readonly bytes: number };
+  /** How long and how often the daemon has waited for a processor; null: unknown. */
+  cpuWaits(): { readonly ms: number; readonly count: number } | null;
+  postgresCpuMs(): number;
+}
+
+/** Consecutive slow measurements, and a counter of work at the latest one. */
+interface Run<Work> {
+  readonly since: number;
+  readonly at: number;
+  readonly count: number;
+  readonly totalMs: number;
+  readonly work: Work;
+}
+
+export class PaceMeter {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #counters: Counters;
+  readonly #wake: (why: string) => void;
+  #flushes: readonly number[] = [];
+  #slowDisk: Run<ReturnType<Counters['disk']>> | null = null;
+  #cpu: { readonly at: number; readonly ms: number; readonly count: number } | null = null;
+  #cpuWaits: readonly number[] = [];
+  #starved: Run<number> | null = null;
+
+  /** @param wake asks for an HA cycle */
+  constructor(clock: Pick<Clock, 'now'>, counters: Counters, wake: (why: string) => void) {
+    this.#clock = clock;
+    this.#counters = counters;
+    this.#wake = wake;
+  }
+
+  /** Call it after each flush of the disk probe, which also sets the pace of the other measurement. */
+  flushed(flush: Flush): void {
+    this.#measureDisk(flush);
+    this.#measureCpu();
+    const { slowDisk, starved } = this.#badPeriods();
+    if (slowDisk ?? starved) this.#wake('this machine is slow');
+  }
+
+  /** The measurements of a server that has stopped say nothing about the next one. */
+  reset(): void {
+    this.#flushes = [];
+    this.#slowDisk = null;
+    this.#cpu = null;
+    this.#cpuWaits = [];
+    this.#starved = null;
+  }
+
+  /** @param pendingSince when the flush in progress began; null: none is */
+  facts(pendingSince: number | null): { readonly pace?: Pace } {
+    if (this.#flushes.length === 0) return {};
+    const now = this.#clock.now();
+    const flushMs = Math.max(...this.#flushes, now - (pendingSince ?? now));
+    const cpuWaitMs = this.#cpuWaits.length > 0 ? Math.max(...this.#cpuWaits) : undefined;
+    return {
+      pace: { flushMs, ...(cpuWaitMs !== undefined && { cpuWaitMs }), ...this.#badPeriods() },
+    };
+  }
+
+  /** One slow measurement is a stall, and has no earlier counter to show whether the machine was busy. */
+  #badPeriods(): Pick<Pace, 'slowDisk' | 'starved'> {
+    const [disk, cpu] = [this.#slowDisk, this.#starved].map((run) => run && run.count > 1 && run);
+    const period = ({ since, at }: Run<unknown>) => ({ since, forMs: at - since });
+    return {
+      ...(disk && { slowDisk: { ...period(disk), flushMs: disk.totalMs / disk.count } }),
+      ...(cpu && { starved: { ...period(cpu), cpuWaitMs: cpu.totalMs / cpu.count } }),
+    };
+  }
+
+  #measureDisk({ device, ms, withoutDiskMs }: Flush): void {
+    this.#flushes = [...this.#flushes, ms].slice(-KEPT);
+    const before = this.#slowDisk;
+    this.#slowDisk = null;
+    if (ms < Math.max(SLOW_FLUSH_MS, TIMES_WITHOUT_DISK * withoutDiskMs)) return;
+    const [at, work] = [this.#clock.now(), this.#counters.disk(device)];
+    const isBusy =
+      before !== null &&
+      (['requests', 'bytes'] as const).some(
+        (unit) => (work[unit] - before.work[unit]) * 1000 >= BUSY_DISK[unit] * (at - before.at),
+      );
+    const since = isBusy ? at : at - ms;
+    this.#slowDisk = extended(isBusy ? null : before, { since, at, ms, work });
+  }
+
+  #measureCpu(): void {
+    const [last, at] = [this.#cpu, this.#clock.now()];
+    if (last !== null && at - last.at < CPU_SAMPLE_MS) return;
+    const waits = this.#counters.cpuWaits();
+    this.#cpu = waits && { at, ...waits };
+    const before = this.#starved;
+    this.#starved = null;
+    if (waits === null || last === null) return;
+    const ms = (waits.ms - last.ms) / Math.max(1, waits.count - last.count);
+    this.#cpuWaits = [...this.#cpuWaits, ms].slice(-KEPT);
+    if (waits.ms - last.ms < STARVED_SHARE * (at - last.at)) return;
+    const work = this.#counters.postgresCpuMs();
+    const isBusy = before !== null && work - before.work >= BUSY_CORES * (at - before.at);
+    const since = isBusy ? at : last.at;
+    this.#starved = extended(isBusy ? null : before, { since, at, ms, work });
+  }
+}
+
+function extended<Work>(
+  run: Run<Work> | null,
+  { since, at, ms, work }: Omit<Run<Work>, 'count' | 'totalMs'> & { readonly ms: number },
+): Run<Work> {
+  return {
+    since: run?.since ?? since,
+    at,
+    count: (run?.count ?? 0) + 1,
+    totalMs: (run?.totalMs ?? 0) + ms,
+    work,
+  };
+}
