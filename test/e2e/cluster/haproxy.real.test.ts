@@ -105,6 +105,16 @@ async function sessionTo(proxy: HAProxy, name: string): Promise<Socket> {
 const closing = (session: Socket) =>
   waitFor('the end of the session', DEADLINE_MS, () => session.closed);
 
+function checksWithTls() {
+  const authority = new Authority(lab.path('tls'));
+  const { certfile, keyfile } = authority.issue('api');
+  const [cert, key] = [readFileSync(certfile), readFileSync(keyfile)];
+  const options = { serverOptions: `check-ssl ca-file ${authority.file}` };
+  return { tls: { cert, key, verifyClient: 'none' } as const, options };
+}
+
+const onTimeline = (timeline: number) => primary({ postgres: postgres(primarySql({ timeline })) });
+
 const COLUMNS = { stot: 7, wretr: 15, lastchg: 23 };
 
 async function statistics(proxy: HAProxy): Promise<string> {
@@ -417,16 +427,31 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
     expect(await nodeOf(open(proxy, 'replicas'))).toBe('n2');
   });
 
+  it('pauses the checks of a starved daemon, and finds it again when it recovers', async () => {
+    const { tls, options } = checksWithTls();
+    const [n1, n2] = [new Scene(), new Scene()];
+    n1.snapshot = onTimeline(1);
+    n2.snapshot = onTimeline(2);
+    const { port } = await listen(n2, { tls });
+    const starved = { answers: false, checkedAt: Number.POSITIVE_INFINITY };
+    const listenQueue = createServer((socket) => {
+      socket.on('error', ignore);
+      starved.checkedAt = performance.now();
+      if (starved.answers) socket.pipe(connect(port, '127.0.0.1').on('error', ignore)).pipe(socket);
+    });
+    const backends = [
+      await backend('n1', (await listen(n1, { tls })).port),
+      await backend('n2', await portOf(listenQueue)),
+    ];
+    const proxy = await start(backends, options);
+    await sessionTo(proxy, 'n1');
+    await waitFor('a pause', DEADLINE_MS, () => performance.now() - starved.checkedAt > 2500);
+    starved.answers = true;
+    await waitFor('a session to n2', DEADLINE_MS, async () => (await nodeOf(open(proxy))) === 'n2');
+  });
+
   it('follows a takeover through the REST API with TLS', async () => {
-    const authority = new Authority(lab.path('tls'));
-    const { certfile, keyfile } = authority.issue('api');
-    const tls = {
-      cert: readFileSync(certfile),
-      key: readFileSync(keyfile),
-      verifyClient: 'none',
-    } as const;
-    const onTimeline = (timeline: number) =>
-      primary({ postgres: postgres(primarySql({ timeline })) });
+    const { tls, options } = checksWithTls();
     const [n1, n2] = [new Scene(), new Scene()];
     n1.snapshot = onTimeline(1);
     n2.snapshot = replica();
@@ -434,9 +459,7 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
       await backend('n1', (await listen(n1, { tls })).port),
       await backend('n2', (await listen(n2, { tls })).port),
     ];
-    const proxy = await start(backends, {
-      serverOptions: `check-ssl ca-file ${authority.file}`,
-    });
+    const proxy = await start(backends, options);
     const old = await sessionTo(proxy, 'n1');
     await waitFor('a held check', DEADLINE_MS, () => n2.listeners > 0);
     n2.snapshot = onTimeline(2);

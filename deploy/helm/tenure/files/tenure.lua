@@ -166,6 +166,7 @@ end)
 -- Its checks are therefore paused most of the time. That happens only where the server is already down. The checks
 -- for the primary are never paused on the present primary, nor while a new one is needed.
 
+local starved = {} -- The daemons that were starved at the last look
 local spared = {} -- For each starved daemon, the servers whose checks are paused
 local starved_polls = 0
 
@@ -181,7 +182,10 @@ local function spare_starved_daemons()
   end
   spared, starved_polls = {}, starved_polls + 1
   for name, server in pairs(leader and leader.servers or {}) do
-    if is_starved(server:get_stats()) then spared[name] = {} end
+    local was_starved = starved[name]
+    starved[name] = is_starved(server:get_stats())
+    -- A single late handshake is no reason for a pause.
+    if was_starved and starved[name] then spared[name] = {} end
   end
   if next(spared) == nil or starved_polls % STARVED_POLLS == 0 then return end
 
