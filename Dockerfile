@@ -85,7 +85,7 @@ COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /build/dist /usr/lib/tenure/dist
 COPY package.json config.example.yaml /usr/lib/tenure/
 COPY bin /usr/lib/tenure/bin
-COPY deploy/haproxy/tenure.lua /usr/lib/tenure/deploy/haproxy/
+COPY deploy/haproxy/*.lua /usr/lib/tenure/deploy/haproxy/
 COPY deploy/containers/*.sh deploy/containers/tenure.yml /usr/lib/tenure/containers/
 COPY deploy/containers/tenure.yml /etc/tenure-sidecar/tenure.yml
 # A whole machine keeps all its files on the volume: machine.sh changes the links in /var/local/tenure.

@@ -25,7 +25,7 @@ lay_out() {
   bin/tenurectl completion zsh > "$root/usr/share/zsh/$3/_tenurectl"
   mv "$lib"/*.md "$lib/docs" "$lib/deploy" "$doc/"
   # init copies it, and a system may leave out /usr/share/doc.
-  install -D -m 644 deploy/haproxy/tenure.lua "$lib/deploy/haproxy/tenure.lua"
+  install -D -m 644 -t "$lib/deploy/haproxy" deploy/haproxy/*.lua
   # $lib is the build context of the image.
   cp -R "$doc/deploy/containers" "$lib/deploy/"
   ln -s ../../../../lib/tenure/config.example.yaml "$doc/examples/"

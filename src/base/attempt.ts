@@ -2,16 +2,23 @@
 import { type Clock, within } from './clock.ts';
 import { messageOf } from './errors.ts';
 
+type Outcome<T> = { known: true; value: T } | { known: false; why: string };
+
+/** Never rejects. For work that has a timeout of its own. */
+export async function asKnown<T>(work: Promise<T>): Promise<Outcome<T>> {
+  try {
+    return { known: true, value: await work };
+  } catch (error) {
+    return { known: false, why: messageOf(error) };
+  }
+}
+
 /** Never rejects. A timeout does not cancel the work. */
-export async function attempt<T>(
+export function attempt<T>(
   clock: Clock,
   ms: number,
   what: string,
   work: Promise<T>,
-): Promise<{ known: true; value: T } | { known: false; why: string }> {
-  try {
-    return { known: true, value: await within(clock, ms, what, work) };
-  } catch (error) {
-    return { known: false, why: messageOf(error) };
-  }
+): Promise<Outcome<T>> {
+  return asKnown(within(clock, ms, what, work));
 }

@@ -125,6 +125,11 @@ export const BEHAVIORS = {
     ranges: [{ from: '1.24' }],
     text: 'A reload keeps its TLS connections to the server, so Tenure sends `RECONNECT` to shrink a busy pool.',
   },
+  crashesAtReload: {
+    program: 'pgbouncer',
+    ranges: [{ from: '1.24' }],
+    text: 'A reload during the TLS handshake of a server connection can crash it, as seen in 1.24.1 and 1.26.1. Tenure holds new connections back during its own reloads.',
+  },
   tracksReadOnly: {
     program: 'pgbouncer',
     ranges: [{ from: '1.26' }],

@@ -57,10 +57,14 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     if (id === 'etcd.voter-down') return unit === SERVICE_UNITS.etcd && subject === member;
     return (
       id === 'poolers.unreachable' &&
-      unit === SERVICE_UNITS.pgbouncer &&
+      (unit === SERVICE_UNITS.pgbouncer || unit === SERVICE_UNITS.haproxy) &&
       hostIn(subject) === statusOf(facts, member ?? '')?.host
     );
   },
+  'services.path-fails': (facts, { subject = '' }, finding) =>
+    subject.split(' and ').some((name) => isUnreached(facts, name, finding)),
+  'services.ports-closed': (facts, { member }, { id, subject }) =>
+    id === 'poolers.unreachable' && hostIn(subject) === statusOf(facts, member ?? '')?.host,
   'sites.link-stalled': lacksRemoteStream,
   // After an upgrade, the stanza has the other site's new system identifier.
   'sites.needs-rejoin': (facts, cause, finding) =>
@@ -78,6 +82,16 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'connections.wal-senders': (_facts, { member }, finding) =>
     finding.problem.includes('max_wal_senders') && isFullServer(finding, member),
 };
+
+/** Whether the finding only says that a service of this machine cannot be reached. */
+function isUnreached(
+  facts: Facts,
+  name: string,
+  { id, member, subject, problem }: Finding,
+): boolean {
+  if (id === 'services.stopped') return member === name && problem.endsWith('does not answer.');
+  return id === 'poolers.unreachable' && hostIn(subject) === statusOf(facts, name)?.host;
+}
 
 const isFullServer = ({ id, subject, member }: Finding, server: string | null): boolean =>
   id === LOGIN_FAILED && subject === 'full-server' && member === server;

@@ -32,6 +32,8 @@ export function layoutOf(root: string) {
     pgbouncerDefaults: join(etc, 'pgbouncer-defaults.ini'),
     /** Keeps tenure-pgbouncer from starting PgBouncer. */
     pgbouncerOff: join(etc, 'pgbouncer.off'),
+    /** Exists while the machine's route to the primary fails, and keeps tenure-pgbouncer waiting. */
+    portsClosed: join(etc, 'ports-closed'),
     left: join(etc, 'left.json'),
     baseConf: join(etc, 'postgresql.base.conf'),
     /** Exists on a machine that was removed from its cluster, and keeps the services from starting. */

@@ -127,8 +127,10 @@ export const statusSchema = z.object({
   problems: z.array(z.string()),
   /** The parts of `tenure.pools` that are not in effect there. Earlier releases omit it. */
   poolRemarks: z.array(z.string()).optional(),
-  /** The pools that could not replace their connections. Earlier releases omit it. */
+  /** The pools that could not replace their connections. Absent: unknown. */
   stalePasswords: z.array(poolName()).readonly().optional(),
+  /** How long ago it read the roles' passwords for that list. */
+  stalePasswordsAgeMs: z.number().optional(),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),
   knowsSites: z.boolean().optional(),

@@ -44,6 +44,9 @@ export const runningServiceSchema = z.object({
 
 export const poolName = () => z.object({ database: z.string(), role: z.string() });
 
+/** How the path from one machine to another's PostgreSQL fails. `rest-port`: only the daemon's port there does. */
+export type PathFault = 'silent' | 'refused' | 'large-packets' | 'lossy' | 'rest-port';
+
 const machineHealth = () =>
   z.object({
     /** The services that should run and do not. `frozen`: by SIGSTOP. */
@@ -92,6 +95,15 @@ const machineHealth = () =>
         stalePasswords: z.array(poolName()).optional(),
       })
       .optional(),
+    /** Absent on a witness. */
+    routes: z
+      .object({
+        /** Why the ports for clients are closed. */
+        closed: z.string().optional(),
+        /** `to` is an address. `fault` is a `PathFault`, or null if the path works. */
+        paths: z.array(z.object({ to: z.string(), fault: z.string().nullable() })),
+      })
+      .optional(),
     proxies: z.array(
       z.object({
         service: z.enum(['haproxy', 'pgbouncer']),
@@ -106,6 +118,7 @@ const machineHealth = () =>
 
 export type MachineHealth = Parsed<typeof machineHealth>;
 export type PoolsHealth = NonNullable<MachineHealth['pools']>;
+export type RoutesHealth = NonNullable<MachineHealth['routes']>;
 export type PoolName = Parsed<typeof poolName>;
 export type PoolShortage = NonNullable<PoolsHealth['shortage']>;
 export type StarvedPool = NonNullable<PoolsHealth['starved']>[number];

@@ -23,6 +23,8 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'poolers.paused',
     'poolers.starved',
     'poolers.unreachable',
+    'services.path-fails',
+    'services.ports-closed',
     'services.stopped tenure-haproxy',
     'services.stopped tenure-pgbouncer',
   ],

@@ -1,8 +1,9 @@
-/** `tenurectl renew-pools`. It uses PgBouncer's consoles, so it needs nothing of the other machines' Tenure. */
+/** `tenurectl renew-pools`. It uses PgBouncer's consoles, and asks each machine's tenure-machine which pools to spare. */
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { pollUntil } from '../../base/wait.ts';
 import { isOwnName } from '../../config/schema/pools.ts';
+import type { Known } from '../../core/model/known.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { readCatalog } from '../../machines/pgbouncer/catalog.ts';
 import {
@@ -15,10 +16,16 @@ import { statusOf } from '../../machines/protocol.ts';
 import type { Machine } from '../../machines/settings.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
+import type { PoolName } from '../../protocol/machine-services.ts';
 import type { RenewPoolsOptions } from './arguments.ts';
 
 /** tenure-machine looks at the pools once a second, so it reports a stale password for a moment after a new login. */
-const LOGIN_WAIT = { limitMs: 5000, everyMs: 250 };
+const LOGIN_WAIT = { limitMs: 8000, everyMs: 250 };
+
+/** How long a machine's pools may take to have a moment without a server login. */
+const LOGINS_MS = 15_000;
+const UNKNOWN_RISK =
+  "a pool whose role's password was set could not replace its connections; see tenurectl doctor";
 
 interface Outcome {
   readonly isComplete: boolean;
@@ -59,6 +66,25 @@ function whyUnreachable(error: unknown): Outcome {
     : { isComplete: false, text: `PgBouncer cannot be asked (${messageOf(error)})` };
 }
 
+/** The list must be from after the start of this command, because a migration may just have set a password. */
+function awaitStalePasswords(
+  machine: Machine,
+  host: string,
+  isChosen: (database: string) => boolean,
+): Promise<Known<PoolName[]>> {
+  const began = clock.now();
+  const read = async (): Promise<Known<PoolName[]>> => {
+    const sinceBegin = clock.now() - began;
+    const status = await statusOf(machine, host);
+    if (status === null) return { known: false, why: 'its tenure-machine does not answer' };
+    const { stalePasswords, stalePasswordsAgeMs: age = 0 } = status;
+    if (stalePasswords === undefined || age > sinceBegin)
+      return { known: false, why: "its tenure-machine has not read the roles' passwords" };
+    return { known: true, value: stalePasswords.filter(({ database }) => isChosen(database)) };
+  };
+  return pollUntil(clock, LOGIN_WAIT, read, (stale) => stale.known && stale.value.length === 0);
+}
+
 async function renewOn(
   machine: Machine,
   host: string,
@@ -72,19 +98,19 @@ async function renewOn(
       dbname === undefined
         ? !isOwnName(name)
         : (entries.find((one) => one.name === name)?.database ?? name) === dbname;
-    const stale = await pollUntil(
-      clock,
-      LOGIN_WAIT,
-      async () =>
-        ((await statusOf(machine, host))?.stalePasswords ?? []).filter(({ database }) =>
-          isChosen(database),
-        ),
-      (pools) => pools.length === 0,
-    );
+    const stale = await awaitStalePasswords(machine, host, isChosen);
+    const chosen = (await show(admin, 'SERVERS')).filter((one) => isChosen(one.database ?? ''));
+    const names = [...new Set(chosen.flatMap(({ database }) => database ?? []))];
+    if (!stale.known && names.length > 0)
+      return {
+        isComplete: false,
+        text: `nothing was renewed, because ${stale.why}; ${UNKNOWN_RISK}`,
+      };
+    const stalePools = stale.known ? stale.value : [];
+    const leftOut = await reconnect(admin, names, stale, LOGINS_MS);
     const isRenewed = ({ database }: Row): boolean =>
-      isChosen(database ?? '') && !stale.some((one) => one.database === database);
-    const servers = (await show(admin, 'SERVERS')).filter(isRenewed);
-    await reconnect(admin, [...new Set(servers.flatMap(({ database }) => database ?? []))]);
+      isChosen(database ?? '') && !leftOut.includes(database ?? '');
+    const servers = chosen.filter(isRenewed);
     const left = await pollUntil(
       clock,
       { limitMs: 1000 * timeout },
@@ -97,7 +123,10 @@ async function renewOn(
         ([pool, rows]) =>
           `${pool} still has ${rows.length} in a transaction or session, which PgBouncer replaces afterwards`,
       ),
-      ...stale.map(
+      ...leftOut
+        .filter((name) => !stalePools.some(({ database }) => database === name))
+        .map((name) => `${name} was left out, because a login to the server does not end`),
+      ...stalePools.map(
         ({ database, role }) =>
           `${database} was left out, because no client has logged in as ${role} since its password was set; see tenurectl doctor`,
       ),

@@ -16,11 +16,14 @@ import {
 import { type Facts, type Finding, need, type Results, statusOf, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { shell, tenurectl } from '../remedies.ts';
+import { checkPaths } from './paths.ts';
 
 export const SERVICES_FINDINGS: FindingKinds = {
   'services.disabled': { causedBy: 'machine-away' },
   'services.haproxy-rules': {},
   'services.outdated': { workedOnBy: ['rolling-restart', 'rotate'] },
+  'services.path-fails': { cluster: true },
+  'services.ports-closed': { causedBy: 'machine-away' },
   'services.stopped': { causedBy: 'machine-away' },
 };
 
@@ -40,6 +43,7 @@ export function* checkServices(facts: Facts): Results {
     tenurectl(facts, 'restart', [], ['--rolling', '--pending']),
   );
   for (const machine of machines ?? []) yield* checkStopped(facts, machine);
+  yield* checkPaths(facts, machines ?? []);
   for (const { name, services, error, older, health } of machines ?? []) {
     if (health?.disabledUnits?.length) yield disabled(name, health.disabledUnits);
     if (health?.haproxyRules) yield earlierRules(facts, name, health.haproxyRules);

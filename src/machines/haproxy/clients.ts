@@ -119,9 +119,10 @@ export function withClientsRule(
     `^\\s*((listen|default_backend|use_backend)\\s+(primary|replicas)(\\s|$)|server\\s+\\S+\\s+\\S+:(${ports.postgres}|${ports.pgbouncer})\\b|bind\\s+\\S*:(${ports.primary}|${ports.replicas})\\b)`,
     'm',
   );
-  // Only HAProxy itself connects to the frontend "retry", which earlier rules call "agent".
+  // Only HAProxy itself connects to the frontend "retry", which earlier rules call "agent", and only PgBouncer to the queue.
   const takesClients = (section: string): boolean =>
-    /^(listen|frontend) (?!(agent|retry)$)/.test(headingOf(section)) && route.test(section);
+    /^(listen|frontend) (?!(agent|retry|pool-\w+)$)/.test(headingOf(section)) &&
+    route.test(section);
   const sections = sectionsOf(text);
   if (!sections.some(takesClients))
     throw new Error(`${layout.haproxy} has no section for port ${ports.primary}`);

@@ -10,7 +10,9 @@ import { clientAddress, type Layout, localAddress } from '../layout.ts';
 import { type Entry, MAX_MACHINES } from '../registry.ts';
 import type { Machine } from '../settings.ts';
 import { shipped } from '../system/services.ts';
+import { loginQueueSections } from './login-queue.ts';
 import { PLAIN_VARIABLE } from './primary-rules.ts';
+import { editSections } from './sections.ts';
 import {
   BACKENDS,
   type Backend,
@@ -67,11 +69,12 @@ export function plainRules({ layout, ports }: Machine): { global: string; primar
   };
 }
 
-/** The installed tenure.lua, for layout.haproxyScript. HAProxy loads a copy, because the installation can move. */
+/** The installed tenure.lua and login-queue.lua, for layout.haproxyScript. HAProxy loads a copy, because the installation can move. */
 export async function haproxyScript(): Promise<string> {
   const header =
     '-- Written by tenure-machine. To change it, name a copy in lua-load in haproxy.cfg.';
-  return `${header}\n${await readFile(shipped('deploy/haproxy/tenure.lua'), 'utf8')}`;
+  const read = (name: string) => readFile(shipped(`deploy/haproxy/${name}`), 'utf8');
+  return `${header}\n${await read('tenure.lua')}\n${await read('login-queue.lua')}`;
 }
 
 /** PgBouncer connects to 127.0.0.1, which `::` includes only with v4v6 if net.ipv6.bindv6only is set. */
@@ -79,6 +82,13 @@ function clientBind(address: string, port: number): string {
   const host = clientAddress(address);
   if (host === '::') return `[::]:${port} v4v6`;
   return `${host === '0.0.0.0' ? '*' : host}:${port}`;
+}
+
+/** The queue follows the frontend `retry`, so that no `defaults` section of the operator comes in between. */
+export function withLoginQueue(text: string, machine: Machine): string {
+  return editSections(text, {
+    'frontend retry': (section) => `${section.trimEnd()}\n\n${loginQueueSections(machine)}`,
+  });
 }
 
 /** With this machine's ports and TLS, and no server yet. */
@@ -121,7 +131,7 @@ export function haproxyConfig(machine: Machine): string {
   return `# Port ${ports.primary} is the primary, port ${ports.replicas} any replica.
 # After a change, run: ${serviceCommand('reload', 'tenure-haproxy')}
 
-${text}`;
+${withLoginQueue(text, machine)}`;
 }
 
 /** Replaces the server lines, and keeps the rest of the file. */

@@ -1,6 +1,6 @@
 /** Gives the haproxy.cfg of an earlier release the present rules, and keeps the operator's lines. Pure. */
 import type { Machine } from '../settings.ts';
-import { plainRules } from './config.ts';
+import { plainRules, withLoginQueue } from './config.ts';
 import {
   HOLD_MS,
   ifLua,
@@ -46,6 +46,7 @@ const MIGRATIONS: readonly ((text: string, machine: Machine) => string)[] = [
   replaceAgentByScript,
   routeReads,
   logConnections,
+  queueLogins,
 ];
 
 const VERSION = /(?<=^[ \t]*set-var proc\.rules int\()\d+/m;
@@ -237,4 +238,12 @@ function logConnections(text: string, machine: Machine): string {
     'listen primary': withRule,
     ...(readSection(text, 'listen replicas') !== '' && { 'listen replicas': withRule }),
   });
+}
+
+/** Version 6: the queue for PgBouncer's logins, which tenure-machine uses once HAProxy has loaded it. */
+function queueLogins(text: string, machine: Machine): string {
+  // The operator's copy of the script lacks the action.
+  forbidOwnScript(text, machine);
+  // The queue names that section, so a file without it gets no queue.
+  return readSection(text, 'listen replicas') === '' ? text : withLoginQueue(text, machine);
 }

@@ -7,16 +7,18 @@ import { loginOf } from '../daemon/config.ts';
 import { localAddress } from '../layout.ts';
 import { isPgBouncerOn, pgbouncerConsole, show } from '../pgbouncer/connection.ts';
 import type { Service } from '../pgbouncer/logins.ts';
+import type { PgBouncerPools } from '../pgbouncer/pools.ts';
 import { reconnect } from '../pgbouncer/reconnect.ts';
 import { superuserSql } from '../postgres/sql.ts';
+import type { RouteWatch } from '../routes/watch.ts';
 import { type Machine, readPasswords } from '../settings.ts';
 import { processesOf } from '../system/processes.ts';
 import { nextTick } from '../system/tick.ts';
+import { queueHosts } from './login-queue.ts';
 import { hasChanged, type ReadServers, readServersOf } from './read-servers.ts';
 import { askHaproxy } from './socket.ts';
 
-/** Well within the time that a lagging standby keeps its sessions. */
-const POOLED_TICKS = 2;
+/** Without PgBouncer, nothing is urgent. */
 const TICKS = 10;
 /** PgBouncer's connections have moved by then, and a standby that only flickers ends no session. */
 const RETURN_MS = 10_000;
@@ -25,11 +27,22 @@ const MOST_SESSIONS = 100;
 export class ReadRoutes {
   readonly #machine: Machine;
   readonly #service: Service;
+  readonly #routes: Pick<RouteWatch, 'statistics'>;
+  readonly #pools: Pick<PgBouncerPools, 'stalePasswords'>;
   /** What PgBouncer's connections have followed. Null at first: the servers may have changed while this service was down. */
   #followed: ReadServers | null = null;
+  /** PgBouncer's databases that could not be moved yet. */
+  #left: readonly string[] = [];
   #returnAt: number | null = null;
 
-  constructor(machine: Machine, service: Service) {
+  constructor(
+    machine: Machine,
+    service: Service,
+    routes: Pick<RouteWatch, 'statistics'>,
+    pools: Pick<PgBouncerPools, 'stalePasswords'>,
+  ) {
+    this.#routes = routes;
+    this.#pools = pools;
     this.#machine = machine;
     this.#service = service;
   }
@@ -39,13 +52,12 @@ export class ReadRoutes {
     const { layout } = this.#machine;
     let waited = TICKS;
     for (; !isFinished(); waited++, await nextTick()) {
-      if (waited % POOLED_TICKS !== 0) continue;
       const isPooled = isPgBouncerOn(layout);
       if (!isPooled && waited < TICKS) continue;
       waited = 0;
       // The health checks report an HAProxy that does not answer.
-      const lines = await askHaproxy(layout, ['show stat replicas -1 -1']).catch(() => null);
-      const servers = lines && readServersOf(lines, clock.now());
+      const { statistics } = this.#routes;
+      const servers = statistics.known ? readServersOf(statistics.value) : null;
       await attempt("move PgBouncer's reads", async () => {
         if (servers !== null && isPooled) await this.#movePools(servers);
       });
@@ -56,17 +68,20 @@ export class ReadRoutes {
   /** Also for the operator's own entries that lead to the port. */
   async #movePools(servers: ReadServers): Promise<void> {
     const { layout, ports } = this.#machine;
-    const isDue = this.#followed === null || hasChanged(this.#followed, servers);
-    if (isDue && processesOf(layout, 'pgbouncer').length > 0) {
+    const areAllDue = this.#followed === null || hasChanged(this.#followed, servers);
+    const { stalePasswords } = this.#pools;
+    if (!stalePasswords.known) return;
+    if ((areAllDue || this.#left.length > 0) && processesOf(layout, 'pgbouncer').length > 0) {
       const admin = pgbouncerConsole(this.#machine);
       try {
-        const routes = (await show(admin, 'DATABASES')).filter(
-          (one) => one.port === String(ports.replicas) && one.current_connections !== '0',
-        );
-        await reconnect(
-          admin,
-          routes.flatMap(({ name }) => name ?? []),
-        );
+        const due = (await show(admin, 'DATABASES'))
+          .filter(
+            (one) =>
+              one.port === String(ports.replicas) || one.host === queueHosts(this.#machine).reads,
+          )
+          .flatMap(({ name, current_connections: open }) => (name && open !== '0' ? name : []))
+          .filter((name) => areAllDue || this.#left.includes(name));
+        this.#left = await reconnect(admin, due, stalePasswords);
       } finally {
         admin.close();
       }
@@ -93,13 +108,13 @@ export class ReadRoutes {
   async #portsOnPrimary(): Promise<number[]> {
     const { layout } = this.#machine;
     const sessions = (await askHaproxy(layout, ['show sess']))
-      .filter((line) => line.includes(' fe=replicas be=primary '))
+      .filter((line) => / fe=(replicas|pool-reads) be=primary /.test(line))
       .slice(0, MOST_SESSIONS);
     const ports: number[] = [];
     for (const line of sessions) {
       const details = await askHaproxy(layout, [`show sess ${line.split(':')[0]}`]);
       // The address of a session that has ended may belong to a new one.
-      const port = /frontend=replicas .*\n\s*backend=primary .* addr=\S+:(\d+)/.exec(
+      const port = /frontend=(?:replicas|pool-reads) .*\n\s*backend=primary .* addr=\S+:(\d+)/.exec(
         details.join('\n'),
       )?.[1];
       if (port !== undefined) ports.push(Number(port));

@@ -1,36 +1,36 @@
 /** Which servers take the reads of the replicas' port, by HAProxy's statistics. Pure. */
+import { QUEUE_FRONTENDS } from './login-queue.ts';
+import { rowIn, type Statistics, serversIn } from './statistics.ts';
 
 export interface ReadServers {
   /** When they were read, in monotonic ms. */
   readonly at: number;
   /** Those that get new sessions, and the latest time at which each can have begun to. */
   readonly usable: readonly { readonly name: string; readonly since: number }[];
-  /** The port's sessions that are in another backend. */
+  /** The sessions for reads that are in another backend. */
   readonly onPrimary: number;
 }
 
-/** @param lines the answer to `show stat` for the section `replicas` */
-export function readServersOf(
-  [heading = '', ...lines]: readonly string[],
-  at: number,
-): ReadServers {
-  const columns = heading.split(',');
-  const rows = lines.map((line) => {
-    const values = line.split(',');
-    return (name: string): string => values[columns.indexOf(name)] ?? '';
-  });
-  const sessions = (name: string): number =>
-    Number(rows.find((row) => row('svname') === name)?.('scur') ?? 0);
-  const usable = rows.filter(
-    (row) => row('svname') !== 'BACKEND' && row('status').startsWith('UP') && row('weight') !== '0',
+/** The sessions of the frontends for reads: those that are open, and all since HAProxy's start. */
+export function readsIn(statistics: Statistics): { readonly open: number; readonly all: number } {
+  const [port, queue] = ['replicas', QUEUE_FRONTENDS.reads].map((name) =>
+    rowIn(statistics, name, 'FRONTEND'),
+  );
+  return {
+    open: (port?.scur ?? 0) + (queue?.scur ?? 0),
+    all: (port?.stot ?? 0) + (queue?.stot ?? 0),
+  };
+}
+
+export function readServersOf(statistics: Statistics): ReadServers {
+  const { at } = statistics;
+  const usable = serversIn(statistics, 'replicas').filter(
+    ({ status, weight }) => status.startsWith('UP') && weight !== '0',
   );
   return {
     at,
-    usable: usable.map((row) => ({
-      name: row('svname'),
-      since: at - 1000 * Number(row('lastchg')),
-    })),
-    onPrimary: sessions('FRONTEND') - sessions('BACKEND'),
+    usable: usable.map(({ svname, lastchg }) => ({ name: svname, since: at - 1000 * lastchg })),
+    onPrimary: readsIn(statistics).open - (rowIn(statistics, 'replicas', 'BACKEND')?.scur ?? 0),
   };
 }
 

@@ -12,8 +12,9 @@ export async function askHaproxy(
   { haproxySocket }: Layout,
   commands: readonly string[],
   accepted = /^/,
+  timeoutMs = HAPROXY_MS,
 ): Promise<string[]> {
-  const socket = connect({ path: haproxySocket, timeout: HAPROXY_MS });
+  const socket = connect({ path: haproxySocket, timeout: timeoutMs });
   socket.on('timeout', () => socket.destroy(new Error('HAProxy does not answer')));
   socket.write(`${commands.join(';')}\n`);
   const lines = (await text(socket)).split('\n').filter((line) => line !== '');

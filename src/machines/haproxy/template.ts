@@ -15,7 +15,7 @@ export type Backend = (typeof BACKENDS)[number];
 type Lines = readonly string[];
 
 /** Raise it, with a migration, after a change of the rules or of tenure.lua. HAProxy's reload is then pending. */
-export const RULES_VERSION = 5;
+export const RULES_VERSION = 6;
 /** Holds the version, in a file of `init` and in the process that has loaded it. */
 export const VERSION_VARIABLE = 'proc.rules';
 export const VERSION_RULE = `\

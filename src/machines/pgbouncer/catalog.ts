@@ -3,7 +3,7 @@ import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import { literal } from '../postgres/sql.ts';
 import { PGBOUNCER_ROLE } from './config.ts';
 import { QUERY_MS } from './connection.ts';
-import type { ConnectionLimit } from './pool-sizes.ts';
+import type { ConnectionLimit } from './connection-limits.ts';
 
 export interface Transactions {
   readonly commits: number;
@@ -38,18 +38,18 @@ export interface CatalogQuestion {
 const array = (names: readonly string[]): string =>
   `ARRAY[${[...new Set(names)].map(literal)}]::text[]`;
 
-const queryFor = ({
-  chosenRoles,
-  roles,
-  databases,
-}: CatalogQuestion): string => `SELECT to_json(c)::text AS json FROM (SELECT
+const queryFor = ({ chosenRoles, roles, databases }: CatalogQuestion): string => `WITH sessions AS (
+  SELECT datid, usesysid FROM pg_stat_get_activity(NULL) WHERE datid IS NOT NULL AND usesysid IS NOT NULL)
+SELECT to_json(c)::text AS json FROM (SELECT
   current_setting('max_connections')::int AS "maxConnections",
   current_setting('superuser_reserved_connections')::int + coalesce(current_setting('reserved_connections', true)::int, 0) AS reserved,
-  (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE datid IS NOT NULL AND usesysid IS NOT NULL) AS sessions,
+  (SELECT count(*) FROM sessions) AS sessions,
   ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate) AS databases,
   ARRAY(SELECT name FROM unnest(${array(chosenRoles)}) name WHERE to_regrole(quote_ident(name)) IS NULL) AS "absentRoles",
-  ARRAY(SELECT json_build_object('database', datname, 'most', datconnlimit) FROM pg_database WHERE datconnlimit > 0
-    UNION ALL SELECT json_build_object('role', rolname, 'most', rolconnlimit) FROM pg_roles WHERE rolconnlimit > 0) AS "connectionLimits",
+  ARRAY(SELECT json_build_object('database', datname, 'most', datconnlimit,
+      'sessions', (SELECT count(*) FROM sessions WHERE datid = d.oid)) FROM pg_database d WHERE datconnlimit > 0
+    UNION ALL SELECT json_build_object('role', rolname, 'most', rolconnlimit,
+      'sessions', (SELECT count(*) FROM sessions WHERE usesysid = r.oid)) FROM pg_roles r WHERE rolconnlimit > 0 AND NOT rolsuper) AS "connectionLimits",
   pg_postmaster_start_time() AS started,
   (SELECT coalesce(json_object_agg(datname, json_build_object('commits', pg_stat_get_db_xact_commit(oid),
       'rollbacks', pg_stat_get_db_xact_rollback(oid))), '{}')

@@ -56,8 +56,9 @@ export function lookupConnection(machine: Machine): PoolerConnection {
   return pgbouncerConnection(machine, server, LOOKUP_DATABASE);
 }
 
-export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff }: Layout): boolean =>
-  existsSync(pgbouncer) && !existsSync(pgbouncerOff);
+/** Whether PgBouncer should be running. */
+export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff, portsClosed }: Layout): boolean =>
+  existsSync(pgbouncer) && !existsSync(pgbouncerOff) && !existsSync(portsClosed);
 
 export function show(
   admin: PoolerConnection,
@@ -66,4 +67,20 @@ export function show(
   const ask = (): Promise<Row[]> => admin.query(`SHOW ${what}`, QUERY_MS);
   // After a restart of PgBouncer, the first attempt finds the connection closed.
   return ask().catch(ask);
+}
+
+export type Settings = Readonly<Record<string, string>>;
+
+export async function readConfig(
+  admin: PoolerConnection,
+  names: readonly string[],
+): Promise<Settings> {
+  const rows = (await show(admin, 'CONFIG')).filter(({ key }) => names.includes(key ?? ''));
+  return Object.fromEntries(rows.map(({ key, value }) => [key, value]));
+}
+
+/** The values last until the next reload. */
+export async function changeSettings(admin: PoolerConnection, settings: Settings): Promise<void> {
+  for (const [name, value] of Object.entries(settings))
+    await admin.query(`SET ${name} = '${value}'`, QUERY_MS);
 }

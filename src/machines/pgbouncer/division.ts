@@ -5,9 +5,10 @@ import type { PoolSettings } from '../../config/schema/pools.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import type { PoolsHealth } from '../../protocol/machine-services.ts';
 import type { Machine } from '../settings.ts';
-import { budgetOf } from './budget.ts';
+import { budgetOf, ceilingOf } from './budget.ts';
 import type { Catalog } from './catalog.ts';
 import { QUERY_MS } from './connection.ts';
+import { ConnectionLimits, DIRECT_SAMPLES } from './connection-limits.ts';
 import { type Peer, PeerPoolers } from './peers.ts';
 import type { PoolRules } from './pool-files.ts';
 import {
@@ -17,14 +18,13 @@ import {
   type Sizing,
   type SizingFacts,
 } from './pool-sizes.ts';
+import { type QueueSize, queueSize } from './queue-size.ts';
 import { shortageOf, starvedPools } from './starvation.ts';
-import { type Demand, type PoolerUsage, rememberDemand, sum } from './usage.ts';
+import { connectedIn, type Demand, type PoolerUsage, rememberDemand, sum } from './usage.ts';
 
 /** An advisory lock in the lookup database, which nothing else uses. */
 const LOCK = 1;
 const LOCK_WAIT = { limitMs: 2000, everyMs: 50 };
-/** The server and the poolers are not read at the same moment, so one high count of other sessions proves nothing. */
-const OUTSIDE_SAMPLES = 3;
 
 export interface DivisionInput {
   readonly settings: PoolSettings;
@@ -35,12 +35,23 @@ export interface DivisionInput {
   readonly usage: PoolerUsage;
   /** Null: the primary has not answered in this step. */
   readonly primary: PoolerConnection | null;
+  /** The pools connect through the login queue. */
+  readonly isQueued: boolean;
 }
+
+export interface DivisionActs {
+  sizeQueue(size: QueueSize | null): Promise<void>;
+  /** Closes the idle connections of `unneeded`, and gives PgBouncer the sizes. @returns false if that is put off */
+  load(sizes: Sizes, unneeded: readonly string[], queue: QueueSize | null): Promise<boolean>;
+}
+
+type Decision = Sizing & { readonly queue: QueueSize | null };
 
 export class Division {
   health: Pick<PoolsHealth, 'shortage' | 'starved'> = {};
   readonly #name: string;
   readonly #peers: PeerPoolers;
+  readonly #limits = new ConnectionLimits();
   #demand: Demand = new Map();
   #outside: number[] = [];
   #applied = '';
@@ -51,52 +62,55 @@ export class Division {
     this.#peers = new PeerPoolers(machine);
   }
 
-  /** @param apply loads the sizes into PgBouncer, and closes the idle connections of `unneeded` */
-  async step(
-    input: DivisionInput,
-    apply: (sizes: Sizes, unneeded: readonly string[]) => Promise<void>,
-  ): Promise<void> {
+  async step(input: DivisionInput, acts: DivisionActs): Promise<void> {
     const { settings, rules, primary } = input;
     const chosen = JSON.stringify([settings, rules.size, rules.entries[0]?.most]);
-    const decide = async (): Promise<Sizing> => {
-      const facts = await this.#observe(input, chosen !== this.#applied);
-      this.health = { shortage: shortageOf(facts), starved: starvedPools(facts) };
-      return poolSizes(facts);
+    const decide = async (): Promise<Decision> => {
+      const { facts, ceiling } = await this.#observe(input, chosen !== this.#applied);
+      const sizing = poolSizes(facts);
+      const queue = input.isQueued ? queueSize(facts, sizing, ceiling) : null;
+      this.health = { shortage: shortageOf(facts), starved: starvedPools(facts, queue?.isFull) };
+      return { ...sizing, queue };
     };
-    const act = ({ databases, roles, changes, unneeded }: Sizing): Promise<void> => {
+    const load = async (decision: Decision): Promise<void> => {
+      const { databases, roles, roleLimits, changes, unneeded, queue } = decision;
       if (changes) this.#roles = roles;
-      return apply({ databases, roles: this.#roles }, unneeded);
+      if (await acts.load({ databases, roles: this.#roles, roleLimits }, unneeded, queue))
+        this.#applied = chosen;
     };
-    const sizing = await decide();
-    if (sizing.grows && primary !== null)
-      await whileLocked(primary, async () => act(await decide()));
-    else await act(sizing);
-    this.#applied = chosen;
+    const decision = await decide();
+    // First, because clients may be waiting in the queue, and it needs neither the lock nor a reload.
+    await acts.sizeQueue(decision.queue);
+    if (decision.grows && primary !== null)
+      await whileLocked(primary, async () => load(await decide()));
+    else await load(decision);
   }
 
   close(): void {
     this.#peers.close();
   }
 
-  async #observe(input: DivisionInput, isNew: boolean): Promise<SizingFacts> {
+  async #observe(
+    input: DivisionInput,
+    isNew: boolean,
+  ): Promise<{ readonly facts: SizingFacts; readonly ceiling: number }> {
     const { settings, rules, catalog, machines, usage, primary } = input;
     const peers = await this.#peers.read(machines.filter(({ name }) => name !== this.#name));
     const poolers = [usage, ...peers].toSorted((a, b) => (a.machine < b.machine ? -1 : 1));
     this.#demand = rememberDemand(this.#demand, poolers, clock.now());
-    const facts: SizingFacts = {
-      ...rules,
-      connectionLimits: catalog.connectionLimits,
-      budget: 0,
-      own: this.#name,
-      poolers,
-      demand: this.#demand,
-      isNew,
-    };
-    const pooled = sum(allotmentsOf(facts).map(({ servers }) => servers));
-    const counted = primary === null ? 0 : catalog.sessions - pooled;
-    this.#outside = [...this.#outside, counted].slice(-OUTSIDE_SAMPLES);
+    const seen = { ...rules, budget: 0, own: this.#name, poolers, demand: this.#demand, isNew };
+    const pooled = sum(allotmentsOf(seen).flatMap(({ pools }) => pools.map(connectedIn)));
+    // An earlier catalog's counts of sessions say nothing about the present.
+    const isCurrent = primary !== null;
+    const counted = isCurrent ? catalog.sessions - pooled : 0;
+    this.#outside = [...this.#outside, counted].slice(-DIRECT_SAMPLES);
     const server = { ...catalog, outside: Math.min(...this.#outside) };
-    return { ...facts, budget: budgetOf(server, machines.length, settings.direct_connections) };
+    const budget = budgetOf(server, machines.length, settings.direct_connections);
+    const limits = catalog.connectionLimits.map((one) =>
+      isCurrent ? one : { ...one, sessions: 0 },
+    );
+    const limitShares = this.#limits.divide({ ...seen, budget }, limits, clock.now());
+    return { facts: { ...seen, budget, limitShares }, ceiling: ceilingOf(server, budget) };
   }
 }
 

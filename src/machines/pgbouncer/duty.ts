@@ -54,6 +54,7 @@ async function apply(context: DutyContext, snapshot: Snapshot): Promise<void> {
   const addresses = snapshot.registry.machines.flatMap((one) => (one.witness ? [] : one.address));
   await listPoolers(context, machine, addresses);
   if (setting) await admitRole(context, machine, snapshot);
+  if (await exists(layout.portsClosed)) return;
   if (starts && findProgram('pgbouncer') !== null) await awaitLogin(machine);
   if (processesOf(layout, 'pgbouncer').length === 0) throw new Error(await whyNotRunning(machine));
 }

@@ -62,14 +62,19 @@ export async function replaceAssignments(
   }
 }
 
-let lastEdit: Promise<unknown> = Promise.resolve();
+let lastTurn: Promise<unknown> = Promise.resolve();
 
-/** Several loops of tenure-machine edit PgBouncer's files, possibly at the same moment. @returns whether it changed */
+/** Several loops of tenure-machine edit and reload PgBouncer's files, possibly at the same moment. */
+export function inTurn<T>(work: () => Promise<T>): Promise<T> {
+  const turn = lastTurn.then(work);
+  lastTurn = turn.catch(() => undefined);
+  return turn;
+}
+
+/** @returns whether the file changed */
 export function editInTurn(path: string, change: (text: string) => string): Promise<boolean> {
-  const edit = lastEdit.then(async () => {
+  return inTurn(async () => {
     const text = await readIfThere(path);
     return text !== null && (await writeIfChanged(path, change(text), 0o600));
   });
-  lastEdit = edit.catch(() => undefined);
-  return edit;
 }

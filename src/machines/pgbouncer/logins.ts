@@ -27,6 +27,7 @@ import {
 import { copiedRolesProblem } from './copied-roles.ts';
 import { editInTurn } from './ini.ts';
 import { ALL_CREDENTIALS, createLookup, databasesWithLookup, dropLookup } from './lookup.ts';
+import { reloadPgBouncer } from './reload.ts';
 import { withRoles } from './users.ts';
 
 const COPY_MS = 200;
@@ -198,7 +199,7 @@ export class PgBouncerLogins {
   }
 
   async #reload(): Promise<void> {
-    if (this.#reloadDue) await this.#console.query('RELOAD', QUERY_MS);
+    if (this.#reloadDue) await reloadPgBouncer(this.#machine, this.#console);
     this.#reloadDue = false;
   }
 }

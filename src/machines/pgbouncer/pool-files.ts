@@ -11,6 +11,8 @@ import {
   type PoolSettings,
 } from '../../config/schema/pools.ts';
 import { READ_SUFFIX } from '../../protocol/poolers.ts';
+import { QUEUED_LOGIN_SECONDS, queueHosts } from '../haproxy/login-queue.ts';
+import { localAddress } from '../layout.ts';
 import type { Machine } from '../settings.ts';
 import { FIRST_POOL_SETTINGS } from './config.ts';
 import type { Setting } from './ini.ts';
@@ -36,6 +38,8 @@ export interface PoolFacts {
   /** `tenure.log_connections`. */
   readonly logsConnections: boolean;
   readonly databases: readonly string[];
+  /** The entries lead through HAProxy's login queue. */
+  readonly isQueued?: boolean;
   /** The roles in the settings that PostgreSQL lacks. */
   readonly absentRoles?: readonly string[];
   /** Of the running PgBouncer. */
@@ -58,7 +62,7 @@ export interface PoolFiles {
 /** What the settings and the operator's files allow. */
 export type PoolRules = Pick<SizingFacts, 'size' | 'roleSizes' | 'entries'>;
 
-type Place = Pick<Machine, 'layout' | 'ports'>;
+type Place = Pick<Machine, 'address' | 'layout' | 'ports'>;
 type Parameters = Readonly<Record<string, string | number | undefined | false>>;
 
 function line(name: string, route: string, parameters: Parameters): string {
@@ -90,6 +94,23 @@ function readRouteOf({ ports }: Place, facts: PoolFacts): string | null {
     ? route.replace(ownQuery, `$&${READ_ONLY}; `)
     : `${route} connect_query='${READ_ONLY}'`;
 }
+
+/** Null: the entries do not use the queue, or `*` does not lead to this machine's HAProxy in the way that `init` wrote. */
+function queuedRoutes(machine: Place, facts: PoolFacts): Record<'writes' | 'reads', string> | null {
+  const { address, ports } = machine;
+  const via = (host: string, port: number): string => `host=${host} port=${port}`;
+  const local = (port: number): string => via(localAddress(address), port);
+  const [route, readRoute] = [routeOf(facts), readRouteOf(machine, facts)];
+  if (!facts.isQueued || readRoute === null || !route.includes(local(ports.primary))) return null;
+  const { writes, reads } = queueHosts(machine);
+  return {
+    writes: route.replace(local(ports.primary), via(writes, ports.agent)),
+    reads: readRoute.replace(local(ports.replicas), via(reads, ports.agent)),
+  };
+}
+
+export const usesQueue = (machine: Place, facts: PoolFacts): boolean =>
+  queuedRoutes(machine, facts) !== null;
 
 /**
  * Whether the operator has added entries to `[databases]`. PgBouncer's defaults apply to those too, so the defaults
@@ -130,7 +151,9 @@ export function poolRules(machine: Place, facts: PoolFacts): PoolRules {
 export function poolFiles(machine: Place, facts: PoolFacts, sizes: Sizes | undefined): PoolFiles {
   const { settings, version, logsConnections } = facts;
   const entries = entriesOf(machine, facts);
-  const [route, readRoute] = [routeOf(facts), readRouteOf(machine, facts) ?? ''];
+  const queued = queuedRoutes(machine, facts);
+  const route = queued?.writes ?? routeOf(facts);
+  const readRoute = queued?.reads ?? readRouteOf(machine, facts) ?? '';
   const limitsClients = hasBehavior('limitsClientsOfPools', version);
   const databaseLines = entries.map(({ name, dbname, mode, max_clients: clients }) =>
     line(name, name === dbname ? route : readRoute, {
@@ -141,15 +164,18 @@ export function poolFiles(machine: Place, facts: PoolFacts, sizes: Sizes | undef
       max_db_client_connections: limitsClients && clients,
     }),
   );
+  // After a switchover, the daemon tests each route through an entry of its own.
+  if (queued !== null)
+    databaseLines.push(line('tenure_probe_queue', route, { dbname: 'postgres' }));
+  const limited = [...(sizes?.roleLimits?.keys() ?? [])].filter(isPoolName);
   const ofRole = new Map(Object.entries(settings?.roles ?? {}));
-  const roles = [...new Set([...facts.formerRoles, ...ofRole.keys()])]
+  const roles = [...new Set([...facts.formerRoles, ...ofRole.keys(), ...limited])]
     .filter((role) => whyNoRole(facts, role) === null)
     .sort();
-  const sizeKey = hasBehavior('sizesPoolsOfRoles', version) ? 'pool_size' : 'max_user_connections';
   const roleLines = roles.map((role) =>
     line(role, '', {
       pool_mode: ofRole.get(role)?.mode,
-      [sizeKey]: sizes?.roles.get(role),
+      ...roleLimitsOf(version, sizes?.roles.get(role), sizes?.roleLimits?.get(role)),
       max_user_client_connections: limitsClients && ofRole.get(role)?.max_clients,
     }),
   );
@@ -161,6 +187,8 @@ export function poolFiles(machine: Place, facts: PoolFacts, sizes: Sizes | undef
     ),
     max_db_connections: ofUnnamed?.limit,
     server_idle_timeout: settings && IDLE_SECONDS,
+    // A login that times out makes PgBouncer turn the pool's new clients away.
+    server_connect_timeout: queued === null ? undefined : QUEUED_LOGIN_SECONDS,
   }).flatMap(([name, value]) =>
     value !== undefined && ownValue(facts, 'pgbouncer', name) === undefined
       ? `${name} = ${value}`
@@ -171,6 +199,13 @@ export function poolFiles(machine: Place, facts: PoolFacts, sizes: Sizes | undef
     pools: [HEADER, '[databases]', ...databaseLines, '[users]', ...roleLines, ''].join('\n'),
     remarks: [...remarksOn(machine, facts, entries)],
   };
+}
+
+/** @param size of each of the role's pools @param most of all together */
+function roleLimitsOf(version: string, size?: number, most?: number): Parameters {
+  if (hasBehavior('sizesPoolsOfRoles', version))
+    return { pool_size: size, max_user_connections: most };
+  return { max_user_connections: size && most ? Math.min(size, most) : (size ?? most) };
 }
 
 function entriesOf(machine: Place, facts: PoolFacts): Entry[] {

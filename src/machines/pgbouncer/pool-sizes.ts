@@ -42,13 +42,23 @@ export interface Entry extends OwnPoolSettings {
   readonly dbname: string;
   /** A limit that holds whatever the sizes are. */
   readonly most?: number;
+  /** Such limits for single pools, by role. */
+  readonly mostOfRoles?: ReadonlyMap<string, number>;
 }
 
-/** The CONNECTION LIMIT of a database or a role. PostgreSQL refuses a pool's logins beyond it. */
-export interface ConnectionLimit {
-  readonly database?: string;
-  readonly role?: string;
-  readonly most: number;
+/** What a `CONNECTION LIMIT` leaves to an entry on one machine. */
+export interface EntryShare {
+  /** By the database's limit. */
+  readonly most: number | undefined;
+  /** For the pools of the roles that have a limit. */
+  readonly roles: ReadonlyMap<string, number>;
+}
+
+/** One machine's shares of the limits of databases and roles. connection-limits.ts computes them. */
+export interface LimitShares {
+  readonly entries: ReadonlyMap<string, EntryShare>;
+  /** For all pools of a role together. */
+  readonly roles: ReadonlyMap<string, number>;
 }
 
 export interface SizingFacts {
@@ -57,7 +67,8 @@ export interface SizingFacts {
   readonly size: number | undefined;
   readonly roleSizes: ReadonlyMap<string, number>;
   readonly entries: readonly Entry[];
-  readonly connectionLimits?: readonly ConnectionLimit[];
+  /** By machine. */
+  readonly limitShares?: ReadonlyMap<string, LimitShares>;
   /** This machine's name. */
   readonly own: string;
   /** The PgBouncers of all machines, in the same order on each machine. */
@@ -72,6 +83,8 @@ export interface Sizes {
   readonly databases: ReadonlyMap<string, Limits>;
   /** For the roles that have a size of their own. */
   readonly roles: ReadonlyMap<string, number>;
+  /** For the roles that have a `CONNECTION LIMIT`. Each holds for all the role's pools together. */
+  readonly roleLimits?: ReadonlyMap<string, number> | undefined;
 }
 
 export interface Sizing extends Sizes {
@@ -105,6 +118,8 @@ interface Planned extends Allotment {
   readonly target: number;
   /** How many connections its pools with waiting clients lack of their shares. */
   readonly lacks: number;
+  /** Its present limits allow more than a `CONNECTION LIMIT` leaves to it. */
+  readonly exceeds: boolean;
 }
 
 export function poolSizes(facts: SizingFacts): Sizing {
@@ -124,8 +139,9 @@ export function poolSizes(facts: SizingFacts): Sizing {
 
   // Each limit that is due first drops to its target, if it is above that. The free connections are then handed out.
   const mine = all.filter(({ machine }) => machine === own);
-  const isDue = ({ present, lacks, target }: Planned): boolean =>
+  const isDue = ({ present, lacks, target, exceeds }: Planned): boolean =>
     isNew ||
+    exceeds ||
     present === undefined ||
     lacks > 0 ||
     (mustShrink && present.limit > Math.max(1, target));
@@ -149,6 +165,7 @@ export function poolSizes(facts: SizingFacts): Sizing {
       facts,
       shares.flatMap(({ pools }) => pools),
     ),
+    roleLimits: facts.limitShares?.get(own)?.roles,
     changes: due.length > 0,
     grows,
     unneeded: [
@@ -207,13 +224,20 @@ export function allotmentsOf(facts: SizingFacts): Allotment[] {
     const poolsOf = Map.groupBy(all, ({ database }) => entryOf(database));
     return facts.entries
       .filter(({ name }) => machine === facts.own || limits.has(name))
-      .map((entry) => {
+      .map((listed) => {
+        const entry = withShare(listed, facts.limitShares?.get(machine)?.entries.get(listed.name));
         const pools = poolsOf.get(entry.name) ?? [];
         const servers = sum(pools.map((pool) => pool.servers));
         const claims = claimsOf(facts, machine, entry, pools);
         return { machine, entry, pools, present: limits.get(entry.name), servers, claims };
       });
   });
+}
+
+function withShare(entry: Entry, share: EntryShare | undefined): Entry {
+  if (share === undefined) return entry;
+  const most = share.most && Math.min(share.most, entry.most ?? share.most);
+  return { ...entry, ...(most && { most }), mostOfRoles: share.roles };
 }
 
 function claimsOf(
@@ -256,13 +280,11 @@ function claimsOf(
 
 /** The most connections that the settings allow a pool. */
 export function mostOf(facts: SizingFacts, entry: Entry, pool?: PoolUsage): number {
-  const { size, roleSizes, connectionLimits = [] } = facts;
+  const { size, roleSizes } = facts;
   const chosen = (pool && roleSizes.get(pool.role)) ?? entry.size ?? size;
   const usual = pool?.isSession ? DEFAULT_SIZE : Number.POSITIVE_INFINITY;
-  const ofServer = connectionLimits
-    .filter(({ database, role }) => (role ? role === pool?.role : database === entry.dbname))
-    .map(({ most }) => most);
-  return Math.min(chosen ?? usual, entry.most ?? Number.POSITIVE_INFINITY, ...ofServer);
+  const limits = [chosen ?? usual, entry.most, pool && entry.mostOfRoles?.get(pool.role)];
+  return Math.min(...limits.filter((limit) => limit !== undefined));
 }
 
 function withTargets(facts: SizingFacts, usable: number): Planned[] {
@@ -270,16 +292,24 @@ function withTargets(facts: SizingFacts, usable: number): Planned[] {
   const claims = all.flatMap((of) => of.claims.map((claim) => ({ ...claim, of })));
   const sharesOf = Map.groupBy(fairShares(claims, usable), ({ of }) => of);
   return all.map((one) => {
-    const shares = sharesOf.get(one) ?? [];
-    const total = sum(shares.map(({ connections }) => connections));
-    const target = Math.min(total, one.entry.most ?? total);
-    const size = sizeOf(facts, one.entry, shares, target);
+    const { entry, present, pools } = one;
+    const ofBudget = sharesOf.get(one) ?? [];
+    const total = sum(ofBudget.map(({ connections }) => connections));
+    const target = Math.min(total, entry.most ?? total);
+    const shares = target < total ? fairShares(one.claims, target) : ofBudget;
+    const size = sizeOf(facts, entry, shares, target);
     const lacks = shares.map(({ pool, role, size: share }) => {
       if (pool === undefined || !isAtLimit(facts, one, pool)) return 0;
       const missing = (role === undefined ? Math.min(share, size) : share) - pool.servers;
       return missing >= pool.servers * LEAST_GROWTH ? missing : 0;
     });
-    return { ...one, target, lacks: sum(lacks) };
+    const crowdsOut = ({ role, servers }: PoolUsage): boolean =>
+      servers > (entry.mostOfRoles?.get(role) ?? servers);
+    const exceeds =
+      present !== undefined &&
+      (present.limit > (entry.most ?? present.limit) ||
+        (present.size > size && pools.some(crowdsOut)));
+    return { ...one, target, lacks: sum(lacks), exceeds };
   });
 }
 

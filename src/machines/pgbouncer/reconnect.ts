@@ -1,32 +1,53 @@
 /**
- * Replaces a PgBouncer's server connections without failing a client. RECONNECT and RELOAD close the connections that are
- * logging in. PgBouncer counts that as a failed login, and rejects the pool's new queries until it has a connection again.
+ * Replaces a PgBouncer's server connections without failing a client. RECONNECT closes the connections that are logging
+ * in. PgBouncer counts that as a failed login, and rejects the pool's new queries until it has a connection again.
  */
 import { clock } from '../../base/clock.ts';
 import { pollUntil } from '../../base/wait.ts';
+import type { Known } from '../../core/model/known.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import type { Row } from '../../postgres/sql/session.ts';
+import type { PoolName } from '../../protocol/machine-services.ts';
 import { identifier } from '../postgres/sql.ts';
 import { QUERY_MS, show } from './connection.ts';
 
-const LOGINS_WAIT = { limitMs: 15_000, everyMs: 50 };
+const LOGINS_POLL_MS = 50;
 
-/** Waits for a moment without a server login, in `database` or in any. @returns the rows of SHOW POOLS */
-export function awaitLogins(admin: PoolerConnection, database?: string): Promise<Row[]> {
+/** @returns whether a moment without a server login has come, in `database` or in any */
+export function awaitLogins(
+  admin: PoolerConnection,
+  limitMs: number,
+  database?: string,
+): Promise<boolean> {
   const isLoggingIn = (pool: Row): boolean =>
     pool.sv_login !== '0' && (database === undefined || pool.database === database);
   return pollUntil(
     clock,
-    LOGINS_WAIT,
-    () => show(admin, 'POOLS'),
-    (pools) => !pools.some(isLoggingIn),
+    { limitMs, everyMs: LOGINS_POLL_MS },
+    async () => !(await show(admin, 'POOLS')).some(isLoggingIn),
   );
 }
 
-/** An idle connection is closed at once, and any other when its client releases it. */
-export async function reconnect(admin: PoolerConnection, names: readonly string[]): Promise<void> {
+/**
+ * An idle connection is closed at once, and any other when its client releases it.
+ * @param stale the pools whose role has a new password. They could not replace their connections, so their databases are
+ *   left out, and all are while these pools are unknown.
+ * @param limitMs how long all databases together may wait for a moment without a login
+ * @returns the databases that were left out
+ */
+export async function reconnect(
+  admin: PoolerConnection,
+  names: readonly string[],
+  stale: Known<readonly PoolName[]>,
+  limitMs = 0,
+): Promise<string[]> {
+  const deadline = clock.now() + limitMs;
+  const left: string[] = [];
   for (const name of names) {
-    await awaitLogins(admin, name);
-    await admin.query(`RECONNECT ${identifier(name)}`, QUERY_MS);
+    const canLogIn = stale.known && !stale.value.some(({ database }) => database === name);
+    if (canLogIn && (await awaitLogins(admin, deadline - clock.now(), name)))
+      await admin.query(`RECONNECT ${identifier(name)}`, QUERY_MS);
+    else left.push(name);
   }
+  return left;
 }

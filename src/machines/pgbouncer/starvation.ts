@@ -15,7 +15,8 @@ const STARVED_SECONDS = 5;
 const MOST_POOLS = 5;
 const MOST_HOLDERS = 3;
 
-export function starvedPools(facts: SizingFacts): StarvedPool[] {
+/** @param isQueueFull this machine's login queue holds logins back */
+export function starvedPools(facts: SizingFacts, isQueueFull = false): StarvedPool[] {
   const all = allotmentsOf(facts);
   return all
     .filter(({ machine }) => machine === facts.own)
@@ -24,7 +25,7 @@ export function starvedPools(facts: SizingFacts): StarvedPool[] {
         .filter(({ waitSeconds, isPaused }) => waitSeconds >= STARVED_SECONDS && !isPaused)
         .map((pool) => {
           const { database, role, waiting, waitSeconds, servers } = pool;
-          const cause = causeOf(facts, all, allotment, pool);
+          const cause = causeOf(facts, all, allotment, pool, isQueueFull);
           return { database, role, waiting, waitSeconds, servers, ...cause };
         }),
     )
@@ -37,11 +38,15 @@ function causeOf(
   all: readonly Allotment[],
   own: Allotment,
   pool: PoolUsage,
+  isQueueFull: boolean,
 ): Pick<StarvedPool, 'cause' | 'why'> {
-  if (!isAtLimit(facts, own, pool))
+  const limit = reachedConnectionLimit(facts, all, own, pool);
+  if (limit !== null) return { cause: 'size', why: limit };
+  if (!isAtLimit(facts, own, pool) && !(isQueueFull && pool.isLoggingIn))
     return { cause: 'login', why: 'PgBouncer cannot open a server connection' };
   const most = mostOf(facts, own.entry, pool);
-  if (pool.servers >= most) return { cause: 'size', why: `its size is ${most}` };
+  if (pool.servers >= most && !pool.isLoggingIn)
+    return { cause: 'size', why: `its size is ${most}` };
   const holders = all
     .filter((one) => takenBy(one) > 0)
     .toSorted((one, other) => takenBy(other) - takenBy(one))
@@ -49,6 +54,22 @@ function causeOf(
     .map(holderText);
   const why = `max_connections and the direct clients leave ${facts.budget} connections for all pools, and ${holders.join(', ')}`;
   return { cause: 'budget', why };
+}
+
+function reachedConnectionLimit(
+  { limitShares }: SizingFacts,
+  all: readonly Allotment[],
+  { machine, entry, servers }: Allotment,
+  { role }: PoolUsage,
+): string | null {
+  const shares = limitShares?.get(machine);
+  const [ofDatabase, ofRole] = [shares?.entries.get(entry.name)?.most, shares?.roles.get(role)];
+  const text = (name: string, share: number): string =>
+    `the CONNECTION LIMIT of ${name} leaves ${share} for this machine`;
+  if (ofDatabase !== undefined && servers >= ofDatabase) return text(entry.dbname, ofDatabase);
+  const pools = all.flatMap((one) => (one.machine === machine ? one.pools : []));
+  const used = sum(pools.map((one) => (one.role === role ? one.servers : 0)));
+  return ofRole !== undefined && used >= ofRole ? text(role, ofRole) : null;
 }
 
 function holderText(one: Allotment): string {

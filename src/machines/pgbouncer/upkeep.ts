@@ -1,5 +1,6 @@
-/** Renews the pools that have become unusable, without being asked. */
+/** Finds the pools that have become unusable, and renews them without being asked. */
 import { clock } from '../../base/clock.ts';
+import type { Known } from '../../core/model/known.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import { sqlState } from '../../postgres/sql/session.ts';
 import type { PoolName } from '../../protocol/machine-services.ts';
@@ -11,11 +12,16 @@ import { SpoiltPools } from './spoilt-pools.ts';
 import { type Disconnection, StalePasswords, toDisconnect } from './stale-passwords.ts';
 import type { PoolUsage } from './usage.ts';
 
+/** How long a step waits for moments without a login. */
+const LOGINS_MS = 300;
+
 export class PoolUpkeep {
   readonly #admin: PoolerConnection;
   readonly #log: (line: string) => void;
   readonly #spoilt = new SpoiltPools();
   readonly #passwords = new StalePasswords();
+  /** The databases that wait for a RECONNECT, with the reason to log. */
+  readonly #due = new Map<string, string | null>();
 
   constructor(admin: PoolerConnection, log: (line: string) => void) {
     this.#admin = admin;
@@ -46,13 +52,32 @@ export class PoolUpkeep {
       ...this.#spoilt.afterDumps(pools, servers),
       ...this.#spoilt.afterErrors(catalog, clock.now()),
     ];
-    for (const { database, why } of spoilt) {
-      const isShared = pools.some((one) => one.database === database && !one.isSession);
-      // A pool with a stale password could not replace its connections.
-      if (!isShared || this.stalePasswords.some((one) => one.database === database)) continue;
-      await reconnect(this.#admin, [database]);
-      this.#log(`renewed PgBouncer's connections to ${database}, because ${why}`);
-    }
+    for (const { database, why } of spoilt)
+      if (pools.some((one) => one.database === database && !one.isSession))
+        this.#due.set(database, why);
+  }
+
+  /** Notes databases that need a RECONNECT for another reason. */
+  renewSoon(databases: readonly string[]): void {
+    for (const database of databases) this.#due.set(database, this.#due.get(database) ?? null);
+  }
+
+  /** A database that cannot be renewed now stays due for as long as it has connections. */
+  async renew(pools: readonly PoolUsage[], stale: Known<readonly PoolName[]>): Promise<void> {
+    const isOpen = (name: string): boolean =>
+      pools.some(({ database, servers }) => database === name && servers > 0);
+    const due = [...this.#due].filter(([database]) => isOpen(database));
+    const left = await reconnect(
+      this.#admin,
+      due.map(([database]) => database),
+      stale,
+      LOGINS_MS,
+    );
+    this.#due.clear();
+    for (const [database, why] of due)
+      if (left.includes(database)) this.#due.set(database, why);
+      else if (why !== null)
+        this.#log(`renewed PgBouncer's connections to ${database}, because ${why}`);
   }
 
   async #disconnect({ database, role, id }: Disconnection): Promise<void> {

@@ -42,6 +42,10 @@ export interface PoolerUsage {
 export const sum = (numbers: readonly number[]): number =>
   numbers.reduce((all, one) => all + one, 0);
 
+/** Leaves out a connection that is logging in, because it may be waiting in the login queue. */
+export const connectedIn = ({ servers, isLoggingIn }: PoolUsage): number =>
+  servers - Number(isLoggingIn);
+
 const SERVER_COLUMNS = ['sv_active', 'sv_idle', 'sv_used', 'sv_tested', 'sv_login'];
 
 /** @param pools rows of SHOW POOLS @param databases rows of SHOW DATABASES */

@@ -35,6 +35,8 @@ const HEALTH_MS = scaled(8000);
 const HAPROXY_MS = 1000;
 
 type Stopped = MachineHealth['stopped'][number];
+/** What the service's other loops have found. */
+type Watched = Pick<MachineHealth, 'pools' | 'routes'>;
 type Measured = Omit<MachineHealth, 'stopped' | 'certificates'>;
 
 export class HealthReport {
@@ -50,18 +52,18 @@ export class HealthReport {
   readonly #nextBoot: NextBoot;
   readonly #exposed: () => ExposedSecret[];
   readonly #onChange: () => void;
-  readonly #pools: () => MachineHealth['pools'];
+  readonly #watched: () => Watched;
 
   /** @param onChange a service has started or exited */
   constructor(
     machine: Machine,
     onChange: () => void,
-    pools: () => MachineHealth['pools'],
+    watched: () => Watched,
     exposed: () => ExposedSecret[],
   ) {
     this.#exposed = exposed;
     this.#nextBoot = new NextBoot(machine);
-    this.#pools = pools;
+    this.#watched = watched;
     this.#onChange = onChange;
     this.#machine = machine;
     this.#disks = new DiskWatch(clock, etcdDisks(machine));
@@ -83,7 +85,7 @@ export class HealthReport {
       this.#services = null;
       throw error;
     });
-    return { services, health: { stopped, certificates, pools: this.#pools(), ...measured } };
+    return { services, health: { stopped, certificates, ...this.#watched(), ...measured } };
   }
 
   close(): void {

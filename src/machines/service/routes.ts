@@ -21,6 +21,11 @@ import { movesSchema } from '../recovery/report.ts';
 import type { RecoveryWatch } from '../recovery/watch.ts';
 import { Refusal } from '../registry.ts';
 import type { RotationFollower } from '../rotation/follower.ts';
+import {
+  type RouteAnswer,
+  type RouteQuestion,
+  routeQuestionSchema,
+} from '../routes/route-report.ts';
 import { admitSite, siteApplicationSchema } from '../sites/admission.ts';
 import {
   commitsIn,
@@ -43,6 +48,7 @@ export interface Rounds {
   readonly sites: SiteWatch;
   overview(): Promise<Overview>;
   introduce(addresses: readonly string[]): void;
+  routes(question: RouteQuestion): Promise<RouteAnswer>;
 }
 
 export interface Backend {
@@ -102,6 +108,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   '/introduce': route('machine', introductionSchema, (on, { addresses }) =>
     on.rounds().introduce(addresses),
   ),
+  '/routes': route('machine', routeQuestionSchema, (on, body) => on.rounds().routes(body)),
   '/services': route('machine', servicesSchema, async ({ rounds }, { cached }) => ({
     ...(await rounds().healthReport.read(rounds().cluster, cached)),
     overview: await rounds().overview(),

@@ -21,6 +21,8 @@ const MAX_BODY_BYTES = 16_384;
 const CLIENT_MS = 5000;
 /** Longer than the pause between two rounds of a daemon's health checks. */
 const KEEP_ALIVE_MS = 40_000;
+/** The requests whose connection stays open. */
+const REPEATED: readonly unknown[] = ['/services', '/routes'];
 
 /** The chain includes the CA's certificate, which a joining machine compares with its token. */
 export async function secureContext(layout: Layout): Promise<SecureContextOptions> {
@@ -44,7 +46,7 @@ export async function listen(
     connectionsCheckingInterval: CLIENT_MS,
   };
   const server = createServer(options, (request, response) => {
-    const isRepeated = request.url === '/services' && (request.socket as TLSSocket).authorized;
+    const isRepeated = REPEATED.includes(request.url) && (request.socket as TLSSocket).authorized;
     // The other machines compare their clocks with this one.
     response.setHeader('date', clock.wall().toUTCString());
     if (!isRepeated) response.setHeader('connection', 'close');

@@ -27,9 +27,9 @@ import { ReadRoutes } from '../haproxy/read-routes.ts';
 import { updateHaproxy } from '../haproxy/servers.ts';
 import type { Overview } from '../health/overview.ts';
 import type { Layout } from '../layout.ts';
-import { CutOffWatch } from '../pgbouncer/cut-off.ts';
 import { PgBouncerLogins, type Service } from '../pgbouncer/logins.ts';
 import { PgBouncerPools } from '../pgbouncer/pools.ts';
+import { withoutHandshakes } from '../pgbouncer/reload.ts';
 import type { Status } from '../protocol.ts';
 import { RecoveryWatch } from '../recovery/watch.ts';
 import { isRemoved, withMachine } from '../registry.ts';
@@ -37,6 +37,10 @@ import { RotationFollower } from '../rotation/follower.ts';
 import { ownLockout, rotationIn } from '../rotation/inspect.ts';
 import { deleteNextKeys } from '../rotation/local-state.ts';
 import { explainLockout, LockedOut } from '../rotation/missed.ts';
+import { watchPgBouncer } from '../routes/hung-proxies.ts';
+import { relayQuestion } from '../routes/peer-reports.ts';
+import type { RouteAnswer, RouteQuestion } from '../routes/route-report.ts';
+import { RouteWatch } from '../routes/watch.ts';
 import { daemonUse } from '../secrets/daemon-use.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { versionOf } from '../secrets/secrets.ts';
@@ -111,7 +115,8 @@ class MachineService implements Backend, Rounds {
   readonly #logins: PgBouncerLogins | null;
   readonly #pools: PgBouncerPools | null;
   readonly #reads: ReadRoutes | null;
-  readonly #cutOff: CutOffWatch | null;
+  readonly #routes: RouteWatch | null;
+  readonly #service: Service;
   readonly #etcdDuties: readonly Duty[];
   readonly #duties: readonly Duty[];
   readonly #presented: PresentedCertificate;
@@ -137,8 +142,11 @@ class MachineService implements Backend, Rounds {
     };
     this.#logins = machine.witness ? null : new PgBouncerLogins(machine, service);
     this.#pools = machine.witness ? null : new PgBouncerPools(machine, service);
-    this.#reads = machine.witness ? null : new ReadRoutes(machine, service);
-    this.#cutOff = machine.witness ? null : new CutOffWatch(machine, service, () => this.#quorum);
+    const surroundings = { peers: () => this.#peers(), reachesEtcd: () => this.#quorum };
+    this.#routes = machine.witness ? null : new RouteWatch(machine, service, surroundings);
+    this.#reads =
+      this.#routes && this.#pools && new ReadRoutes(machine, service, this.#routes, this.#pools);
+    this.#service = service;
     this.cluster = new Cluster(machine);
     this.#secretModes = new SecretModes(machine.layout, log);
     this.#monitor = new EtcdMonitor(log);
@@ -147,7 +155,7 @@ class MachineService implements Backend, Rounds {
     this.healthReport = new HealthReport(
       machine,
       () => this.#wakeAndCompare(),
-      () => this.#pools?.health,
+      () => ({ pools: this.#pools?.health, routes: this.#routes?.health }),
       () => this.#secretModes.exposed,
     );
     this.recovery = new RecoveryWatch(machine, log, () => this.#quorum && this.#watch.isComplete);
@@ -169,6 +177,13 @@ class MachineService implements Backend, Rounds {
     this.#wakeAndCompare();
   }
 
+  async routes(question: RouteQuestion): Promise<RouteAnswer> {
+    return (
+      this.#routes?.answer(question) ??
+      (await relayQuestion(this.#machine, this.#lastRead, question))
+    );
+  }
+
   async status(): Promise<Status> {
     // A command may be waiting for this machine.
     this.#wake();
@@ -179,8 +194,7 @@ class MachineService implements Backend, Rounds {
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
       knowsSites: true,
-      poolRemarks: this.#pools?.remarks,
-      stalePasswords: this.#pools?.health?.stalePasswords,
+      ...this.#pools?.status,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),
       secretsLoaded: this.#reloadDue ? null : this.#secretsFollowed,
@@ -227,7 +241,8 @@ class MachineService implements Backend, Rounds {
     const logins = this.#logins?.run();
     const pools = this.#pools?.run();
     const reads = this.#reads?.run();
-    const cutOff = this.#cutOff?.run();
+    const routes = this.#routes?.run();
+    const hung = this.#pools && watchPgBouncer(this.#machine, this.#service, this.#pools);
     const sites = this.sites.run(() => this.#finished);
     while (!this.#finished) {
       await this.#attempt('correct the modes of the keys', () => this.#secretModes.correct());
@@ -251,10 +266,17 @@ class MachineService implements Backend, Rounds {
     await logins;
     await pools;
     await reads;
-    await cutOff;
+    await routes;
+    await hung;
     server.close();
     this.healthReport.close();
     this.cluster.close();
+  }
+
+  #peers(): string[] {
+    const { address, peers } = this.#machine;
+    const known = this.#lastRead?.registry.machines.map((one) => one.address) ?? peers;
+    return known.filter((one) => one !== address);
   }
 
   #wake(): void {
@@ -382,7 +404,7 @@ class MachineService implements Backend, Rounds {
   /** The daemon passes the reload on to PostgreSQL. etcd reads its certificate for each connection. */
   async #reload(): Promise<void> {
     if (!this.#reloadDue) return;
-    await reload(this.#machine.layout);
+    await withoutHandshakes(this.#machine, () => reload(this.#machine.layout));
     this.#reloadDue = false;
   }
 

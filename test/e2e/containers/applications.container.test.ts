@@ -44,7 +44,7 @@ const STEP_MS = 600_000;
 /** Longer than the `ttl` of `init`. */
 const OUTAGE_MS = 40_000;
 /** The pools' share of 100 connections on three machines, and the age that the manual allows a read. */
-const BUDGET = 61;
+const BUDGET = 57;
 const OLDEST_READ_SECONDS = 65;
 const REDMINE_LOGIN = '-U redmine --dbname redmine';
 const ROLES = `CREATE ROLE redmine LOGIN PASSWORD '${PASSWORD}';

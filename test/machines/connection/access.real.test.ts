@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { haproxyProcesses } from '../../../src/machines/haproxy/restart.ts';
 import { askHaproxy } from '../../../src/machines/haproxy/socket.ts';
 import { BACKENDS } from '../../../src/machines/haproxy/template.ts';
-import { binDir, Lab } from '../../support/lab/index.ts';
+import { binDir, Lab, waitFor } from '../../support/lab/index.ts';
 import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
 import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
@@ -251,7 +251,12 @@ describe('the printed settings', { timeout: 600_000 }, () => {
           db1.layout,
           servers.map((one) => `set server ${one} state ${state}`),
         );
-      onTestFinished(async () => void (await setAll('ready')));
+      onTestFinished(async () => {
+        await setAll('ready');
+        await waitFor('db1 to open its ports', 60_000, () =>
+          db1.values('SELECT 1', PORTS.pgbouncer),
+        );
+      });
       await setAll('maint');
       await askHaproxy(
         db1.layout,
@@ -259,7 +264,7 @@ describe('the printed settings', { timeout: 600_000 }, () => {
       );
       await annotate(await applications().expectToConnect([], CHOOSING, 'f|off'));
       await annotate(await applications().expectToConnect(['--replicas'], CHOOSING, 't|on'));
-      expect(await outcome(CLOUD, db1, PORTS.primary)).toEqual(REJECTED[0]);
+      expect(await outcome(CLOUD, db1, PORTS.primary)).toMatch(/terminated|ECONNRE|EPIPE/);
     },
   );
 });

@@ -1,10 +1,15 @@
 /** PgBouncers that keep their limits as the real one does, each with the decisions of its tenure-machine. */
 import {
+  type ConnectionLimit,
+  ConnectionLimits,
+} from '../../../src/machines/pgbouncer/connection-limits.ts';
+import {
   type Entry,
   oversized,
   poolSizes,
   type SizingFacts,
 } from '../../../src/machines/pgbouncer/pool-sizes.ts';
+import { queueSize } from '../../../src/machines/pgbouncer/queue-size.ts';
 import { starvedPools } from '../../../src/machines/pgbouncer/starvation.ts';
 import {
   type Demand,
@@ -13,6 +18,9 @@ import {
   rememberDemand,
   sum,
 } from '../../../src/machines/pgbouncer/usage.ts';
+
+/** What the login queues admit beyond the budget. */
+export const QUEUE_MARGIN = 12;
 
 export interface ModelPool {
   readonly database: string;
@@ -30,6 +38,11 @@ export class ModelMachine {
   readonly pools: ModelPool[] = [];
   limits: ReadonlyMap<string, Limits> = new Map();
   roles: ReadonlyMap<string, number> = new Map();
+  /** `max_user_connections`, by role. */
+  roleLimits: ReadonlyMap<string, number> = new Map();
+  /** The size of its login queue. The model does not enforce it. */
+  queue = 0;
+  readonly connectionLimits = new ConnectionLimits();
   demand: Demand = new Map();
   /** Whether its tenure-machine runs. */
   decides = true;
@@ -57,7 +70,11 @@ export class ModelMachine {
         const siblings = this.pools.filter(({ database }) => database === pool.database);
         const isFull = (): boolean => sum(siblings.map(({ servers }) => servers)) >= limit;
         for (const one of siblings) while (isFull() && one.servers > one.busy) one.servers--;
-        if (isFull()) continue;
+        const ofRole = this.pools.filter(({ role }) => role === pool.role);
+        const isRoleFull = (): boolean =>
+          sum(ofRole.map(({ servers }) => servers)) >= (this.roleLimits.get(pool.role) ?? Infinity);
+        for (const one of ofRole) while (isRoleFull() && one.servers > one.busy) one.servers--;
+        if (isFull() || isRoleFull()) continue;
         pool.servers++;
         isOpening = true;
       }
@@ -86,13 +103,18 @@ export class ModelMachine {
 export class ModelCluster {
   readonly machines: ModelMachine[];
   readonly #settings: Pick<SizingFacts, 'budget' | 'size' | 'roleSizes' | 'entries'>;
+  readonly #limits: readonly Omit<ConnectionLimit, 'sessions'>[];
+  /** The direct sessions that count towards each `CONNECTION LIMIT`. */
+  direct = 0;
   #now = 0;
 
   constructor(
     machines: number,
     databases: readonly (string | Entry)[],
     settings: Partial<SizingFacts> & Pick<SizingFacts, 'budget'>,
+    limits: readonly Omit<ConnectionLimit, 'sessions'>[] = [],
   ) {
+    this.#limits = limits;
     this.machines = Array.from({ length: machines }, (_, at) => new ModelMachine(`db${at + 1}`));
     const entries = databases.map((one) =>
       typeof one === 'string' ? { name: one, dbname: one } : one,
@@ -132,14 +154,23 @@ export class ModelCluster {
     return starvedPools(this.#factsOf(machine));
   }
 
-  #factsOf({ name, demand }: ModelMachine): SizingFacts {
+  /** A `CONNECTION LIMIT` of the model covers all its pools. */
+  #factsOf({ name, demand, connectionLimits }: ModelMachine): SizingFacts {
     const poolers = this.machines.map(({ usage }) => usage);
-    return { ...this.#settings, own: name, poolers, demand, isNew: false };
+    const facts = { ...this.#settings, own: name, poolers, demand, isNew: false };
+    const limits = this.#limits.map((one) => ({
+      ...one,
+      sessions: this.connections + this.direct,
+    }));
+    return { ...facts, limitShares: connectionLimits.divide(facts, limits, this.#now) };
   }
 
   #decide(machine: ModelMachine): void {
     machine.demand = rememberDemand(machine.demand, this.#factsOf(machine).poolers, this.#now);
-    const sizing = poolSizes(this.#factsOf(machine));
+    const facts = this.#factsOf(machine);
+    const sizing = poolSizes(facts);
+    machine.queue = queueSize(facts, sizing, facts.budget + QUEUE_MARGIN).connections;
+    machine.roleLimits = sizing.roleLimits ?? new Map();
     machine.reconnect(sizing.unneeded);
     const roles = sizing.changes ? sizing.roles : machine.roles;
     const text = (...maps: ReadonlyMap<string, unknown>[]) =>

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { sum } from '../../../src/machines/pgbouncer/usage.ts';
 import { Random } from '../../sim/random.ts';
-import { ModelCluster, type ModelMachine } from './pool-model.ts';
+import { ModelCluster, type ModelMachine, QUEUE_MARGIN } from './pool-model.ts';
 
 /** The demand of the previous mix is forgotten, and two machines have reacted to each other. */
 const SETTLED = 15;
@@ -128,12 +128,63 @@ it("serves own sizes first, keeps to them, and lends an unused database's", () =
   expect(cluster.starved(first).map(({ cause }) => cause)).toEqual(['size', 'size', 'budget']);
 });
 
-it.each([{ role: 'web' }, { database: 'shop' }])('keeps to the CONNECTION LIMIT of %j', (name) => {
-  const connectionLimits = [{ ...name, most: 25 }];
-  const cluster = new ModelCluster(1, ['shop'], { budget: 61, connectionLimits });
-  const web = cluster.first.pool('shop', 'web');
-  web.busy = 100;
-  cluster.run(3);
-  expect(web.servers).toBeGreaterThanOrEqual(24);
-  expect(web.servers).toBeLessThanOrEqual(25);
+describe.each([{ role: 'web' }, { database: 'shop' }])('the CONNECTION LIMIT of %j', (name) => {
+  const limited = (databases = ['shop']) =>
+    new ModelCluster(3, databases, { budget: 61 }, [{ ...name, most: 25 }]);
+
+  it('holds for all machines together, whichever of them have clients', () => {
+    const cluster = limited();
+    const pools = cluster.machines.map((one) => one.pool('shop', 'web'));
+    const holds = () => expect(cluster.connections).toBeLessThanOrEqual(25);
+    for (const [index, expected] of [
+      [22, 0, 0],
+      [11, 12, 0],
+      [8, 8, 8],
+    ].entries()) {
+      Object.assign(pools[index] ?? {}, { busy: 100 });
+      cluster.run(SETTLED, holds);
+      // A large entry keeps one connection free for other roles.
+      for (const [at, { servers }] of pools.entries())
+        expect(servers).toBeGreaterThanOrEqual((expected[at] ?? 0) - 1);
+    }
+    expect(cluster.starved(cluster.first)).toMatchObject([
+      { cause: 'size', why: expect.stringMatching(/CONNECTION LIMIT of \w+ leaves 8/) },
+    ]);
+    const reloads = cluster.machines.map((one) => one.reloads);
+    cluster.run(5);
+    expect(cluster.machines.map((one) => one.reloads)).toEqual(reloads);
+  });
+
+  it('leaves room for the direct sessions', () => {
+    const cluster = limited();
+    cluster.direct = 10;
+    cluster.run(SETTLED);
+    cluster.first.pool('shop', 'web').busy = 100;
+    cluster.run(SETTLED);
+    expect([11, 12]).toContain(cluster.connections);
+  });
+});
+
+it("divides a role's CONNECTION LIMIT among its databases", () => {
+  const cluster = new ModelCluster(1, ['shop', 'crm'], { budget: 61 }, [{ role: 'web', most: 8 }]);
+  const pools = ['shop', 'crm'].map((name) => cluster.first.pool(name, 'web'));
+  for (const pool of pools) {
+    pool.busy = 100;
+    cluster.run(SETTLED, () => expect(cluster.connections).toBeLessThanOrEqual(8));
+  }
+  expect(pools.map(({ servers }) => servers)).toEqual([4, 4]);
+});
+
+it('sizes the login queues above the limits, and to the budget in a crowd', () => {
+  const cluster = new ModelCluster(3, numbered(60), { budget: 61 });
+  const queues = () => cluster.machines.map(({ queue }) => queue);
+  const web = cluster.first.pool('d0', 'web');
+  web.busy = 200;
+  cluster.run(5);
+  expect(cluster.first.queue).toBeGreaterThan(web.servers);
+  expect(sum(queues())).toBeLessThanOrEqual(61 + QUEUE_MARGIN);
+  for (const machine of cluster.machines)
+    for (const name of numbered(60)) machine.pool(name, 'web').busy = 1;
+  cluster.run(2);
+  expect(sum(queues())).toBeLessThanOrEqual(61);
 });

@@ -15,7 +15,7 @@ const NEWER = process.env.TENURE_LAB_NEWER_PGBOUNCER_DIR;
 const DEADLINE_MS = 90_000;
 const SOON = { timeout: DEADLINE_MS, interval: 500 };
 /** Of 100 connections, on three machines. */
-const BUDGET = 61;
+const BUDGET = 57;
 const POOLS = [
   ['shop', 'web'],
   ['shop', 'jobs'],
@@ -141,14 +141,14 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
             (one) => one.database === 'shop' && one.user === 'web',
           )?.sv_active,
         );
-      await expect.poll(active, SOON).toBeGreaterThan(50);
+      await expect.poll(active, SOON).toBeGreaterThan(46);
       for (const role of idle)
         await (await connect(machine, PORTS.pgbouncer, 'shop', role)).query('SELECT 1');
       for (const one of all())
         for (const name of unused)
           await (await connect(one, PORTS.pgbouncer, name)).query('SELECT 1');
       await web.progress();
-      await expect.poll(active, SOON).toBeGreaterThan(50);
+      await expect.poll(active, SOON).toBeGreaterThan(46);
       const pooled = "SELECT count(*)::int FROM pg_stat_activity WHERE usename ~ '^(web|n.)$'";
       await expect
         .poll(async () => (await db1.values(pooled))[0], SOON)
@@ -162,7 +162,7 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
     // The first pool takes most connections, and must give them up for the others.
     const first = keepBusy(50, POOLS.slice(0, 1));
     for (const one of all())
-      await expect.poll(() => connectionsOn(one, 'shop'), SOON).toBeGreaterThanOrEqual(15);
+      await expect.poll(() => connectionsOn(one, 'shop'), SOON).toBeGreaterThanOrEqual(14);
     const others = keepBusy(50, POOLS.slice(1));
     const progress = () => Promise.all([first.progress(), others.progress()]);
     await progress();
@@ -180,7 +180,7 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
       );
     const pooled = "SELECT count(*)::int FROM pg_stat_activity WHERE usename IN ('web', 'jobs')";
     const [count] = await db2.values(pooled);
-    expect(count).toBeGreaterThan(40);
+    expect(count).toBeGreaterThan(36);
     expect(count).toBeLessThanOrEqual(BUDGET);
   });
 
@@ -392,10 +392,10 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
       '-s',
       'tenure.pools.databases.crm.size=90',
     );
-    expect(text).toMatch(/the pools need \d+ server connections, and max_connections leaves 61/);
+    expect(text).toMatch(/the pools need \d+ server connections, and max_connections leaves 57/);
     for (const one of [db1, db2])
       await (await connect(one, PORTS.pgbouncer, 'shop', 'jobs')).query('BEGIN');
-    expect(await overbooked()).toMatchObject([{ problem: expect.stringContaining('leaves 61') }]);
+    expect(await overbooked()).toMatchObject([{ problem: expect.stringContaining('leaves 57') }]);
   });
 
   it("limits a database's and a role's clients", needs(NEWER, 'a newer PgBouncer'), async () => {

@@ -30,7 +30,7 @@ it.each([
 
 it('leaves a fifth of the connections to direct clients, and some to Tenure', () => {
   const server = { maxConnections: 100, reserved: 3, outside: 10 };
-  expect([budgetOf(server, 1), budgetOf(server, 3), budgetOf(server, 3, 50)]).toEqual([69, 61, 31]);
+  expect([budgetOf(server, 1), budgetOf(server, 3), budgetOf(server, 3, 50)]).toEqual([67, 57, 27]);
   expect([budgetOf(server, 3, 500), budgetOf({ ...server, outside: 70 }, 3)]).toEqual([0, 23]);
 });
 
@@ -120,6 +120,18 @@ it("makes the read route read-only before the operator's own connect_query", asy
   expect(files.pools[1]).toContain(
     "connect_query='SET default_transaction_read_only = on; SELECT 1' ",
   );
+});
+
+it("leads the entries through the login queue, unless the operator's route goes elsewhere", async () => {
+  const { pools, defaults } = await filesFor({ isQueued: true });
+  expect(pools).toEqual([
+    expect.stringMatching(/^shop = host=127.1.0.1 port=7001 /),
+    expect.stringMatching(/^shop_replicas = host=127.2.0.1 port=7001 connect_query/),
+    'tenure_probe_queue = host=127.1.0.1 port=7001 dbname=postgres',
+  ]);
+  expect(defaults).toContain('server_connect_timeout = 120');
+  const elsewhere = (text: string) => text.replace('* = host=127.0.0.1', '* = host=10.0.0.9');
+  expect((await filesFor({ isQueued: true }, elsewhere)).pools.join()).not.toContain('7001');
 });
 
 it('logs connections in spite of the line from init, which applies again afterwards', async () => {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { hasChanged, readServersOf } from '../../../src/machines/haproxy/read-servers.ts';
+import { statisticsOf } from '../../../src/machines/haproxy/statistics.ts';
 import { SpoiltPools } from '../../../src/machines/pgbouncer/spoilt-pools.ts';
 import { StalePasswords, toDisconnect } from '../../../src/machines/pgbouncer/stale-passwords.ts';
 import { usageOf } from '../../../src/machines/pgbouncer/usage.ts';
@@ -71,13 +72,15 @@ it('disconnects only idle clients of the role', () => {
 it('notices a standby that leaves the reads, even for a moment', () => {
   const at = (second: number, status: string, lastChange: number) =>
     readServersOf(
-      [
-        '# pxname,svname,scur,status,weight,lastchg',
-        'replicas,FRONTEND,7,OPEN,,',
-        `replicas,m2,4,${status},1,${lastChange}`,
-        'replicas,BACKEND,4,UP,1,0',
-      ],
-      second * 1000,
+      statisticsOf(
+        [
+          '# pxname,svname,scur,status,weight,lastchg',
+          'replicas,FRONTEND,7,OPEN,,',
+          `replicas,m2,4,${status},1,${lastChange}`,
+          'replicas,BACKEND,4,UP,1,0',
+        ],
+        second * 1000,
+      ),
     );
   const before = at(100, 'UP', 50);
   expect(before.onPrimary).toBe(3);

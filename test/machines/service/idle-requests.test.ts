@@ -96,8 +96,8 @@ it('reads the pools every other second, and every second while they have clients
 });
 
 it('examines the services once for daemons that ask together, and again after a failure', async () => {
-  const [onChange, pools] = [() => undefined, () => undefined];
-  const report = new HealthReport({ ...machine, witness: true }, onChange, pools, () => []);
+  const [onChange, watched] = [() => undefined, () => ({})];
+  const report = new HealthReport({ ...machine, witness: true }, onChange, watched, () => []);
   const read = () => report.read({} as Cluster, true);
   vi.mocked(runningServices).mockRejectedValueOnce(new Error('too many open files'));
   await expect(read()).rejects.toThrow('too many open files');

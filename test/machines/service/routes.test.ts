@@ -69,7 +69,7 @@ const CALLERS = [
 const ADMITTED = [
   [['/inspect', '/join', '/site/join', '/renew', '/recoveries'], CALLERS],
   [
-    ['/status', '/rotation', '/introduce', '/services', '/restart', '/site/status'],
+    ['/status', '/rotation', '/introduce', '/routes', '/services', '/restart', '/site/status'],
     ['database', 'removed', 'witness'],
   ],
   [

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import { reconnect } from '../../../src/machines/pgbouncer/reconnect.ts';
+import type { PoolerConnection } from '../../../src/postgres/sql/pooler-connection.ts';
+import { known, UNKNOWN } from '../../ctl/doctor/facts.ts';
+
+it.each([
+  ['no password is stale', known([]), ['RECONNECT "crm"', 'RECONNECT "shop"'], ['wiki']],
+  [
+    "shop's is stale",
+    known([{ database: 'shop', role: 'web' }]),
+    ['RECONNECT "crm"'],
+    ['shop', 'wiki'],
+  ],
+  ['the stale passwords are unknown', UNKNOWN, [], ['crm', 'shop', 'wiki']],
+])('spares a database that is logging in, and more if %s', async (_what, stale, commands, left) => {
+  const sent: string[] = [];
+  const query = async (sql: string) => {
+    if (sql !== 'SHOW POOLS') sent.push(sql);
+    return [{ database: 'wiki', sv_login: '1' }];
+  };
+  const admin = { query } as unknown as PoolerConnection;
+  expect(await reconnect(admin, ['crm', 'shop', 'wiki'], stale)).toEqual(left);
+  expect(sent).toEqual(commands);
+});
