@@ -25,17 +25,25 @@ export class KeyWatch {
     return KeyWatch.on(lab, members, `/service/${scope}/${name}`);
   }
 
-  /** @param members the options with which etcdctl reaches each member */
-  static on(lab: Lab, members: readonly (readonly string[])[], key: string): KeyWatch {
+  /**
+   * @param members the options with which etcdctl reaches each member
+   * @param revision where the first watches begin; 0: now
+   */
+  static on(
+    lab: Lab,
+    members: readonly (readonly string[])[],
+    key: string,
+    revision = 0,
+  ): KeyWatch {
     const watch = new KeyWatch();
-    for (const member of members) watch.#begin(member, key);
+    for (const member of members) watch.#begin(member, key, revision);
     lab.onClose(async () => watch.#end());
     return watch;
   }
 
-  #begin(member: readonly string[], key: string): void {
+  #begin(member: readonly string[], key: string, revision = 0): void {
     if (!this.#running) return;
-    const child = spawn('etcdctl', [...member, '-w', 'json', 'watch', key], {
+    const child = spawn('etcdctl', [...member, '-w', 'json', 'watch', `--rev=${revision}`, key], {
       stdio: ['ignore', 'pipe', 'ignore'],
       env: { PATH: process.env.PATH, ETCDCTL_API: '3' },
     });

@@ -3,7 +3,6 @@
  * Exit code 1 if the primary changes, /sync is emptied, a machine turns a client away, or a row is lost.
  */
 import { messageOf } from '../../../src/base/errors.ts';
-import { etcdctlOptions } from '../../../test/machines/etcd/etcdctl.ts';
 import { NetworkedSite } from '../../../test/machines/networked-site.ts';
 import { PORTS, type TestMachine } from '../../../test/machines/site.ts';
 import { type Lab, pause, waitFor } from '../../../test/support/lab/index.ts';
@@ -12,11 +11,11 @@ import { summary } from '../../bench/statistics.ts';
 import { saveLogs } from '../../lib/logs.ts';
 import { oneOf } from '../../lib/options.ts';
 import { readOrExit } from '../../lib/usage.ts';
-import { KeyWatch } from '../key-watch.ts';
 import { CREATE_TABLE, keyOf, TABLE } from '../rows.ts';
 import { countDrops } from '../voters.ts';
 import { loadBulk } from './bulk-load.ts';
 import { Clients } from './clients.ts';
+import { watchKey } from './keys.ts';
 import { STEADY_RUNS } from './options.ts';
 import { measureRoundTrips } from './round-trips.ts';
 import { violationsOf } from './verdict.ts';
@@ -45,30 +44,33 @@ async function start(lab: Lab): Promise<NetworkedSite> {
 }
 
 /** @returns the violations */
-async function observe({ lab, machines }: NetworkedSite): Promise<string[]> {
+async function observe(site: NetworkedSite): Promise<string[]> {
+  const { lab, machines } = site;
   const [db1, db2] = machines;
-  const watch = (key: string): KeyWatch =>
-    KeyWatch.on(lab, machines.map(etcdctlOptions), `/service/shop/${key}`);
-  const [leader, sync] = [watch('leader'), watch('sync')];
-  const roundTrips = delay && (await measureRoundTrips(lab, db1, db2));
+  const [leader, sync] = await Promise.all([watchKey(site, 'leader'), watchKey(site, 'sync')]);
+  const roundTrips = delay ? await measureRoundTrips(lab, db1, db2) : undefined;
   const clients = new Clients(machines);
   lab.onClose(() => clients.stop());
   const began = performance.now();
-  const loadErrors: string[] = [];
+  // An error must not hide what the watches have seen.
+  const errors: string[] = [];
+  const failed = (what: string) => (error: unknown) => {
+    errors.push(`${what}: ${messageOf(error)}`);
+  };
   if (bulkMegabytes === undefined) await pause(minutes * 60_000);
   else
-    await loadBulk(db1, bulkMegabytes, began + minutes * 60_000).catch((error: unknown) =>
-      loadErrors.push(`the bulk load failed: ${messageOf(error)}`),
+    await loadBulk(db1, bulkMegabytes, began + minutes * 60_000).catch(
+      failed('the bulk load failed'),
     );
   await clients.stop();
 
   const { acknowledged, failures } = clients;
   const names = machines.map((one) => one.name);
   const syncValues = sync.holdings().flatMap(({ holder }) => holder ?? []);
-  if (roundTrips) console.log(await roundTrips());
+  await roundTrips?.().then(console.log, failed('the round trips were not measured'));
   console.log(commitTimes(clients));
   console.log(`removals of a standby from /sync: ${countDrops(syncValues, names)}`);
-  const present = await rowsOf(db1);
+  const lost = await countLost(machines, clients).catch(failed('the rows were not checked'));
   const violations = violationsOf({
     began,
     primary: db1.name,
@@ -76,22 +78,25 @@ async function observe({ lab, machines }: NetworkedSite): Promise<string[]> {
     sync: sync.holdings(),
     primaries: new Set(acknowledged.map((one) => `${one.node} on timeline ${one.timeline}`)),
     failures,
-    lostRows: acknowledged.filter((write) => !present.has(keyOf(write))).length,
+    lostRows: lost ?? 0,
   });
-  return [...violations, ...loadErrors];
+  return [...violations, ...errors];
 }
 
 function commitTimes({ acknowledged, logins }: Clients): string {
   const times = acknowledged.map(({ at, executedAt }) => at - executedAt);
   const found = summary(times);
-  if (found === undefined) throw new Error('no commit was acknowledged');
+  if (found === undefined) return 'no commit was acknowledged';
   const slow = times.filter((ms) => ms > 1000).length;
   return `${found.count} commits and ${logins} logins; median commit ${found.median.toFixed(0)} ms, slowest commit ${found.max.toFixed(0)} ms, ${slow} took more than 1 s`;
 }
 
-async function rowsOf(machine: TestMachine): Promise<ReadonlySet<unknown>> {
-  const read = () => machine.values(`SELECT writer || ' ' || id FROM ${TABLE}`, PORTS.primary);
-  return new Set(await waitFor('the rows', WAIT_MS, read));
+/** Asks the server that has acknowledged the last row. */
+async function countLost(machines: readonly TestMachine[], { acknowledged }: Clients) {
+  const primary = machines.find((one) => one.name === acknowledged.at(-1)?.node);
+  const read = () => primary?.values(`SELECT writer || ' ' || id FROM ${TABLE}`);
+  const present = new Set(await waitFor('the rows', WAIT_MS, read));
+  return acknowledged.filter((write) => !present.has(keyOf(write))).length;
 }
 
 await runScript(async (lab, stopped) => {
