@@ -2,6 +2,8 @@
  * npm run real-network and npm run bulk-load: the tutorial's cluster under conditions that are hard, but are no fault.
  * Exit code 1 if the primary changes, /sync is emptied, a machine turns a client away, or a row is lost.
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { messageOf } from '../../../src/base/errors.ts';
 import { NetworkedSite } from '../../../test/machines/networked-site.ts';
 import { PORTS, type TestMachine } from '../../../test/machines/site.ts';
@@ -49,6 +51,7 @@ async function observe(site: NetworkedSite): Promise<string[]> {
   const [db1, db2] = machines;
   const [leader, sync] = await Promise.all([watchKey(site, 'leader'), watchKey(site, 'sync')]);
   const roundTrips = delay ? await measureRoundTrips(lab, db1, db2) : undefined;
+  const newLogs = followLogs(machines);
   const clients = new Clients(machines);
   lab.onClose(() => clients.stop());
   const began = performance.now();
@@ -78,9 +81,18 @@ async function observe(site: NetworkedSite): Promise<string[]> {
     sync: sync.holdings(),
     primaries: new Set(acknowledged.map((one) => `${one.node} on timeline ${one.timeline}`)),
     failures,
+    logs: newLogs(),
     lostRows: lost ?? 0,
   });
   return [...violations, ...errors];
+}
+
+/** @returns a function that gives what each machine's tenure-machine has logged since now */
+function followLogs(machines: readonly TestMachine[]): () => Map<string, string> {
+  const read = ({ layout }: TestMachine) =>
+    readFileSync(join(layout.root, 'tenurectl.log'), 'utf8');
+  const before = machines.map((one) => read(one).length);
+  return () => new Map(machines.map((one, index) => [one.name, read(one).slice(before[index])]));
 }
 
 function commitTimes({ acknowledged, logins }: Clients): string {
