@@ -51,12 +51,15 @@ export class ReadRoutes {
     const { attempt, isFinished } = this.#service;
     const { layout } = this.#machine;
     let waited = TICKS;
+    let last: unknown;
     for (; !isFinished(); waited++, await nextTick()) {
+      // The health checks report an HAProxy that does not answer.
+      const { statistics } = this.#routes;
+      if (statistics === last) continue;
+      last = statistics;
       const isPooled = isPgBouncerOn(layout);
       if (!isPooled && waited < TICKS) continue;
       waited = 0;
-      // The health checks report an HAProxy that does not answer.
-      const { statistics } = this.#routes;
       const servers = statistics.known ? readServersOf(statistics.value) : null;
       await attempt("move PgBouncer's reads", async () => {
         if (servers !== null && isPooled) await this.#movePools(servers);

@@ -3,6 +3,8 @@ import { setImmediate } from 'node:timers/promises';
 import { clock } from '../../base/clock.ts';
 
 const STEP_MS = 100;
+/** On a busy machine every step ends late. Once an answer is this overdue, a step counts with its real length, up to this. */
+const LONGEST_STEP_MS = 500;
 
 export type Answer<T> =
   | { readonly kind: 'answered'; readonly value: T }
@@ -26,11 +28,15 @@ export async function awaitAnswer<T>(
       (error: unknown): Answer<T> => ({ kind: 'failed', error }),
     )
     .finally(() => settled.abort('settled'));
-  for (let waitedMs = 0; waitedMs < limitMs; waitedMs += STEP_MS) {
+  for (let waitedMs = 0; waitedMs < limitMs; ) {
+    const began = clock.now();
     await clock.wait(STEP_MS, settled.signal);
     if (!settled.signal.aborted) await setImmediate();
     if (settled.signal.aborted) return await answer;
-    onWaited?.(STEP_MS);
+    const mostMs = waitedMs < LONGEST_STEP_MS ? STEP_MS : LONGEST_STEP_MS;
+    const stepMs = Math.max(STEP_MS, Math.min(Math.round(clock.now() - began), mostMs));
+    waitedMs += stepMs;
+    onWaited?.(stepMs);
   }
   return { kind: 'silent' };
 }

@@ -18,7 +18,7 @@ import { sendSmallRequest } from './small-request.ts';
 /** Both programs answer in each turn of their event loop, however many clients they have. */
 const HUNG_MS = 7000;
 /** The pools read PgBouncer's console more often than this. */
-const QUIET_MS = 2.5 * TICK_MS;
+const QUIET_MS = 3 * TICK_MS;
 
 function kill({ layout }: Machine, program: 'haproxy' | 'pgbouncer', log: Service['log']): void {
   const name = program === 'haproxy' ? 'HAProxy' : 'PgBouncer';
