@@ -93,7 +93,7 @@ export async function collectDiagnostics(
     inTurn(() => postgres.read(earlier ? [] : others, poolerUsers(local()))),
     earlierEtcd ??
       inTurn(() =>
-        inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
+        inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }, false),
       ),
     inTurn(() => backups?.()),
     inTurn(() => software?.()),

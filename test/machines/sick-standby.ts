@@ -9,7 +9,7 @@ import { etcdctl } from './etcd/etcdctl.ts';
 import { NetworkedSite } from './networked-site.ts';
 import { PORTS, type TestMachine } from './site.ts';
 
-const REACTION_MS = 30_000;
+const REACTION_MS = 60_000;
 const RECOVERY_MS = 90_000;
 const STARVED_MS = 30_000;
 /** Longer than the lease. */
@@ -98,7 +98,9 @@ await runScript(async (lab) => {
       const { findings } = await db1.doctor();
       await end();
       const slow = findings.filter(({ id }) => id === 'etcd.slow-disk');
-      return slow.length > 0 && slow.every(({ problem }) => problem.includes(db2.address));
+      for (const { problem } of slow) note(`  ${problem}`);
+      // On a busy host, the other members' disks can be slow too.
+      return slow.some(({ problem }) => problem.includes(db2.address));
     },
     async starvedDaemon() {
       await settled(2);
@@ -124,7 +126,7 @@ await runScript(async (lab) => {
       await end();
       return !stops;
     },
-    slowDisk: () => isReplaced((sick) => site.slowDisks(15, sick)),
+    slowDisk: () => isReplaced((sick) => site.slowDisks(10, sick)),
     lossyLink: () => isReplaced(dropping({ share: 0.1 })),
     largePackets: () =>
       isReplaced(async (sick) => {

@@ -20,7 +20,6 @@ import { trialWrite } from './trial-write.ts';
 const LIMIT_MS = 4000;
 /** The measurements of all endpoints begin within this time. */
 const SPREAD_MS = 1200;
-const TRIAL_WRITE_MS = 2000;
 const READS = 5;
 /** No further read begins after this time. */
 const SAMPLING_MS = 1000;
@@ -32,11 +31,16 @@ type Part<K extends 'status' | 'metrics'> = ValueOf<EtcdEndpointFacts[K]>;
 /** By URL, from the last inspection that found a fast disk. They spare a daemon's later inspections their writes. */
 const fastDisks = new Map<string, FsyncTotals>();
 
-/** Never rejects. */
+/**
+ * Never rejects.
+ * @param isPatient allows twice the time for a very slow disk. A daemon cannot, because `doctor` waits for its answer.
+ */
 export async function inspectEtcd(
   { urls: configured, srv, username, password = '', tls = {} }: EtcdOptions,
   { namespace, scope, clock }: { namespace: string; scope: string; clock: Clock },
+  isPatient = true,
 ): Promise<EtcdEndpointFacts[]> {
+  const storageMs = isPatient ? 2 * LIMIT_MS : LIMIT_MS;
   // The user may be restricted to this cluster's keys.
   const { leader: key, prefix } = keysOf(namespace, scope);
   const login = username ? { username, password } : null;
@@ -57,7 +61,7 @@ export async function inspectEtcd(
         const endpoint = new Endpoint(url, tls, login, clock, PATIENCE);
         const client = connect(endpoint, key);
         const write = async (): Promise<void> =>
-          trialWrite(await client, deadline(TRIAL_WRITE_MS), prefix);
+          trialWrite(await client, deadline(storageMs / 2), prefix);
         const [readMs, status, metrics] = await Promise.all([
           attempt(
             clock,
@@ -66,7 +70,12 @@ export async function inspectEtcd(
             client.then((one) => medianReadMs(one, key, clock)),
           ),
           attempt(clock, LIMIT_MS, 'status', client.then(readStatus)),
-          attempt(clock, LIMIT_MS, '/metrics', inspectStorage(endpoint.url, tls, { clock, write })),
+          attempt(
+            clock,
+            storageMs,
+            '/metrics',
+            inspectStorage(endpoint.url, tls, { clock, write }),
+          ),
         ]);
         endpoint.close();
         return { url: endpoint.url, readMs, status, metrics };
