@@ -6,7 +6,10 @@
 /** How late a standby has recently flushed the primary's WAL. */
 export interface FlushLag {
   readonly meanMs: number;
-  /** For how long it has been slow without a break. Only the time in which it had WAL to flush counts. */
+  /**
+   * The time in which it has been late, less the time in which it has kept up since. So a stall of the other standby
+   * does not start the count again. Only the time in which it had WAL to flush counts.
+   */
   readonly slowForMs: number;
 }
 
@@ -15,7 +18,7 @@ const MEAN_OVER_MS = 2000;
 /** One sample stands for no more time than this, and for no longer a lag, so that a single stall is soon forgotten. */
 const SAMPLE = { longestMs: 500, longestLagMs: 1000 };
 /** A standby is slow from this mean lag on, if that is also so many times the best standby's. */
-const SLOW = { ms: 25, times: 5, forMs: 4000 };
+const SLOW = { ms: 25, times: 4, forMs: 4000, rememberedMs: 6000 };
 /** No distance explains this lag, so it even overrules the operator's preferences. */
 const VERY_SLOW_MS = 150;
 
@@ -35,7 +38,8 @@ export function withSample(before: FlushLag | undefined, sample: LagSample): Flu
   const lagMs = Math.min(sample.lagMs, SAMPLE.longestLagMs);
   const meanMs = formerMs + ((lagMs - formerMs) * sinceMs) / MEAN_OVER_MS;
   const isLate = meanMs >= Math.max(SLOW.ms, SLOW.times * sample.bestMs);
-  return { meanMs, slowForMs: isLate ? slowForMs + sinceMs : 0 };
+  const totalMs = slowForMs + (isLate ? sinceMs : -sinceMs);
+  return { meanMs, slowForMs: Math.max(0, Math.min(totalMs, SLOW.rememberedMs)) };
 }
 
 export function isSlow({ slowForMs }: FlushLag = NO_LAG): boolean {

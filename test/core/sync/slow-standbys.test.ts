@@ -44,6 +44,11 @@ function after(seconds: number, lags: Lags, tags: Partial<Member['tags']> = {}):
 it.each<[string, number, Lags]>([
   ['a very slow disk', 5, () => [200, 1]],
   ['a slow disk', 8, () => [50, 1]],
+  [
+    'a slow disk, while the other one stalls now and then',
+    25,
+    (look) => [100, look % 16 === 1 ? 300 : 5],
+  ],
   ['a lossy link', 8, (look) => [look % 4 === 1 ? 210 : 1, 1]],
   ['a slow disk under a light load', 30, (look) => (look % 4 === 0 ? [300, 1] : null)],
 ])('replaces a standby with %s within %i s', (_fault, seconds, lags) => {
