@@ -11,6 +11,7 @@ import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
 import type { JobState, RequestAnswer, SqlFacts } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
+import type { LeaderReport } from '../core/model/takeover.ts';
 import { longestCycleMs } from '../core/model/timing.ts';
 import { isPrimaryStopping } from '../core/operations/switchover.ts';
 import { loggedOutcome } from '../core/patroni-phrases.ts';
@@ -135,6 +136,7 @@ export class Runtime {
         this.#measures.renewalsMissed += 1;
         this.failsafe.missed();
       },
+      onReplaced: () => this.#jobs.running || this.#watches.replaced(),
       onSettled: () => this.failsafe.settled(),
       onMove: (from, to) => options.nodeState.recordLeaseMove(from, to),
       measures: this.#measures,
@@ -145,7 +147,8 @@ export class Runtime {
       settings: () => policy.settings,
       snapshot: () => this.status.snapshot(),
       healthy: () => this.#healthy(),
-      suspectsLeader: () => this.#watches.suspectsLeader,
+      // Without etcd there can be no takeover, and a sick primary is better than none.
+      suspectsLeader: () => this.#watches.suspectsLeader && !this.status.clusterUnreadable,
       hint: (why) => this.hint(why),
       log,
     });
@@ -286,8 +289,8 @@ export class Runtime {
     return this.#freshProbe.take();
   }
 
-  /** A standby, given by its slot name, still reaches this daemon. Returns whether it is to try its links. */
-  probedBy(standby: string): boolean {
+  /** A standby, given by its slot name, still reaches this daemon. */
+  probedBy(standby: string): LeaderReport {
     return this.#watches.probedBy(standby);
   }
 
@@ -327,6 +330,7 @@ export class Runtime {
       ...this.#options,
       name: this.#options.identity.name,
       holdsLeaderKey: () => this.#lease.facts().holdsLeaderKey,
+      starvation: () => this.status.starvation(this.#options.postgres.pace?.()),
       needsSuspension: () => this.#fencing.mayTakeWrites() && !this.failsafe.active,
       onChange: (why) => {
         this.hint(why);

@@ -4,13 +4,14 @@ import { connect as connectTls } from 'node:tls';
 import { addressOf, handshake, isReachable } from '../base/net/accepts.ts';
 import { lookup } from '../base/net/dns.ts';
 import type { PeerTls } from '../base/net/http.ts';
-import { COMMITS_HELD_HEADER } from '../protocol/probes.ts';
+import type { LeaderReport } from '../core/model/takeover.ts';
+import { parseReport } from '../protocol/probes.ts';
 
-/**
- * `commits-held`: the leader's daemon answered that commits are held up. `unknown`: the probe failed for a local reason,
- * such as a lack of file descriptors.
- */
-export type Reach = 'answered' | 'commits-held' | 'refused' | 'silent' | 'unknown';
+/** `unknown`: the probe failed for a local reason, such as a lack of file descriptors. */
+export type Reach = 'answered' | 'refused' | 'silent' | 'unknown';
+
+/** Called with each answer of the daemon. */
+export type OnReport = (report: LeaderReport) => void;
 
 export interface ProbeTarget {
   readonly apiUrl: string;
@@ -49,6 +50,7 @@ export class SocketProbe implements LeaderProbe {
   readonly #url: URL;
   readonly #tls: () => PeerTls;
   readonly #onClosed: () => void;
+  readonly #onReport: OnReport | undefined;
   readonly #sockets = new Set<Socket>();
   /** The connection to the daemon, between two probes. */
   #idle: Socket | null = null;
@@ -57,14 +59,14 @@ export class SocketProbe implements LeaderProbe {
   #sparesDaemonUntil = 0;
   /** Whether PostgreSQL's port has accepted the latest probe so far, and the one before. */
   #postgresAccepts = { latest: false, before: false };
-  #lastAnswer: Reach = 'answered';
 
   /** @param onClosed the daemon's connection has ended, as it does when the daemon dies */
-  constructor(target: ProbeTarget, tls: () => PeerTls, onClosed: () => void) {
+  constructor(target: ProbeTarget, tls: () => PeerTls, onClosed: () => void, onReport?: OnReport) {
     this.#target = target;
     this.#url = new URL(target.apiUrl);
     this.#tls = tls;
     this.#onClosed = onClosed;
+    this.#onReport = onReport;
   }
 
   async daemon(timeoutMs: number, onAccepted?: () => void): Promise<Reach> {
@@ -82,11 +84,11 @@ export class SocketProbe implements LeaderProbe {
       this.#sparesDaemonUntil = performance.now() + SPARE_DAEMON_MS;
       onAccepted?.();
     };
-    const reach = await ask(socket, request, timeoutMs, accepted, () => this.#lastAnswer);
+    const reach = await ask(socket, request, timeoutMs, accepted, (answer) =>
+      this.#onReport?.(parseReport(answer.toString('latin1'))),
+    );
     if (reach !== 'silent') this.#sparesDaemonUntil = 0;
-    const answered = reach === 'answered' || reach === 'commits-held';
-    if (answered) this.#lastAnswer = reach;
-    if (!answered || this.#idle !== null || socket.destroyed) {
+    if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
       if (this.#established === socket) this.#established = null;
       socket.destroy();
     } else [this.#idle, this.#established] = [socket, kept];
@@ -153,13 +155,12 @@ export function acceptsConnections(target: ProbeTarget, timeoutMs: number): Prom
   );
 }
 
-/** @param afterHandshake the result if a TLS handshake is the only sign of life, which says nothing new about the commits */
 function ask(
   socket: Socket,
   request: string | Buffer,
   timeoutMs: number,
   onAccepted?: () => void,
-  afterHandshake: () => Reach = () => 'answered',
+  onAnswer?: (answer: Buffer) => void,
 ): Promise<Reach> {
   return new Promise((resolve) => {
     let reach: Reach = 'silent';
@@ -186,10 +187,11 @@ function ask(
       resolve(reach);
     };
     const onHandshake = (): void => {
-      reach = afterHandshake();
+      reach = 'answered';
     };
     const onData = (chunk: Buffer): void => {
-      reach = chunk.includes(COMMITS_HELD_HEADER) ? 'commits-held' : 'answered';
+      reach = 'answered';
+      onAnswer?.(chunk);
       end();
     };
     const onError = (error: Error): void => {

@@ -28,6 +28,7 @@ import type { LinkTrial } from '../core/model/takeover.ts';
 import {
   acceptsConnections,
   type LeaderProbe,
+  type OnReport,
   type ProbeTarget,
   SocketProbe,
 } from './leader-probe.ts';
@@ -56,7 +57,7 @@ export interface Peers {
   /** Whether that address gives any HTTP response, or completes a TLS handshake, within `timeoutMs`. */
   liveness(apiUrl: string, timeoutMs: number): Promise<boolean>;
   /** @param onClosed a hint that the leader's daemon may have died */
-  probe(target: ProbeTarget, onClosed: () => void): LeaderProbe;
+  probe(target: ProbeTarget, onClosed: () => void, onReport?: OnReport): LeaderProbe;
   /** Whether the member's machine accepts a TCP connection for its daemon or PostgreSQL. True if unknown. Never rejects. */
   accepts(target: ProbeTarget, timeoutMs: number): Promise<boolean>;
   /** Tries the link to the member with many and large packets. Takes up to 2 s, and never rejects. */
@@ -115,8 +116,8 @@ export class HttpPeers implements Peers {
     return Promise.all(members.map((member) => requestFailsafe(member, post, timeoutMs, tls)));
   }
 
-  probe(target: ProbeTarget, onClosed: () => void): LeaderProbe {
-    return new SocketProbe(target, () => this.#access().tls, onClosed);
+  probe(target: ProbeTarget, onClosed: () => void, onReport?: OnReport): LeaderProbe {
+    return new SocketProbe(target, () => this.#access().tls, onClosed, onReport);
   }
 
   accepts(target: ProbeTarget, timeoutMs: number): Promise<boolean> {

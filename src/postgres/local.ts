@@ -254,6 +254,10 @@ export class LocalPostgres implements Postgres {
     return activity;
   }
 
+  pace(): PostgresFacts['pace'] {
+    return this.#probe.pace();
+  }
+
   commitsWereHeld(): boolean {
     return this.#commits.wereHeld;
   }

@@ -182,6 +182,9 @@ export interface Postgres {
   /** Whether this primary's commits have waited unusually long for its standbys in the last seconds. Causes no I/O. */
   commitsWereHeld?(): boolean;
 
+  /** As in `PostgresFacts`, but of this moment. Reads only /proc. */
+  pace?(): PostgresFacts['pace'];
+
   /**
    * Queries another server with IDENTIFY_SYSTEM and TIMELINE_HISTORY.
    * @throws PostgresError

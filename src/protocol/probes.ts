@@ -1,7 +1,22 @@
-/** What the daemons add to a health check to examine the links between them. */
-
-/** In the leader's answer to a standby's probe: commits are held up, so the standby is to try its links. */
-export const COMMITS_HELD_HEADER = 'tenure-commits-held';
+/** What the daemons add to a health check, so that the standbys can judge a leader that answers but is sick. */
+import type { LeaderReport } from '../core/model/takeover.ts';
 
 /** The answer is large, and has no meaning. */
 export const PADDING_PATH = '/health?padding';
+
+/** For the leader's answer to a standby's probe. */
+export function reportHeaders({ commitsHeld, cpuWaitMs }: LeaderReport): Record<string, string> {
+  return {
+    ...(commitsHeld && { 'tenure-commits-held': 'true' }),
+    ...(cpuWaitMs !== undefined && { 'tenure-starved-ms': cpuWaitMs.toFixed(1) }),
+  };
+}
+
+/** @param answer the beginning of an HTTP response */
+export function parseReport(answer: string): LeaderReport {
+  const starved = /^tenure-starved-ms: ([\d.]+)/im.exec(answer)?.[1];
+  return {
+    commitsHeld: /^tenure-commits-held:/im.test(answer),
+    ...(starved !== undefined && { cpuWaitMs: Number(starved) }),
+  };
+}

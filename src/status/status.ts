@@ -8,6 +8,7 @@ import type { Measures } from '../base/measures.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import { type EtcdResetMemory, NO_ETCD_RESET } from '../core/dcs-reset/detection.ts';
 import { promotionObstacle } from '../core/election/own-obstacle.ts';
+import { ailmentToLeaveFor } from '../core/leader/ailing-primary.ts';
 import { ailmentReport } from '../core/leader/ailments.ts';
 import { hadCrashLoop } from '../core/leader/crashes.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
@@ -17,6 +18,7 @@ import {
   rememberServerAnswer,
 } from '../core/memory/last-answer.ts';
 import { unverifiedMs, walEndObstacle } from '../core/memory/verified-wal.ts';
+import type { Pace } from '../core/model/ailment.ts';
 import { isOutdated } from '../core/model/binaries.ts';
 import { PRIMARY_COLLATIONS } from '../core/model/collations.ts';
 import type { DamageReport } from '../core/model/damage.ts';
@@ -367,6 +369,24 @@ export class Status implements StatusSource {
     );
     this.changed();
     return true;
+  }
+
+  /**
+   * The mean wait for a processor, if this leader would give way for that.
+   * @param pace the present one, because the HA loop of a starved daemon may not have run for a long time
+   */
+  starvation(pace: Pace | undefined): number | undefined {
+    const [cluster, memory, seen] = [this.#cluster, this.#memory, this.#postgres];
+    if (pace?.starved === undefined || !cluster || !memory || !seen) return undefined;
+    const local = {
+      ...this.#identity,
+      settings: this.#settings,
+      memory,
+      postgres: { ...seen, pace },
+    };
+    return ailmentToLeaveFor(local, cluster)?.cause === 'starved'
+      ? pace.starved.cpuWaitMs
+      : undefined;
   }
 
   /** The HA loop's last read from etcd failed. */

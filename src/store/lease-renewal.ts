@@ -45,8 +45,8 @@ export async function renew(
     calls.proofFailed = false;
     const { ttlSeconds } = alive;
     if (!proof.holds) {
-      const { why, movedTo } = proof;
-      return { ttlSeconds, proven: false, lost: true, why, movedTo };
+      const { why, movedTo, replaced } = proof;
+      return { ttlSeconds, proven: false, lost: true, why, movedTo, replaced };
     }
     if (ttlSeconds <= 0) {
       const why = 'the lease has expired, and etcd is about to delete the leader key';
@@ -95,7 +95,7 @@ async function proveLeaderKey(
   name: string,
   leadership: Leadership,
   budget: Budget,
-): Promise<Header & { readonly holds: boolean } & Pick<Renewal, 'why' | 'movedTo'>> {
+): Promise<Header & { readonly holds: boolean } & Pick<Renewal, 'why' | 'movedTo' | 'replaced'>> {
   const { leader } = calls.keys;
   const compare = [...leadershipCompares(leader, leadership), { key: leader, value: name }];
   const get = [{ get: leader }];
@@ -107,5 +107,6 @@ async function proveLeaderKey(
   const why = `the leader key is ${holder}`;
   const { leaseId = null, modRevision = 0 } = found?.value === name ? found : {};
   const movedTo = leaseId === null ? undefined : { leaseId, modRevision };
-  return { ...answer, holds: answer.succeeded, why, movedTo };
+  const replaced = found ? found.value !== name : false;
+  return { ...answer, holds: answer.succeeded, why, movedTo, replaced };
 }

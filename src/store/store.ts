@@ -39,6 +39,8 @@ export interface Renewal {
   readonly why: string;
   /** The current lease and mod_revision of a lost leader key that still names this member. */
   readonly movedTo?: Leadership | undefined;
+  /** A lost leader key names another member. */
+  readonly replaced?: boolean | undefined;
 }
 
 export type CampaignResult =

@@ -9,7 +9,7 @@ export const SICKNESS_KINDS = [
   'crawling disk',
   'starved machine',
   'lossy network',
-  'crawling disks',
+  'slow machines',
   'busy primary',
   'fault follows the role',
   'flapping link',

@@ -6,10 +6,10 @@ import { patroniBody } from '../../src/api/patroni.ts';
 import { agree } from '../../src/api/write/failsafe.ts';
 import { type Clock, within } from '../../src/base/clock.ts';
 import type { PeerFacts } from '../../src/core/model/model.ts';
-import type { LinkTrial } from '../../src/core/model/takeover.ts';
+import type { LeaderReport, LinkTrial } from '../../src/core/model/takeover.ts';
 import { TRIAL_BYTES, TRIAL_HANDSHAKES } from '../../src/core/takeover/links.ts';
 import type { Runtime } from '../../src/ha/runtime.ts';
-import type { LeaderProbe, ProbeTarget, Reach } from '../../src/peers/leader-probe.ts';
+import type { LeaderProbe, OnReport, ProbeTarget, Reach } from '../../src/peers/leader-probe.ts';
 import { HANDSHAKE_MS, TRANSFER_MS } from '../../src/peers/link-trial.ts';
 import {
   type FailsafeAnswer,
@@ -108,18 +108,22 @@ export class SimPeers implements Peers {
   }
 
   /** No connection is kept, so a dead daemon is noticed by the next probe. */
-  probe({ host, standby = '' }: ProbeTarget): LeaderProbe {
+  probe({ host, standby = '' }: ProbeTarget, _onClosed: unknown, onReport?: OnReport): LeaderProbe {
     return {
-      daemon: (timeoutMs, onAccepted) =>
-        this.#reach(host, timeoutMs, onAccepted, (_machine, reply) => {
+      daemon: async (timeoutMs, onAccepted) => {
+        let report: LeaderReport | undefined;
+        const reach = await this.#reach(host, timeoutMs, onAccepted, (_machine, reply) => {
           const api = this.#api(host);
           if (api === null) reply('refused');
           else
             api.process.deliver(() => {
-              const held = 'runtime' in api && api.runtime.probedBy?.(standby) && standby !== '';
-              reply(held ? 'commits-held' : 'answered');
+              if ('runtime' in api) report = api.runtime.probedBy?.(standby);
+              reply('answered');
             });
-        }),
+        });
+        if (reach === 'answered' && report !== undefined) onReport?.(report);
+        return reach;
+      },
       postgres: (timeoutMs, onAccepted) =>
         this.#reach(host, timeoutMs, onAccepted, ({ server }, reply) => {
           if (this.#world.network.sickness(this.#node, host).blocksPostgres) return;

@@ -5,8 +5,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
+import type { LeaderReport } from '../../core/model/takeover.ts';
 import { TRIAL_BYTES } from '../../core/takeover/links.ts';
-import { COMMITS_HELD_HEADER, PADDING_PATH } from '../../protocol/probes.ts';
+import { PADDING_PATH, reportHeaders } from '../../protocol/probes.ts';
 import type { StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { comesBack, maySoonLead, servingPostgres, withLastHeard } from '../facts.ts';
@@ -80,7 +81,7 @@ export interface ChecksOptions {
   readonly clock: Clock;
   /** Subscribes to changes of the status, and returns a function that unsubscribes. Undefined: no check is held. */
   readonly onChange: ((listener: () => void) => () => void) | undefined;
-  readonly onProbe?: ((standby: string) => boolean) | undefined;
+  readonly onProbe?: ((standby: string) => LeaderReport) | undefined;
   readonly loginHold?: LoginHold | undefined;
   /** Added to every answer. */
   readonly headers: () => Readonly<Record<string, string>>;
@@ -131,8 +132,8 @@ export class HealthChecks {
 
   #unlessHeld(method: string, url: string, path: string, socket: Socket): SerializedAnswer | null {
     if (method === 'OPTIONS' && url.startsWith(STANDBY_PROBE)) {
-      const held = this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
-      const headers = held ? { [COMMITS_HELD_HEADER]: 'true' } : undefined;
+      const report = this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
+      const headers = report && reportHeaders(report);
       return { status: 200, type: null, text: undefined, headers };
     }
     if (method === 'GET' && url === PADDING_PATH) return PADDING;

@@ -12,6 +12,7 @@ import { RealClock, TimeoutError, within } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import { PATIENCE_HEADER } from '../../base/net/http.ts';
 import { hostPort } from '../../core/model/address.ts';
+import type { LeaderReport } from '../../core/model/takeover.ts';
 import type { StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { ApiListenError, problemOf } from '../errors.ts';
@@ -62,8 +63,8 @@ export interface ApiOptions {
    * the latest snapshot is used.
    */
   readonly freshen?: () => Promise<void>;
-  /** A standby, given by its slot name, has probed this daemon. Returns whether commits are held up. */
-  readonly onProbe?: (standby: string) => boolean;
+  /** A standby, given by its slot name, has probed this daemon. */
+  readonly onProbe?: (standby: string) => LeaderReport;
   /** Absent: write requests get 501. */
   readonly operator?: Operator;
   readonly loginHold?: LoginHold;

@@ -4,7 +4,7 @@
  * on every machine, and the primary stays.
  */
 import { missingOn } from '../election/missing-software.ts';
-import type { AilmentCause } from '../model/ailment.ts';
+import { type AilmentCause, isManyTimesFaster } from '../model/ailment.ts';
 import { LOGIN_PROBE_MS } from '../model/broken-logins.ts';
 import type { ClusterView, Decision, Observation, PeerFacts } from '../model/model.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
@@ -14,9 +14,6 @@ import { memberNamed, type Situation } from '../situation.ts';
 import { type Ailment, ailmentOf, followsRole } from './ailments.ts';
 
 type Answer = Extract<PeerFacts['answer'], { known: true }>['value'];
-
-/** A candidate is at least this many times faster. */
-const TIMES_FASTER = 5;
 
 /** The ailment for which this leader looks for a successor; null: it stays. */
 export function ailmentToLeaveFor(
@@ -33,7 +30,7 @@ export function leaveAilingPrimary(situation: Situation): Decision | null {
   const ailment = ailmentToLeaveFor(observation, cluster);
   if (ailment === null) return null;
   const better = observation.peers.flatMap(({ name, answer }) => {
-    const fit = answer.known && isFit(name, answer.value, situation);
+    const fit = answer.known && isFit(name, answer.value, ailment, situation);
     const why = fit ? advantage(ailment.cause, observation, name, answer.value) : null;
     return why === null ? [] : [{ name, why }];
   });
@@ -51,8 +48,14 @@ export function leaveAilingPrimary(situation: Situation): Decision | null {
 }
 
 /** A slow primary is better than one that cannot serve all the data, or whose promotion waits for replay. */
-function isFit(name: string, { replay }: Answer, { observation, cluster }: Situation): boolean {
-  if (memberNamed(cluster, name)?.tenure?.ailment !== undefined) return false;
+function isFit(
+  name: string,
+  { replay }: Answer,
+  { cause }: Ailment,
+  { observation, cluster }: Situation,
+): boolean {
+  // Even a slow member is better than one that admits no client.
+  if (cause !== 'shortage' && memberNamed(cluster, name)?.tenure?.ailment) return false;
   return (
     !isHeldBack(replay?.obstacle) &&
     missingOn(name, cluster) <= missingOn(observation.name, cluster)
@@ -67,9 +70,9 @@ function advantage(
   { flushMs, cpuWaitMs, loginWorkedMs }: Answer,
 ): string | null {
   const compared = (own: number | undefined, theirs: number | undefined): string | null =>
-    own === undefined || theirs === undefined || TIMES_FASTER * theirs > own
-      ? null
-      : `${Math.round(own)} ms, against ${Math.round(theirs)} ms on ${name}`;
+    isManyTimesFaster(theirs, own)
+      ? `${own?.toFixed(0)} ms, against ${theirs?.toFixed(0)} ms on ${name}`
+      : null;
   switch (cause) {
     case 'slow-disk': {
       const times = compared(pace?.slowDisk?.flushMs, flushMs);

@@ -1,7 +1,12 @@
 /** Finds this member's ailment, and whether it is the machine's own or has come with the role (rule S11). */
 import { flappingLinks } from '../memory/lost-links.ts';
 import { hungAfterMs } from '../memory/unresponsive.ts';
-import type { AilmentCause, AilmentReport, BadPeriod } from '../model/ailment.ts';
+import {
+  AILMENT_SHARE,
+  type AilmentCause,
+  type AilmentReport,
+  type BadPeriod,
+} from '../model/ailment.ts';
 import type { ClusterView, Observation } from '../model/model.ts';
 
 export interface Ailment extends BadPeriod {
@@ -15,7 +20,7 @@ const WITH_THE_ROLE_MS = 60_000;
 /** After this many members have given way for one cause, a further move is not expected to help. */
 const MOST_MOVES = 2;
 
-/** Half of `hang_timeout` leaves the other half for the switchover. Null: nothing has lasted that long. */
+/** Null: nothing has been wrong for long enough. */
 export function ailmentOf({
   postgres: { pace, shortage },
   settings,
@@ -26,7 +31,7 @@ export function ailmentOf({
     ['slow-disk', pace?.slowDisk],
   ] as const;
   for (const [cause, period] of periods)
-    if (period !== undefined && period.forMs >= hungAfterMs(settings) / 2)
+    if (period !== undefined && period.forMs >= AILMENT_SHARE * hungAfterMs(settings))
       return { cause, since: period.since, forMs: period.forMs };
   return null;
 }

@@ -7,7 +7,7 @@ import { whyPromotionHangs } from '../election/own-obstacle.ts';
 import { failoverPossible } from '../election/successors.ts';
 import { failedElectionsFactor } from '../memory/slow-cluster.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
-import { AILMENT_TEXTS } from '../model/ailment.ts';
+import { AILMENT_SHARE, AILMENT_TEXTS } from '../model/ailment.ts';
 import { LOGIN_PROBE_MS } from '../model/broken-logins.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
@@ -126,7 +126,8 @@ function tooSlowToSwitchOver(situation: Situation): Decision | null {
   const sync = activeSync({ settings, cluster });
   if (sync === null || !isOwnSync(sync, name) || !failoverPossible(cluster, name, settings))
     return null;
-  if (job.outcome === null && now - job.startedAt < hungAfterMs(settings) / 2) return null;
+  if (job.outcome === null && now - job.startedAt < AILMENT_SHARE * hungAfterMs(settings))
+    return null;
   const why = `this member ${AILMENT_TEXTS[job.ailment]}, and its switchover has not finished in ${Math.round((now - job.startedAt) / 1000)} s`;
   return killAndRelease(situation, 'lead.ailing', why);
 }

@@ -17,11 +17,12 @@ export function rememberGivingWay(before: Memory, cycle: CycleObservation): Memo
 
 function presentReason(
   { lastLeader, gaveWay }: Memory,
-  { name, cluster, job, lease }: CycleObservation,
+  { name, cluster, job, lease, postgres }: CycleObservation,
 ): ReasonToGiveWay | undefined {
   if (job?.ailment !== undefined && !lease.holdsLeaderKey) return job.ailment;
   if (!cluster.known) return undefined;
-  if (lastLeader?.name === name && wasDeposed(name, cluster.value)) return 'takeover';
+  if (lastLeader?.name === name && wasDeposed(name, cluster.value))
+    return postgres.pace?.starved ? 'starved' : 'takeover';
   // The leader stays only while the record lasts, so it lasts as long as the fault that has followed the role.
   const leader = memberNamed(cluster.value, cluster.value.leader?.name ?? '')?.tenure;
   return leader?.followsRole && leader.ailment === gaveWay?.reason ? leader.ailment : undefined;

@@ -1,6 +1,7 @@
 /** Counts how often the probes have lost a member that kept running, to name a flapping link. */
 import type { LostLink, Memory } from '../model/memory.ts';
 import type { Observation } from '../model/model.ts';
+import { isLinkFault, type Unreachable } from '../model/takeover.ts';
 import { memberNamed } from '../situation.ts';
 
 const WINDOW_MS = 120_000;
@@ -22,10 +23,14 @@ export function rememberLostLinks(observation: Observation): Memory['lostLinks']
     ([name, { how, detectedAt: at }]): LostLink[] => {
       const leaseId = leaseOf(name);
       const isNew = now - at < WINDOW_MS && !kept.some((one) => one.name === name && one.at === at);
-      return leaseId && isNew && how !== 'refused' && how !== 'hung' ? [{ name, leaseId, at }] : [];
+      return leaseId && isNew && isOfLink(how) ? [{ name, leaseId, at }] : [];
     },
   );
   return kept.length + added.length === 0 ? undefined : [...kept, ...added];
+}
+
+function isOfLink(how: Unreachable['how'] = 'silent'): boolean {
+  return how === 'silent' || isLinkFault(how);
 }
 
 /** The members to which this one has a flapping link. */

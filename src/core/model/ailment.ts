@@ -15,6 +15,15 @@ export const AILMENT_TEXTS: Readonly<Record<AilmentCause, string>> = {
   shortage: 'lacks the processes, files or memory for a new login',
 };
 
+/** The share of `hang_timeout` for which an ailment must last, and which its switchover may then take. */
+export const AILMENT_SHARE = 0.4;
+const TIMES_FASTER = 5;
+
+/** False if either time is unknown (rule S4). */
+export function isManyTimesFaster(ms: number | undefined, thanMs: number | undefined): boolean {
+  return ms !== undefined && thanMs !== undefined && TIMES_FASTER * ms <= thanMs;
+}
+
 /** Consecutive measurements that were all bad. */
 export interface BadPeriod {
   readonly since: number;

@@ -50,6 +50,19 @@ export type UnreachableTimes = Pick<Unreachable, 'heardAt' | 'detectedAt'> &
 const LINK_FAULTS = ['lossy', 'large-packets', 'slow-link', 'port-blocked'] as const;
 export type LinkFault = (typeof LINK_FAULTS)[number];
 
+/** What the leader adds to its answer to a standby's probe. */
+export interface LeaderReport {
+  /** The standby is to try its links. */
+  readonly commitsHeld: boolean;
+  /** Present if it is starved and wants to give way: its mean wait for a processor. */
+  readonly cpuWaitMs?: number;
+}
+
+/** The leader has reported the fault itself, so it is alive. */
+export function isReported(how: Unreachable['how']): boolean {
+  return how === 'starved' || isLinkFault(how);
+}
+
 export function isLinkFault(how: Unreachable['how']): how is LinkFault {
   return LINK_FAULTS.some((fault) => fault === how);
 }
@@ -63,12 +76,12 @@ export interface LinkTrial {
   readonly transfer: { readonly bytes: number; readonly ms: number } | null;
 }
 
-/** This standby reaches neither the leader's daemon nor its PostgreSQL, or only over a link that cannot carry the WAL. */
+/** This standby reaches neither the leader's daemon nor its PostgreSQL, or has found the leader sick. */
 export interface Unreachable {
   readonly leaderRevision: number;
   /** `hung`: its machine accepts connections, but nothing has answered for `hang_timeout`. */
-  readonly how: 'refused' | 'silent' | 'hung' | LinkFault;
-  /** The leader's last answer, or the start of the probes. For a link fault, the start of the trials. */
+  readonly how: 'refused' | 'silent' | 'hung' | 'starved' | LinkFault;
+  /** The leader's last answer, or the start of the probes. For a sick leader, its first report. */
   readonly heardAt: number;
   readonly detectedAt: number;
 }

@@ -9,7 +9,7 @@
  * Where a takeover needs several votes, one bad link cannot cause it. The wait then applies only once half of
  * `takeover_limit` is used up, which keeps the rest for a leader that is dead.
  */
-import { isLinkFault } from '../model/takeover.ts';
+import { isReported } from '../model/takeover.ts';
 import type { Situation } from '../situation.ts';
 
 /** The time that a live leader gets to write `/sync` after its wait for the standby. */
@@ -24,8 +24,7 @@ export function whyVoteIsHeldBack({ observation, cluster }: Situation): string |
     (cluster.takeovers?.length ?? 0) >= Math.floor((settings.takeover?.limit ?? 0) / 2);
   if (cluster.sync?.quorum !== 0 && !halfUsed) return null;
   const why = 'this member was deposed a moment ago, and the fault may be in the link';
-  // Such a leader answers the probes, so it is alive.
-  if (isLinkFault(unreachable.how)) return why;
+  if (isReported(unreachable.how)) return why;
   const waitMs = (settings.standbyTimeoutMs ?? settings.ttlMs / 2) + WRITE_MS;
   return now - unreachable.heardAt < waitMs ? why : null;
 }

@@ -8,7 +8,7 @@ import { whyOutOfRace } from '../model/drain.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
 import { describePromotionObstacle } from '../model/promotion-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
-import { isLinkFault, type Unreachable, type Vote } from '../model/takeover.ts';
+import { isLinkFault, isReported, type Unreachable, type Vote } from '../model/takeover.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { isOurs } from '../replica/identity.ts';
 import {
@@ -66,6 +66,7 @@ const HOW_UNREACHABLE: Readonly<Record<Unreachable['how'], string>> = {
   refused: 'refuse connections',
   silent: 'do not answer',
   hung: 'do not answer within hang_timeout, although the machine accepts connections',
+  starved: 'get too little processor time, and not because of their load',
   lossy: 'loses many packets',
   'large-packets': 'drops large packets',
   'slow-link': 'is very slow',
@@ -123,7 +124,7 @@ export function whyNoVote(situation: Situation): string | null {
   const why = voterOf(situation);
   if (!observation.unreachable || otherLeader === null || typeof why !== 'string') return null;
   const waitsForLease =
-    !isLinkFault(observation.unreachable.how) && why !== whyVoteIsHeldBack(situation);
+    !isReported(observation.unreachable.how) && why !== whyVoteIsHeldBack(situation);
   const outcome = waitsForLease ? 'failover waits for its lease' : 'not voting for a takeover';
   return `${describeUnreachable(otherLeader.name, observation.unreachable)}; ${outcome} because ${why}`;
 }

@@ -23,7 +23,7 @@ export interface FailsafeOptions {
   readonly snapshot: () => Snapshot;
   /** False: this node is not healthy enough to lead (rule F2). */
   readonly healthy: () => boolean;
-  /** This standby has found the leader's network at fault. */
+  /** This standby has found the leader sick. */
   readonly suspectsLeader?: () => boolean;
   readonly hint: (why: string) => void;
   readonly log: Log;
@@ -150,7 +150,7 @@ export class Failsafe {
       return { status: 500, text: 'Running as a leader' };
     // The promise would rule out the takeover that this fault calls for.
     if (this.#options.suspectsLeader?.())
-      return { status: 500, text: `the network of ${request.leader} cannot carry the WAL` };
+      return { status: 500, text: `${request.leader} has a sick network or is starved` };
     await this.#promises.give(request, settings().ttlMs);
     return null;
   }

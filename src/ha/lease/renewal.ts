@@ -410,6 +410,7 @@ export class LeaseKeeper {
     // The move to the pending lease succeeded, but its reply has not arrived.
     if (pending !== null && renewal.movedTo?.leaseId === pending.leaseId)
       return this.#usePending(pending, renewal.movedTo);
+    if (renewal.replaced) this.#options.onReplaced?.();
     if (renewal.lost) this.#loseLeadership(renewal.why);
     if (renewal.ttlSeconds === 0) this.#forgetLease();
     if (!renewal.lost) throw new Error(renewal.why);
@@ -485,6 +486,8 @@ export interface LeaseKeeperOptions {
   readonly healthy: () => boolean;
   /** A leader's renewal has failed. This starts the failsafe rounds, if they are enabled. */
   readonly onMissed: () => void;
+  /** A renewal has found another member in the leader key. Called before this one gives up its leadership. */
+  readonly onReplaced?: () => void;
   readonly measures?: Pick<Measures, 'renewals'>;
   /** Called before the leader key moves between leases, so that a restarted daemon recognizes both as its own. */
   readonly onMove: (from: string | null, to: string) => Promise<void>;

@@ -17,8 +17,6 @@ export interface LeaderWatchOptions {
   /** What the local walreceiver has received; null: unknown, or it is not streaming. */
   readonly streamedLsn: () => Promise<number | null>;
   readonly onChange: (why: string) => void;
-  /** The daemon has answered, and has said whether commits are held up. */
-  readonly onAnswer?: (commitsHeld: boolean) => void;
 }
 
 const ROUNDS = 4;
@@ -182,8 +180,6 @@ export class LeaderWatch {
       silence.acceptedAtMs = silence.ms;
     });
     if (this.#stopped || reach === 'silent') return;
-    if (service === 'daemon' && (reach === 'answered' || reach === 'commits-held'))
-      this.#options.onAnswer?.(reach === 'commits-held');
     if (reach !== 'refused') {
       this.#refusing.delete(service);
       if (service === 'daemon') this.#daemonAnswered = true;

@@ -6,7 +6,7 @@ import { hungAfterMs } from '../../core/memory/unresponsive.ts';
 import type { ClusterView, Member } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
 import type { Settings } from '../../core/model/settings.ts';
-import type { Unreachable } from '../../core/model/takeover.ts';
+import type { LeaderReport, Unreachable } from '../../core/model/takeover.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
 import { isSynchronous } from '../../core/sync/eligibility.ts';
 import { openVotes } from '../../core/takeover/votes.ts';
@@ -19,13 +19,16 @@ import { IsolationWatch } from './isolation-watch.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { LinkWatch } from './link-watch.ts';
 import { StandbyWatches, type WatchedStandby } from './standby-watches.ts';
+import { StarvationWatch } from './starvation-watch.ts';
 
 export interface WatchesOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly peers: Peers;
   readonly store: Pick<Store, 'read' | 'sendLargeRequest'>;
-  readonly postgres: Pick<Postgres, 'observe' | 'suspension' | 'commitsWereHeld'>;
+  readonly postgres: Pick<Postgres, 'observe' | 'suspension' | 'commitsWereHeld' | 'pace'>;
+  /** The mean wait for a processor, if this leader is starved and wants to give way. */
+  readonly starvation?: () => number | undefined;
   /** False as soon as this member has released the key, even before the HA loop reads etcd again. */
   readonly holdsLeaderKey: () => boolean;
   /** PostgreSQL may accept writes, and its standbys have not agreed to failsafe mode, which rules a takeover out. */
@@ -50,6 +53,7 @@ export class TakeoverWatches {
   #lastRead: { readonly cluster: ClusterView; readonly at: number } | null = null;
   #leader: LeaderWatch | null = null;
   #link: LinkWatch | null = null;
+  #starvation: StarvationWatch | null = null;
   #isolation: IsolationWatch | null = null;
 
   constructor(options: WatchesOptions) {
@@ -59,12 +63,13 @@ export class TakeoverWatches {
   }
 
   get unreachable(): Unreachable | undefined {
-    return this.#leader?.unreachable ?? this.#link?.unreachable ?? undefined;
+    const sick = this.#link?.unreachable ?? this.#starvation?.unreachable;
+    return this.#leader?.unreachable ?? sick ?? undefined;
   }
 
-  /** This standby has found the leader's network at fault, and may be about to vote. */
+  /** This standby has found the leader sick, and may be about to vote. */
   get suspectsLeader(): boolean {
-    return this.#link?.suspectsLeader === true;
+    return this.#link?.suspectsLeader === true || this.#starvation?.suspectsLeader === true;
   }
 
   /** This leader has to assume that it has been replaced. */
@@ -112,22 +117,37 @@ export class TakeoverWatches {
         reachesEtcdWell: () => this.#etcdTrial.passes(),
         onChange,
       });
+      const ownCpuWaitMs = (): number | undefined => this.#options.postgres.pace?.()?.cpuWaitMs;
+      this.#starvation = new StarvationWatch({ ...common, ownCpuWaitMs, onChange });
       this.#leader = new LeaderWatch({
         ...common,
-        connect: (onClosed) => peers.probe(target, onClosed),
+        connect: (onClosed) => peers.probe(target, onClosed, (report) => this.#heard(report)),
         streamedLsn: () => this.#streamedLsn(),
         onChange,
-        onAnswer: (commitsHeld) => this.#link?.heard(commitsHeld),
       });
     }
   }
 
-  /** Returns whether the standby is to try its links, because this leader's commits are held up. */
-  probedBy(standby: string): boolean {
+  #heard({ commitsHeld, cpuWaitMs }: LeaderReport): void {
+    this.#link?.heard(commitsHeld);
+    this.#starvation?.heard(cpuWaitMs);
+  }
+
+  probedBy(standby: string): LeaderReport {
     this.#isolation?.probedBy(standby);
     this.standbys.probedBy(standby);
-    if (this.#isolation === null || !this.#options.postgres.commitsWereHeld?.()) return false;
-    return this.#otherStandbys().length > 1 || this.#etcdTrial.hasFailed();
+    if (this.#isolation === null) return { commitsHeld: false };
+    const { postgres, starvation } = this.#options;
+    const commitsHeld =
+      postgres.commitsWereHeld?.() === true &&
+      (this.#otherStandbys().length > 1 || this.#etcdTrial.hasFailed());
+    const cpuWaitMs = starvation?.();
+    return { commitsHeld, ...(cpuWaitMs !== undefined && { cpuWaitMs }) };
+  }
+
+  /** Another member has the leader key. On a sick network, the HA loop needs seconds to read that and stop the primary. */
+  replaced(): void {
+    if (this.#isolation !== null && this.#options.postgres.commitsWereHeld?.()) this.#suspend();
   }
 
   /** The members besides the leader and this one. */
@@ -144,9 +164,11 @@ export class TakeoverWatches {
   #stopOwn(): void {
     this.#leader?.stop();
     this.#link?.stop();
+    this.#starvation?.stop();
     this.#isolation?.stop();
     this.#leader = null;
     this.#link = null;
+    this.#starvation = null;
     this.#isolation = null;
   }
 

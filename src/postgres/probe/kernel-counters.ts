@@ -27,11 +27,19 @@ export function kernelCounters(parts: Pick<Parts, 'instance' | 'postmaster'>): C
       return waitedNs === undefined || !count ? null : { ms: waitedNs / 1e6, count };
     },
     postgresCpuMs() {
-      const processes = orElse(() => parts.instance.processes(parts.postmaster.current()), []);
       // The last two of the four fields have the time of the children that have exited.
-      return CLOCK_TICK_MS * sum(processes.flatMap(({ pid }) => statFields(pid).slice(11, 15)));
+      return CLOCK_TICK_MS * sum(serverPids(parts).flatMap((pid) => statFields(pid).slice(11, 15)));
     },
   };
+}
+
+/** A scan of all processes costs a starved daemon seconds, but not every kernel lists a process's children. */
+function serverPids({ instance, postmaster }: Pick<Parts, 'instance' | 'postmaster'>): number[] {
+  const server = postmaster.current();
+  if (server === null) return [];
+  const children = procFile(`${server.pid}/task/${server.pid}/children`).match(/\d+/g);
+  if (children !== null) return [server.pid, ...children.map(Number)];
+  return orElse(() => instance.processes(server), []).map(({ pid }) => pid);
 }
 
 /** As makedev(3) computes the `st_dev` of a file. */

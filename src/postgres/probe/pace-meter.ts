@@ -57,10 +57,10 @@ export class PaceMeter {
     this.#wake = wake;
   }
 
-  /** Call it after each flush of the disk probe, which also sets the pace of the other measurement. */
+  /** Call it after each flush of the disk probe. */
   flushed(flush: Flush): void {
     this.#measureDisk(flush);
-    this.#measureCpu();
+    this.measureCpu();
     const { slowDisk, starved } = this.#badPeriods();
     if (slowDisk ?? starved) this.#wake('this machine is slow');
   }
@@ -110,7 +110,8 @@ export class PaceMeter {
     this.#slowDisk = extended(isBusy ? null : before, { since, at, ms, work });
   }
 
-  #measureCpu(): void {
+  /** Does nothing if the last measurement is recent. A starved daemon takes too long to finish a disk probe. */
+  measureCpu(): void {
     const [last, at] = [this.#cpu, this.#clock.now()];
     if (last !== null && at - last.at < CPU_SAMPLE_MS) return;
     const waits = this.#counters.cpuWaits();

@@ -289,6 +289,11 @@ export class ServerProbe {
     return await within(clock, DISK_MS, 'checking the client gate', check).catch(() => true);
   }
 
+  pace(): PostgresFacts['pace'] {
+    this.#pace.measureCpu();
+    return this.#pace.facts(this.#diskProbe.pendingSince).pace;
+  }
+
   #paceOf(postmaster: PostmasterProcess): Pick<PostgresFacts, 'pace'> {
     if (postmaster.kind === 'none') {
       this.#pace.reset();

@@ -73,6 +73,10 @@ export const ailingCases: readonly Case[] = [
   moves('its disk is slow', 'the standbys flush fast', 'n2', {}),
   moves('it is starved', 'the standbys get a processor', 'n2', { local: { pace: starved } }),
   moves('it cannot fork', 'logins to the standbys work', 'n2', { local: { shortage } }),
+  moves('it cannot fork, and both standbys are slow', 'they admit clients', 'n2', {
+    local: { shortage },
+    reports: { n2: { ailment: 'starved' }, n3: { ailment: 'slow-disk' } },
+  }),
   moves('n2 was just deposed', 'it is the last choice', 'n3', {
     reports: { n2: { gaveWay: 'takeover' } },
   }),
@@ -90,8 +94,8 @@ export const ailingCases: readonly Case[] = [
   stays('two members gave way for it', 'a third move would not help', {
     reports: { n2: GAVE_WAY, n3: GAVE_WAY },
   }),
-  stays('its disk has been slow for 4 s', 'a stall passes', {
-    local: { pace: { flushMs: 700, slowDisk: { ...period, forMs: 4000, flushMs: 600 } } },
+  stays('its disk has been slow for 3 s', 'a stall passes', {
+    local: { pace: { flushMs: 700, slowDisk: { ...period, forMs: 3000, flushMs: 600 } } },
   }),
   stays('the standbys are slow too', 'a move gains nothing', { answers: { flushMs: 200 } }),
   stays('the standbys report no times', 'unknown is not fast', { answers: {} }),
@@ -101,16 +105,16 @@ export const ailingCases: readonly Case[] = [
   }),
   stays('the cluster is paused', 'the operator decides', { paused: true }, 'paused.keep'),
   {
-    given: 'its switchover has taken 5 s',
-    observation: ailing({ synchronous: true, job: switchover(5000) }),
+    given: 'its switchover has taken 4 s',
+    observation: ailing({ synchronous: true, job: switchover(4000) }),
     rule: 'lead.ailing',
     steps: ['killEverything', { do: 'resign', floorLsn: null }],
     because: 'the standbys have every acknowledged commit',
   },
   stays(
-    'its switchover has taken 4 s',
+    'its switchover has taken 3 s',
     'a clean shutdown keeps the unlogged tables',
-    { synchronous: true, job: switchover(4000) },
+    { synchronous: true, job: switchover(3000) },
     'busy.wait',
   ),
   stays(

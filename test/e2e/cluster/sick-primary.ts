@@ -153,11 +153,11 @@ const SCENARIOS: Record<string, [MachinesOptions, (scene: Scene) => Promise<unkn
         return async () => undefined;
       };
       return {
-        everywhere: await scene.lasts(() => machines.slowDisks(5, ...machines.cluster.nodes)),
         disk: await scene.moves('disk', slowDisk),
         followsRole: await scene.lasts(slowDisk),
         fork: await scene.moves('fork', cannotFork),
         starved: await scene.moves('starved', (primary) => machines.starve(0.05, primary)),
+        everywhere: await scene.lasts(() => machines.slowDisks(5, ...machines.cluster.nodes)),
       };
     },
   ],

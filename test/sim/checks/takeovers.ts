@@ -52,9 +52,10 @@ export class Takeovers {
       );
   }
 
-  #wasReachable({ name, daemon }: Node, winner: Node): boolean {
+  /** In a schedule with a sickness, sickness.ts judges the moves. */
+  #wasReachable({ name, daemon, server }: Node, winner: Node): boolean {
     const { network, scheduler } = this.#watched.world;
-    if (daemon?.process.runs !== true) return false;
+    if (daemon?.process.runs !== true || server.pace.watched) return false;
     // A winner that was stopped after its decision acts on what it knew before.
     const { stoppedAt = 0, resumedAt = 0 } = winner.daemon?.process ?? {};
     const decidedAt = scheduler.now - resumedAt < UNDISTURBED_MS ? stoppedAt : scheduler.now;
@@ -63,7 +64,6 @@ export class Takeovers {
       daemon.process.resumedAt,
       network.changedAt(name, winner.name),
     );
-    if (network.isSick(name, winner.name)) return false;
     return network.connected(name, winner.name) && decidedAt - changedAt > UNDISTURBED_MS;
   }
 }

@@ -36,13 +36,16 @@ export const SICKNESSES: Readonly<Record<SicknessKind, Apply>> = {
   'crawling disk': expecting('moves away', (_target, node, { amount }) =>
     slow([node], () => crawling(amount)),
   ),
-  'starved machine': expecting('moves away', (_target, node) => slow([node], () => starved)),
+  // The daemon of a machine that is starved badly gets no request to etcd through.
+  'starved machine': expecting('moves away', (target, node, { amount }) =>
+    all([slow([node], () => starved), cut(target, amount < 0.5 ? [] : both(node.name, STORE))]),
+  ),
   'lossy network': expecting('stays', (target, _node, { amount }) => {
     const links = target.nodes.flatMap((node) => linksOf(target, node));
     return sicken(target, links, { loss: amount < 0.5 ? 0.01 : 0.3 });
   }),
-  'crawling disks': expecting('stays', ({ nodes }, _node, { amount }) =>
-    slow(nodes, () => crawling(amount)),
+  'slow machines': expecting('stays', ({ nodes }, _node, { amount }) =>
+    slow(nodes, () => (amount < 0.7 ? crawling(amount) : starved)),
   ),
   'busy primary': expecting('stays', ({ nodes }, _node, { amount }) => {
     const speed = { ...(amount < 0.5 ? crawling(amount) : starved), busy: true };

@@ -43,7 +43,7 @@ export class SimPostgres implements Postgres {
   /** The server that this daemon has suspended or adopted. */
   readonly #suspended = { generation: -1 };
   readonly #looker: SimLooker;
-  readonly #withPace: ReturnType<typeof watchPace>;
+  readonly #pace: ReturnType<typeof watchPace>;
   readonly #withLogins: ReturnType<typeof watchLogins>;
   readonly #listeners: HintListener[] = [];
   readonly #queue: SerialQueue;
@@ -72,7 +72,7 @@ export class SimPostgres implements Postgres {
       for (const listener of this.#listeners) listener(why);
     };
     this.#withLogins = watchLogins(machine, clock, wake);
-    this.#withPace = watchPace(machine, clock, wake);
+    this.#pace = watchPace(machine, clock, wake);
     machine.server.onEnd = (why) => {
       world.scheduler.after(this.#chance.between(1, 5), () =>
         process.deliver(() => {
@@ -108,7 +108,11 @@ export class SimPostgres implements Postgres {
   async observe({ searchWalEnd }: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     this.#tidy();
     const facts = await this.#looker.look({ searchWalEnd, working: this.#working });
-    return this.#withPace(this.#withLogins(facts));
+    return { ...this.#withLogins(facts), ...this.#pace() };
+  }
+
+  pace(): PostgresFacts['pace'] {
+    return this.#pace().pace;
   }
 
   commitsWereHeld(): boolean {

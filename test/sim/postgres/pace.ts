@@ -24,12 +24,12 @@ export class SimPace {
   speed: () => Speed = () => FAST;
 }
 
-/** Returns a function that adds the measurements to a look at the server. */
+/** Returns a function that gives the latest measurements. */
 export function watchPace(
   { server }: Machine,
   clock: Clock,
   wake: (why: string) => void,
-): (facts: PostgresFacts) => PostgresFacts {
+): () => Pick<PostgresFacts, 'pace'> {
   const totals = { requests: 0, waitMs: 0, wakeups: 0, postgresMs: 0 };
   const counters: Counters = {
     disk: () => ({ requests: totals.requests, bytes: 8192 * totals.requests }),
@@ -55,11 +55,11 @@ export function watchPace(
       if (server.alive) meter.flushed({ device: 0, ms: flushMs, withoutDiskMs: 0 });
     }
   }
-  return (facts) => {
-    if (!server.pace.watched) return facts;
+  return () => {
+    if (!server.pace.watched) return {};
     if (!running) void probe();
     running = true;
     if (!server.alive) meter.reset();
-    return { ...facts, ...meter.facts(pendingSince) };
+    return meter.facts(pendingSince);
   };
 }

@@ -7,7 +7,7 @@ import { type Fault, generate, type Modes, SAMPLE_MODES } from '../schedule.ts';
 const AT_MS = 20_000;
 
 function fault(kind: FaultKind, changes: Partial<Fault> = {}): Fault {
-  return { kind, at: AT_MS, forMs: 40_000, who: 'leader', other: 'n1', amount: 0.45, ...changes };
+  return { kind, at: AT_MS, forMs: 25_000, who: 'leader', other: 'n1', amount: 0.45, ...changes };
 }
 
 async function play(faults: readonly Fault[], modes: Partial<Modes> = {}, nodes = 3) {
@@ -43,6 +43,12 @@ describe.each(['quorum', 'on'] as const)('synchronous_mode %s', (synchronous) =>
   });
 });
 
+it('takes over from a primary that is too starved to switch over', async () => {
+  const { rules, promotions } = await play([fault('starved machine', { amount: 0.9 })]);
+  expect(rules).toContain('takeover.acquire');
+  expect(promotions).toBe(1);
+});
+
 describe('the primary stays', () => {
   it.each(OWN_FAULTS)('beside a standby with "%s"', async (kind) => {
     expect((await play([fault(kind, { who: 'standby' })])).promotions).toBe(0);
@@ -51,7 +57,8 @@ describe('the primary stays', () => {
   it.each<[FaultKind, number]>([
     ['lossy network', 0.1],
     ['lossy network', 0.9],
-    ['crawling disks', 0.5],
+    ['slow machines', 0.5],
+    ['slow machines', 0.9],
     ['busy primary', 0.3],
     ['busy primary', 0.9],
   ])('with "%s" (%d)', async (kind, amount) => {
