@@ -70,9 +70,9 @@ async function story(schedule: Schedule): Promise<number> {
 async function notice(broken: Variant): Promise<number> {
   breakIt(broken);
   const { firstNumbers, runBatch } = await import('../../test/sim/batch.ts');
-  const { kinds = [], modes = {}, within } = broken;
+  const { kinds = [], modes = {}, nodes = [3, 4], within } = broken;
   const totals = await runBatch(
-    { seed: options.seed, nodes: [3, 4], kinds, modes, mostViolations: 1 },
+    { seed: options.seed, nodes, kinds, modes, mostViolations: 1 },
     firstNumbers(within),
   );
   const found = totals.found[0]?.violation;

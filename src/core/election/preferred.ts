@@ -6,7 +6,7 @@ import { includesName } from '../sync/quorum.ts';
 import { answerOf, type Candidacy, type CandidateSituation, neverLeads } from './candidacy.ts';
 import { isExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
-import { isSuspect } from './last-choice.ts';
+import { isSuspect, wasRecentlyDeposed } from './last-choice.ts';
 import { missingOn } from './missing-software.ts';
 import { bestContenders, type Contender, whyPreferred } from './ranking.ts';
 import { patroniSwitchoverCandidate } from './requested-candidate.ts';
@@ -29,6 +29,7 @@ export function betterCandidate(situation: CandidateSituation): string | null {
     slotCopies: slotCopiesOf(situation.name, situation.cluster),
     missing: missingOn(situation.name, situation.cluster),
     suspect: isSuspect(situation.name, situation.cluster),
+    deposed: wasRecentlyDeposed(situation.name, situation.cluster),
   };
   const best = bestContenders([
     own,
@@ -80,6 +81,7 @@ function rival(name: string, situation: CandidateSituation): Contender[] {
       slotCopies,
       missing,
       suspect: isSuspect(name, cluster),
+      deposed: wasRecentlyDeposed(name, cluster),
     },
   ];
 }

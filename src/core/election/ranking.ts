@@ -26,8 +26,9 @@ export interface Contender {
   readonly slotCopies: number;
   /** How many of the extensions, libraries, locales and files that the data need its machine lacks, as `missingOn` counts them. */
   readonly missing: number;
-  /** It has just lost the leader key, or has an ailment. */
+  /** See last-choice.ts. */
   readonly suspect?: boolean;
+  readonly deposed?: boolean;
 }
 
 /** Whether the candidate's promotion would have to wait for replay. */
@@ -55,6 +56,7 @@ export function compareContenders(one: Contender, other: Contender): number {
     one.missing - other.missing ||
     suspicion(one) - suspicion(other) ||
     other.priority - one.priority ||
+    compareDeposed(one, other) ||
     replayLsn(other) - replayLsn(one) ||
     other.lsn - one.lsn
   );
@@ -117,13 +119,20 @@ function advantage(best: Contender, own: Contender): string {
   if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
   if (best.missing < own.missing) return `${own.name} lacks software that the data need`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';
-  if (own.suspect && !best.suspect) return `${own.name} is slow, or was deposed a moment ago`;
+  if (own.suspect && !best.suspect) return `${own.name} is sick, or gave way a moment ago`;
   if (best.priority > own.priority) return `it has the higher failover_priority ${best.priority}`;
   if (best.slotCopies > own.slotCopies) return 'it has usable copies of more logical slots';
+  if (compareDeposed(best, own) < 0 && own.deposed) return `${own.name} was deposed a moment ago`;
   if (own.replay?.obstacle === 'blocked') return `a query blocks replay on ${own.name}`;
   const behind = replayLsn(best) - replayLsn(own);
   if (behind > 0) return `it has replayed ${behind} bytes more`;
   return best.lsn > own.lsn ? 'it has received more WAL' : 'it is first by name';
+}
+
+/** A member that was just deposed comes last, but not after one whose promotion would be slow. */
+function compareDeposed(one: Contender, other: Contender): number {
+  const isLast = (contender: Contender): number => Number(contender.deposed || isSlow(contender));
+  return one.deposed || other.deposed ? isLast(one) - isLast(other) : 0;
 }
 
 function suspicion({ suspect = false }: Contender): number {

@@ -9,7 +9,7 @@ import { staysOutOfRace } from '../model/tags.ts';
 import { memberNamed } from '../situation.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 import { mayLead } from './candidacy.ts';
-import { isSuspect } from './last-choice.ts';
+import { isSuspect, wasRecentlyDeposed } from './last-choice.ts';
 import { missingOn } from './missing-software.ts';
 import { slotCopiesOf } from './slot-copies.ts';
 
@@ -35,6 +35,7 @@ export function rankedFailoverCandidates(
         b.tags.failoverPriority - a.tags.failoverPriority ||
         Number(a.tenure?.replay === 'blocked') - Number(b.tenure?.replay === 'blocked') ||
         slotCopiesOf(b.name, cluster) - slotCopiesOf(a.name, cluster) ||
+        Number(wasRecentlyDeposed(a.name, cluster)) - Number(wasRecentlyDeposed(b.name, cluster)) ||
         (b.position ?? 0) - (a.position ?? 0),
     )
     .map((member) => member.name);

@@ -1,6 +1,6 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
-import { isSuspect } from '../election/last-choice.ts';
+import { isSuspect, wasRecentlyDeposed } from '../election/last-choice.ts';
 import { missingOn } from '../election/missing-software.ts';
 import {
   bestContenders,
@@ -128,6 +128,7 @@ function contender({ name, lsn, replay, priority }: CastVote, cluster: ClusterVi
     slotCopies,
     missing: missingOn(name, cluster),
     suspect: isSuspect(name, cluster),
+    deposed: wasRecentlyDeposed(name, cluster),
   };
 }
 

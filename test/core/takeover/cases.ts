@@ -120,6 +120,16 @@ export const cases: readonly Case[] = [
   ...group('takeover.acquire', acquires('n2', 'n3'), 'it has every acknowledged commit', {
     'equal votes': voted(),
     'a preferred standby that is behind': voted({ lsn: 4999, priority: 9 }),
+    'a preferred standby that has just given way': standby({
+      votes: [vote('n2'), vote('n3', { priority: 9 })],
+      members: members({
+        n3: { tenure: { version: '1', incarnation: null, takeover: true, gaveWay: 'takeover' } },
+      }),
+    }),
+    'a standby that has replayed more, but was just deposed': standby({
+      votes: [vote('n2', { replay: { bytes: 100, obstacle: null } }), vote('n3')],
+      takeovers: [{ timeline: 1, from: 'n3' }],
+    }),
     'a preferred standby that does not act': voted({ priority: 9 }, later),
   }),
   ...group('takeover.acquire', acquires('n2'), 'every commit needs this standby', {

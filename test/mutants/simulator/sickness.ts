@@ -9,15 +9,16 @@ function variant(
   what: string,
   kind: FaultKind,
   edit: Variant['edits'][number],
-  synchronous: 'quorum' | 'on' = 'quorum',
+  more: Partial<Variant> = {},
 ): Variant {
   return {
     name,
     what,
     within: 40,
     kinds: [kind],
-    modes: { ...SHIPPED, synchronous },
+    modes: { ...SHIPPED, synchronous: 'quorum' },
     edits: [edit],
+    ...more,
   };
 }
 
@@ -65,6 +66,7 @@ export const sicknessVariants: readonly Variant[] = [
     'a flapping link moves the role back and forth',
     'flapping link',
     { find: "if (memory.gaveWay?.reason !== 'takeover') return null;", replace: 'return null;' },
-    'on',
+    // One vote is enough for a takeover.
+    { nodes: [2, 2] },
   ),
 ];

@@ -19,6 +19,8 @@ export interface Variant {
   readonly kinds?: readonly FaultKind[];
   /** In which it shows; drawn by seed where it is left out. */
   readonly modes?: Partial<Modes>;
+  /** The fewest and the most members. Default: three or four. */
+  readonly nodes?: readonly [number, number];
 }
 
 /** From now on this process loads the broken files. Call it before the simulator is imported. */
