@@ -7,7 +7,6 @@ import { messageOf } from '../../base/errors.ts';
 import { peerDates } from '../../base/net/certificates.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
 import { staggered } from '../../base/staggered.ts';
-import { SLOW_FSYNC_MS } from '../../core/model/etcd-leader.ts';
 import type { EtcdEndpointFacts, ValueOf } from '../../protocol/diagnostics.ts';
 import { keysOf } from '../codec/keys.ts';
 import { Endpoint, NO_NAMES, type Tls } from './endpoint.ts';
@@ -27,9 +26,6 @@ const SAMPLING_MS = 1000;
 const PATIENCE = 4;
 
 type Part<K extends 'status' | 'metrics'> = ValueOf<EtcdEndpointFacts[K]>;
-
-/** By URL, from the last inspection that found a fast disk. They spare a daemon's later inspections their writes. */
-const fastDisks = new Map<string, FsyncTotals>();
 
 /**
  * Never rejects.
@@ -130,10 +126,7 @@ async function inspectStorage(
 ): Promise<Part<'metrics'>> {
   const { fsyncs, ...others } = await readMetrics(url, tls);
   const readTotals = async (): Promise<FsyncTotals> => (await readMetrics(url, tls)).fsyncs;
-  const meanFsyncMs = await recentFsyncMs({ ...trials, readTotals }, fsyncs, fastDisks.get(url));
-  if ((meanFsyncMs ?? 0) < SLOW_FSYNC_MS) fastDisks.set(url, fsyncs);
-  else fastDisks.delete(url);
-  return { ...others, meanFsyncMs };
+  return { ...others, meanFsyncMs: await recentFsyncMs({ ...trials, readTotals }, fsyncs) };
 }
 
 type Metrics = Omit<Part<'metrics'>, 'meanFsyncMs'> & { readonly fsyncs: FsyncTotals };

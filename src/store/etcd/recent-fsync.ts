@@ -3,7 +3,6 @@
  * become slow would not show for weeks.
  */
 import type { Clock } from '../../base/clock.ts';
-import { SLOW_FSYNC_MS } from '../../core/model/etcd-leader.ts';
 
 const TRIALS = 3;
 /** No further trial begins after this time. */
@@ -28,17 +27,13 @@ function meanMs(from: FsyncTotals, to: FsyncTotals): number | null {
 }
 
 /**
- * Returns the mean since `earlier` if that is fast. Otherwise it times a few writes of its own and returns their median,
- * so that neither a past slow period nor a single slow fsync counts. Null: the member has flushed nothing.
- * @param earlier the totals of a previous call that found no slow disk
+ * Times a few writes of its own and returns their median, so that neither the past nor a single slow fsync counts.
+ * Null: the member has flushed nothing.
  */
 export async function recentFsyncMs(
   { clock, readTotals, write }: FsyncSource,
   present: FsyncTotals,
-  earlier?: FsyncTotals,
 ): Promise<number | null> {
-  const sinceEarlier = earlier && meanMs(earlier, present);
-  if (sinceEarlier !== undefined && (sinceEarlier ?? 0) < SLOW_FSYNC_MS) return sinceEarlier;
   const end = clock.now() + TRIALS_MS;
   const samples: number[] = [];
   let from = present;
@@ -50,5 +45,5 @@ export async function recentFsyncMs(
     if (ms !== null) samples.push(ms);
     from = to;
   }
-  return samples.sort((a, b) => a - b)[Math.floor(samples.length / 2)] ?? sinceEarlier ?? null;
+  return samples.sort((a, b) => a - b)[Math.floor(samples.length / 2)] ?? null;
 }
