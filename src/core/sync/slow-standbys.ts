@@ -22,6 +22,9 @@ const SLOW = { ms: 25, times: 4, forMs: 4000, rememberedMs: 6000 };
 /** No distance explains this lag, so it even overrules the operator's preferences. */
 const VERY_SLOW_MS = 150;
 
+/** Idle time counts for this share of the time in which a standby keeps up, so that a rare writer still shows a slow one. */
+const IDLE_SHARE = 0.1;
+
 const NO_LAG: FlushLag = { meanMs: 0, slowForMs: 0 };
 
 export interface LagSample {
@@ -40,6 +43,12 @@ export function withSample(before: FlushLag | undefined, sample: LagSample): Flu
   const isLate = meanMs >= Math.max(SLOW.ms, SLOW.times * sample.bestMs);
   const totalMs = slowForMs + (isLate ? sinceMs : -sinceMs);
   return { meanMs, slowForMs: Math.max(0, Math.min(totalMs, SLOW.rememberedMs)) };
+}
+
+/** Without WAL, a standby cannot show that it has recovered, and would stay behind a `nofailover` standby for good. */
+export function afterIdling(before: FlushLag | undefined, ms: number): FlushLag | undefined {
+  if (before === undefined || before.slowForMs === 0) return before;
+  return { ...before, slowForMs: Math.max(0, before.slowForMs - IDLE_SHARE * ms) };
 }
 
 export function isSlow({ slowForMs }: FlushLag = NO_LAG): boolean {

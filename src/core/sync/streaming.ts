@@ -5,7 +5,7 @@ import type { Known } from '../model/known.ts';
 import { nameKey } from '../model/names.ts';
 import type { PostgresFacts, SqlFacts } from '../model/server.ts';
 import type { Settings } from '../model/settings.ts';
-import { type FlushLag, withSample } from './slow-standbys.ts';
+import { afterIdling, type FlushLag, withSample } from './slow-standbys.ts';
 import { NO_WAITS, rememberWaits, type WaitMemory } from './unconfirmed-commits.ts';
 
 export interface StandbyProgress {
@@ -278,7 +278,7 @@ function progressOf(
     const lagMs = Math.max(flushLagMs, now - flushing.movedAt);
     const isIdle = last === undefined || (caughtUp && flushLsn === last.flushLsn);
     const flushLag = isIdle
-      ? last?.flushLag
+      ? afterIdling(last?.flushLag, sinceMs)
       : withSample(last.flushLag, { lagMs, sinceMs, bestMs });
     found[name] = {
       ...flushing,

@@ -60,6 +60,7 @@ it.each<[string, Lags]>([
   ['is as slow as the other under a heavy load', () => [900, 300]],
   ['has stalled once', (look) => [look === 100 ? 900 : 1, 1]],
   ['was slow with the last WAL before a quiet time', (look) => (look < 3 ? [900, 1] : null)],
+  ['was slow until a long quiet time', (look) => (look < 20 ? [900, 1] : null)],
   ['has recovered', (look) => [look < 60 ? 300 : 1, 1]],
 ])('keeps a standby that %s', (_what, lags) => {
   expect(after(30, lags)).toEqual([]);
