@@ -120,7 +120,11 @@ describe('a winner that cannot be promoted releases the leader key', () => {
   });
 
   it('after a takeover, with one other standby left', CASE, async () => {
-    const { primary, first, second } = await ready();
+    const { primary, ...byName } = await ready();
+    // A member that has just given way, as in the test before, is the last choice.
+    const key = await cluster.etcd.get(`/service/promotion/members/${byName.first.name}`);
+    const gaveWay = key?.value.includes('gave_way');
+    const [first, second] = gaveWay ? [byName.second, byName.first] : [byName.first, byName.second];
     const stray = join(first.dataDir, 'pg_wal', '000000FF.history');
     fs.writeFileSync(stray, '');
     await primary.killEverything();
